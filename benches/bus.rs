@@ -1,6 +1,6 @@
-//! What the bus itself costs: idle formed clusters of several sizes, without an engine around them.
+//! Benchmarks the cluster bus alone, on idle clusters of several sizes and without the engine.
 //!
-//! `cargo bench --bench bus` prints how many times faster than real time they run.
+//! `cargo bench --bench bus` prints the speed as a multiple of real time.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, Ipv4Addr};
@@ -98,7 +98,7 @@ impl Cluster {
                 Ctx { now: Wall(cluster.now), ids: &mut cluster.ids, out: &mut cluster.out };
             let started = Node::start(boot, &mut ctx);
             cluster.nodes.push(started);
-            cluster.carry_out(node);
+            cluster.apply_effects(node);
             cluster.settle();
         }
         cluster
@@ -107,10 +107,10 @@ impl Cluster {
     fn input(&mut self, node: usize, input: Input<'_>) {
         let mut ctx = Ctx { now: Wall(self.now), ids: &mut self.ids, out: &mut self.out };
         self.nodes[node].handle(input, &mut ctx);
-        self.carry_out(node);
+        self.apply_effects(node);
     }
 
-    fn carry_out(&mut self, node: usize) {
+    fn apply_effects(&mut self, node: usize) {
         let mut effects = std::mem::take(&mut self.out.effects);
         for effect in effects.drain(..) {
             match effect {
@@ -167,7 +167,7 @@ impl Cluster {
         }
     }
 
-    /// Every node ticks once in each 100 ms, spread evenly.
+    /// Ticks each node every 100 ms. The nodes' ticks are evenly staggered.
     fn run(&mut self, millis: u64) {
         let count = self.nodes.len() as u64;
         let start = self.now;
@@ -182,7 +182,7 @@ impl Cluster {
     }
 }
 
-/// Sizes named on the command line, or all.
+/// Returns true if this cluster size was given on the command line, or if no sizes were given.
 fn wanted(count: usize) -> bool {
     let sizes: Vec<usize> = std::env::args().filter_map(|word| word.parse().ok()).collect();
     sizes.is_empty() || sizes.contains(&count)

@@ -1,8 +1,8 @@
-//! How much virtual time an idle cluster gets through in real time.
+//! Benchmarks idle clusters and cluster startup.
 //!
-//! Each iteration runs some virtual time of a cluster that has been up for five minutes. Items per second
-//! are virtual seconds per real second. Then come starts: of a cluster that begins settled, and of one whose
-//! processes are started and dial each other.
+//! The idle benchmarks start after five minutes of warm-up, and report virtual seconds per
+//! wall-clock second. The startup benchmarks measure two cases: a cluster that has already
+//! converged, and a cluster whose nodes must first boot and connect.
 
 use divan::counter::ItemsCount;
 use redis_cluster_sim::node::config::Config;
@@ -23,7 +23,7 @@ fn settled(masters: u16, replicas: u16) -> Setup {
     Setup { formed: setup.formed.map(Formation::settled), ..setup }
 }
 
-/// A cluster that has been up for long enough.
+/// Returns a cluster that has finished warming up.
 fn idle_cluster(masters: u16, replicas: u16) -> World {
     let mut world = World::new(settled(masters, replicas));
     run(&mut world, 300);
@@ -47,7 +47,7 @@ fn masters_with_a_replica_each(bencher: divan::Bencher, (masters, seconds): (u16
 }
 
 #[divan::bench(args = [100, 1_000], sample_size = 1, sample_count = 5)]
-fn the_start_of_a_settled_cluster(bencher: divan::Bencher, masters: u16) {
+fn converged_startup(bencher: divan::Bencher, masters: u16) {
     bencher.bench_local(|| {
         let mut world: World = World::new(settled(masters, 0));
         run(&mut world, 0);
@@ -56,7 +56,7 @@ fn the_start_of_a_settled_cluster(bencher: divan::Bencher, masters: u16) {
 }
 
 #[divan::bench(args = [100, 1_000], sample_size = 1, sample_count = 1)]
-fn the_first_ten_seconds(bencher: divan::Bencher, masters: u16) {
+fn first_ten_seconds(bencher: divan::Bencher, masters: u16) {
     bencher.counter(ItemsCount::new(10_u64)).bench_local(|| {
         let mut world: World = World::new(setup(masters, 0));
         run(&mut world, 10);

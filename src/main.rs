@@ -1,20 +1,21 @@
-//! `sim`: the command line of the simulator.
+//! The `sim` executable.
 
 use std::panic;
 use std::process::{self, ExitCode};
 
-/// Most of what a run and a client ask for is small and lives for a moment.
+/// mimalloc is faster than the system allocator for the small, short-lived allocations that
+/// dominate a run.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// What a panic ends with, also in a program that is built to abort then.
-const BUG: i32 = 101;
+/// The exit code after a panic, even in a build with `panic = "abort"`.
+const PANIC_EXIT_CODE: i32 = 101;
 
 fn main() -> ExitCode {
     let report = panic::take_hook();
     panic::set_hook(Box::new(move |bug| {
         report(bug);
-        process::exit(BUG);
+        process::exit(PANIC_EXIT_CODE);
     }));
     redis_cluster_sim::cli::main()
 }

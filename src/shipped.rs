@@ -1,51 +1,49 @@
-//! The scenarios and lessons that come inside the program. Messages and command lines call them `@NAME`.
+//! The scenarios and lessons embedded in the executable, which users refer to as `@NAME`.
 
 use include_dir::{Dir, File, include_dir};
 
-/// Everything in `scenarios`, with its folders.
 static SCENARIOS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
 
-/// Everything in `lessons`.
 static LESSONS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/lessons");
 
-/// What the words of the lessons mean, one to a line: `word = "meaning"`.
+/// The glossary of the lessons, with one `term = "definition"` per line.
 pub const GLOSSARY: &str = include_str!("../lessons/words.toml");
 
-/// A scenario that comes along.
+/// A built-in scenario or lesson.
 #[derive(Debug, Clone, Copy)]
-pub struct Shipped {
+pub struct BuiltIn {
     file: &'static File<'static>,
-    folder: &'static str,
+    prefix: &'static str,
 }
 
-impl Shipped {
-    /// All scenarios: those without a folder first, lessons last.
-    pub fn all() -> impl Iterator<Item = Shipped> {
-        let of = |folder| move |file| Shipped { file, folder };
+impl BuiltIn {
+    /// Returns all built-in scenarios: top-level ones first, then subdirectories, then lessons.
+    pub fn all() -> impl Iterator<Item = BuiltIn> {
+        let of = |folder| move |file| BuiltIn { file, prefix: folder };
         let scenarios = SCENARIOS.files().chain(SCENARIOS.dirs().flat_map(Dir::files)).map(of(""));
-        scenarios.chain(Shipped::lessons())
+        scenarios.chain(BuiltIn::lessons())
     }
 
-    /// The lessons, in their order.
-    pub fn lessons() -> impl Iterator<Item = Shipped> {
+    /// Returns the lessons in order.
+    pub fn lessons() -> impl Iterator<Item = BuiltIn> {
         let is_lesson = |file: &&File<'_>| !file.path().ends_with("words.toml");
-        LESSONS.files().filter(is_lesson).map(|file| Shipped { file, folder: "lessons/" })
+        LESSONS.files().filter(is_lesson).map(|file| BuiltIn { file, prefix: "lessons/" })
     }
 
-    /// The one with this name, without `@`.
+    /// Looks up a scenario by its name, without the `@`.
     #[must_use]
-    pub fn named(name: &str) -> Option<Shipped> {
-        Shipped::all().find(|shipped| shipped.name() == name)
+    pub fn named(name: &str) -> Option<BuiltIn> {
+        BuiltIn::all().find(|shipped| shipped.name() == name)
     }
 
-    /// What it is called, without `@`: its path without the ending.
+    /// Returns the scenario's name: its relative path without the extension.
     #[must_use]
     pub fn name(&self) -> String {
         let path = self.file.path().with_extension("").to_string_lossy().replace('\\', "/");
-        format!("{}{path}", self.folder)
+        format!("{}{path}", self.prefix)
     }
 
-    /// What it shows.
+    /// Returns the scenario's title, or an empty string if it has none.
     #[must_use]
     pub fn title(&self) -> &'static str {
         let text = self.file.contents_utf8().unwrap_or_default();
@@ -53,7 +51,6 @@ impl Shipped {
         title.map_or("", |rest| rest.trim_matches([' ', '=', '"']))
     }
 
-    /// Its text.
     #[must_use]
     pub fn text(&self) -> &'static [u8] {
         self.file.contents()
@@ -68,11 +65,11 @@ mod tests {
     use crate::{Options, Silence, Span, Time, load, run};
 
     #[test]
-    fn each_has_a_name_and_a_title() {
-        assert!(Shipped::named("found/refused_for_ever").is_some());
-        assert!(Shipped::named("lessons/words").is_none());
-        assert_eq!(Shipped::lessons().count(), 13);
-        assert!(Shipped::all().all(|shipped| !shipped.title().is_empty()));
+    fn every_built_in_has_a_name_and_title() {
+        assert!(BuiltIn::named("found/refused_for_ever").is_some());
+        assert!(BuiltIn::named("lessons/words").is_none());
+        assert_eq!(BuiltIn::lessons().count(), 13);
+        assert!(BuiltIn::all().all(|shipped| !shipped.title().is_empty()));
     }
 
     fn fingerprint(name: &str, text: &[u8]) -> u64 {
@@ -84,9 +81,9 @@ mod tests {
 
     #[test]
     #[ignore = "slow: cargo test --lib shipped:: -- --ignored"]
-    fn a_scenario_that_is_written_again_runs_as_before() {
+    fn reserialised_scenarios_keep_their_fingerprint() {
         let mut count = 0;
-        for shipped in Shipped::all() {
+        for shipped in BuiltIn::all() {
             let name = shipped.name();
             if name.starts_with("found/") || name.starts_with("lessons/") {
                 continue;

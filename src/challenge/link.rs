@@ -1,47 +1,44 @@
-//! What stands in a link to a challenge: which one it is, and how many steps there are to beat.
+//! Shareable challenge links, which encode a challenge name and a step count to beat.
 
 use std::fmt;
 use std::str::FromStr;
 
 use thiserror::Error;
 
-use crate::challenge::{Challenge, NoChallenge};
+use crate::challenge::{Challenge, ChallengeError};
 
-/// The form of links that this program writes. Another meaning needs another number.
-const FORM: u32 = 1;
-/// No solution is longer.
+/// The version of the link format. Increment this whenever the meaning of a link changes.
+const LINK_VERSION: u32 = 1;
+/// The largest step count accepted in a link.
 const STEPS_MAX: usize = 1_000;
 
-/// What stands in a link to a challenge. As text: `1.lost-write.3`.
+/// A parsed challenge link. The text form is `VERSION.NAME[.STEPS]`, for example `1.lost-write.3`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChallengeLink {
-    /// The name of the challenge.
     pub challenge: String,
-    /// How many steps the sender of the link has needed, if the challenge was done.
+    /// The number of steps in the sender's solution, or `None` if the link does not include a
+    /// score.
     pub steps: Option<usize>,
 }
 
-/// Why a link does not lead to a challenge.
+/// An error from parsing a challenge link.
 #[derive(Debug, Error)]
 pub enum BadLink {
-    /// A later version of the program has written it.
-    #[error("this link was made by a later version of this program")]
+    #[error("this link was created by a newer version of the simulator")]
     Later,
-    /// It is none, or a part of it is missing.
-    #[error("this link to a challenge is not whole")]
+    #[error("this challenge link is incomplete or invalid")]
     Damaged,
-    /// There is no such challenge.
     #[error(transparent)]
-    Challenge(#[from] NoChallenge),
+    Challenge(#[from] ChallengeError),
 }
 
 impl BadLink {
-    /// What would do.
+    /// Returns a suggestion for fixing the error.
     #[must_use]
     pub fn hint(&self) -> String {
         match self {
             BadLink::Later => "open it with a newer playground".to_owned(),
-            BadLink::Damaged => "ask for it again, and copy all of it".to_owned(),
+            BadLink::Damaged => "ask for the link again and copy all of it".to_owned(),
             BadLink::Challenge(error) => error.hint(),
         }
     }
@@ -49,7 +46,7 @@ impl BadLink {
 
 impl fmt::Display for ChallengeLink {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{FORM}.{}", self.challenge)?;
+        write!(f, "{LINK_VERSION}.{}", self.challenge)?;
         self.steps.map_or(Ok(()), |steps| write!(f, ".{steps}"))
     }
 }
@@ -59,11 +56,12 @@ impl FromStr for ChallengeLink {
 
     fn from_str(text: &str) -> Result<ChallengeLink, BadLink> {
         let mut parts = text.split('.');
-        let form: u32 = parts.next().and_then(|form| form.parse().ok()).ok_or(BadLink::Damaged)?;
-        if form > FORM {
+        let version: u32 =
+            parts.next().and_then(|version| version.parse().ok()).ok_or(BadLink::Damaged)?;
+        if version > LINK_VERSION {
             return Err(BadLink::Later);
         }
-        let name = parts.next().filter(|name| form == FORM && !name.is_empty());
+        let name = parts.next().filter(|name| version == LINK_VERSION && !name.is_empty());
         let name = name.ok_or(BadLink::Damaged)?;
         let steps = match parts.next() {
             None => None,
@@ -84,13 +82,13 @@ impl FromStr for ChallengeLink {
 mod tests {
     use super::*;
 
-    fn said(text: &str) -> String {
-        let error = text.parse::<ChallengeLink>().expect_err("it leads nowhere");
+    fn error_text(text: &str) -> String {
+        let error = text.parse::<ChallengeLink>().expect_err("the link should be rejected");
         format!("{error}; {}", error.hint())
     }
 
     #[test]
-    fn a_link_leads_where_it_was_written() {
+    fn link_round_trips() {
         for steps in [None, Some(3)] {
             let link = ChallengeLink { challenge: "lost-write".to_owned(), steps };
             assert_eq!(link.to_string().parse::<ChallengeLink>().unwrap(), link);
@@ -98,8 +96,10 @@ mod tests {
     }
 
     #[test]
-    fn a_link_that_leads_nowhere_says_why() {
-        assert!(said("2.lost-write.3").starts_with("this link was made by a later version"));
+    fn invalid_link_reports_the_reason() {
+        assert!(
+            error_text("2.lost-write.3").starts_with("this link was created by a newer version")
+        );
         for damaged in [
             "",
             "1",
@@ -110,12 +110,12 @@ mod tests {
             "1.lost-write.0",
             "1.lost-write.3.4",
         ] {
-            assert!(said(damaged).contains("not whole"), "{damaged}");
+            assert!(error_text(damaged).contains("incomplete or invalid"), "{damaged}");
         }
         assert_eq!(
-            said("1.lost-wirte"),
-            "there is no challenge `lost-wirte`; did you mean `lost-write`?"
+            error_text("1.lost-wirte"),
+            "unknown challenge `lost-wirte`; did you mean `lost-write`?"
         );
-        assert!(said("1.pineapple").contains("one of: one-kill, lost-write, "));
+        assert!(error_text("1.pineapple").contains("one of: one-kill, lost-write, "));
     }
 }

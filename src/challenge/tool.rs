@@ -1,11 +1,12 @@
-//! What a player can do: patterns of steps, such as `kill NODE` and `redis-cli -p NODE cluster failover`.
+//! Patterns for the steps that a player may use, such as `kill NODE` or
+//! `redis-cli -p NODE cluster failover`.
 
 use std::fmt;
 
 use sim_scenario::units;
 
-/// Looks at the cluster and changes nothing, so a player may do it as often as needed.
-const LOOKS: [&str; 10] = [
+/// Read-only commands, which are always allowed and do not count towards the score.
+const READ_ONLY_STEPS: [&str; 10] = [
     "redis-cli -p NODE cluster nodes",
     "redis-cli -p NODE cluster info",
     "redis-cli -p NODE cluster slots",
@@ -18,10 +19,9 @@ const LOOKS: [&str; 10] = [
     "redis-cli -p NODE ping",
 ];
 
-/// The length of an id.
 const ID_DIGITS: usize = 40;
 
-/// A kind of step. Words in capital letters stand for others.
+/// A pattern for an allowed step. Uppercase words such as `NODE` and `TIME` are placeholders.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlayerTool(String);
 
@@ -30,10 +30,10 @@ impl PlayerTool {
         PlayerTool(pattern.to_owned())
     }
 
-    /// Whether a step is of this kind. `nodes` are the names of all nodes.
+    /// Returns true if `step` matches this pattern. `nodes` lists the valid node names.
     #[must_use]
-    pub fn fits(&self, step: &str, nodes: &[String]) -> bool {
-        // With `-c`, redis-cli goes where nodes send it. That is no other command.
+    pub fn matches(&self, step: &str, nodes: &[String]) -> bool {
+        // Ignore `-c`, which only makes redis-cli follow redirections.
         let mut words = step.split_whitespace().filter(|&word| word != "-c");
         let is_node = |word: &str| nodes.iter().any(|node| node == word);
         let fits = |pattern: &str, word: &str| match pattern {
@@ -44,13 +44,14 @@ impl PlayerTool {
             }
             "TIME" => units::positive(word).is_ok(),
             "SLOT" => word.parse::<u16>().is_ok(),
-            // Nothing that a shell, a template or the options of redis-cli could give a meaning.
+            // Reject characters that are special to the shell, to templates or to redis-cli's
+            // option parser.
             "WORD" => word.chars().all(|c| c.is_ascii_alphanumeric() || "_:.".contains(c)),
             _ => pattern.eq_ignore_ascii_case(word),
         };
-        let is_alike =
+        let all_match =
             self.0.split(' ').all(|pattern| words.next().is_some_and(|word| fits(pattern, word)));
-        is_alike && words.next().is_none()
+        all_match && words.next().is_none()
     }
 }
 
@@ -60,14 +61,14 @@ impl fmt::Display for PlayerTool {
     }
 }
 
-/// Whether a word is the id of a node, as CLUSTER NODES shows it.
+/// Returns true if `word` looks like a node ID.
 fn is_id(word: &str) -> bool {
     word.len() == ID_DIGITS && word.chars().all(|c| c.is_ascii_hexdigit())
 }
 
-/// Whether a step only looks.
-pub(super) fn looks(step: &str, nodes: &[String]) -> bool {
-    LOOKS.iter().any(|look| PlayerTool::new(look).fits(step, nodes))
+/// Returns true if `step` is one of the read-only commands.
+pub(super) fn is_read_only(step: &str, nodes: &[String]) -> bool {
+    READ_ONLY_STEPS.iter().any(|look| PlayerTool::new(look).matches(step, nodes))
 }
 
 #[cfg(test)]
@@ -75,11 +76,11 @@ mod tests {
     use super::*;
 
     fn fits(tool: &str, step: &str) -> bool {
-        PlayerTool::new(tool).fits(step, &["7000".to_owned(), "7001".to_owned()])
+        PlayerTool::new(tool).matches(step, &["7000".to_owned(), "7001".to_owned()])
     }
 
     #[test]
-    fn a_tool_does_one_thing_to_one_node() {
+    fn pattern_matches_exactly_one_node() {
         assert!(fits("kill NODE", "kill 7000"));
         for other in
             ["kill 7000 7001", "kill all", "kill zone a", "kill 7002", "kill 7000 for 1s", "kill"]
@@ -91,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn no_other_command_gets_through() {
+    fn pattern_rejects_other_commands() {
         let tool = "redis-cli -p NODE cluster forget {NODE.id}";
         assert!(fits(tool, "redis-cli -p 7000 CLUSTER FORGET {7001.id}"));
         let id = "9f876cbd724438705f7a5ee8bfda9c4d7999aaba";

@@ -1,9 +1,9 @@
-//! `sim graph`: which nodes can reach which, as a graph for Graphviz.
+//! `sim graph`: prints network reachability as a Graphviz graph.
 
 use std::io;
 
 use crate::cli::args::GraphArgs;
-use crate::cli::error::{CliResult, show, time};
+use crate::cli::error::{CliResult, print_failure, time};
 use crate::cli::load::load_to_run;
 use sim_engine::network::Site;
 use sim_engine::world::{ProcessStatus, World};
@@ -19,12 +19,12 @@ pub(super) fn run(args: &GraphArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     let dot = finished.world.graph().dot(|site| name(&plan, &finished.world, site));
     write!(out, "{dot}")?;
     if let Some(failure) = &finished.summary.failure {
-        show(err, &plan, failure);
+        print_failure(err, &plan, failure);
     }
     Ok(finished.summary.ending.into())
 }
 
-/// What a place of the network is called.
+/// Returns the label of a network site.
 fn name(plan: &Plan, world: &World, site: Site) -> String {
     let Some(node) = site.node() else { return "redis-cli".to_owned() };
     let name = plan.name(node);

@@ -1,8 +1,9 @@
-//! Reads the user's files. Every command reads its inputs through this module.
+//! File input. Every command reads its inputs through this module.
 //!
-//! It enforces two rules. A scenario can read a file outside its own directory only with a note, and not at all under
-//! `--deny-outside-files`. And every input is recorded, so that [`output`](super::output) can refuse to overwrite one.
-//! Both rules are process-wide state, so that a new command cannot forget to pass them on.
+//! This module enforces two rules. First, reading a file outside the scenario's directory prints a
+//! note, or fails if `--deny-outside-files` is set. Second, every input is recorded so that
+//! [`output`](super::output) can refuse to overwrite it. Both rules use process-wide state, so they
+//! apply to new commands automatically.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -14,11 +15,12 @@ use std::sync::{Mutex, PoisonError};
 
 use same_file::Handle;
 
-use crate::cli::error::plain;
+use crate::cli::error::os_message;
 use sim_scenario::FileSource;
 use sim_scenario::visible::Visible;
 
-/// The maximum size of an input. Without it, an endless file such as `/dev/zero` would exhaust memory.
+/// The maximum size of an input file. Without a limit, reading a file such as `/dev/zero` would
+/// exhaust memory.
 const BYTES_MAX: u64 = 16 << 20;
 
 static DENIES_OUTSIDE_FILES: AtomicBool = AtomicBool::new(false);
@@ -26,7 +28,7 @@ static DENIES_OUTSIDE_FILES: AtomicBool = AtomicBool::new(false);
 static INPUTS: Mutex<BTreeSet<PathBuf>> = Mutex::new(BTreeSet::new());
 static PRINTED_NOTES: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
-/// Forbids scenarios to read files outside their own directory.
+/// Prevents scenarios from reading files outside their own directory.
 pub(super) fn deny_outside_files() {
     DENIES_OUTSIDE_FILES.store(true, Ordering::Relaxed);
 }
@@ -43,17 +45,18 @@ pub(super) fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     input.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > BYTES_MAX {
-        return Err(io::Error::other(format!("more than {BYTES_MAX} bytes")));
+        return Err(io::Error::other(format!("the file is larger than {BYTES_MAX} bytes")));
     }
     Ok(bytes)
 }
 
-/// Returns true if this process has read the regular file at `path`, under any of its names.
+/// Returns true if this process has read the regular file at `path`, even if it was read through a
+/// different path.
 pub(super) fn was_read(path: &Path) -> bool {
     let Ok(file) = Handle::from_path(path) else { return false };
     let is_same = |input: &PathBuf| match is_stdin(input) {
         true => Handle::stdin().is_ok_and(|input| input == file),
-        // Opening a pipe again would block.
+        // Only check regular files, because reopening a pipe would block.
         false => input.is_file() && Handle::from_path(input).is_ok_and(|input| input == file),
     };
     INPUTS.lock().unwrap_or_else(PoisonError::into_inner).iter().any(is_same)
@@ -67,7 +70,7 @@ pub(super) fn note(text: &str) {
     }
 }
 
-/// The files that one scenario names, resolved against its directory.
+/// The files that a scenario refers to, resolved against its directory.
 #[derive(Debug)]
 pub(super) struct ScenarioFiles {
     directory: PathBuf,
@@ -75,7 +78,8 @@ pub(super) struct ScenarioFiles {
 }
 
 impl ScenarioFiles {
-    /// Standard input and built-in scenarios use the current directory.
+    /// Creates the file source for a scenario. For standard input and built-in scenarios, paths are
+    /// resolved against the current directory.
     pub(super) fn of(scenario: &Path) -> ScenarioFiles {
         let directory = scenario.parent().filter(|parent| !parent.as_os_str().is_empty());
         let directory = directory.unwrap_or(Path::new("."));
@@ -87,8 +91,11 @@ impl ScenarioFiles {
         self.has_read_outside.get()
     }
 
-    /// Returns the path that a name refers to. A redis.conf that was copied from a server keeps that server's paths, so
-    /// `/etc/redis/conf.d/a.conf` falls back to `conf.d/a.conf` and then `a.conf` in the scenario's directory.
+    /// Resolves a file name to a path.
+    ///
+    /// A redis.conf that was copied from a server still contains that server's paths. To support
+    /// this, `/etc/redis/conf.d/a.conf` falls back to `conf.d/a.conf` and then to `a.conf` in the
+    /// scenario's directory.
     fn locate(&self, name: &str) -> PathBuf {
         let literal = self.directory.join(name);
         if literal.exists() && !self.is_denied(&literal) {
@@ -126,8 +133,8 @@ impl FileSource for ScenarioFiles {
         if name.ends_with('/') {
             return Ok(entries(&path));
         }
-        // A pipe or a terminal would block forever.
-        if !fs::metadata(&path).map_err(|error| plain(&error))?.is_file() {
+        // Reading from a pipe or a terminal could block forever.
+        if !fs::metadata(&path).map_err(|error| os_message(&error))?.is_file() {
             return Err("not a regular file".to_owned());
         }
         if !self.contains(&path) {
@@ -136,7 +143,7 @@ impl FileSource for ScenarioFiles {
                 "reading {name}, which is outside the scenario's directory (`--deny-outside-files` forbids this)"
             ));
         }
-        read(&path).map_err(|error| plain(&error))
+        read(&path).map_err(|error| os_message(&error))
     }
 
     fn is_outside(&self, name: &str) -> bool {

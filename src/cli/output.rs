@@ -1,7 +1,8 @@
-//! Writes the user's files. Every command writes its results through this module.
+//! File output. Every command writes its results through this module.
 //!
-//! A path is checked before the work starts. The result goes to a temporary file that is renamed into place, so a failure
-//! leaves the old file intact. An existing file is replaced only by a result of the same kind, and never if it is an input.
+//! The output path is checked before the command starts its work. The result is written to a
+//! temporary file that is then renamed into place, so a failure leaves the old file intact. An
+//! existing file is only replaced by output of the same kind. Input files are never replaced.
 
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read as _, Seek as _, SeekFrom, Write};
@@ -12,15 +13,15 @@ use tempfile::NamedTempFile;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input;
 
-/// How much of each end of an existing file is read to recognise it.
+/// The number of bytes read from each end of an existing file to recognise its kind.
 const EXCERPT_BYTES: u64 = 4 << 10;
 
-/// A kind of result, such as a page or a snapshot.
+/// A kind of output file, such as a page or a snapshot.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct OutputKind {
     /// The noun for error messages: "exists and is not {name}".
     pub(super) name: &'static str,
-    /// Recognises a file of this kind by its beginning followed by its end.
+    /// Returns true if a file is of this kind, given its first and last few kilobytes.
     pub(super) matches: fn(&str) -> bool,
 }
 
@@ -30,9 +31,9 @@ pub(super) struct OutputFile {
     /// The path as the user wrote it.
     name: String,
     path: PathBuf,
-    /// A device or a pipe cannot be replaced, only written to.
+    /// True for a device or a pipe, which must be written to directly instead of being replaced.
     is_stream: bool,
-    has_earlier: bool,
+    has_previous: bool,
 }
 
 impl OutputFile {
@@ -44,7 +45,7 @@ impl OutputFile {
             name: name.clone(),
             path: path.to_owned(),
             is_stream,
-            has_earlier: false,
+            has_previous: false,
         };
         let existing = match fs::metadata(path) {
             Ok(existing) => existing,
@@ -65,21 +66,22 @@ impl OutputFile {
             Err(CliError::Usage(format!("{name} {why}"), hint))
         };
         if input::was_read(&path) {
-            return refused("is an input of this command, and would be lost");
+            return refused("is an input of this command and would be overwritten");
         }
-        // A rename would also replace a read-only file.
+        // Open the file for writing to check its permissions. A rename would succeed even if the
+        // file were read-only.
         let file = File::options().read(true).write(true).open(&path).map_err(failed)?;
         let excerpt = excerpt(&file, existing.len()).map_err(failed)?;
         if !excerpt.is_empty() && !(kind.matches)(&excerpt) {
             return refused(&format!("exists and is not {}", kind.name));
         }
         temporary(&path).map_err(failed)?;
-        Ok(OutputFile { path, has_earlier: !excerpt.is_empty(), ..new(false) })
+        Ok(OutputFile { path, has_previous: !excerpt.is_empty(), ..new(false) })
     }
 
     /// Returns true if writing would replace an earlier result.
-    pub(super) fn has_earlier(&self) -> bool {
-        self.has_earlier
+    pub(super) fn has_previous(&self) -> bool {
+        self.has_previous
     }
 
     pub(super) fn write(
@@ -94,7 +96,7 @@ impl OutputFile {
     }
 }
 
-/// Returns the beginning of a file followed by its end.
+/// Returns the first and last few kilobytes of a file, concatenated.
 fn excerpt(mut file: &File, length: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     file.take(EXCERPT_BYTES).read_to_end(&mut bytes)?;
@@ -103,7 +105,8 @@ fn excerpt(mut file: &File, length: u64) -> io::Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Replaces a file atomically, without the checks of [`OutputFile`]. For files in a directory that `sim` owns.
+/// Replaces a file atomically, without the checks of [`OutputFile`]. Use it only in directories
+/// that `sim` owns.
 pub(super) fn replace(
     path: &Path,
     write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
@@ -115,7 +118,7 @@ pub(super) fn replace(
     }
     match new.persist(path) {
         Ok(_) => Ok(()),
-        // A file that is bind-mounted into a container cannot be renamed over.
+        // Renaming fails if the target is bind-mounted into a container, so fall back to copying.
         Err(failure) if failure.error.kind() == io::ErrorKind::ResourceBusy => {
             fs::copy(failure.file.path(), path).map(drop)
         }
@@ -165,8 +168,8 @@ mod tests {
     const LISTS: OutputKind =
         OutputKind { name: "a list", matches: |text| text.starts_with("list") };
 
-    fn names(folder: &Path) -> Vec<String> {
-        let entries = fs::read_dir(folder).unwrap();
+    fn names(dir: &Path) -> Vec<String> {
+        let entries = fs::read_dir(dir).unwrap();
         let mut names: Vec<String> =
             entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
         names.sort();
@@ -174,9 +177,9 @@ mod tests {
     }
 
     #[test]
-    fn a_result_replaces_only_its_own_kind_and_only_when_it_is_complete() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a");
+    fn output_replaces_only_its_own_kind_atomically() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a");
         fs::write(&path, "list 1").unwrap();
         let output = OutputFile::at(&path, LISTS).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "list 1");
@@ -188,21 +191,21 @@ mod tests {
         assert_eq!(fs::read_to_string(&path).unwrap(), "list 1");
         output.write(|out| out.write_all(b"list 2")).unwrap();
         assert_eq!(fs::read_to_string(&path).unwrap(), "list 2");
-        assert_eq!(names(folder.path()), ["a"]);
+        assert_eq!(names(dir.path()), ["a"]);
 
         fs::write(&path, "masters = 3").unwrap();
         assert!(OutputFile::at(&path, LISTS).is_err(), "another kind");
-        assert!(OutputFile::at(folder.path(), LISTS).is_err(), "a directory");
+        assert!(OutputFile::at(dir.path(), LISTS).is_err(), "a directory");
         for path in ["b/c", "b/", "a/c", &"x".repeat(300)] {
-            assert!(OutputFile::at(&folder.path().join(path), LISTS).is_err(), "{path}");
+            assert!(OutputFile::at(&dir.path().join(path), LISTS).is_err(), "{path}");
         }
-        assert_eq!(names(folder.path()), ["a"]);
+        assert_eq!(names(dir.path()), ["a"]);
     }
 
     #[test]
     fn an_input_is_not_replaced_under_any_name() {
-        let folder = tempfile::tempdir().unwrap();
-        let [path, link] = ["a", "b"].map(|name| folder.path().join(name));
+        let dir = tempfile::tempdir().unwrap();
+        let [path, link] = ["a", "b"].map(|name| dir.path().join(name));
         fs::write(&path, "list").unwrap();
         fs::hard_link(&path, &link).unwrap();
         assert!(OutputFile::at(&path, LISTS).is_ok());
@@ -213,22 +216,22 @@ mod tests {
 
     #[test]
     fn a_file_is_recognised_by_its_end() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a");
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a");
         let kind = OutputKind { name: "a log", matches: |text| text.ends_with("end") };
         for length in [0, 4_095, 4_096, 100_000] {
             fs::write(&path, "x".repeat(length) + "end").unwrap();
-            assert!(OutputFile::at(&path, kind).unwrap().has_earlier(), "{length}");
+            assert!(OutputFile::at(&path, kind).unwrap().has_previous(), "{length}");
         }
     }
 
     #[test]
-    fn a_new_file_replaces_none() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("a");
+    fn create_does_not_overwrite() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a");
         create(&path, "1").unwrap();
         assert!(create(&path, "2").is_err());
         assert_eq!(fs::read_to_string(&path).unwrap(), "1");
-        assert_eq!(names(folder.path()), ["a"]);
+        assert_eq!(names(dir.path()), ["a"]);
     }
 }

@@ -1,54 +1,54 @@
-//! `sim page`: writes a page that shows a run, or two side by side.
+//! `sim page`: writes an HTML page that shows one run, or two side by side.
 
 use std::io;
 use std::path::Path;
 
 use crate::cli::args::PageArgs;
-use crate::cli::error::{CliError, CliResult, ExitStatus, show};
+use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
 use crate::cli::load::{load, load_changed, load_to_run, name};
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
-use crate::cli::progress::{Progress, Watched};
-use crate::page::{NODES_MAX, Played, Shown, html};
+use crate::cli::progress::{Progress, ProgressSink};
+use crate::page::{NODES_MAX, PageRun, RecordedRun, html};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::Silence;
 use sim_scenario::plan::Plan;
 
-/// Each page has this in its head.
+/// Pages are recognised by their title.
 const PAGES: OutputKind =
     OutputKind { name: "a page written by sim", matches: |text| text.contains("<title>sim") };
 
-/// A run that is to be shown.
-struct PageRun {
+/// A run to show on the page.
+struct LoadedRun {
     name: String,
     plan: Plan,
-    /// Whose shards are shown.
+    /// The nodes whose shards are shown.
     only: Vec<NodeNo>,
 }
 
 pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
-    let cues = cues(args)?;
+    let runs = load_runs(args)?;
     let output = OutputFile::at(&args.output, PAGES)?;
-    let played: Vec<Played<'_>> = cues.iter().map(play).collect();
-    let pairs = cues.iter().zip(&played);
-    let shown: Vec<Shown<'_>> =
-        pairs.clone().map(|(cue, played)| played.shown(&cue.name, &cue.only)).collect();
+    let played: Vec<RecordedRun<'_>> = runs.iter().map(play).collect();
+    let pairs = runs.iter().zip(&played);
+    let shown: Vec<PageRun<'_>> =
+        pairs.clone().map(|(run, played)| played.shown(&run.name, &run.only)).collect();
     output.write(|file| html(&shown, file))?;
-    let mut outcome = ExitStatus::Fine;
-    for (cue, Played { story, .. }) in pairs {
+    let mut outcome = ExitStatus::Success;
+    for (run, RecordedRun { story, .. }) in pairs {
         if let Some(failure) = &story.summary.failure {
-            show(err, &cue.plan, failure);
+            print_failure(err, &run.plan, failure);
         }
         outcome = outcome.max(story.summary.ending.into());
     }
     Ok(outcome)
 }
 
-/// Which runs the page is to show.
-fn cues(args: &PageArgs) -> CliResult<Vec<PageRun>> {
-    // The page does not tell where the file lies on this machine.
-    let called = |path: &Path| name(path.file_name().unwrap_or_default().as_ref());
-    let first = called(&args.scenario.file);
+/// Loads the scenario and, with `--beside`, the one to compare it with.
+fn load_runs(args: &PageArgs) -> CliResult<Vec<LoadedRun>> {
+    // Use only the file name, so that the page does not leak local paths.
+    let file_name = |path: &Path| name(path.file_name().unwrap_or_default().as_ref());
+    let first = file_name(&args.scenario.file);
     let plans = match args.beside.as_deref() {
         None => vec![(first, load_to_run(&args.scenario)?)],
         Some(change) if change.contains('=') && !Path::new(change).exists() => {
@@ -59,27 +59,28 @@ fn cues(args: &PageArgs) -> CliResult<Vec<PageRun>> {
         Some(file) => {
             let other = Path::new(file);
             let second = load(other, &args.scenario.overrides())?;
-            vec![(first, load_to_run(&args.scenario)?), (called(other), second)]
+            vec![(first, load_to_run(&args.scenario)?), (file_name(other), second)]
         }
     };
-    let cue = |(name, plan): (String, Plan)| -> CliResult<PageRun> {
-        Ok(PageRun { name, only: only(&args.nodes, &plan)?, plan })
+    let page_run = |(name, plan): (String, Plan)| -> CliResult<LoadedRun> {
+        Ok(LoadedRun { name, only: selected_nodes(&args.nodes, &plan)?, plan })
     };
-    plans.into_iter().map(cue).collect()
+    plans.into_iter().map(page_run).collect()
 }
 
-/// The nodes whose shards the user wants to see.
-fn only(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
+/// Resolves `--nodes`.
+fn selected_nodes(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     let nodes = named("--nodes", names, plan)?;
     if nodes.len() <= NODES_MAX {
         return Ok(nodes);
     }
-    let message = format!("a page shows {NODES_MAX} nodes at most, not {}", nodes.len());
-    let hint = "a node brings its whole shard with it: name one of each".to_owned();
+    let message =
+        format!("a page can show at most {NODES_MAX} nodes, but {} were selected", nodes.len());
+    let hint = "each node selects its whole shard, so name only one node per shard".to_owned();
     Err(CliError::Usage(message, hint))
 }
 
-fn play(cue: &PageRun) -> Played<'_> {
-    let progress = &Progress::of_run(&cue.plan, None);
-    Played::of(&cue.plan, &mut Watched { sink: Silence, progress })
+fn play(run: &LoadedRun) -> RecordedRun<'_> {
+    let progress = &Progress::of_run(&run.plan, None);
+    RecordedRun::of(&run.plan, &mut ProgressSink { sink: Silence, progress })
 }

@@ -1,9 +1,9 @@
-//! A line on the terminal that says how far something has got which takes long, and the only clock that is
-//! not simulated.
+//! A progress line on stderr for long-running commands, and a wall-clock stopwatch.
 //!
-//! The line comes when nothing was printed for a second, and goes when something is. A thread draws it:
-//! what takes long may be a single step of the simulator. What takes hours says in a file or a pipe, too, how far
-//! it has got: less and less often, so that a log stays short.
+//! The line appears after one second without output and is erased before anything else is printed.
+//! It is drawn by a separate thread, because a single simulation step can take a long time. When
+//! stderr is not a terminal, long-running commands log their progress at increasing intervals
+//! instead.
 
 use std::io::{self, IsTerminal as _, Write};
 use std::ops::ControlFlow;
@@ -16,21 +16,22 @@ use sim_runner::runner::record::{Record, Sink};
 use sim_scenario::plan::Plan;
 use sim_store::time::Time;
 
-/// How long nothing is printed before the line comes.
+/// The time without output after which the progress line appears.
 const QUIET: Duration = Duration::from_secs(1);
-/// When something is said for the first time where there is no terminal. The pauses double from then on.
+/// The delay before the first progress message when stderr is not a terminal. The interval doubles
+/// after each message.
 const FIRST_LINE: Duration = Duration::from_secs(10);
-/// The longest pause between two such lines.
+/// The maximum interval between progress messages in a log.
 const PAUSE_MAX: Duration = Duration::from_secs(600);
-/// How often the line changes.
+/// The interval at which the progress line is redrawn.
 const REFRESH: Duration = Duration::from_millis(250);
 
-/// Measures how long something takes on this machine.
+/// Measures wall-clock time.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Stopwatch(Instant);
 
 impl Stopwatch {
-    // Nothing that is measured here reaches a run.
+    // Wall-clock measurements are only reported and never affect a run.
     #[allow(clippy::disallowed_methods)]
     pub(super) fn start() -> Stopwatch {
         Stopwatch(Instant::now())
@@ -41,78 +42,81 @@ impl Stopwatch {
     }
 }
 
-/// The line, from the start of the work until this is dropped.
+/// A progress indicator that is active until it is dropped.
 pub(super) struct Progress {
-    /// How far it has got.
-    reached: Arc<AtomicU64>,
+    /// The amount of work done, in units chosen by the caller.
+    position: Arc<AtomicU64>,
     line: Arc<ProgressLine>,
-    /// Whether what is printed appears where the line is.
+    /// Whether stdout is also a terminal, in which case normal output can overwrite the progress
+    /// line.
     shares_terminal: bool,
     thread: Option<JoinHandle<()>>,
 }
 
-/// What the work and the thread that draws share.
+/// State shared between the worker and the drawing thread.
 struct ProgressLine {
     state: Mutex<ProgressState>,
-    /// The work is over.
+    /// Signalled when the work is finished.
     end: Condvar,
 }
 
 struct ProgressState {
     terminal: Box<dyn Write + Send>,
-    /// Since something was printed.
+    /// The time since the last output.
     quiet: Stopwatch,
-    /// How many characters of the line can be seen.
+    /// The number of characters currently on screen.
     shown: usize,
-    /// What was printed ends amid a line, on which there is no room for another.
-    amid_line: bool,
+    /// Whether the last output ended in the middle of a line. Drawing the progress line would
+    /// overwrite that text.
+    mid_line: bool,
     is_over: bool,
 }
 
 impl Progress {
-    /// Begins to watch. `words` says how far the work has got. Without a terminal nothing is shown.
-    pub(super) fn start(words: impl Fn(u64) -> String + Send + 'static) -> Progress {
+    /// Starts the indicator. `describe` formats the current position. Nothing is shown unless stderr
+    /// is a terminal.
+    pub(super) fn start(describe: impl Fn(u64) -> String + Send + 'static) -> Progress {
         let mut progress = Progress::on(Box::new(io::stderr()));
         progress.shares_terminal = io::stdout().is_terminal();
         if io::stderr().is_terminal() {
-            progress.draw(QUIET, words);
+            progress.draw(QUIET, describe);
         }
         progress
     }
 
-    /// Begins to watch a run, which ends at `until`, at its limit, or earlier.
+    /// Starts an indicator for a run. The run ends no later than `until` or the plan's time limit.
     pub(super) fn of_run(plan: &Plan, until: Option<Time>) -> Progress {
         let end = until.map_or(plan.header.limit.0, |until| until.0.min(plan.header.limit.0));
         Progress::start(move |now| virtual_time(now, end))
     }
 
-    /// The same for what may take hours: without a terminal there is a line now and then.
-    pub(super) fn start_logged(words: impl Fn(u64) -> String + Send + 'static) -> Progress {
+    /// Like [`Progress::start`], but logs occasional lines when stderr is not a terminal.
+    pub(super) fn start_logged(describe: impl Fn(u64) -> String + Send + 'static) -> Progress {
         if io::stderr().is_terminal() {
-            return Progress::start(words);
+            return Progress::start(describe);
         }
         let mut progress = Progress::on(Box::new(io::stderr()));
-        progress.log(FIRST_LINE, words);
+        progress.log(FIRST_LINE, describe);
         progress
     }
 
     fn on(terminal: Box<dyn Write + Send>) -> Progress {
         let quiet = Stopwatch::start();
-        let state = ProgressState { terminal, quiet, shown: 0, amid_line: false, is_over: false };
+        let state = ProgressState { terminal, quiet, shown: 0, mid_line: false, is_over: false };
         let line = Arc::new(ProgressLine { state: Mutex::new(state), end: Condvar::new() });
-        Progress { reached: Arc::default(), line, shares_terminal: true, thread: None }
+        Progress { position: Arc::default(), line, shares_terminal: true, thread: None }
     }
 
-    /// Lets a thread draw the line. Should there be none to be had, there is no line.
-    fn draw(&mut self, patience: Duration, words: impl Fn(u64) -> String + Send + 'static) {
-        let (line, reached, began) = (self.line.clone(), self.reached.clone(), Stopwatch::start());
+    /// Spawns the thread that draws the line. If spawning fails, no progress is shown.
+    fn draw(&mut self, delay: Duration, describe: impl Fn(u64) -> String + Send + 'static) {
+        let (line, reached, began) = (self.line.clone(), self.position.clone(), Stopwatch::start());
         let draw = move || {
             let mut state = line.lock();
             while !state.is_over {
-                let left = patience.saturating_sub(state.quiet.elapsed());
-                if left.is_zero() && !state.amid_line {
-                    let words = words(reached.load(Ordering::Relaxed));
-                    state.show(&format!("running for {} s: {words}", began.elapsed().as_secs()));
+                let left = delay.saturating_sub(state.quiet.elapsed());
+                if left.is_zero() && !state.mid_line {
+                    let text = describe(reached.load(Ordering::Relaxed));
+                    state.show(&format!("running for {} s: {text}", began.elapsed().as_secs()));
                 }
                 let pause = if left.is_zero() { REFRESH } else { left };
                 let woken = line.end.wait_timeout(state, pause);
@@ -122,18 +126,18 @@ impl Progress {
         self.thread = thread::Builder::new().spawn(draw).ok();
     }
 
-    /// Lets a thread write lines, after pauses that double.
-    fn log(&mut self, first: Duration, words: impl Fn(u64) -> String + Send + 'static) {
-        let (line, reached, began) = (self.line.clone(), self.reached.clone(), Stopwatch::start());
+    /// Spawns a thread that logs progress at exponentially increasing intervals.
+    fn log(&mut self, first: Duration, describe: impl Fn(u64) -> String + Send + 'static) {
+        let (line, reached, began) = (self.line.clone(), self.position.clone(), Stopwatch::start());
         let log = move || {
             let (mut state, mut pause) = (line.lock(), first);
             let mut next = first;
             while !state.is_over {
                 let left = next.saturating_sub(began.elapsed());
                 if left.is_zero() {
-                    let words = words(reached.load(Ordering::Relaxed));
-                    let line = format!("running for {} s: {words}", began.elapsed().as_secs());
-                    // Progress that cannot be shown is no failure.
+                    let text = describe(reached.load(Ordering::Relaxed));
+                    let line = format!("running for {} s: {text}", began.elapsed().as_secs());
+                    // Failing to show progress is not an error.
                     let _ = writeln!(state.terminal, "{line}");
                     next = began.elapsed() + pause;
                     pause = (pause * 2).min(PAUSE_MAX);
@@ -146,24 +150,24 @@ impl Progress {
         self.thread = thread::Builder::new().spawn(log).ok();
     }
 
-    /// Says how far the work has got.
-    pub(super) fn reach(&self, place: u64) {
-        self.reached.store(place, Ordering::Relaxed);
+    /// Sets the current position.
+    pub(super) fn set(&self, position: u64) {
+        self.position.store(position, Ordering::Relaxed);
     }
 
-    /// One more part of the work is done.
-    pub(super) fn one_more(&self) {
-        self.reached.fetch_add(1, Ordering::Relaxed);
+    /// Advances the position by one.
+    pub(super) fn increment(&self) {
+        self.position.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Takes the line away before something is printed to `out`.
-    pub(super) fn above<'a>(&'a self, out: &'a mut dyn Write) -> Above<'a> {
+    /// Returns a writer that erases the progress line before writing to `out`.
+    pub(super) fn above<'a>(&'a self, out: &'a mut dyn Write) -> ProgressWriter<'a> {
         let is_seen = self.thread.is_some() && self.shares_terminal;
-        Above { out, line: is_seen.then_some(&self.line) }
+        ProgressWriter { out, line: is_seen.then_some(&self.line) }
     }
 }
 
-/// How far a run has got, in microseconds.
+/// Formats the progress of a run. Both arguments are in microseconds.
 fn virtual_time(now: u64, end: u64) -> String {
     format!("{} of at most {} s of virtual time", now / 1_000_000, end.div_ceil(1_000_000))
 }
@@ -175,7 +179,7 @@ impl Drop for Progress {
         state.show("");
         drop(state);
         self.line.end.notify_all();
-        // A thread that has panicked has nothing left to draw.
+        // Ignore a panic in the drawing thread; it has already been reported.
         let _ = self.thread.take().map(JoinHandle::join);
     }
 }
@@ -187,35 +191,36 @@ impl ProgressLine {
 }
 
 impl ProgressState {
-    /// Writes over what is shown. Blanks do for every terminal.
+    /// Overwrites the progress line. Old text is erased with spaces, because not every terminal
+    /// supports escape codes.
     fn show(&mut self, text: &str) {
         if self.shown == 0 && text.is_empty() {
             return;
         }
         let blanks = " ".repeat(self.shown.saturating_sub(text.len()));
         let home = if text.is_empty() { "\r" } else { "" };
-        // Progress that cannot be shown is no failure.
+        // Failing to show progress is not an error.
         let whole = format!("\r{text}{blanks}{home}");
         let _ = self.terminal.write_all(whole.as_bytes()).and_then(|()| self.terminal.flush());
         self.shown = text.len();
     }
 }
 
-/// Prints above the line.
-pub(super) struct Above<'a> {
+/// A writer that erases the progress line before each write.
+pub(super) struct ProgressWriter<'a> {
     out: &'a mut dyn Write,
-    /// The line, if it is on the same terminal.
+    /// The progress line, if it is on the same terminal as `out`.
     line: Option<&'a ProgressLine>,
 }
 
-impl Write for Above<'_> {
+impl Write for ProgressWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let Some(line) = self.line else { return self.out.write(bytes) };
         let mut state = line.lock();
         state.show("");
         let written = self.out.write(bytes)?;
         if let Some(last) = bytes[..written].last() {
-            state.amid_line = *last != b'\n';
+            state.mid_line = *last != b'\n';
             state.quiet = Stopwatch::start();
         }
         Ok(written)
@@ -226,19 +231,19 @@ impl Write for Above<'_> {
     }
 }
 
-/// Passes records on, and the time that a run has reached to a line.
-pub(super) struct Watched<'a, S> {
+/// A sink that forwards records and reports virtual time to a progress indicator.
+pub(super) struct ProgressSink<'a, S> {
     pub(super) sink: S,
     pub(super) progress: &'a Progress,
 }
 
-impl<S: Sink> Sink for Watched<'_, S> {
+impl<S: Sink> Sink for ProgressSink<'_, S> {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         self.sink.record(record)
     }
 
     fn progress(&mut self, now: Time) {
-        self.progress.reach(now.0);
+        self.progress.set(now.0);
     }
 }
 
@@ -246,7 +251,7 @@ impl<S: Sink> Sink for Watched<'_, S> {
 mod tests {
     use super::*;
 
-    /// A terminal whose text can be read.
+    /// A fake terminal that records its output.
     #[derive(Clone, Default)]
     struct Screen(Arc<Mutex<Vec<u8>>>);
 
@@ -275,17 +280,17 @@ mod tests {
         }
     }
 
-    fn progress(screen: &Screen, patience: Duration) -> Progress {
+    fn progress(screen: &Screen, delay: Duration) -> Progress {
         let mut progress = Progress::on(Box::new(screen.clone()));
-        progress.draw(patience, |place| format!("{place} done"));
+        progress.draw(delay, |count| format!("{count} done"));
         progress
     }
 
     #[test]
-    fn the_line_comes_in_silence_and_goes_when_something_is_printed() {
+    fn line_appears_when_idle_and_is_erased_by_output() {
         let screen = Screen::default();
         let progress = progress(&screen, Duration::ZERO);
-        progress.one_more();
+        progress.increment();
         screen.wait_for("\rrunning for 0 s: 1 done");
         let mut out = screen.clone();
         writeln!(progress.above(&mut out), "hello").unwrap();
@@ -296,30 +301,30 @@ mod tests {
     }
 
     #[test]
-    fn a_run_says_when_it_ends_at_the_latest() {
+    fn run_progress_shows_the_time_limit() {
         assert_eq!(virtual_time(2_900_000, 5_000_001), "2 of at most 6 s of virtual time");
     }
 
     #[test]
-    fn without_a_terminal_lines_come_after_pauses_that_double() {
+    fn progress_is_logged_without_a_terminal() {
         let screen = Screen::default();
         let mut progress = Progress::on(Box::new(screen.clone()));
-        progress.log(Duration::from_millis(1), |place| format!("{place} done"));
-        progress.one_more();
+        progress.log(Duration::from_millis(1), |count| format!("{count} done"));
+        progress.increment();
         screen.wait_for("running for 0 s: 1 done\n");
         drop(progress);
         assert!(!screen.text().contains('\r'), "{:?}", screen.text());
     }
 
     #[test]
-    fn no_line_comes_amid_a_line_or_before_its_time() {
+    fn line_is_not_drawn_early_or_mid_line() {
         let screen = Screen::default();
         let mut out = screen.clone();
         let early = progress(&screen, Duration::from_secs(3_600));
         drop(early);
         let mut progress = Progress::on(Box::new(screen.clone()));
-        // Only a thread makes it share the terminal, so it starts with something on its line.
-        progress.line.lock().amid_line = true;
+        // Set the flag before the thread starts, or the thread could draw before the write below.
+        progress.line.lock().mid_line = true;
         progress.draw(Duration::ZERO, |_| "no room".to_owned());
         write!(progress.above(&mut out), "Can I?").unwrap();
         thread::sleep(REFRESH * 2);

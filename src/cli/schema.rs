@@ -1,4 +1,4 @@
-//! `sim schema`: the format of scenario files, for editors.
+//! `sim schema`: prints the JSON Schema of scenario files, for editors.
 
 use std::io;
 
@@ -7,5 +7,5 @@ use sim_scenario::schema::schema;
 
 pub(super) fn run(out: &mut dyn io::Write) -> CliResult {
     writeln!(out, "{:#}", schema())?;
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }

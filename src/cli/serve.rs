@@ -1,4 +1,4 @@
-//! `sim serve`: a virtual cluster for real clients.
+//! `sim serve`: serves a virtual cluster to real clients over TCP.
 
 mod imported;
 mod origin;
@@ -26,20 +26,20 @@ use sim_scenario::plan::Plan;
 use sim_tools::real::RealError;
 use sim_tools::verify::foreign_addresses;
 
-/// So often free ports are looked for. Another program may take them before they are opened.
+/// The number of attempts to find free ports. Retries are needed because another process may take a
+/// port before it is bound.
 const TRIES: usize = 10;
 
-/// Why a cluster was not served.
-enum Unserved {
-    /// Its ports cannot be opened.
-    Closed(ServerError),
-    /// Something else is wrong.
-    Wrong(CliError),
+/// An error while starting or serving the cluster.
+enum ServeError {
+    /// The ports could not be bound. With `--port 0`, this is retried.
+    Bind(ServerError),
+    Other(CliError),
 }
 
-impl<E: Into<CliError>> From<E> for Unserved {
-    fn from(error: E) -> Unserved {
-        Unserved::Wrong(error.into())
+impl<E: Into<CliError>> From<E> for ServeError {
+    fn from(error: E) -> ServeError {
+        ServeError::Other(error.into())
     }
 }
 
@@ -50,10 +50,10 @@ pub(super) fn run(args: &ServeArgs, err: &mut dyn io::Write) -> CliResult {
         tries += 1;
         match serve(args, &origin, err) {
             Ok(status) => return Ok(status),
-            Err(Unserved::Wrong(error)) => return Err(error),
-            Err(Unserved::Closed(ServerError::Port { .. }))
+            Err(ServeError::Other(error)) => return Err(error),
+            Err(ServeError::Bind(ServerError::Port { .. }))
                 if args.port == Some(0) && tries < TRIES => {}
-            Err(Unserved::Closed(error)) => return Err(refused(error)),
+            Err(ServeError::Bind(error)) => return Err(server_error(error)),
         }
     }
 }
@@ -62,7 +62,7 @@ fn serve(
     args: &ServeArgs,
     origin: &ScenarioOrigin,
     err: &mut dyn io::Write,
-) -> Result<ExitStatus, Unserved> {
+) -> Result<ExitStatus, ServeError> {
     let path = args.file.as_deref().unwrap_or_else(|| "session".as_ref());
     let (name, imported) = (load::name(path), ImportedFiles::new(ScenarioFiles::of(path)));
     let reload = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &imported);
@@ -71,51 +71,53 @@ fn serve(
     let session = begin().map_err(|rejected| origin.error(&rejected))?;
     imported.close();
     if args.speed != ServeSpeed::Real && session.plan().nodes.iter().any(|node| node.real) {
-        let message = "the clock of a real server cannot be made faster or slower".to_owned();
-        return Err(CliError::usage(message, "leave `--speed` out").into());
+        let message =
+            "`--speed` cannot be used with real servers, which run on the wall clock".to_owned();
+        return Err(CliError::usage(message, "remove `--speed`").into());
     }
     let virtual_nodes = session.plan().nodes.iter().filter(|node| !node.real);
     let nodes: Vec<SocketAddr> = virtual_nodes.map(|node| node.address).collect();
     if nodes.is_empty() {
-        let message = "there are only real servers, and no virtual node".to_owned();
-        return Err(CliError::usage(message, "add `[cluster]`, or a `[[node]]`").into());
+        let message = "the scenario has only real servers and no virtual nodes".to_owned();
+        return Err(CliError::usage(message, "add a `[cluster]` or `[[node]]` table").into());
     }
     let local = IpAddr::from([127, 0, 0, 1]);
     let control = SocketAddr::new(args.bind.unwrap_or(local), control_port(args, &nodes)?);
     let recording =
         args.save.as_deref().map(|path| OutputFile::at(path, RECORDINGS)).transpose()?;
-    allow_many_files();
+    raise_file_limit();
     let speed = match args.speed {
         ServeSpeed::Real => Speed::Real,
         ServeSpeed::Max => Speed::Max,
         ServeSpeed::Step => Speed::Step,
     };
     let server = LiveCluster::open_at(args.bind, session, &begin, control, speed);
-    let mut server = server.map_err(Unserved::Closed)?;
+    let mut server = server.map_err(ServeError::Bind)?;
     let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
     let first = SocketAddr::new(args.bind.unwrap_or(first.ip()), first.port());
     let command = args.command.split_first().map(|(program, words)| {
         let mut command = Command::new(program);
         command.args(words).env("SIM_PORT", control.port().to_string());
-        // What listens at all addresses is reached at this one, too.
+        // A listener on the wildcard address is also reachable through loopback.
         let ip = if first.ip().is_unspecified() { local } else { first.ip() };
         command.env("REDIS_URL", format!("redis://{}", SocketAddr::new(ip, first.port())));
         command
     });
     let announce = || {
-        // The cluster is of use even if stderr is closed.
+        // Keep serving even if stderr is closed.
         let _ = writeln!(err, "ready: {first} to {}, control at {}", last.port(), control.port());
     };
     let supervisor = Supervisor::start(command, announce).map_err(cannot_start)?;
     let served = server.serve_with(|| supervisor.control());
-    // The server is dropped after the save, so a command that is still running finds the ports closed.
+    // The server is dropped after the recording is saved. This closes the ports even if the command
+    // is still running.
     let (saved, exit_code) =
         supervisor.finish(move || recording.map_or(Ok(()), |file| save(&file, server.session())));
-    served.map_err(refused)?;
+    served.map_err(server_error)?;
     saved?;
     match exit_code {
-        Some(0) | None => Ok(ExitStatus::Fine),
-        Some(code) => Err(CliError::Ended(code).into()),
+        Some(0) | None => Ok(ExitStatus::Success),
+        Some(code) => Err(CliError::ChildExited(code).into()),
     }
 }
 
@@ -131,7 +133,7 @@ fn scenario(
         None => origin.file.clone(),
         Some(0) => {
             let count = u16::try_from(without_port()?.nodes.len()).unwrap_or(u16::MAX);
-            origin.at_port(free_port(count).map_err(|error| refused(error.into()))?)?
+            origin.at_port(free_port(count).map_err(|error| server_error(error.into()))?)?
         }
         Some(port) => origin.at_port(port)?,
     };
@@ -149,38 +151,44 @@ fn scenario(
 }
 
 fn cannot_start(error: RealError) -> CliError {
-    CliError::usage(error.to_string(), "the words after `--` are a command and its arguments")
+    CliError::usage(
+        error.to_string(),
+        "the arguments after `--` must be a command and its arguments",
+    )
 }
 
 fn control_port(args: &ServeArgs, nodes: &[SocketAddr]) -> CliResult<u16> {
     let first = nodes.iter().map(SocketAddr::port).min().unwrap_or(7_000);
     match args.control {
-        Some(0) => free_port(1).map_err(|error| refused(error.into())),
+        Some(0) => free_port(1).map_err(|error| server_error(error.into())),
         port => Ok(port.unwrap_or(first.saturating_sub(1))),
     }
 }
 
-/// Each client needs a file descriptor. How many a program has at first is less than what it may have.
-fn allow_many_files() {
+/// Raises the soft limit on open files to the hard limit, since each client needs a file
+/// descriptor.
+fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     let _ =
         setrlimit(Resource::Nofile, rustix::process::Rlimit { current: limit.maximum, ..limit });
 }
 
-fn refused(error: ServerError) -> CliError {
+fn server_error(error: ServerError) -> CliError {
     let hint = match &error {
-        ServerError::Port { .. } => "`--port N` takes others, `--port 0` free ones",
-        ServerError::Elsewhere(_) => {
-            "clients would go to another machine; give the nodes addresses of this one"
+        ServerError::Port { .. } => {
+            "choose other ports with `--port N`, or free ones with `--port 0`"
         }
-        ServerError::Exposed(_) => "`--bind 0.0.0.0` allows that",
-        ServerError::Shared(_) => "with `--bind` each node needs a port of its own",
+        ServerError::Elsewhere(_) => {
+            "clients would be redirected to another machine; give the nodes local addresses"
+        }
+        ServerError::Exposed(_) => "pass `--bind 0.0.0.0` to allow this",
+        ServerError::Shared(_) => "with `--bind`, each node needs its own port",
         ServerError::NotAllowed(_) | ServerError::System(_) => "",
     };
     CliError::usage(error.to_string(), hint)
 }
 
-/// The last step of every recorded session is this comment.
+/// Recorded sessions are recognised by their last step, which is always this comment.
 const RECORDINGS: OutputKind = OutputKind {
     name: "a recorded session",
     matches: |text| text.contains("# the end of the session"),

@@ -1,4 +1,4 @@
-//! `sim versions`: the versions that nodes can be, and the rules in which they differ.
+//! `sim versions`: lists the modelled versions and the rules in which they differ.
 
 use std::io;
 
@@ -6,9 +6,9 @@ use rayon::prelude::*;
 
 use crate::cli::args::{VersionsArgs, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::load::tell;
+use crate::cli::load::print_notes;
 use crate::cli::terminal::width;
-use crate::shipped::Shipped;
+use crate::shipped::BuiltIn;
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::runner::{self, Options};
 use sim_scenario::plan::Plan;
@@ -20,14 +20,10 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
     if args.weaknesses {
         return weaknesses(out);
     }
-    let asked = args.version.iter().map(|text| named(text)).collect::<Result<Vec<_>, _>>()?;
-    match asked[..] {
+    let requested = args.version.iter().map(|text| named(text)).collect::<Result<Vec<_>, _>>()?;
+    match requested[..] {
         [(name, version)] => {
-            writeln!(
-                out,
-                "{name} is {}. Its rules that Redis 6.2.3 does not have:",
-                version.title()
-            )?;
+            writeln!(out, "{name} is {}. Rules added since Redis 6.2.3:", version.title())?;
             write_rules(out, |rule| version.has(rule))?;
         }
         [one, other, ..] => {
@@ -41,47 +37,48 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
             for (name, version) in Version::ALL {
                 writeln!(out, "{name:<12}{}", version.title())?;
             }
-            writeln!(out, "\nRules that Redis 6.2.3 does not have:")?;
+            writeln!(out, "\nRules added since Redis 6.2.3:")?;
             write_rules(out, |_| true)?;
         }
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
-/// Which weaknesses each version has: a table with a line for each.
+/// Prints a table that shows which known weaknesses can be reproduced on each version.
 fn weaknesses(out: &mut dyn io::Write) -> CliResult {
     const WIDTH: usize = 36;
     let names = Version::ALL.map(|(name, _)| name);
     let heads = names.iter().map(|name| format!("  {name:<10}"));
     writeln!(out, "{:WIDTH$}{}", "", heads.collect::<String>().trim_end())?;
-    for shipped in Shipped::all().filter(|shipped| shipped.name().starts_with("found/")) {
+    for shipped in BuiltIn::all().filter(|shipped| shipped.name().starts_with("found/")) {
         let name = shipped.name();
-        let shows = |version: &&str| shows(&shipped, version);
-        let shown = names.par_iter().map(shows).collect::<Result<Vec<bool>, _>>()?;
-        let words = shown.iter().map(|shows| if *shows { "  alive     " } else { "  gone      " });
+        let check = |version: &&str| reproduces(&shipped, version);
+        let shown = names.par_iter().map(check).collect::<Result<Vec<bool>, _>>()?;
+        let words = shown.iter().map(|shows| if *shows { "  present   " } else { "  absent    " });
         let name = name.trim_start_matches("found/");
         writeln!(out, "{name:WIDTH$}{}", words.collect::<String>().trim_end())?;
         out.flush()?;
     }
-    Ok(ExitStatus::Fine)
+    Ok(ExitStatus::Success)
 }
 
-/// Whether a weakness shows on a version with any of a few seeds. Only the invariant that it breaks is asked for.
-fn shows(shipped: &Shipped, version: &str) -> CliResult<bool> {
+/// Returns true if the scenario for a weakness violates its invariant on `version`. Several seeds
+/// are tried.
+fn reproduces(shipped: &BuiltIn, version: &str) -> CliResult<bool> {
     const SEEDS: u64 = 5;
     let overrides = [version_key(version)];
     let plan = sim_scenario::load(&shipped.name(), shipped.text(), &overrides);
     let mut plan = plan.map_err(CliError::Rejected)?;
-    judge_by_invariants(&mut plan);
+    keep_only_invariant_checks(&mut plan);
     Ok((1..=SEEDS).any(|seed| {
         let options = Options { seed: Some(Seed(seed)), ..Options::default() };
         runner::run(&plan, &options, &mut Silence).summary.ending == Ending::Unexpected
     }))
 }
 
-/// Leaves out of a scenario what is expected of nodes, but not the invariants that have to hold: with other rules the same
-/// weakness may come to other figures.
-pub(super) fn judge_by_invariants(plan: &mut Plan) {
+/// Removes all assertions except invariant checks. The other assertions may not hold on a different
+/// version, where the same weakness can produce different epochs, roles or counts.
+pub(super) fn keep_only_invariant_checks(plan: &mut Plan) {
     plan.steps.retain(|planned| {
         !matches!(
             planned.step,
@@ -97,11 +94,11 @@ pub(super) fn judge_by_invariants(plan: &mut Plan) {
 pub(super) fn named(text: &str) -> CliResult<(&'static str, Version)> {
     let resolved =
         Version::resolve(text).map_err(|error| CliError::Usage(error.to_string(), error.hint()))?;
-    tell(resolved.note.as_slice());
+    print_notes(resolved.note.as_slice());
     Ok((resolved.name, resolved.version))
 }
 
-/// Those rules with their sentences, each line as wide as the terminal at most.
+/// Prints the selected rules and their descriptions, wrapped to the terminal width.
 fn write_rules(out: &mut dyn io::Write, is_wanted: impl Fn(Rule) -> bool) -> io::Result<()> {
     let wanted: Vec<Rule> = Rule::ALL.iter().copied().filter(|rule| is_wanted(*rule)).collect();
     if wanted.is_empty() {
@@ -109,7 +106,7 @@ fn write_rules(out: &mut dyn io::Write, is_wanted: impl Fn(Rule) -> bool) -> io:
     }
     for rule in wanted {
         writeln!(out, "  {} ({})", rule.name(), rule.versions_text())?;
-        write!(out, "{}", width().hanging("      ", rule.sentence()))?;
+        write!(out, "{}", width().hanging("      ", rule.description()))?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
-//! Real servers that are nodes of the virtual cluster: their connections with the others.
+//! Connects real servers to the virtual nodes of a mixed cluster.
 //!
-//! The bus port of each virtual node is a real port for them, and what a virtual node sends to one of them goes to its
-//! real port. Messages are cut out of the streams here; what they mean is decided elsewhere.
+//! Each virtual node gets a real bus port, and messages addressed to a real server are written to
+//! its socket. This module only frames the byte streams; the session interprets the messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -17,16 +17,16 @@ use crate::live::server::ServerError;
 use sim_engine::codec::{Replies, bus, write_reply};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
-use sim_engine::world::remote::{RemoteAct, RemoteEvent, RemoteLink};
+use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use sim_store::id::{Endpoint, NodeId};
 use sim_store::resp::Args;
 
-/// A server that sends or leaves unread so much is cut off.
+/// The maximum size of an input or output buffer. A server that exceeds it is disconnected.
 const UNREAD_MAX: usize = 64 << 20;
-/// So much is read from a server before others have their turn.
+/// The maximum number of bytes read from one server per turn of the event loop.
 const INPUT_TURN: usize = 1 << 20;
 
-/// The real servers, and their connections.
+/// The real servers in the cluster and their connections to virtual nodes.
 #[derive(Debug, Default)]
 pub(super) struct RealPeers {
     servers: Vec<(NodeNo, SocketAddr)>,
@@ -34,7 +34,7 @@ pub(super) struct RealPeers {
     ports: BTreeMap<Token, (NodeNo, RealPort)>,
     connections: BTreeMap<Token, PeerConnection>,
     tokens: BTreeMap<RemoteLink, Token>,
-    /// Connections on which more has come than was taken.
+    /// Connections that may still have data to read.
     unread: BTreeSet<Token>,
     outbound: OutboundCheck,
 }
@@ -47,17 +47,16 @@ struct PeerConnection {
     out: Vec<u8>,
 }
 
-/// Where a connection stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum PeerState {
-    /// It goes to the bus port of this node, and it is not known yet from which server.
+    /// Accepted on this node's bus port. The sender is unknown until its first packet arrives.
     Unknown(NodeNo),
-    /// The server has not accepted it yet.
+    /// Connecting to a real server.
     Dialling(RemoteLink),
     Open(RemoteLink),
 }
 
-/// What has come of a message that is not complete.
+/// The buffer for a partially received message.
 #[derive(Debug)]
 enum StreamIn {
     Packets(Vec<u8>),
@@ -65,7 +64,8 @@ enum StreamIn {
 }
 
 impl StreamIn {
-    /// Takes bytes, and cuts the messages out that are complete. False if they are none.
+    /// Buffers `bytes` and moves complete messages to `messages`. Returns false if the stream is
+    /// malformed.
     fn push(&mut self, bytes: &[u8], messages: &mut Vec<Vec<u8>>) -> bool {
         match self {
             StreamIn::Packets(buffer) => {
@@ -118,10 +118,10 @@ impl PeerConnection {
         }
     }
 
-    /// Reads messages that are there. Says whether there may be more.
+    /// Reads the available messages. Returns true if the socket may have more data.
     ///
     /// # Errors
-    /// If the connection is over.
+    /// Returns an error if the connection is closed or the stream is malformed.
     fn read(&mut self, messages: &mut Vec<Vec<u8>>) -> io::Result<bool> {
         let (mut buffer, mut taken) = ([0; 16 << 10], 0);
         while taken < INPUT_TURN {
@@ -137,7 +137,8 @@ impl PeerConnection {
         Ok(true)
     }
 
-    /// Writes what the server takes. Says whether the connection goes on.
+    /// Flushes as much output as the socket accepts. Returns false if the connection should be
+    /// closed.
     fn write(&mut self) -> bool {
         while !self.out.is_empty() {
             match self.stream.write(&self.out) {
@@ -153,17 +154,20 @@ impl PeerConnection {
 }
 
 impl RealPeers {
-    /// The real servers of a session. Ports get tokens from `first` on.
+    /// Collects the real servers of a session. Bus ports are assigned poll tokens starting at
+    /// `first`.
     pub(super) fn of(session: &LiveSession<'_>, first: usize) -> RealPeers {
         let nodes = || (0..).map(NodeNo).zip(&session.plan().nodes);
-        let servers: Vec<(NodeNo, SocketAddr)> =
-            nodes().filter(|(_, its)| its.real).map(|(node, its)| (node, its.address)).collect();
+        let servers: Vec<(NodeNo, SocketAddr)> = nodes()
+            .filter(|(_, planned)| planned.real)
+            .map(|(node, planned)| (node, planned.address))
+            .collect();
         let mut ports = BTreeMap::new();
         if !servers.is_empty() {
-            for (token, (node, its)) in (first..).map(Token).zip(nodes()) {
-                let port = its.address.port().saturating_add(Endpoint::BUS_PORT_OFFSET);
-                let address = SocketAddr::new(its.address.ip(), port);
-                if !its.real {
+            for (token, (node, planned)) in (first..).map(Token).zip(nodes()) {
+                let port = planned.address.port().saturating_add(Endpoint::BUS_PORT_OFFSET);
+                let address = SocketAddr::new(planned.address.ip(), port);
+                if !planned.real {
                     ports.insert(token, (node, RealPort::closed(address, token)));
                 }
             }
@@ -176,26 +180,28 @@ impl RealPeers {
         self.servers.is_empty()
     }
 
-    /// Whether a node is a real server.
+    /// Returns true if `node` is a real server.
     pub(super) fn has(&self, node: NodeNo) -> bool {
         self.servers.iter().any(|(server, _)| *server == node)
     }
 
-    /// Why a command of a client cannot be done that a virtual node would do, if it cannot.
+    /// Returns an error message if `command` would make a virtual node replicate a real server,
+    /// which is not modelled.
     pub(super) fn refusal(&self, session: &LiveSession<'_>, command: &Args) -> Option<String> {
         let [cluster, replicate, master] = command.as_slice() else { return None };
-        let is_asked = cluster.eq_ignore_ascii_case(b"cluster")
+        let is_replicate = cluster.eq_ignore_ascii_case(b"cluster")
             && replicate.eq_ignore_ascii_case(b"replicate");
-        if !is_asked {
+        if !is_replicate {
             return None;
         }
         let master = NodeId::from_argument(master)?;
-        let is_it = |(node, _): &&(NodeNo, SocketAddr)| session.id_of_server(*node) == Some(master);
-        let (_, address) = self.servers.iter().find(is_it)?;
-        Some(format!("{address} is a real server, and replication from one is not modelled"))
+        let is_target =
+            |(node, _): &&(NodeNo, SocketAddr)| session.id_of_server(*node) == Some(master);
+        let (_, address) = self.servers.iter().find(is_target)?;
+        Some(format!("{address} is a real server, and replicating from one is not modelled"))
     }
 
-    /// Lets the bus ports be as those of the virtual nodes are.
+    /// Updates each real bus port to match the state of its virtual node.
     pub(super) fn set_ports(
         &mut self,
         session: &LiveSession<'_>,
@@ -213,7 +219,7 @@ impl RealPeers {
         Ok(())
     }
 
-    /// Something can be accepted, read or written. Says whether the token is one of these.
+    /// Handles a readiness event. Returns false if the token does not belong to a real server.
     pub(super) fn handle(
         &mut self,
         token: Token,
@@ -222,49 +228,49 @@ impl RealPeers {
         next_token: &mut usize,
     ) -> io::Result<bool> {
         if session.is_in_step() {
-            // Time jumps in a step, so real servers are handled after it.
+            // Defer reads from real servers while a step is fast-forwarding virtual time.
             let is_peer = self.ports.contains_key(&token) || self.connections.contains_key(&token);
             self.unread.extend(is_peer.then_some(token));
             return Ok(is_peer);
         }
         if let Some((node, port)) = self.ports.get(&token) {
             while let Some(Ok((stream, _))) = port.listener().map(TcpListener::accept) {
-                let its = PeerConnection::new(stream, PeerState::Unknown(*node), true);
-                register(its, next_token, registry, &mut self.connections)?;
+                let connection = PeerConnection::new(stream, PeerState::Unknown(*node), true);
+                register(connection, next_token, registry, &mut self.connections)?;
             }
             return Ok(true);
         }
-        let Some(its) = self.connections.get_mut(&token) else { return Ok(false) };
-        if let PeerState::Dialling(link) = its.state {
-            let is_refused = !matches!(its.stream.take_error(), Ok(None));
-            match its.stream.peer_addr() {
+        let Some(connection) = self.connections.get_mut(&token) else { return Ok(false) };
+        if let PeerState::Dialling(link) = connection.state {
+            let is_refused = !matches!(connection.stream.take_error(), Ok(None));
+            match connection.stream.peer_addr() {
                 _ if is_refused => {
                     self.end(token, session, registry);
                     return Ok(true);
                 }
                 Ok(_) => {
-                    its.state = PeerState::Open(link);
-                    session.act_as_server(link, RemoteAct::Accept);
+                    connection.state = PeerState::Open(link);
+                    session.act_as_server(link, RemoteAction::Accept);
                 }
                 Err(_) => return Ok(true),
             }
         }
         let mut messages = Vec::new();
-        let is_unread = its.read(&mut messages);
-        let mut goes_on = its.write();
-        let is_bus = its.is_bus();
+        let has_more = connection.read(&mut messages);
+        let mut is_open = connection.write();
+        let is_bus = connection.is_bus();
         for message in messages {
             if is_bus {
                 self.outbound.learn(&message);
             }
             match self.link_of(token, &message, session) {
-                Some(link) => session.act_as_server(link, RemoteAct::Say(message)),
-                None => goes_on = false,
+                Some(link) => session.act_as_server(link, RemoteAction::Say(message)),
+                None => is_open = false,
             }
         }
-        match is_unread {
-            Ok(is_unread) if goes_on => {
-                if is_unread {
+        match has_more {
+            Ok(has_more) if is_open => {
+                if has_more {
                     self.unread.insert(token);
                 }
             }
@@ -273,8 +279,8 @@ impl RealPeers {
         Ok(true)
     }
 
-    /// Reads on where more has come than was taken.
-    pub(super) fn read_the_rest(
+    /// Resumes reading from connections that reached their per-turn limit.
+    pub(super) fn resume_reads(
         &mut self,
         session: &mut LiveSession<'_>,
         registry: &Registry,
@@ -286,57 +292,60 @@ impl RealPeers {
         Ok(())
     }
 
-    /// Whether more has come than was taken.
+    /// Returns true if any connection may still have data to read.
     pub(super) fn has_unread(&self) -> bool {
         !self.unread.is_empty()
     }
 
-    /// The connection that a message came on. It is opened in the cluster when the first one says from which server it is.
+    /// Returns the simulated link for a connection. The link is opened when the first packet
+    /// arrives, because the sender is unknown until then.
     fn link_of(
         &mut self,
         token: Token,
         message: &[u8],
         session: &mut LiveSession<'_>,
     ) -> Option<RemoteLink> {
-        let its = self.connections.get_mut(&token)?;
-        let PeerState::Unknown(node) = its.state else { return its.link() };
+        let connection = self.connections.get_mut(&token)?;
+        let PeerState::Unknown(node) = connection.state else { return connection.link() };
         let port = bus::sender_port(message)?;
         let (_, from) = self.servers.iter().find(|(_, server)| server.port() == port)?;
         let mut to = session.plan().nodes[node.index()].address;
         to.set_port(to.port().saturating_add(Endpoint::BUS_PORT_OFFSET));
         let link = session.connect_as_server(*from, to);
-        its.state = PeerState::Open(link);
+        connection.state = PeerState::Open(link);
         self.tokens.insert(link, token);
         Some(link)
     }
 
-    /// Passes on what virtual nodes have sent to real servers.
-    pub(super) fn pass_on(
+    /// Forwards the output of virtual nodes to the real servers.
+    pub(super) fn forward(
         &mut self,
         session: &mut LiveSession<'_>,
         registry: &Registry,
         next_token: &mut usize,
     ) -> Result<(), ServerError> {
-        while let Some((link, event)) = session.heard_by_server() {
+        while let Some((link, event)) = session.take_server_event() {
             match event {
                 RemoteEvent::Dialled(to) => match TcpStream::connect(to) {
                     Ok(stream) => {
                         let is_bus = !self.servers.iter().any(|(_, server)| *server == to);
-                        let its = PeerConnection::new(stream, PeerState::Dialling(link), is_bus);
-                        let token = register(its, next_token, registry, &mut self.connections)?;
+                        let connection =
+                            PeerConnection::new(stream, PeerState::Dialling(link), is_bus);
+                        let token =
+                            register(connection, next_token, registry, &mut self.connections)?;
                         self.tokens.insert(link, token);
                     }
-                    Err(_) => session.act_as_server(link, RemoteAct::Close),
+                    Err(_) => session.act_as_server(link, RemoteAction::Close),
                 },
                 RemoteEvent::Said(bytes) => {
                     let Some(&token) = self.tokens.get(&link) else { continue };
-                    let Some(its) = self.connections.get_mut(&token) else { continue };
-                    match its.is_bus() {
+                    let Some(connection) = self.connections.get_mut(&token) else { continue };
+                    match connection.is_bus() {
                         true => self.outbound.packet(&bytes)?,
                         false => self.outbound.command(&bytes)?,
                     }
-                    its.out.extend_from_slice(&bytes);
-                    if !its.write() {
+                    connection.out.extend_from_slice(&bytes);
+                    if !connection.write() {
                         self.end(token, session, registry);
                     }
                 }
@@ -350,23 +359,23 @@ impl RealPeers {
         Ok(())
     }
 
-    /// A real server has closed or refused a connection.
+    /// Closes the simulated link after a real server has closed or refused a connection.
     fn end(&mut self, token: Token, session: &mut LiveSession<'_>, registry: &Registry) {
         if let Some(link) = self.connections.get(&token).and_then(PeerConnection::link) {
             self.tokens.remove(&link);
-            session.act_as_server(link, RemoteAct::Close);
+            session.act_as_server(link, RemoteAction::Close);
         }
         self.forget(token, registry);
     }
 
     fn forget(&mut self, token: Token, registry: &Registry) {
-        if let Some(mut its) = self.connections.remove(&token) {
-            // What is closed right after this is not polled any more in any case.
-            let _ = registry.deregister(&mut its.stream);
+        if let Some(mut connection) = self.connections.remove(&token) {
+            // Closing the socket deregisters it anyway.
+            let _ = registry.deregister(&mut connection.stream);
         }
     }
 
-    /// All connections end, as the session does.
+    /// Drops all connections when the session is reset.
     pub(super) fn reset(&mut self) {
         self.connections.clear();
         self.tokens.clear();
@@ -375,14 +384,14 @@ impl RealPeers {
 }
 
 fn register(
-    mut its: PeerConnection,
+    mut connection: PeerConnection,
     next_token: &mut usize,
     registry: &Registry,
     connections: &mut BTreeMap<Token, PeerConnection>,
 ) -> io::Result<Token> {
     let token = Token(*next_token);
     *next_token += 1;
-    registry.register(&mut its.stream, token, Interest::READABLE | Interest::WRITABLE)?;
-    connections.insert(token, its);
+    registry.register(&mut connection.stream, token, Interest::READABLE | Interest::WRITABLE)?;
+    connections.insert(token, connection);
     Ok(token)
 }

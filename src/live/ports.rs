@@ -1,4 +1,4 @@
-//! Real ports that are as the ports of virtual nodes are: open, refusing, or silent.
+//! Real TCP ports that mirror the state of a virtual node: open, refusing or unreachable.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener as StdListener};
@@ -7,77 +7,76 @@ use mio::net::TcpListener;
 use mio::{Interest, Registry, Token};
 use socket2::{Domain, Protocol, Socket, Type};
 
-/// How the port of a node behaves.
+/// How a node's port responds to connection attempts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PortState {
     /// Connections are accepted.
     Open,
-    /// No process listens: connections are refused.
+    /// The process is down, so connections are refused.
     Refusing,
-    /// The machine is gone: nothing answers.
+    /// The host is unreachable, so connection attempts time out.
     Silent,
 }
 
-/// A real port.
 #[derive(Debug)]
 pub(super) struct RealPort {
     pub(super) address: SocketAddr,
     token: Token,
-    is: PortIs,
+    socket: PortSocket,
 }
 
 #[derive(Debug)]
-enum PortIs {
+enum PortSocket {
     Open(TcpListener),
     Closed,
-    /// The queue of the listener is full, so the kernel drops what asks for a connection.
-    Full(#[expect(dead_code, reason = "they keep the port as it is")] [Socket; 2]),
+    /// A listener with a full accept queue, which makes the kernel drop further SYNs.
+    Full(#[expect(dead_code, reason = "the sockets only need to stay open")] [Socket; 2]),
 }
 
 impl RealPort {
     pub(super) fn closed(address: SocketAddr, token: Token) -> RealPort {
-        RealPort { address, token, is: PortIs::Closed }
+        RealPort { address, token, socket: PortSocket::Closed }
     }
 
-    /// Lets the port behave like this from now on.
+    /// Changes how the port responds.
     ///
     /// # Errors
-    /// If another program has it.
+    /// Returns an error if another process has bound the port.
     pub(super) fn set(&mut self, state: PortState, registry: &Registry) -> io::Result<()> {
-        let is_so = match &self.is {
-            PortIs::Open(_) => state == PortState::Open,
-            PortIs::Closed => state == PortState::Refusing,
-            PortIs::Full(_) => state == PortState::Silent,
+        let is_unchanged = match &self.socket {
+            PortSocket::Open(_) => state == PortState::Open,
+            PortSocket::Closed => state == PortState::Refusing,
+            PortSocket::Full(_) => state == PortState::Silent,
         };
-        if is_so {
+        if is_unchanged {
             return Ok(());
         }
-        if let PortIs::Open(listener) = &mut self.is {
+        if let PortSocket::Open(listener) = &mut self.socket {
             registry.deregister(listener)?;
         }
-        self.is = PortIs::Closed;
-        self.is = match state {
-            PortState::Refusing => PortIs::Closed,
-            PortState::Silent => PortIs::Full(full(self.address)?),
+        self.socket = PortSocket::Closed;
+        self.socket = match state {
+            PortState::Refusing => PortSocket::Closed,
+            PortState::Silent => PortSocket::Full(saturated_listener(self.address)?),
             PortState::Open => {
                 let mut listener = TcpListener::bind(self.address)?;
                 registry.register(&mut listener, self.token, Interest::READABLE)?;
-                PortIs::Open(listener)
+                PortSocket::Open(listener)
             }
         };
         Ok(())
     }
 
     pub(super) fn listener(&self) -> Option<&TcpListener> {
-        match &self.is {
-            PortIs::Open(listener) => Some(listener),
+        match &self.socket {
+            PortSocket::Open(listener) => Some(listener),
             _ => None,
         }
     }
 }
 
-/// A listener with room for one connection, and that connection.
-fn full(address: SocketAddr) -> io::Result<[Socket; 2]> {
+/// Creates a listener with the smallest backlog, and a connection that fills it.
+fn saturated_listener(address: SocketAddr) -> io::Result<[Socket; 2]> {
     let socket = || Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP));
     let (listener, plug) = (socket()?, socket()?);
     listener.set_reuse_address(true)?;
@@ -87,22 +86,23 @@ fn full(address: SocketAddr) -> io::Result<[Socket; 2]> {
     Ok([listener, plug])
 }
 
-/// The first of so many ports in a row that are free now, with one before them for control.
+/// Returns the first of `count` consecutive free ports. The port below it is also free, for use as
+/// the control port.
 ///
 /// # Errors
-/// If there are none.
+/// Returns an error if no such range is found.
 pub fn free_port(count: u16) -> io::Result<u16> {
     const TRIES: usize = 100;
     let is_free = |port: u16| StdListener::bind(("127.0.0.1", port)).is_ok();
     for _ in 0..TRIES {
-        // The kernel gives away ports from the upper half; those below are seldom in use.
+        // Pick from below the ephemeral range, where ports are rarely in use.
         let seed = StdListener::bind(("127.0.0.1", 0))?.local_addr()?.port();
         let first = 10_000 + seed % 12_000;
         if (first - 1..first + count).all(is_free) {
             return Ok(first);
         }
     }
-    Err(io::Error::new(io::ErrorKind::AddrInUse, "no free ports in a row"))
+    Err(io::Error::new(io::ErrorKind::AddrInUse, "no consecutive free ports"))
 }
 
 #[cfg(test)]
@@ -113,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_port_accepts_refuses_or_says_nothing() {
+    fn port_accepts_refuses_or_times_out() {
         let address = SocketAddr::from(([127, 0, 0, 1], free_port(1).unwrap()));
         let poll = mio::Poll::new().unwrap();
         let mut port = RealPort::closed(address, Token(1));

@@ -1,6 +1,6 @@
-//! The loop: time passes, clients are read, replies are written.
+//! The event loop of `sim serve`: advances virtual time, reads requests and writes replies.
 
-mod answers;
+mod commands;
 mod requests;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use crate::live::peers::RealPeers;
 use crate::live::ports::{PortState, RealPort};
 use crate::live::server::requests::{ControlQueue, ControlRequest};
 use sim_engine::network::NodeNo;
-use sim_engine::stage::external::ClientAct;
+use sim_engine::stage::external::ClientAction;
 use sim_engine::world::{ClientEvent, ProcessStatus};
 use sim_runner::runner::session::SessionCondition;
 use sim_scenario::diagnostic::Rejected;
@@ -30,16 +30,17 @@ use sim_store::resp3::Frame;
 use sim_store::time::{Span, Time};
 use sim_tools::real::allowlist::NotAllowed;
 
-/// Virtual time may be so far ahead of the wall while a client waits for a reply.
+/// How far virtual time may run ahead of the wall clock while a client waits for a reply.
 const LEAD: Span = Span::millis(5);
-/// No client notices what happens in between while none waits: the world is looked after so often.
+/// The poll timeout when no client is waiting. The simulation may fall behind by this much, which
+/// is harmless because no client can observe it between polls.
 const IDLE: Duration = Duration::from_millis(100);
-/// A real server in the cluster is answered within this time. It is also the most that passes before what it has said
-/// is looked at.
+/// The maximum amount of virtual time to simulate between polls when the cluster includes real
+/// servers. This limits the latency that those servers see.
 const PEERS: Span = Span::millis(20);
-/// How often conditions are looked at that a client watches.
+/// The interval at which watched conditions are evaluated.
 const WATCHES: Duration = Duration::from_millis(5);
-/// A control connection is not read while it has this many requests without a reply.
+/// The server stops reading from a control connection that has this many unanswered requests.
 const PIPELINE_MAX: usize = 1_024;
 const CONTROL: Token = Token(0);
 
@@ -48,59 +49,54 @@ const CONTROL: Token = Token(0);
 pub enum ServeControl {
     /// Keep serving.
     Continue,
-    /// Keep serving, but cancel the running step if it only waits.
+    /// Keep serving, but cancel the running step if it is a wait.
     CancelWait,
-    /// Interrupt any step and return.
+    /// Stop serving, even if a step is running.
     Stop,
 }
 
-/// Why a cluster cannot be served.
+/// An error that prevents a cluster from being served.
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
-    /// A port cannot be had.
-    #[error("port {} of {} cannot be opened: {source}", .address.port(), .address.ip())]
-    Port {
-        /// The port.
-        address: SocketAddr,
-        /// Why.
-        source: io::Error,
-    },
-    /// A node is not on this machine.
-    #[error("the node {0} has no address of this machine")]
+    /// A port could not be bound.
+    #[error("cannot listen on port {} of {}: {source}", .address.port(), .address.ip())]
+    Port { address: SocketAddr, source: io::Error },
+    /// A node's address does not belong to this machine.
+    #[error("node {0} does not have a local address")]
     Elsewhere(SocketAddr),
-    /// Other machines could reach a node, which nothing has allowed.
-    #[error("the node {0} can be reached by other machines")]
+    /// A node would be reachable from other machines, and `--bind` was not given.
+    #[error("node {0} would be reachable from other machines")]
     Exposed(SocketAddr),
-    /// Two nodes would listen at the same address.
-    #[error("two nodes have the port {0}")]
+    /// Two nodes would listen on the same address.
+    #[error("two nodes use port {0}")]
     Shared(u16),
-    /// A virtual node was about to send a real server something that is not allowed.
+    /// A virtual node tried to send a disallowed message to a real server.
     #[error("{0}: {reason}", reason = .0.reason)]
     NotAllowed(#[from] NotAllowed),
-    /// The system refuses something.
+    /// A system call failed.
     #[error(transparent)]
     System(#[from] io::Error),
 }
 
-/// What a connection belongs to.
+/// The kind of peer on a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum OtherEnd {
+enum ConnectionKind {
     Control,
-    /// A client of the cluster, by its number there.
+    /// A client of the cluster, with its ID in the session.
     Client(u32),
 }
 
-/// Something that is watched on the control port.
+/// A pending `SIM WATCH` command, or a `wait` step that runs in real time.
 #[derive(Debug)]
-struct WatchedUntil {
+struct PendingWatch {
     connection: Token,
-    /// What it is, and how it was said. If there is none, only time is to pass.
+    /// The condition and its source text, or `None` for a plain delay.
     condition: Option<(SessionCondition, String)>,
     since: Time,
     until: Option<Time>,
 }
 
-/// A virtual cluster behind real ports.
+/// A virtual cluster that is served on real TCP ports.
 pub struct LiveCluster<'a> {
     session: LiveSession<'a>,
     begin: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
@@ -111,30 +107,30 @@ pub struct LiveCluster<'a> {
     ports: Vec<RealPort>,
     control: TcpListener,
     peers: RealPeers,
-    connections: BTreeMap<Token, (OtherEnd, RealConnection)>,
+    connections: BTreeMap<Token, (ConnectionKind, RealConnection)>,
     clients: BTreeMap<u32, Token>,
     next_token: usize,
-    /// Connections that have something to write, or are to be closed.
+    /// Connections that need to be flushed or closed.
     touched: Vec<Token>,
-    /// Ports at which connections wait that could not be accepted.
+    /// Listeners whose last `accept` failed and must be retried.
     unaccepted: BTreeSet<Token>,
-    /// Connections that had more to say than was taken.
+    /// Connections that may still have data to read.
     unread: BTreeSet<Token>,
-    /// How many replies clients wait for.
+    /// The total number of replies that clients are waiting for.
     awaited: usize,
-    watches: Vec<WatchedUntil>,
+    watches: Vec<PendingWatch>,
     queue: ControlQueue,
     buffer: Vec<u8>,
-    /// Room for the commands of one connection.
+    /// A reusable buffer for the commands read from one connection.
     commands: Vec<Args>,
     is_over: bool,
 }
 
 impl<'a> LiveCluster<'a> {
-    /// Opens the ports of a cluster. `begin` begins the session, now and for each `SIM RESET`.
+    /// Opens the ports of a cluster. `begin` creates a fresh session for each `SIM RESET`.
     ///
     /// # Errors
-    /// If a port cannot be had.
+    /// Returns an error if a port cannot be bound.
     pub fn open(
         session: LiveSession<'a>,
         begin: &'a dyn Fn() -> Result<LiveSession<'a>, Box<Rejected>>,
@@ -144,11 +140,11 @@ impl<'a> LiveCluster<'a> {
         LiveCluster::open_at(None, session, begin, control, speed)
     }
 
-    /// The same with all nodes at one address of this machine, each at its own port. Without it nodes listen where they
-    /// are in the cluster, which has to be an address that no other machine can reach.
+    /// Like [`LiveCluster::open`], but every node listens on `bind`, each on its own port. If
+    /// `bind` is `None`, nodes listen on their cluster addresses, which must be loopback addresses.
     ///
     /// # Errors
-    /// If a port cannot be had.
+    /// Returns an error if an address is not allowed or a port cannot be bound.
     pub fn open_at(
         bind: Option<IpAddr>,
         session: LiveSession<'a>,
@@ -166,8 +162,9 @@ impl<'a> LiveCluster<'a> {
             let port = node.address.port();
             let is_local = node.address.ip().is_loopback();
             let address = match bind {
-                // Clients go where nodes say that they are, which must not be another machine.
-                Some(_) if !is_local && !is_mine(node.address.ip()) => {
+                // Clients follow redirections to the announced address, so it must belong to this
+                // machine.
+                Some(_) if !is_local && !is_local_address(node.address.ip()) => {
                     return Err(ServerError::Elsewhere(node.address));
                 }
                 Some(_) if !taken.insert(port) => return Err(ServerError::Shared(port)),
@@ -179,7 +176,7 @@ impl<'a> LiveCluster<'a> {
         });
         let ports = ports.collect::<Result<Vec<RealPort>, ServerError>>()?;
         let peers = RealPeers::of(&session, ports.len() + 1);
-        #[expect(clippy::disallowed_methods, reason = "real clients live in real time")]
+        #[expect(clippy::disallowed_methods, reason = "real clients run on the wall clock")]
         let launched = Instant::now();
         let mut server = LiveCluster {
             began: session.now(),
@@ -209,63 +206,68 @@ impl<'a> LiveCluster<'a> {
         Ok(server)
     }
 
-    /// The session as it is now.
+    /// Returns the current session.
     #[must_use]
     pub fn session(&self) -> &LiveSession<'a> {
         &self.session
     }
 
-    /// Serves clients until the control port says that it is over, or `goes_on` does.
+    /// Serves clients until `SIM SHUTDOWN`, or until `should_continue` returns false.
     ///
     /// # Errors
-    /// If the system refuses something.
-    pub fn serve(&mut self, mut goes_on: impl FnMut() -> bool) -> Result<(), ServerError> {
-        self.serve_with(|| if goes_on() { ServeControl::Continue } else { ServeControl::Stop })
+    /// Returns an error if a system call fails.
+    pub fn serve(&mut self, mut should_continue: impl FnMut() -> bool) -> Result<(), ServerError> {
+        self.serve_with(
+            || if should_continue() { ServeControl::Continue } else { ServeControl::Stop },
+        )
     }
 
     /// Serves clients until `SIM SHUTDOWN`, or until `control` returns [`ServeControl::Stop`]. `control` is also called
     /// every few milliseconds during a long step.
     ///
     /// # Errors
-    /// If a system call fails, or if a real server would receive something that is not allowed.
+    /// Returns an error if a system call fails, or if a virtual node tries to send a disallowed
+    /// message to a real server.
     pub fn serve_with(
         &mut self,
         mut control: impl FnMut() -> ServeControl,
     ) -> Result<(), ServerError> {
         let mut events = Events::with_capacity(1024);
         while !self.is_over && control() != ServeControl::Stop {
-            self.turn(&mut events, self.patience())?;
+            self.turn(&mut events, self.poll_timeout())?;
             self.run_steps(&mut events, &mut control)?;
             self.write_all()?;
         }
         Ok(())
     }
 
-    /// Reads the sockets and handles their input. During a step, only that step advances virtual time.
-    fn turn(&mut self, events: &mut Events, patience: Duration) -> Result<(), ServerError> {
-        match self.poll.poll(events, Some(patience)) {
+    /// Polls the sockets and handles their input. If a step is running, this does not advance
+    /// virtual time.
+    fn turn(&mut self, events: &mut Events, timeout: Duration) -> Result<(), ServerError> {
+        match self.poll.poll(events, Some(timeout)) {
             Err(error) if error.kind() == ErrorKind::Interrupted => return Ok(()),
             outcome => outcome?,
         }
-        self.let_time_pass();
-        self.hear();
+        self.advance_time();
+        self.deliver_client_events();
         for event in &*events {
             self.handle(event)?;
         }
         for token in std::mem::take(&mut self.unaccepted) {
             self.accept(token)?;
         }
-        self.read_the_rest();
+        self.resume_reads();
         self.dispatch()?;
         self.exchange_with_peers()?;
-        self.answer_those_who_wait();
-        self.look_at_watches();
+        self.run_ahead_for_replies();
+        self.poll_watches();
         self.exchange_with_peers()?;
         self.set_ports()
     }
 
-    /// The cluster catches up with the clock, as far as it does not leave real servers behind.
-    fn let_time_pass(&mut self) {
+    /// Advances the simulation to the current time. If the cluster includes real servers, time
+    /// advances in small increments so that they can keep up.
+    fn advance_time(&mut self) {
         let now = self.session.now();
         let mut due = self.clock.due(now, self.launched.elapsed());
         if !self.peers.is_empty() {
@@ -279,14 +281,14 @@ impl<'a> LiveCluster<'a> {
     fn exchange_with_peers(&mut self) -> Result<(), ServerError> {
         if !self.peers.is_empty() && !self.session.is_in_step() {
             let (session, registry) = (&mut self.session, self.poll.registry());
-            self.peers.read_the_rest(session, registry, &mut self.next_token)?;
-            self.peers.pass_on(session, registry, &mut self.next_token)?;
+            self.peers.resume_reads(session, registry, &mut self.next_token)?;
+            self.peers.forward(session, registry, &mut self.next_token)?;
         }
         Ok(())
     }
 
-    /// How long the program can sleep.
-    fn patience(&self) -> Duration {
+    /// Returns the timeout for the next poll.
+    fn poll_timeout(&self) -> Duration {
         let has_input = self.unread.iter().any(|&token| self.can_be_read(token));
         if has_input || self.peers.has_unread() || self.queue.has_step() {
             return Duration::ZERO;
@@ -303,19 +305,20 @@ impl<'a> LiveCluster<'a> {
     fn can_be_read(&self, token: Token) -> bool {
         self.connections.get(&token).is_some_and(|(end, connection)| {
             connection.has_room()
-                && (*end != OtherEnd::Control || connection.pending < PIPELINE_MAX)
+                && (*end != ConnectionKind::Control || connection.pending < PIPELINE_MAX)
         })
     }
 
-    /// Does something with a connection, and keeps count of the replies that clients wait for.
+    /// Runs `act` on a connection, updates the count of pending replies and queues the connection
+    /// for flushing.
     fn with(&mut self, token: Token, act: impl FnOnce(&mut RealConnection)) {
-        if let Some((end, its)) = self.connections.get_mut(&token) {
-            let before = its.pending;
-            act(its);
-            if *end != OtherEnd::Control {
-                self.awaited = self.awaited + its.pending - before;
+        if let Some((end, connection)) = self.connections.get_mut(&token) {
+            let before = connection.pending;
+            act(connection);
+            if *end != ConnectionKind::Control {
+                self.awaited = self.awaited + connection.pending - before;
             }
-            if !std::mem::replace(&mut its.is_touched, true) {
+            if !std::mem::replace(&mut connection.is_touched, true) {
                 self.touched.push(token);
             }
         }
@@ -331,7 +334,7 @@ impl<'a> LiveCluster<'a> {
             return Ok(());
         }
         if event.is_read_closed() || event.is_error() {
-            self.with(token, |its| its.hangs_up = true);
+            self.with(token, |connection| connection.has_hung_up = true);
         }
         self.read(token);
         Ok(())
@@ -346,29 +349,30 @@ impl<'a> LiveCluster<'a> {
             let (mut stream, from) = match listener.map(TcpListener::accept) {
                 Some(Ok((stream, from))) => (stream, from.port()),
                 Some(Err(error)) if error.kind() != ErrorKind::WouldBlock => {
-                    // There are too many open files, for example. They may be fewer next time.
+                    // Retry on the next event loop iteration. The usual cause is running out of
+                    // file descriptors.
                     self.unaccepted.insert(token);
                     return Ok(());
                 }
                 _ => return Ok(()),
             };
-            // Without it replies would only come later.
+            // Ignore errors. Without TCP_NODELAY, replies are slower but still correct.
             let _ = stream.set_nodelay(true);
-            let its = Token(self.next_token);
+            let stream_token = Token(self.next_token);
             self.next_token += 1;
             let interest = Interest::READABLE | Interest::WRITABLE;
-            self.poll.registry().register(&mut stream, its, interest)?;
+            self.poll.registry().register(&mut stream, stream_token, interest)?;
             let peer = match token {
-                CONTROL => OtherEnd::Control,
+                CONTROL => ConnectionKind::Control,
                 Token(port) => {
                     let client = self.session.new_client();
-                    self.clients.insert(client, its);
+                    self.clients.insert(client, stream_token);
                     let node = self.session.plan().nodes[port - 1].address;
-                    self.session.act(client, ClientAct::Connect(node, Some(from)));
-                    OtherEnd::Client(client)
+                    self.session.act(client, ClientAction::Connect(node, Some(from)));
+                    ConnectionKind::Client(client)
                 }
             };
-            self.connections.insert(its, (peer, RealConnection::new(stream)));
+            self.connections.insert(stream_token, (peer, RealConnection::new(stream)));
         }
     }
 
@@ -376,16 +380,16 @@ impl<'a> LiveCluster<'a> {
         let Some((peer, _)) = self.connections.get(&token) else { return };
         if !self.can_be_read(token) {
             self.unread.insert(token);
-            // It may have become writable.
+            // Still flush, since the socket may have become writable.
             return self.with(token, |_| {});
         }
         let peer = *peer;
         let (mut commands, mut buffer) =
             (std::mem::take(&mut self.commands), std::mem::take(&mut self.buffer));
         let (mut error, mut is_unread) = (None, false);
-        self.with(token, |its| {
-            error = its.read(&mut buffer, &mut commands);
-            is_unread = its.is_unread;
+        self.with(token, |connection| {
+            error = connection.read(&mut buffer, &mut commands);
+            is_unread = connection.has_unread;
         });
         if is_unread {
             self.unread.insert(token);
@@ -395,11 +399,11 @@ impl<'a> LiveCluster<'a> {
         self.take_commands(token, peer, commands.drain(..));
         (self.commands, self.buffer) = (commands, buffer);
         let Some(reply) = error.map(|error| Reply::err(error.to_string())) else { return };
-        // Replies to what came before have to be written first.
-        if peer == OtherEnd::Control {
+        // Replies to earlier commands must be written first.
+        if peer == ConnectionKind::Control {
             self.queue.push(token, self.launched.elapsed(), ControlRequest::Malformed(reply));
         } else {
-            self.answer_those_who_wait();
+            self.run_ahead_for_replies();
             self.reply(token, reply);
             self.close_after_output(token);
         }
@@ -408,16 +412,16 @@ impl<'a> LiveCluster<'a> {
     fn take_commands(
         &mut self,
         token: Token,
-        peer: OtherEnd,
+        peer: ConnectionKind,
         commands: impl Iterator<Item = Args>,
     ) {
         for command in commands.map(Arc::new) {
-            if is_from_a_browser(&command) {
+            if is_http_request(&command) {
                 return self.close_after_output(token);
             }
             self.with(token, |connection| connection.pending += 1);
-            let OtherEnd::Client(client) = peer else {
-                let request = match control::order(&command) {
+            let ConnectionKind::Client(client) = peer else {
+                let request = match control::parse(&command) {
                     Ok(command) => ControlRequest::Command(command),
                     Err(message) => ControlRequest::Invalid(Reply::Error(message)),
                 };
@@ -426,17 +430,17 @@ impl<'a> LiveCluster<'a> {
             };
             match self.peers.refusal(&self.session, &command) {
                 Some(why) => {
-                    // Replies to what came before have to be written first.
-                    self.answer_those_who_wait();
+                    // Replies to earlier commands must be written first.
+                    self.run_ahead_for_replies();
                     self.reply(token, Reply::err(why));
                 }
-                None => self.session.act(client, ClientAct::Send(command)),
+                None => self.session.act(client, ClientAction::Send(command)),
             }
         }
     }
 
-    /// Reads from connections that had more to say than was taken.
-    fn read_the_rest(&mut self) {
+    /// Resumes reading from connections that reached their per-turn limit.
+    fn resume_reads(&mut self) {
         for token in std::mem::take(&mut self.unread) {
             if self.can_be_read(token) {
                 self.read(token);
@@ -447,16 +451,16 @@ impl<'a> LiveCluster<'a> {
     }
 
     fn close_after_output(&mut self, token: Token) {
-        self.with(token, |its| its.closes = true);
+        self.with(token, |connection| connection.close_after_flush = true);
     }
 
     fn reply(&mut self, token: Token, reply: impl Into<Frame>) {
-        self.with(token, |its| its.take_reply(reply.into()));
+        self.with(token, |connection| connection.take_reply(reply.into()));
     }
 
-    /// Passes on what clients have experienced.
-    fn hear(&mut self) {
-        while let Some((client, event)) = self.session.heard() {
+    /// Forwards replies and disconnections from the session to the real clients.
+    fn deliver_client_events(&mut self) {
+        while let Some((client, event)) = self.session.take_client_event() {
             let Some(&token) = self.clients.get(&client) else { continue };
             match event {
                 ClientEvent::Connected => {}
@@ -471,8 +475,9 @@ impl<'a> LiveCluster<'a> {
         }
     }
 
-    /// Replies come at once, not when the wall is where the virtual time is.
-    fn answer_those_who_wait(&mut self) {
+    /// Runs slightly ahead of the wall clock, so that waiting clients get their replies
+    /// immediately.
+    fn run_ahead_for_replies(&mut self) {
         if self.awaited == 0 || self.session.is_in_step() {
             return;
         }
@@ -483,13 +488,13 @@ impl<'a> LiveCluster<'a> {
         };
         let limit = wall + LEAD;
         while self.awaited > 0 && self.session.now() < limit {
-            // What is heard beside replies only makes this come back sooner.
-            self.session.pass_until_heard_often(self.awaited, limit);
-            self.hear();
+            // This also counts events that are not replies, but at worst the call returns early.
+            self.session.advance_until_client_events(self.awaited, limit);
+            self.deliver_client_events();
         }
     }
 
-    /// Lets real ports be as those of the virtual nodes are.
+    /// Updates each real port to match the state of its virtual node.
     fn set_ports(&mut self) -> Result<(), ServerError> {
         self.peers.set_ports(&self.session, self.poll.registry())?;
         for (at, port) in self.ports.iter_mut().enumerate() {
@@ -510,33 +515,34 @@ impl<'a> LiveCluster<'a> {
 
     fn write_all(&mut self) -> Result<(), ServerError> {
         for token in std::mem::take(&mut self.touched) {
-            let Some((_, its)) = self.connections.get_mut(&token) else { continue };
-            its.is_touched = false;
-            if its.write() {
+            let Some((_, connection)) = self.connections.get_mut(&token) else { continue };
+            connection.is_touched = false;
+            if connection.write() {
                 continue;
             }
             self.with(token, |connection| connection.pending = 0);
             self.unread.remove(&token);
-            let Some((peer, mut its)) = self.connections.remove(&token) else { continue };
-            self.poll.registry().deregister(&mut its.stream)?;
+            let Some((peer, mut connection)) = self.connections.remove(&token) else { continue };
+            self.poll.registry().deregister(&mut connection.stream)?;
             self.watches.retain(|watch| watch.connection != token);
-            if let OtherEnd::Client(client) = peer
+            if let ConnectionKind::Client(client) = peer
                 && self.clients.remove(&client).is_some()
             {
-                self.session.act(client, ClientAct::Close);
+                self.session.act(client, ClientAction::Close);
             }
         }
         Ok(())
     }
 }
 
-/// Whether this machine has an address: only then can anything listen there.
-fn is_mine(ip: IpAddr) -> bool {
+/// Returns true if `ip` is a local address, by trying to bind it.
+fn is_local_address(ip: IpAddr) -> bool {
     std::net::TcpListener::bind((ip, 0)).is_ok()
 }
 
-/// A web page can make a browser send something to any port. Servers end such connections, and so is it done here.
-fn is_from_a_browser(command: &Args) -> bool {
+/// Returns true if the command looks like an HTTP request. A web page can make a browser send HTTP
+/// requests to any port, so we close such connections, as Redis does.
+fn is_http_request(command: &Args) -> bool {
     command.first().is_some_and(|word| {
         word.eq_ignore_ascii_case(b"post") || word.eq_ignore_ascii_case(b"host:")
     })

@@ -1,36 +1,37 @@
-//! What the page knows of a run.
+//! The JSON data that is embedded in the page for each run.
 
 use serde::Serialize;
 
-use crate::page::cast::ShownNodes;
 use crate::page::event::PageEvent;
-use crate::page::opening::{Opening, opening};
+use crate::page::initial_state::{InitialPageState, opening};
 use crate::page::reader::events;
-use crate::page::{Logged, Shown};
+use crate::page::selection::ShownNodes;
+use crate::page::{Logged, PageRun};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{self, Outage};
 use sim_runner::report::json::clock;
 use sim_runner::report::stats::fingerprint;
 use sim_store::time::Span;
 
-/// Everything. Nodes are called by their numbers, times are microseconds since the start of the run.
+/// The top-level object. Nodes are identified by index, and times are in microseconds since the
+/// start of the run.
 #[derive(Serialize)]
 pub(crate) struct Data<'a> {
     title: &'a str,
     scenario: &'a str,
-    /// As text: JavaScript has no exact numbers above 2^53.
+    /// Serialised as a string because JavaScript numbers lose precision above 2^53.
     seed: String,
     servers: String,
     fingerprint: String,
-    /// The date at which the run started, in UTC.
+    /// The simulated date and time at which the run started, in UTC.
     start: String,
-    /// When the story begins: with the first thing that was done to the cluster.
+    /// The time of the first fault or command. The page displays times relative to this.
     zero: u64,
     nodes: Vec<PageNode<'a>>,
-    opening: Opening,
+    opening: InitialPageState,
     events: Vec<PageEvent>,
     workloads: Vec<PageWorkload<'a>>,
-    /// When, whose, how important, what.
+    /// Log lines as (time, node, level, text).
     log: Vec<(u64, u32, char, &'a str)>,
 }
 
@@ -39,24 +40,23 @@ struct PageNode<'a> {
     name: &'a str,
     address: String,
     id: String,
-    /// For how long others may be silent before it suspects them, in milliseconds.
+    /// The node timeout in milliseconds.
     timeout: i64,
-    /// It is a server of its own, in no cluster.
+    /// True for a standalone server that is not part of the cluster.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     plain: bool,
-    /// There is no room for it on the page.
+    /// True if the node is omitted to keep the page within its node limit.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     left_out: bool,
 }
 
-/// What virtual clients felt.
+/// The outages and lost writes observed by one workload.
 #[derive(Serialize)]
 struct PageWorkload<'a> {
     name: &'a str,
-    /// When writes to some slots failed: from when to when, and whether they succeeded again then.
+    /// Periods in which writes to some slots failed, as (start, end, recovered).
     outages: Vec<(u64, u64, bool)>,
-    /// When clients got an OK for writes that are lost: the first and the last time, and how many writes. One entry for each event
-    /// that cost writes.
+    /// The loss events, as (time of first ack, time of last ack, number of lost writes).
     lost: Vec<(u64, u64, u64)>,
 }
 
@@ -76,30 +76,32 @@ impl<'a> PageWorkload<'a> {
     }
 }
 
-/// When the lost writes of each event were acknowledged, as far as that is remembered.
+/// Returns the time range in which the lost writes were acknowledged, for each loss event. Skips
+/// events that have no acknowledgement times.
 fn lost(summary: &workload::Summary) -> Vec<(u64, u64, u64)> {
     let span = |(number, event): (usize, &workload::Event)| {
-        let its = summary.losses.iter().filter(|loss| loss.event == number);
-        let times = its.filter_map(|loss| loss.acknowledged).map(|(at, _)| at.0);
+        let losses = summary.losses.iter().filter(|loss| loss.event == number);
+        let times = losses.filter_map(|loss| loss.acknowledged).map(|(at, _)| at.0);
         Some((times.clone().min()?, times.max()?, event.lost))
     };
     summary.events.iter().enumerate().filter_map(span).collect()
 }
 
 impl<'a> Data<'a> {
-    pub(crate) fn of(run: &Shown<'a>) -> Data<'a> {
-        let Shown { name, story, timeline, logs, only } = *run;
+    pub(crate) fn of(run: &PageRun<'a>) -> Data<'a> {
+        let PageRun { name, story, timeline, logs, only } = *run;
         let plan = story.plan;
-        let cast = ShownNodes::of(story, timeline, only);
+        let selected = ShownNodes::of(story, timeline, only);
         let node = |node: NodeNo| PageNode {
             name: timeline.names.of_node(node),
             address: plan.roster.address(node).to_string(),
             id: story.id(node).map(|id| id.to_string()).unwrap_or_default(),
             timeout: plan.nodes[node.index()].config.node_timeout.0,
             plain: !plan.roster.is_member(node),
-            left_out: plan.roster.is_member(node) && !cast.has(node),
+            left_out: plan.roster.is_member(node) && !selected.has(node),
         };
-        let is_shown = |logged: &&Logged| logged.at >= timeline.zero && cast.has(logged.line.node);
+        let is_shown =
+            |logged: &&Logged| logged.at >= timeline.zero && selected.has(logged.line.node);
         Data {
             title: &plan.header.title,
             scenario: name,
@@ -109,8 +111,8 @@ impl<'a> Data<'a> {
             start: clock(plan.header.start + Span::ZERO),
             zero: timeline.zero.0,
             nodes: plan.roster.all().map(node).collect(),
-            opening: opening(story, timeline.zero, &cast),
-            events: events(story, timeline, &cast),
+            opening: opening(story, timeline.zero, &selected),
+            events: events(story, timeline, &selected),
             workloads: story.workloads.iter().map(PageWorkload::of).collect(),
             log: logs
                 .iter()

@@ -1,32 +1,43 @@
-//! What nodes have under the keys that were named at the terminal.
+//! Tracks the per-node values of keys that were used in redis-cli commands.
 
 use std::collections::BTreeMap;
 
-use crate::page::cast::ShownNodes;
 use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::selection::ShownNodes;
 use sim_runner::story::Story;
-use sim_runner::story::contents::Content;
+use sim_runner::story::contents::KeySample;
 use sim_store::time::Time;
 
-fn kind(content: &Content) -> PageEventKind {
-    let Content { node, key, value, .. } = content.clone();
+fn kind(content: &KeySample) -> PageEventKind {
+    let KeySample { node, key, value, .. } = content.clone();
     PageEventKind::Key { node: node.0, key, value }
 }
 
-/// What was there at the beginning.
-pub(super) fn opening(story: &Story<'_>, zero: Time, cast: &ShownNodes) -> Vec<PageEventKind> {
+/// Returns the keys that exist at time zero.
+pub(super) fn opening(story: &Story<'_>, zero: Time, selected: &ShownNodes) -> Vec<PageEventKind> {
     let mut last = BTreeMap::new();
-    for content in story.contents.iter().filter(|its| its.at <= zero && cast.has(its.node)) {
+    for content in
+        story.contents.iter().filter(|entry| entry.at <= zero && selected.has(entry.node))
+    {
         last.insert((content.node, &content.key), content);
     }
-    last.into_values().filter(|its| its.value.is_some()).map(kind).collect()
+    last.into_values().filter(|entry| entry.value.is_some()).map(kind).collect()
 }
 
-/// Adds to the events of a story what has changed since.
-pub(super) fn add(story: &Story<'_>, zero: Time, cast: &ShownNodes, events: &mut Vec<PageEvent>) {
-    let later = story.contents.iter().filter(|its| its.at > zero && cast.has(its.node));
-    let event =
-        |its: &Content| PageEvent { at: its.at.0, found: false, sent: None, what: kind(its) };
+/// Adds an event for every change to a key after time zero.
+pub(super) fn add(
+    story: &Story<'_>,
+    zero: Time,
+    selected: &ShownNodes,
+    events: &mut Vec<PageEvent>,
+) {
+    let later = story.contents.iter().filter(|entry| entry.at > zero && selected.has(entry.node));
+    let event = |entry: &KeySample| PageEvent {
+        at: entry.at.0,
+        found: false,
+        sent: None,
+        what: kind(entry),
+    };
     events.extend(later.map(event));
     events.sort_by_key(|event| event.at);
 }

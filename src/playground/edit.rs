@@ -1,22 +1,23 @@
-//! Changes to the text of a scenario that leave the rest of it as it was written, with its remarks.
+//! Edits the text of a scenario while preserving its formatting and comments.
 
 use toml_edit::{Array, Decor, Document, DocumentMut, Item, Value};
 
-use crate::playground::Mistakes;
-use crate::playground::mistake::{self, PageMistake};
+use crate::playground::PageErrors;
+use crate::playground::error::{self, PageError};
 use sim_scenario::source::Source;
 use sim_scenario::units::{self, human};
 use sim_scenario::{load, parse};
 use sim_store::time::Span;
 
-/// What is done last can be watched for so long.
+/// How long the script keeps running after the last action, so that its effects can be observed.
 const AFTERMATH: Span = Span::secs(60);
 
-/// Lets a step be done so long after the script has begun, and the script last until its effects can be seen. Lines behind the
-/// first are typed into its redis-cli.
-pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String, Mistakes> {
+/// Inserts a step `at` microseconds into the script, extending the script if necessary. If `step`
+/// has several lines, the extra lines are passed to redis-cli as input.
+pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String, PageErrors> {
     let mut document = read(text)?;
-    // A person's moments are milliseconds. What is seen at a moment has happened before it.
+    // Round up to whole milliseconds so that the step runs after everything the user has already
+    // seen.
     let at = Span::millis(at.div_ceil(1_000).max(1));
     let steps = document["script"]["steps"].as_array_mut().ok_or_else(no_steps)?;
     let is_typed = |entry: &Value| entry.as_str().is_some_and(|line| line.starts_with('>'));
@@ -28,40 +29,40 @@ pub(super) fn act(text: &str, at: u64, step: &str, lasts: u64) -> Result<String,
     lines.zip(place + 1..).for_each(|(typed, place)| insert(steps, place, typed));
     let (needed, lasts) = (at + AFTERMATH, Span(lasts));
     if needed > lasts {
-        // Whole seconds read better.
+        // Round up to whole seconds for readability.
         let more = Span::secs((needed.0 - lasts.0).div_ceil(1_000_000));
         wait_longer(steps, more);
     }
     let changed = document.to_string();
-    // A mistake in what was typed is told at once, and the text stays as it is.
+    // Reject the edit if it would make a valid scenario invalid.
     match load("scenario", changed.as_bytes(), &[]) {
         Err(rejected) if load("scenario", text.as_bytes(), &[]).is_ok() => {
-            Err(mistake::elsewhere(&rejected))
+            Err(error::without_locations(&rejected))
         }
         _ => Ok(changed),
     }
 }
 
-/// Lets a script take longer.
-pub(super) fn go_on(text: &str) -> Result<String, Mistakes> {
+/// Extends the script by one minute.
+pub(super) fn extend_script(text: &str) -> Result<String, PageErrors> {
     let mut document = read(text)?;
     let steps = document["script"]["steps"].as_array_mut().ok_or_else(no_steps)?;
     wait_longer(steps, AFTERMATH);
     Ok(document.to_string())
 }
 
-/// When a step behind `after` is done.
+/// Returns the delay of an `after` step.
 fn due(entry: &Value) -> Option<Span> {
     let mut words = entry.as_str()?.split_whitespace();
     words.next().filter(|&word| word == "after")?;
     units::positive(words.next()?).ok()
 }
 
-/// Puts a step into a list, written as the others are.
+/// Inserts a step with the same indentation as its neighbours.
 fn insert(steps: &mut Array, place: usize, step: &str) {
     let like = steps.get(place).or_else(|| steps.get(place.checked_sub(1)?));
     let before = like.and_then(|step| step.decor().prefix()).and_then(|prefix| prefix.as_str());
-    // Remarks above a step stay with it.
+    // Copy only the indentation, not any comments above the neighbouring step.
     let line = before
         .filter(|prefix| prefix.contains('\n'))
         .map_or("\n  ", |prefix| &prefix[prefix.rfind('\n').unwrap_or(0)..]);
@@ -73,7 +74,7 @@ fn insert(steps: &mut Array, place: usize, step: &str) {
     }
 }
 
-/// Lets the last wait of a script take longer, or adds one.
+/// Extends the script's final `wait`, or appends one if there is none.
 fn wait_longer(steps: &mut Array, more: Span) {
     let last = steps.len().checked_sub(1);
     let waits = last.and_then(|last| steps.get(last)?.as_str()?.strip_prefix("wait "));
@@ -88,9 +89,9 @@ fn wait_longer(steps: &mut Array, more: Span) {
     }
 }
 
-/// Gives a key another value: `config.cluster-node-timeout`, `seed`. A table that is not there yet stands before the
-/// script.
-pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, Mistakes> {
+/// Sets a key such as `seed` or `config.cluster-node-timeout`. A missing table is inserted before
+/// `[script]`.
+pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, PageErrors> {
     let mut document = read(text)?;
     let value: Value = value.parse().unwrap_or_else(|_| Value::from(value));
     let (table, key) = key.rsplit_once('.').unwrap_or(("", key));
@@ -100,14 +101,14 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, Mistakes
         let new = format!("[{table}]\n{key} = {value}\n\n");
         return Ok([&text[..at], &new, &text[at..]].concat());
     }
-    let home: &mut Item =
+    let parent: &mut Item =
         if table.is_empty() { document.as_item_mut() } else { &mut document[table] };
-    match home.get_mut(key).and_then(Item::as_value_mut) {
+    match parent.get_mut(key).and_then(Item::as_value_mut) {
         Some(old) => {
             let decor = old.decor().clone();
             *old = decorated(value, decor);
         }
-        None => home[key] = Item::Value(value),
+        None => parent[key] = Item::Value(value),
     }
     Ok(document.to_string())
 }
@@ -117,17 +118,17 @@ fn decorated(mut value: Value, decor: Decor) -> Value {
     value
 }
 
-/// The text as something that can be changed. What is wrong with it has to be put right first.
-fn read(text: &str) -> Result<DocumentMut, Mistakes> {
-    parse("scenario", text.as_bytes(), &[]).map_err(|rejected| mistake::of(&rejected))?;
+/// Parses the scenario into an editable document, failing if it has syntax errors.
+fn read(text: &str) -> Result<DocumentMut, PageErrors> {
+    parse("scenario", text.as_bytes(), &[]).map_err(|rejected| error::of(&rejected))?;
     let source = Source::new("scenario", text);
     source
         .file()
         .toml
         .parse()
-        .map_err(|error: toml_edit::TomlError| vec![PageMistake::plain(error.message())])
+        .map_err(|error: toml_edit::TomlError| vec![PageError::plain(error.message())])
 }
 
-fn no_steps() -> Mistakes {
-    vec![PageMistake::plain("the script has no list of steps")]
+fn no_steps() -> PageErrors {
+    vec![PageError::plain("the script has no `steps` array")]
 }

@@ -1,107 +1,107 @@
-//! What a page in a browser can ask the simulator, and what it is told: questions and replies in JSON.
+//! The JSON protocol between the playground page and the simulator.
 //!
-//! All that such a page knows of a cluster is the text of a scenario. Whatever is done at some moment, be it to a
-//! process, to the network or at a terminal, becomes a line of that text, and the run is made anew. So the text alone
-//! says everything: `sim run` replays it to the byte.
+//! The page's only state is the text of a scenario. Every user action, whether a fault or a
+//! terminal command, is added to that text as a step and the scenario is run again. `sim run`
+//! therefore reproduces any playground session exactly.
 //!
-//! *Architecture invariant:* a question changes nothing, and its reply depends on nothing else.
+//! *Architecture invariant:* requests are stateless. A reply depends only on its request.
 
-mod beats;
 mod challenge;
 mod edit;
-mod mistake;
+mod error;
+mod heartbeats;
+mod integer;
 mod run;
-mod whole;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::page;
-use crate::playground::mistake::PageMistake;
-use crate::playground::whole::Whole;
-use crate::shipped::{GLOSSARY, Shipped};
-use sim_runner::lesson::{self, GoalResult, measured};
+use crate::playground::error::PageError;
+use crate::playground::integer::JsInteger;
+use crate::shipped::{BuiltIn, GLOSSARY};
+use sim_runner::lesson::{self, GoalResult, prepare_figure};
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::load;
 use sim_scenario::plan::lesson::{Check, Lesson};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 
-/// What can be asked.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", deny_unknown_fields)]
 enum PageRequest {
-    /// The page that shows runs.
+    /// Returns the HTML of the embedded run viewer.
     Viewer,
-    /// Which scenarios and lessons there are, and what their words mean.
+    /// Lists the built-in scenarios, lessons, glossary terms and server versions.
     Library,
-    /// A scenario that comes along. Of a lesson it is what the learner finds.
+    /// Returns a built-in scenario. For a lesson, this is the starting scenario plus the lesson's
+    /// text.
     Open { name: String },
-    /// What happens in a scenario.
+    /// Runs a scenario and returns its events.
     Run { name: String, text: String },
-    /// Which nodes ping each other, in the ten seconds from a time on.
-    Beats { text: String, from: Whole },
-    /// The scenario in which something is also done at a time, in microseconds since the script began. `lasts` says how
-    /// long the script takes.
-    Act { text: String, at: Whole, step: String, lasts: Whole },
-    /// The scenario with more time at its end.
+    /// Returns the pings and pongs in the ten seconds starting at `from`.
+    Beats { text: String, from: JsInteger },
+    /// Adds a step to the scenario. `at` is the time of the step and `lasts` is the current length
+    /// of the script, both in microseconds.
+    Act { text: String, at: JsInteger, step: String, lasts: JsInteger },
+    /// Extends the final `wait` of the scenario.
     GoOn { text: String },
-    /// The scenario with another value for a key, such as `config.cluster-node-timeout`.
+    /// Sets a scenario key, such as `config.cluster-node-timeout`.
     Set { text: String, key: String, value: String },
-    /// Whether an answer to a question of a lesson is right.
+    /// Checks the answer to a lesson's question.
     Answer { lesson: String, question: LessonQuestion, answer: String },
-    /// Whether a scenario reaches the goal of a lesson.
+    /// Checks whether a scenario reaches a lesson's goal.
     Judge { lesson: String, text: String },
-    /// Which challenges there are.
+    /// Lists the built-in challenges.
     Challenges,
-    /// The challenge that a link names.
+    /// Returns the challenge that a link refers to.
     Challenge { link: String },
-    /// Whether a scenario has done what a challenge asks for.
+    /// Checks whether a scenario solves a challenge.
     Attempt { challenge: String, text: String },
-    /// A figure of a lesson, after so many runs more. `values` are those of the runs before.
-    Figure { lesson: String, number: Whole, runs: Whole, values: Vec<Option<u64>> },
+    /// Runs `runs` more seeds and updates a lesson statistic. `values` holds the results so far.
+    Figure { lesson: String, number: JsInteger, runs: JsInteger, values: Vec<Option<u64>> },
 }
 
-/// Which question of a lesson.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 enum LessonQuestion {
-    /// What will happen.
+    /// The prediction that is made before the experiment.
     Predict,
-    /// Whether it was understood.
+    /// The comprehension check at the end of the lesson.
     Check,
 }
 
-/// Why there is no reply.
-type Mistakes = Vec<PageMistake>;
+/// The errors returned for a failed request.
+type PageErrors = Vec<PageError>;
 
-/// Answers a question in JSON, in JSON. If that cannot be done, the reply has `mistakes`.
+/// Handles a JSON request and returns a JSON reply. On failure, the reply contains a `mistakes`
+/// array.
 #[must_use]
-pub fn answer(question: &[u8]) -> Vec<u8> {
-    let reply = serde_json::from_slice(question)
-        .map_err(|error| vec![PageMistake::plain(format!("this cannot be asked: {error}"))])
+pub fn answer(request: &[u8]) -> Vec<u8> {
+    let reply = serde_json::from_slice(request)
+        .map_err(|error| vec![PageError::plain(format!("invalid request: {error}"))])
         .and_then(reply);
-    reply.unwrap_or_else(|mistakes| written(&json!({ "mistakes": mistakes })))
+    reply.unwrap_or_else(|mistakes| to_json(&json!({ "mistakes": mistakes })))
 }
 
-fn written(reply: &impl Serialize) -> Vec<u8> {
-    // All keys are texts, and no number is infinite: that is all that JSON refuses.
+fn to_json(reply: &impl Serialize) -> Vec<u8> {
+    // Serialisation cannot fail because all map keys are strings.
     serde_json::to_vec(reply).unwrap_or_default()
 }
 
-fn reply(question: PageRequest) -> Result<Vec<u8>, Mistakes> {
-    Ok(match question {
-        PageRequest::Viewer => written(&json!({ "html": viewer() })),
-        PageRequest::Library => written(&library()),
-        PageRequest::Open { name } => written(&open(&name)?),
+fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
+    Ok(match request {
+        PageRequest::Viewer => to_json(&json!({ "html": viewer() })),
+        PageRequest::Library => to_json(&library()),
+        PageRequest::Open { name } => to_json(&open(&name)?),
         PageRequest::Run { name, text } => run::reply(&name, &text)?,
-        PageRequest::Beats { text, from } => written(&beats::beats(&text, from.0)?),
+        PageRequest::Beats { text, from } => to_json(&heartbeats::beats(&text, from.0)?),
         PageRequest::Act { text, at, step, lasts } => {
-            written(&json!({ "text": edit::act(&text, at.0, &step, lasts.0)? }))
+            to_json(&json!({ "text": edit::act(&text, at.0, &step, lasts.0)? }))
         }
-        PageRequest::GoOn { text } => written(&json!({ "text": edit::go_on(&text)? })),
+        PageRequest::GoOn { text } => to_json(&json!({ "text": edit::extend_script(&text)? })),
         PageRequest::Set { text, key, value } => {
-            written(&json!({ "text": edit::set(&text, &key, &value)? }))
+            to_json(&json!({ "text": edit::set(&text, &key, &value)? }))
         }
         PageRequest::Answer { lesson, question, answer } => {
             let (_, lesson) = lesson_named(&lesson)?;
@@ -109,22 +109,22 @@ fn reply(question: PageRequest) -> Result<Vec<u8>, Mistakes> {
                 (LessonQuestion::Predict, _) => &lesson.predict,
                 (LessonQuestion::Check, Some(Check::Question(question))) => question,
                 (LessonQuestion::Check, _) => {
-                    return Err(vec![PageMistake::plain("nothing is asked there")]);
+                    return Err(vec![PageError::plain("this lesson has no check question")]);
                 }
             };
-            written(&json!({ "right": asked.is_right(&answer), "answer": asked.answer }))
+            to_json(&json!({ "right": asked.is_right(&answer), "answer": asked.answer }))
         }
-        PageRequest::Judge { lesson, text } => written(&judge(&lesson, &text)?),
-        PageRequest::Challenges => written(&challenge::list()?),
-        PageRequest::Challenge { link } => written(&challenge::open(&link)?),
-        PageRequest::Attempt { challenge, text } => written(&challenge::judge(&challenge, &text)?),
+        PageRequest::Judge { lesson, text } => to_json(&judge(&lesson, &text)?),
+        PageRequest::Challenges => to_json(&challenge::list()?),
+        PageRequest::Challenge { link } => to_json(&challenge::open(&link)?),
+        PageRequest::Attempt { challenge, text } => to_json(&challenge::judge(&challenge, &text)?),
         PageRequest::Figure { lesson, number, runs, values } => {
-            written(&figure(&lesson, number.0, runs.0, values)?)
+            to_json(&figure(&lesson, number.0, runs.0, values)?)
         }
     })
 }
 
-/// The page of `sim page`, with no run in it.
+/// Returns the HTML of `sim page` without any run data.
 fn viewer() -> String {
     let mut html = Vec::new();
     // Writing to memory cannot fail.
@@ -133,38 +133,37 @@ fn viewer() -> String {
 }
 
 fn library() -> serde_json::Value {
-    let entry = |shipped: Shipped| json!({ "name": shipped.name(), "title": shipped.title() });
+    let entry = |shipped: BuiltIn| json!({ "name": shipped.name(), "title": shipped.title() });
     let words: toml::Table = GLOSSARY.parse().unwrap_or_default();
     let versions =
         Version::ALL.map(|(name, version)| json!({ "name": name, "title": version.title() }));
     json!({
-        "scenarios": Shipped::all().map(entry).collect::<Vec<_>>(),
-        "lessons": Shipped::lessons().map(entry).collect::<Vec<_>>(),
+        "scenarios": BuiltIn::all().map(entry).collect::<Vec<_>>(),
+        "lessons": BuiltIn::lessons().map(entry).collect::<Vec<_>>(),
         "words": words,
         "versions": versions,
     })
 }
 
-fn shipped(name: &str) -> Result<Shipped, Mistakes> {
-    Shipped::named(name)
-        .ok_or_else(|| vec![PageMistake::plain(format!("there is no scenario `{name}`"))])
+fn shipped(name: &str) -> Result<BuiltIn, PageErrors> {
+    BuiltIn::named(name).ok_or_else(|| vec![PageError::plain(format!("unknown scenario `{name}`"))])
 }
 
-fn lesson_named(name: &str) -> Result<(&'static [u8], Lesson), Mistakes> {
+fn lesson_named(name: &str) -> Result<(&'static [u8], Lesson), PageErrors> {
     let text = shipped(name)?.text();
-    let lesson = load(name, text, &[]).map_err(|rejected| mistake::of(&rejected))?.lesson;
+    let lesson = load(name, text, &[]).map_err(|rejected| error::of(&rejected))?.lesson;
     let lesson =
-        lesson.ok_or_else(|| vec![PageMistake::plain(format!("`{name}` is no lesson"))])?;
+        lesson.ok_or_else(|| vec![PageError::plain(format!("`{name}` is not a lesson"))])?;
     Ok((text, lesson))
 }
 
-fn open(name: &str) -> Result<serde_json::Value, Mistakes> {
+fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
     let text = shipped(name)?.text();
     let Ok((_, lesson)) = lesson_named(name) else {
         return Ok(json!({ "text": String::from_utf8_lossy(text) }));
     };
-    let ground = lesson::ground(name, text).map_err(|rejected| mistake::of(&rejected))?;
-    let shown = lesson::demonstration(name, text).map_err(|rejected| mistake::of(&rejected))?;
+    let initial = lesson::starting_scenario(name, text).map_err(|rejected| error::of(&rejected))?;
+    let shown = lesson::demonstration(name, text).map_err(|rejected| error::of(&rejected))?;
     let check = lesson.check.as_ref().map(|check| match check {
         Check::Question(question) => {
             json!({ "text": question.text, "choices": question.choices, "typed": true })
@@ -172,7 +171,7 @@ fn open(name: &str) -> Result<serde_json::Value, Mistakes> {
         Check::Goal(goal) => json!({ "text": goal.text, "typed": false }),
     });
     Ok(json!({
-        "text": ground,
+        "text": initial,
         "shown": shown,
         "lesson": {
             "begin": lesson.begin,
@@ -187,17 +186,17 @@ fn open(name: &str) -> Result<serde_json::Value, Mistakes> {
     }))
 }
 
-fn judge(name: &str, text: &str) -> Result<serde_json::Value, Mistakes> {
+fn judge(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
     let (_, lesson) = lesson_named(name)?;
     let Some(Check::Goal(goal)) = &lesson.check else {
-        return Err(vec![PageMistake::plain("there is no goal to reach")]);
+        return Err(vec![PageError::plain("this lesson has no goal")]);
     };
     let verdict = lesson::judge(goal, "scenario", text.as_bytes());
-    Ok(match verdict.map_err(|rejected| mistake::of(&rejected))? {
+    Ok(match verdict.map_err(|rejected| error::of(&rejected))? {
         GoalResult::Reached => json!({ "reached": true }),
         GoalResult::NotYet(why) => json!({ "reached": false, "why": why }),
         GoalResult::NotThisWay(step) => {
-            json!({ "reached": false, "why": format!("not with `{step}`") })
+            json!({ "reached": false, "why": format!("`{step}` is not allowed in this lesson") })
         }
     })
 }
@@ -207,18 +206,18 @@ fn figure(
     number: u64,
     runs: u64,
     mut values: Vec<Option<u64>>,
-) -> Result<serde_json::Value, Mistakes> {
+) -> Result<serde_json::Value, PageErrors> {
     let (text, lesson) = lesson_named(name)?;
     let figure = usize::try_from(number).ok().and_then(|number| lesson.figures.get(number));
-    let figure =
-        figure.ok_or_else(|| vec![PageMistake::plain(format!("there is no figure {number}"))])?;
-    let measured = measured(figure, name, text)
-        .map_err(|error| vec![PageMistake::plain(error.to_string())])?;
+    let figure = figure
+        .ok_or_else(|| vec![PageError::plain(format!("this lesson has no figure {number}"))])?;
+    let prepared = prepare_figure(figure, name, text)
+        .map_err(|error| vec![PageError::plain(error.to_string())])?;
     let first = values.len() as u64;
     let seeds = Seeds::up_to(Seed(first + runs));
-    let sweep = Sweep { plan: &measured.plan, measures: &measured.measures, seeds };
-    values.extend((first..first + runs).map(|seed| measured.value(&sweep.run_one(Seed(seed)))));
-    Ok(json!({ "says": measured.sentence(&values), "values": values }))
+    let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };
+    values.extend((first..first + runs).map(|seed| prepared.value(&sweep.run_one(Seed(seed)))));
+    Ok(json!({ "says": prepared.sentence(&values), "values": values }))
 }
 
 #[cfg(test)]

@@ -1,43 +1,44 @@
-//! What happens in a scenario: the data of its page, and what every redis-cli has printed.
+//! Handles the `run` request, which returns the viewer's data and the output of every redis-cli
+//! command.
 
 use std::ops::ControlFlow;
 
 use serde::Serialize;
 
-use crate::page::{Data, NODES_MAX, Played};
-use crate::playground::mistake::{self, PageMistake};
-use crate::playground::{Mistakes, written};
-use sim_runner::runner::record::{Job, Record, Sink, What};
+use crate::page::{Data, NODES_MAX, RecordedRun};
+use crate::playground::error::{self, PageError};
+use crate::playground::{PageErrors, to_json};
+use sim_runner::runner::record::{Job, Record, RecordEvent, Sink};
 use sim_scenario::load;
 use sim_scenario::plan::Plan;
 use sim_store::rules::Version;
 
-/// What happens in a scenario. Times are microseconds since the run began.
+/// The result of running a scenario. Times are in microseconds since the start of the run.
 #[derive(Serialize)]
 struct RunReply<'a> {
     page: Data<'a>,
-    /// When the script began, and when the run was over.
+    /// The time at which the script started.
     began: u64,
     ended: u64,
     ending: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
-    failure: Option<PageMistake>,
+    failure: Option<PageError>,
     commands: Vec<ToolRun>,
     settings: SliderValues,
 }
 
-/// What sliders show.
+/// The current values of the controls in the settings panel.
 #[derive(Serialize)]
 struct SliderValues {
-    /// As text: JavaScript has no exact numbers above 2^53.
+    /// Serialised as a string because JavaScript numbers lose precision above 2^53.
     seed: String,
-    /// In milliseconds.
+    /// The node timeout in milliseconds.
     timeout: i64,
-    /// How long a message is under way at most, in microseconds.
+    /// The maximum network latency in microseconds.
     latency: u64,
-    /// None if there is no `[cluster]` that has them.
+    /// The number of replicas per master, or `None` if the scenario has no `[cluster]` table.
     replicas: Option<usize>,
-    /// The name of the version that the first node is.
+    /// The server version of the first node.
     version: &'static str,
 }
 
@@ -53,26 +54,25 @@ impl SliderValues {
     }
 }
 
-/// A run of redis-cli.
+/// One invocation of redis-cli.
 #[derive(Debug, Default, Serialize)]
 struct ToolRun {
     at: u64,
-    /// When it ended, if it did.
+    /// The exit time, or `None` if the command was still running when the run ended.
     until: Option<u64>,
     line: String,
     printed: String,
 }
 
-/// Keeps what every redis-cli prints.
+/// A sink that collects the output of every redis-cli invocation.
 #[derive(Default)]
 struct Terminals {
     commands: Vec<ToolRun>,
-    /// The one that was run last by the script, the one in the background, and those beside the script, as places in
-    /// the list.
+    /// The index in `commands` of the most recent foreground job.
     foreground: Option<usize>,
     background: Option<usize>,
     beside: Vec<usize>,
-    /// The one that has printed last: what is typed is typed there.
+    /// The job that printed most recently. Typed input is appended to its output.
     last: Option<Job>,
 }
 
@@ -101,22 +101,24 @@ impl Sink for Terminals {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         let at = record.at.0;
         match &record.what {
-            What::Command(line) => {
+            RecordEvent::Command(line) => {
                 let place = self.begin(at, line);
                 match line.starts_with("in background") {
                     true => self.background = Some(place),
                     false => self.foreground = Some(place),
                 }
             }
-            What::Step(line, _) if line.starts_with("redis-cli") || line.starts_with("abort") => {
+            RecordEvent::Step(line, _)
+                if line.starts_with("redis-cli") || line.starts_with("abort") =>
+            {
                 let place = self.begin(at, line);
                 self.beside.push(place);
             }
-            What::Typed(line) => {
+            RecordEvent::Typed(line) => {
                 self.print(self.last.unwrap_or(Job::Foreground), &format!("{line}\n"));
             }
-            What::Output(job, _, text) => self.print(*job, text),
-            What::Exited(job, _) => {
+            RecordEvent::Output(job, _, text) => self.print(*job, text),
+            RecordEvent::Exited(job, _) => {
                 self.of(*job).into_iter().for_each(|command| command.until = Some(at));
             }
             _ => {}
@@ -125,28 +127,26 @@ impl Sink for Terminals {
     }
 }
 
-/// Carries a scenario out and says what has happened.
-pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, Mistakes> {
-    let plan = load(name, text.as_bytes(), &[]).map_err(|rejected| mistake::of(&rejected))?;
+/// Runs a scenario and returns the serialised reply.
+pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
+    let plan = load(name, text.as_bytes(), &[]).map_err(|rejected| error::of(&rejected))?;
     if plan.nodes.len() > NODES_MAX {
-        let message =
-            format!("{} nodes are too many for this page: it shows {NODES_MAX}", plan.nodes.len());
-        let hint = "save the scenario, and run it with `sim run`, which takes 10,000";
-        return Err(vec![PageMistake::plain(message).hint(hint)]);
+        let message = format!(
+            "too many nodes for the playground: {} (the limit is {NODES_MAX})",
+            plan.nodes.len()
+        );
+        let hint = "save the scenario and use `sim run`, which supports up to 10,000 nodes";
+        return Err(vec![PageError::plain(message).hint(hint)]);
     }
     let mut terminals = Terminals::default();
-    let played = Played::of(&plan, &mut terminals);
+    let played = RecordedRun::of(&plan, &mut terminals);
     let story = &played.story;
-    Ok(written(&RunReply {
+    Ok(to_json(&RunReply {
         page: Data::of(&played.shown(name, &[])),
         began: story.began.0,
         ended: story.ended.0,
         ending: story.summary.ending.word(),
-        failure: story
-            .summary
-            .failure
-            .as_ref()
-            .map(|failure| PageMistake::at(&plan.source, failure)),
+        failure: story.summary.failure.as_ref().map(|failure| PageError::at(&plan.source, failure)),
         commands: terminals.commands,
         settings: SliderValues::of(&plan),
     }))

@@ -1,4 +1,5 @@
-//! Only allow-listed input reaches real processes. No test here needs a real server.
+//! Tests that only allow-listed input is passed to real processes. None of these tests needs a real
+//! server.
 #![cfg(unix)]
 
 use std::fs;
@@ -6,26 +7,27 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use redis_cluster_sim::scenario::{self, shipped::Shipped};
+use redis_cluster_sim::scenario::{self, shipped::BuiltIn};
 use redis_cluster_sim::verify::impossible;
 
 use crate::common;
 
 const CLUSTER: &str = "[cluster]\nmasters = 3\nformed = true\n";
 
-/// Returns the line and the subject of each refusal.
+/// Returns the line number and a description of each item that the allow list rejects.
 #[track_caller]
 fn refusals(text: &str) -> Vec<(usize, String)> {
     let plan = scenario::load("a.toml", text.as_bytes(), &[]);
     let plan = plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()));
     let refusals = impossible(&plan).into_iter().filter_map(|refusal| {
         let subject = refusal.message.strip_suffix(" is not allowed on real servers")?;
-        Some((plan.source.place(refusal.span.start).line, subject.to_owned()))
+        Some((plan.source.location(refusal.span.start).line, subject.to_owned()))
     });
     refusals.collect()
 }
 
-/// Asserts the refusal of each line of a scenario. An empty subject means that the line is allowed.
+/// Builds a scenario from `(line, expected rejection)` pairs and checks what is rejected. An empty
+/// string means that the line must be allowed.
 #[track_caller]
 fn assert_lines(lines: &[(&str, &str)]) {
     let text: String = lines.iter().map(|(line, _)| format!("{line}\n")).collect();
@@ -148,13 +150,13 @@ fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
 #[test]
 fn the_allow_list_refuses_no_shipped_scenario() {
     let shipped =
-        Shipped::all().chain(Shipped::lessons()).map(|it| (it.name(), it.text().to_vec()));
+        BuiltIn::all().chain(BuiltIn::lessons()).map(|it| (it.name(), it.text().to_vec()));
     let compared = files(&common::path("tests/data/verify"), "toml").into_iter();
     let compared = compared.map(|path| (path.display().to_string(), fs::read(path).unwrap()));
     let mut refused = Vec::new();
     for (name, text) in shipped.chain(compared) {
         let found = impossible(&scenario::load(&name, &text, &[]).unwrap());
-        // A scenario with a fault that only the simulator has never gets to a real server.
+        // A scenario that uses a simulator-only fault never reaches a real server.
         if !found.is_empty() && found.iter().all(|it| it.message.contains("not allowed")) {
             refused.push((name, found));
         }

@@ -1,4 +1,4 @@
-//! Every scenario in `tests/data/bad` is refused, and this is what is said of it.
+//! Snapshots of the diagnostics for the invalid scenarios in `tests/data/bad`.
 
 use std::fs;
 use std::path::Path;
@@ -6,17 +6,17 @@ use std::path::Path;
 use redis_cluster_sim::scenario;
 
 #[test]
-fn what_is_wrong_with_a_scenario_is_pointed_at() {
+fn invalid_scenarios_match_their_snapshots() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/bad");
     let mut paths: Vec<_> =
         fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
-    assert!(paths.len() > 50, "the scenarios are there");
+    assert!(paths.len() > 50, "too few scenarios in tests/data/bad");
     for path in paths {
         let name = path.file_stem().unwrap().to_str().unwrap().to_owned();
         let bytes = fs::read(&path).unwrap();
         let rejected = match scenario::load(&format!("{name}.toml"), &bytes, &[]) {
-            Ok(_) => panic!("{name} is accepted"),
+            Ok(_) => panic!("{name} was accepted"),
             Err(rejected) => rejected,
         };
         let text = anstream::adapter::strip_str(&rejected.render()).to_string();
@@ -29,14 +29,16 @@ fn what_is_wrong_with_a_scenario_is_pointed_at() {
 }
 
 #[test]
-fn an_override_is_pointed_at_in_its_own_words() {
+fn invalid_overrides_match_their_snapshot() {
     let text = "[cluster]\nmasters = 3\n[script]\nsteps = [\"start all\"]\n";
-    let said = |pair: &str| {
+    let diagnostic = |pair: &str| {
         let rejected = scenario::load("a.toml", text.as_bytes(), &[pair.to_owned()]).unwrap_err();
         anstream::adapter::strip_str(&rejected.render()).to_string()
     };
     let all: Vec<String> =
-        ["network.latency=soon", "masters", "cluster.masters=0", "sed=1", "a b=3"].map(said).into();
+        ["network.latency=soon", "masters", "cluster.masters=0", "sed=1", "a b=3"]
+            .map(diagnostic)
+            .into();
     let mut settings = insta::Settings::clone_current();
     settings.set_snapshot_path("../../snapshots/bad");
     settings.set_prepend_module_to_snapshot(false);

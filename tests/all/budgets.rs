@@ -1,4 +1,4 @@
-//! The work budget of scripts and the memory budget of a run.
+//! Tests of the work budget for Lua scripts and the memory budget for a run.
 
 use std::process::Command;
 
@@ -24,7 +24,7 @@ fn plan(head: &str, steps: &[&str], budget: &str) -> scenario::plan::Plan {
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()))
 }
 
-/// Asserts that the last step, and no earlier one, exceeds a budget of 8 MB.
+/// Asserts that the 8 MB budget is first exceeded in the last step.
 #[track_caller]
 fn assert_last_step_exceeds(head: &str, steps: &[&str]) {
     let plan = plan(head, &[steps, &["wait 1s"]].concat(), "8mb");
@@ -84,8 +84,8 @@ fn a_result_that_contains_itself_twice_is_an_endless_script() {
 }
 
 #[test]
-fn a_script_pays_for_the_data_that_its_commands_process() {
-    // This loop is too short to be endless by its instructions.
+fn script_budget_counts_data_processed_by_commands() {
+    // Counting only Lua instructions, this loop would stay within the work budget.
     let copy = r#"in background: redis-cli -p 7000 eval "for i = 1, 100000 do redis.call('copy', KEYS[1], '{b}2', 'replace') end" 1 {b}"#;
     let steps = [
         "send on 7000 setrange {b} 1000000 x",
@@ -153,7 +153,7 @@ fn copies_on_replicas_and_in_files_count() {
     assert_last_step_exceeds(REPLICATED, &[FIVE_MB]);
     let journaled = format!("[config]\nappendonly = true\n{MASTERS}");
     assert_last_step_exceeds(&journaled, &[FIVE_MB, "wait 2s", "send on 7000 setbit {b} 0 1"]);
-    // The stream piles up in front of a paused replica, although the data stays small.
+    // The replication stream accumulates for a paused replica even though the dataset stays small.
     let overwrite = format!("send 2000 times on 7000 set {{b}} {}", "x".repeat(10_000));
     run(&plan(REPLICATED, &[&overwrite], "8mb"));
     assert_last_step_exceeds(REPLICATED, &["pause 7003", &overwrite]);
@@ -197,7 +197,7 @@ fn an_invalid_budget_is_rejected() {
     for budget in ["lots", "-1gb", "1kb", "99999999999gb"] {
         let text = format!("memory-budget = '{budget}'\n{}", text(MASTERS, &["wait 1s"]));
         let error = scenario::load("a.toml", text.as_bytes(), &[]).unwrap_err().render();
-        assert!(error.contains("expected a size from `1mb` to `1024gb`"), "{error}");
+        assert!(error.contains("must be between `1mb` and `1024gb`"), "{error}");
     }
 }
 
@@ -214,16 +214,16 @@ fn a_served_cluster_refuses_the_command_and_survives() {
     let mut client = Client::connect(served.port);
     let refused =
         Reply::Error(format!("OOM {EXCEEDED} 8mb; raise `memory-budget` in the scenario"));
-    assert_eq!(client.says(&["SETBIT", "{b}", "4294967295", "1"]), refused);
-    assert_eq!(client.says(&["EXISTS", "{b}"]), Reply::Int(0));
+    assert_eq!(client.call(&["SETBIT", "{b}", "4294967295", "1"]), refused);
+    assert_eq!(client.call(&["EXISTS", "{b}"]), Reply::Int(0));
     let push = "while true do redis.pcall('rpush', KEYS[1], ('x'):rep(100000)) end";
-    assert_eq!(client.says(&["EVAL", push, "1", "{b}"]), refused);
-    assert_eq!(client.says(&["PING"]), Reply::Status("PONG".to_owned()));
-    assert_eq!(client.says(&["DEL", "{b}"]), Reply::Int(1));
+    assert_eq!(client.call(&["EVAL", push, "1", "{b}"]), refused);
+    assert_eq!(client.call(&["PING"]), Reply::Status("PONG".to_owned()));
+    assert_eq!(client.call(&["DEL", "{b}"]), Reply::Int(1));
 
     let value = "x".repeat(1 << 20);
-    assert_eq!(client.says(&["MULTI"]), Reply::ok());
-    assert!((0..9).any(|_| client.says(&["SET", "{b}", &value]) == refused));
-    assert!(client.says(&["EXEC"]).error().is_some_and(|error| error.starts_with("EXECABORT")));
-    assert_eq!(client.says(&["SET", "{b}", &value]), Reply::ok());
+    assert_eq!(client.call(&["MULTI"]), Reply::ok());
+    assert!((0..9).any(|_| client.call(&["SET", "{b}", &value]) == refused));
+    assert!(client.call(&["EXEC"]).error().is_some_and(|error| error.starts_with("EXECABORT")));
+    assert_eq!(client.call(&["SET", "{b}", &value]), Reply::ok());
 }

@@ -1,4 +1,4 @@
-//! Records answer "why": each leads back to what began it, and decisions carry their evidence.
+//! Tests that each record links to its cause, and that decisions include their evidence.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,31 +8,33 @@ use std::rc::Rc;
 use redis_cluster_sim::admin::tools::Invocation;
 use redis_cluster_sim::id::{Ids, NodeIx};
 use redis_cluster_sim::node::config::Config;
-use redis_cluster_sim::node::effect::notice::{Coverage, FailEvidence, Mandate, Notice, Suspicion};
+use redis_cluster_sim::node::effect::notice::{
+    Coverage, FailEvidence, Notice, PromotionBasis, Suspicion,
+};
 use redis_cluster_sim::node::log::Level;
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::stage::Stage;
 use redis_cluster_sim::time::{EventId, Millis, Span};
 use redis_cluster_sim::workload::{ClientGroups, Pace, Settings, Workload};
 use redis_cluster_sim::world::{
-    Formation, NodeNo, NodeSetup, Observer, Record, Setup, Site, Wants, What,
+    Formation, NodeNo, NodeSetup, Observer, Record, RecordPayload, Setup, Site, Wants,
 };
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
-/// What is kept of a record.
+/// The parts of a record that these tests inspect.
 #[derive(Debug, Clone, PartialEq)]
-enum Kept {
+enum RecordSummary {
     Notice(NodeNo, Notice),
     Delivered { from: NodeNo, to: NodeNo },
     Client(&'static str),
     Other,
 }
 
-/// What was recorded, by the event during which it was, with that event's cause.
+/// Records grouped by event, together with the cause of each event.
 #[derive(Default)]
 struct Records {
-    events: BTreeMap<EventId, (EventId, Vec<Kept>)>,
+    events: BTreeMap<EventId, (EventId, Vec<RecordSummary>)>,
     groups: BTreeMap<u32, Vec<NodeIx>>,
 }
 
@@ -43,23 +45,23 @@ impl Observer for Records {
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
         let kept = match record.what {
-            What::Notice { node, notice } => {
+            RecordPayload::Notice { node, notice } => {
                 if let Notice::Fail {
                     by: FailEvidence::Majority { reporters: group, .. }, ..
                 }
-                | Notice::Promoted { by: Mandate::Votes { from: group, .. }, .. } = notice
+                | Notice::Promoted { by: PromotionBasis::Votes { from: group, .. }, .. } = notice
                 {
                     self.groups.insert(group.0, ids.group(group).to_vec());
                 }
-                Kept::Notice(node, notice)
+                RecordSummary::Notice(node, notice)
             }
-            What::Delivered { from: Some(Site::Node(from)), to, .. } => {
-                Kept::Delivered { from, to }
+            RecordPayload::Delivered { from: Some(Site::Node(from)), to, .. } => {
+                RecordSummary::Delivered { from, to }
             }
-            What::ClientDials { .. } => Kept::Client("dials"),
-            What::ClientSends { .. } => Kept::Client("sends"),
-            What::ClientHears { .. } => Kept::Client("hears"),
-            _ => Kept::Other,
+            RecordPayload::ClientDials { .. } => RecordSummary::Client("dials"),
+            RecordPayload::ClientSends { .. } => RecordSummary::Client("sends"),
+            RecordPayload::ClientHears { .. } => RecordSummary::Client("hears"),
+            _ => RecordSummary::Other,
         };
         let event = self.events.entry(record.event).or_insert((record.cause, Vec::new()));
         event.1.push(kept);
@@ -67,43 +69,47 @@ impl Observer for Records {
 }
 
 impl Records {
-    /// The first notice of a node that fits, with its event.
-    fn first(&self, of: NodeNo, fits: impl Fn(Notice) -> bool) -> Option<(EventId, Notice)> {
+    /// Returns the first notice from node `of` that matches the predicate, and its event.
+    fn first(&self, of: NodeNo, predicate: impl Fn(Notice) -> bool) -> Option<(EventId, Notice)> {
         self.events.iter().find_map(|(&event, (_, kept))| {
             kept.iter().find_map(|kept| match *kept {
-                Kept::Notice(node, notice) if node == of && fits(notice) => Some((event, notice)),
+                RecordSummary::Notice(node, notice) if node == of && predicate(notice) => {
+                    Some((event, notice))
+                }
                 _ => None,
             })
         })
     }
 
-    /// Whether an event was caused by an earlier one, or is that: a node may have saved what it had
-    /// decided before it told others.
-    fn leads_back(&self, mut event: EventId, to: EventId) -> bool {
+    /// Returns true if `to` is `event` or one of its ancestors in the causal chain. The chain can
+    /// have several links, because a node may save its config before it broadcasts a decision.
+    fn descends_from(&self, mut event: EventId, to: EventId) -> bool {
         while event > to {
             event = self.events[&event].0;
         }
         event == to
     }
 
-    /// How often clients did something, and how often nothing that they heard had made them do it.
-    fn acts(&self) -> (usize, usize) {
-        let heard = |cause| {
+    /// Returns the number of client actions, and how many of them were not triggered by a reply.
+    fn client_actions(&self) -> (usize, usize) {
+        let is_reply = |cause| {
             let (_, kept) = &self.events[cause];
-            kept.contains(&Kept::Client("hears"))
+            kept.contains(&RecordSummary::Client("hears"))
         };
-        let acts = self.events.values().filter(|(_, kept)| {
-            kept.iter().any(|kept| matches!(kept, Kept::Client("dials" | "sends")))
+        let actions = self.events.values().filter(|(_, kept)| {
+            kept.iter().any(|kept| matches!(kept, RecordSummary::Client("dials" | "sends")))
         });
-        let (mut all, mut unheard) = (0, 0);
-        for (cause, _) in acts {
+        let (mut all, mut unprompted) = (0, 0);
+        for (cause, _) in actions {
             all += 1;
             match *cause {
-                EventId::OUTSIDE => unheard += 1,
-                ref cause => assert!(heard(cause), "they act on what they hear"),
+                EventId::OUTSIDE => unprompted += 1,
+                ref cause => {
+                    assert!(is_reply(cause), "a client action should be caused by a reply")
+                }
             }
         }
-        (all, unheard)
+        (all, unprompted)
     }
 }
 
@@ -119,31 +125,34 @@ fn stage(formed: Option<Formation>) -> (Stage, Rc<RefCell<Records>>) {
     (stage, records)
 }
 
-fn pass(stage: &mut Stage, span: Span) {
+fn advance(stage: &mut Stage, span: Span) {
     stage.run_until(stage.now() + span).unwrap();
 }
 
 #[test]
-fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
+fn records_hold_evidence_for_fail_and_promotion() {
     let (mut stage, records) = stage(Some(Formation::even(3, 1)));
-    pass(&mut stage, Span::secs(5));
+    advance(&mut stage, Span::secs(5));
     let name = |no: u32| stage.world.node(NodeNo(no)).unwrap().cluster().unwrap();
     let name = |no: u32| name(no).table.node(name(no).myself);
     let names: Vec<NodeIx> = (0..6).map(name).collect();
     let node = |name: &NodeIx| NodeNo(names.iter().position(|other| other == name).unwrap() as u32);
     stage.world.kill(NodeNo(0)).unwrap();
-    pass(&mut stage, Span::secs(10));
+    advance(&mut stage, Span::secs(10));
     let records = records.borrow();
 
     let fails = |notice| matches!(notice, Notice::Fail { about, .. } if about == names[0]);
     for no in (1..6).map(NodeNo) {
-        let (mut event, mut notice) = records.first(no, fails).expect("all hear of it");
+        let (mut event, mut notice) =
+            records.first(no, fails).expect("every node should mark the master as FAIL");
         if let Notice::Fail { by: FailEvidence::Message(from), .. } = notice {
-            // The message that it came by leads to the node that has counted.
+            // Follow the FAIL message back to the node that reached the quorum.
             let (cause, kept) = &records.events[&event];
-            assert!(kept.contains(&Kept::Delivered { from: node(&from), to: no }));
-            let counted = records.first(node(&from), fails).expect("it has told others");
-            assert!(records.leads_back(*cause, counted.0));
+            assert!(kept.contains(&RecordSummary::Delivered { from: node(&from), to: no }));
+            let counted = records
+                .first(node(&from), fails)
+                .expect("the sender should have marked the master as FAIL");
+            assert!(records.descends_from(*cause, counted.0));
             (event, notice) = counted;
         }
         let Notice::Fail { by: FailEvidence::Majority { reporters, needed }, .. } = notice else {
@@ -153,7 +162,9 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
         assert_eq!((reporters.len(), needed), (2, 2));
         for reporter in reporters {
             let suspects = |notice| matches!(notice, Notice::Pfail { .. });
-            let (before, notice) = records.first(node(reporter), suspects).expect("they do");
+            let (before, notice) = records
+                .first(node(reporter), suspects)
+                .expect("a reporter should have flagged PFAIL");
             assert!(before < event);
             let Notice::Pfail { why: Suspicion::Silent { unanswered, allowed }, .. } = notice
             else {
@@ -164,8 +175,10 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
     }
 
     let promoted = |notice| matches!(notice, Notice::Promoted { .. });
-    let (event, notice) = records.first(NodeNo(3), promoted).expect("it takes over");
-    let Notice::Promoted { over, epoch, by: Mandate::Votes { from, needed } } = notice else {
+    let (event, notice) =
+        records.first(NodeNo(3), promoted).expect("the replica should be promoted");
+    let Notice::Promoted { over, epoch, by: PromotionBasis::Votes { from, needed } } = notice
+    else {
         panic!("{notice:?}");
     };
     assert_eq!((over, needed), (names[0], 2));
@@ -173,36 +186,41 @@ fn records_say_why_a_node_is_in_fail_and_who_elected_its_successor() {
     assert!(voters.len() >= 2);
     for voter in voters {
         let vote = Notice::Vote { to: names[3], epoch };
-        let (given, _) = records.first(node(voter), |notice| notice == vote).expect("they did");
+        let (given, _) = records
+            .first(node(voter), |notice| notice == vote)
+            .expect("a voter should have a vote on record");
         assert!(given < event);
     }
     let down = |notice| matches!(notice, Notice::State { ok: false, .. });
-    let (_, notice) = records.first(NodeNo(1), down).expect("slots were not served");
+    let (_, notice) = records.first(NodeNo(1), down).expect("the cluster should have been down");
     assert_eq!(notice, Notice::State { ok: false, why: Coverage::OwnerFailed(names[0]) });
 }
 
 #[test]
-fn redis_cli_acts_on_what_it_hears_once_it_was_started() {
+fn redis_cli_actions_are_caused_by_replies() {
     let (mut stage, records) = stage(None);
     for no in 0..6 {
         stage.world.start(NodeNo(no)).unwrap();
     }
-    pass(&mut stage, Span::secs(1));
+    advance(&mut stage, Span::secs(1));
     let mut words: Vec<String> = ["--cluster", "create"].map(str::to_owned).to_vec();
     words.extend((7000..7006).map(|port| format!("127.0.0.1:{port}")));
     words.extend(["--cluster-replicas", "1", "--cluster-yes"].map(str::to_owned));
     stage.tools.start(&mut stage.world, Invocation { words, ..Invocation::default() });
-    pass(&mut stage, Span::secs(20));
-    assert!(!stage.tools.are_at_work());
-    let (acts, unheard) = records.borrow().acts();
-    assert!(acts > 50 && unheard == 1, "{unheard} of {acts} follow no reply: only the start does");
+    advance(&mut stage, Span::secs(20));
+    assert!(!stage.tools.any_running());
+    let (actions, unprompted) = records.borrow().client_actions();
+    assert!(
+        actions > 50 && unprompted == 1,
+        "{unprompted} of {actions} actions follow no reply, expected 1"
+    );
 }
 
 #[test]
-fn clients_act_on_what_they_hear_or_because_it_is_time() {
+fn client_actions_are_caused_by_replies_or_timers() {
     for (pace, on_time) in [(Pace::Unbounded, 0..10), (Pace::Every(Span::millis(10)), 450..520)] {
         let (mut stage, records) = stage(Some(Formation::even(3, 1)));
-        pass(&mut stage, Span::secs(5));
+        advance(&mut stage, Span::secs(5));
         let settings = Settings { pace, ..Settings::new("w") };
         let addresses: Vec<SocketAddr> =
             (7000..7006).map(|port| SocketAddr::new(LOCALHOST, port)).collect();
@@ -210,8 +228,11 @@ fn clients_act_on_what_they_hear_or_because_it_is_time() {
         let workload = Workload::new(Seed(1), 0, settings, &addresses, &members);
         stage.crew = ClientGroups::new(vec![workload], &mut stage.world);
         stage.crew.named("w").unwrap().start(&stage.world);
-        pass(&mut stage, Span::secs(5));
-        let (acts, unheard) = records.borrow().acts();
-        assert!(acts > 450 && on_time.contains(&unheard), "{pace:?}: {unheard} of {acts}");
+        advance(&mut stage, Span::secs(5));
+        let (actions, unprompted) = records.borrow().client_actions();
+        assert!(
+            actions > 450 && on_time.contains(&unprompted),
+            "{pace:?}: {unprompted} of {actions}"
+        );
     }
 }

@@ -1,5 +1,6 @@
-//! Clusters under every fault the engine knows, drawn at random: nothing panics, the run repeats
-//! itself, watching it changes nothing, and when all is mended the network is quiet again.
+//! Injects random faults of every kind. The tests check that nothing panics, that runs are
+//! deterministic with or without an observer, and that all nodes can be restarted once the faults
+//! are cleared.
 
 use std::cell::Cell;
 use std::net::{IpAddr, Ipv4Addr};
@@ -13,7 +14,7 @@ use redis_cluster_sim::resp::args;
 use redis_cluster_sim::rng::{Purpose, Seed, SmallStream};
 use redis_cluster_sim::time::{Millis, Span};
 use redis_cluster_sim::world::points::{Armed, DeathKind, Point};
-use redis_cluster_sim::world::traps::Trap;
+use redis_cluster_sim::world::traps::Interception;
 use redis_cluster_sim::world::{
     ClientNo, Fault, NodeNo, Observer, ProcessStatus, Record, Setup, Site, Wants, World,
 };
@@ -22,7 +23,7 @@ const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 const NODES: u32 = 6;
 const FAULTS: u32 = 60;
 
-/// Sees everything and counts it.
+/// An observer that counts all records.
 struct Watcher(Rc<Cell<u64>>);
 
 impl Observer for Watcher {
@@ -31,7 +32,7 @@ impl Observer for Watcher {
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        assert!(record.cause < record.event, "a cause comes before its effect: {record:?}");
+        assert!(record.cause < record.event, "a cause must precede its effect: {record:?}");
         self.0.set(self.0.get() + 1);
     }
 }
@@ -41,10 +42,11 @@ fn cluster(seed: u64) -> World {
     World::new(Setup { event_budget: 5_000_000, ..Setup::cluster(Seed(seed), 3, 1, &config) })
 }
 
-/// How many kinds of faults there are.
+/// The number of `Fault` variants.
 const KINDS: u32 = 27;
 
-/// The number of a fault's kind. The compiler asks here for each new one; [`draw`] makes it.
+/// Returns the index of a fault's variant. The match is exhaustive so that a new variant causes a
+/// compile error here; add it to [`random_fault`] as well.
 fn kind(fault: &Fault) -> u32 {
     match fault {
         Fault::Start(_) => 0,
@@ -77,15 +79,15 @@ fn kind(fault: &Fault) -> u32 {
     }
 }
 
-/// A fault of this kind.
-fn draw(kind: u32, draws: &mut SmallStream) -> Fault {
-    let [node, other] = [0; 2].map(|_| NodeNo(draws.below(NODES)));
-    let [from, to] = [0; 2].map(|_| match draws.below(NODES + 1) {
+/// Generates a random fault of the given kind.
+fn random_fault(kind: u32, rng: &mut SmallStream) -> Fault {
+    let [node, other] = [0; 2].map(|_| NodeNo(rng.below(NODES)));
+    let [from, to] = [0; 2].map(|_| match rng.below(NODES + 1) {
         NODES => Site::Clients,
         node => Site::Node(NodeNo(node)),
     });
-    let number = draws.below(300);
-    let micros = i64::from(draws.below(2_000_000)) - 1_000_000;
+    let number = rng.below(300);
+    let micros = i64::from(rng.below(2_000_000)) - 1_000_000;
     match kind {
         0 => Fault::Start(node),
         1 => Fault::Kill(node),
@@ -104,7 +106,7 @@ fn draw(kind: u32, draws: &mut SmallStream) -> Fault {
         14 => Fault::Heal,
         15 => Fault::Delay(from, to, Span::millis(number.into()).into()),
         16 => Fault::Loss(from, to, number as u16),
-        17 => Fault::Trap((node, other, MessageType::Pong.into()), Trap::Hold),
+        17 => Fault::Trap((node, other, MessageType::Pong.into()), Interception::Hold),
         18 => Fault::Release(node, other),
         19 => Fault::SlowDisk(node, Span::millis(number.into())),
         20 => Fault::LoseConfig(node),
@@ -117,16 +119,16 @@ fn draw(kind: u32, draws: &mut SmallStream) -> Fault {
     }
 }
 
-fn disturb(world: &mut World, draws: &mut SmallStream) -> ClientNo {
-    // More nodes come back than die, or soon none would be left.
-    let kind = match draws.below(2) {
-        0 => draws.below(KINDS),
-        _ => [0, 5, 14][draws.below(3) as usize],
+fn inject_random_fault(world: &mut World, rng: &mut SmallStream) -> ClientNo {
+    // Choose recovery actions more often than failures. Otherwise, all nodes would soon be down.
+    let kind = match rng.below(2) {
+        0 => rng.below(KINDS),
+        _ => [0, 5, 14][rng.below(3) as usize],
     };
-    let fault = draw(kind, draws);
-    // What is impossible at the moment is refused, which is as good.
+    let fault = random_fault(kind, rng);
+    // A fault that does not apply in the current state returns an error, which is fine here.
     let _ = world.apply(&fault);
-    let client = world.client_connect(LOCALHOST, 7000 + draws.below(NODES) as u16);
+    let client = world.client_connect(LOCALHOST, 7000 + rng.below(NODES) as u16);
     let words = [
         &["set", "key", "value"][..],
         &["cluster", "nodes"],
@@ -136,12 +138,13 @@ fn disturb(world: &mut World, draws: &mut SmallStream) -> ClientNo {
         &["flushall"],
         &["get", "key"],
     ];
-    world.client_send(client, args(words[draws.below(words.len() as u32) as usize]));
+    world.client_send(client, args(words[rng.below(words.len() as u32) as usize]));
     client
 }
 
-fn mend(world: &mut World, clients: Vec<ClientNo>) {
-    // Or a command that never got through crashes a node yet. Those that did may take a while.
+fn recover(world: &mut World, clients: Vec<ClientNo>) {
+    // Close the clients first, so that a delayed command cannot crash a node later. Commands that
+    // were already delivered may take a while to finish.
     clients.into_iter().for_each(|client| world.client_close(client));
     world.heal();
     for from in (0..NODES).map(NodeNo) {
@@ -159,7 +162,7 @@ fn mend(world: &mut World, clients: Vec<ClientNo>) {
     world.run_until(world.now() + Span::secs(30)).unwrap();
     for round in 0..3 {
         for node in (0..NODES).map(NodeNo) {
-            // No node starts from half of a nodes.conf.
+            // A node cannot start from a truncated nodes.conf, so delete the file.
             if round > 0 && world.status(node) != ProcessStatus::Running {
                 let _ = world.lose_config(node);
             }
@@ -169,22 +172,22 @@ fn mend(world: &mut World, clients: Vec<ClientNo>) {
     }
 }
 
-/// The fingerprint of a run, and how many records there were.
-fn play(seed: u64, watched: bool) -> (u64, u64) {
+/// Runs one seed, and returns the fingerprint and the number of records.
+fn run_seed(seed: u64, watched: bool) -> (u64, u64) {
     let mut world = cluster(seed);
     let records = Rc::new(Cell::new(0));
     if watched {
         world.observe(Box::new(Watcher(Rc::clone(&records))));
     }
-    let mut draws = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
+    let mut rng = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
     world.run_until(world.now() + Span::secs(5)).unwrap();
     let mut clients = Vec::new();
     for _ in 0..FAULTS {
-        clients.push(disturb(&mut world, &mut draws));
-        let pause = draws.span(Span::ZERO, Span::secs(3));
+        clients.push(inject_random_fault(&mut world, &mut rng));
+        let pause = rng.span(Span::ZERO, Span::secs(3));
         world.run_until(world.now() + pause).unwrap();
     }
-    mend(&mut world, clients);
+    recover(&mut world, clients);
     world.run_until(world.now() + Span::secs(150)).unwrap();
     assert!(world.graph().all_intact());
     let statuses: Vec<_> = (0..NODES).map(|node| world.status(NodeNo(node))).collect();
@@ -193,19 +196,19 @@ fn play(seed: u64, watched: bool) -> (u64, u64) {
 }
 
 #[test]
-fn every_kind_of_fault_is_drawn() {
-    let mut draws = Seed(1).small_stream(Purpose::Schedule, 0, 0);
+fn every_kind_of_fault_is_generated() {
+    let mut rng = Seed(1).small_stream(Purpose::Schedule, 0, 0);
     for number in 0..KINDS {
-        assert_eq!(kind(&draw(number, &mut draws)), number);
+        assert_eq!(kind(&random_fault(number, &mut rng)), number);
     }
 }
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all chaos:: -- --ignored"]
-fn a_disturbed_run_repeats_itself_watched_or_not() {
+fn runs_are_deterministic_with_or_without_an_observer() {
     for seed in 0..8 {
-        let (fingerprint, records) = play(seed, true);
+        let (fingerprint, records) = run_seed(seed, true);
         assert!(records > 10_000, "{records}");
-        assert_eq!(play(seed, false).0, fingerprint, "seed {seed}");
+        assert_eq!(run_seed(seed, false).0, fingerprint, "seed {seed}");
     }
 }

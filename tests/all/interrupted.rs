@@ -1,28 +1,28 @@
-//! redis-cli that dies on its way, and redis-cli in the background.
+//! Tests of aborting redis-cli partway through a command, and of running it in the background.
 
 use std::ops::ControlFlow;
 
 use redis_cluster_sim::report::json::JsonLines;
-use redis_cluster_sim::runner::record::{Ending, Record, Sink, What};
+use redis_cluster_sim::runner::record::{Ending, Record, RecordEvent, Sink};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::time::{Span, Time};
 use redis_cluster_sim::{runner, scenario};
 
 use crate::common;
 
-/// Three masters: their ports, ids and slots.
+/// The port, ID and slots of each of three masters.
 const NODES: [(u16, &str, &str); 3] = [
     (21701, "110c0352be94d74f10fe4ba4c95f25090564849b", "10-5460"),
     (21702, "d8012c25d37199bd64128028892c4c2a70f79ac2", "0-9 5461-10922"),
     (21703, "3598fb31ee337ac0644ee296ded57a7f8a7dc084", "10923-16383"),
 ];
 
-/// Slots 10 and 11 move from the first to the second node.
+/// A command that moves slots 10 and 11 from the first node to the second.
 const RESHARD: &str = "redis-cli --cluster reshard 127.0.0.1:21701 \
     --cluster-from 110c0352be94d74f10fe4ba4c95f25090564849b \
     --cluster-to d8012c25d37199bd64128028892c4c2a70f79ac2 --cluster-slots 2 --cluster-yes";
 
-/// A scenario in which [`NODES`] are a cluster already, and these steps follow.
+/// Builds a plan that starts [`NODES`] as an existing cluster and then runs `steps`.
 fn plan(steps: &[&str], overrides: &[&str]) -> Plan {
     let mut text = String::from("[config]\ncluster-node-timeout = 3000\n");
     for (port, id, _) in NODES {
@@ -43,37 +43,37 @@ fn plan(steps: &[&str], overrides: &[&str]) -> Plan {
         .unwrap_or_else(|rejected| panic!("{}", rejected.render()))
 }
 
-/// Keeps all records.
+/// A sink that collects all records.
 #[derive(Default)]
-struct Keeper(Vec<Record>);
+struct CollectingSink(Vec<Record>);
 
-impl Sink for Keeper {
+impl Sink for CollectingSink {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         self.0.push(record.clone());
         ControlFlow::Continue(())
     }
 }
 
-/// The request at which a run's redis-cli died.
+/// Runs a plan and returns the last request that redis-cli sent before it was aborted.
 fn last_request(plan: &Plan) -> Option<String> {
-    let mut keeper = Keeper::default();
-    runner::run(plan, &runner::Options::default(), &mut keeper);
-    keeper.0.into_iter().find_map(|record| match record.what {
-        What::Aborted { last, .. } => Some(last),
+    let mut sink = CollectingSink::default();
+    runner::run(plan, &runner::Options::default(), &mut sink);
+    sink.0.into_iter().find_map(|record| match record.what {
+        RecordEvent::Aborted { last, .. } => Some(last),
         _ => None,
     })
 }
 
 #[track_caller]
-fn fails(plan: &Plan, ending: Ending, message: &str, label: &str) {
+fn assert_fails(plan: &Plan, ending: Ending, message: &str, label: &str) {
     let (text, summary) = common::try_run(plan);
-    let failure = summary.failure.unwrap_or_else(|| panic!("it went well:\n{text}"));
+    let failure = summary.failure.unwrap_or_else(|| panic!("expected the run to fail:\n{text}"));
     assert_eq!(summary.ending, ending, "{failure:?}");
     assert_eq!((failure.message.as_str(), failure.label.as_str()), (message, label));
 }
 
 #[test]
-fn requests_are_counted_as_recordings_of_the_wire_list_them() {
+fn request_count_matches_the_wire_recording() {
     let recording = common::path("tests/data/transcripts/wire-reshard-2-slots.txt");
     let recording = std::fs::read_to_string(recording).unwrap();
     let listed = recording.lines().map(str::trim_start).filter(|line| line.contains(" <- "));
@@ -83,7 +83,8 @@ fn requests_are_counted_as_recordings_of_the_wire_list_them() {
         let abort = format!("abort after {count}: {RESHARD}");
         last_request(&plan(&[&abort], &[&format!("seed={seed}")])).unwrap()
     };
-    // The order in which the first node lists the others is a matter of luck.
+    // The order of the first node's listing depends on the seed, so find a seed that matches the
+    // recording.
     let seed = (1..50).find(|&seed| last(3, seed) == requests[2]).unwrap();
     for (number, request) in requests.iter().enumerate() {
         assert_eq!(last(number + 1, seed), *request);
@@ -91,8 +92,9 @@ fn requests_are_counted_as_recordings_of_the_wire_list_them() {
     assert_eq!(last_request(&plan(&[&format!("abort after 20: {RESHARD}")], &[])), None);
 }
 
-/// A reshard of a slot with three keys, two of which go first, dies; then a fix, with these answers.
-fn mend(count: usize, answers: &[&str]) -> Plan {
+/// Builds a plan that aborts a reshard after `count` requests, and then runs `--cluster fix` with
+/// `answers` as input. The slot holds three keys, which migrate in batches of two.
+fn abort_and_fix(count: usize, answers: &[&str]) -> Plan {
     let abort = format!("abort after {count}: {RESHARD} --cluster-pipeline 2");
     let before = [
         "redis-cli -c -p 21701",
@@ -121,24 +123,25 @@ fn mend(count: usize, answers: &[&str]) -> Plan {
 }
 
 #[test]
-fn whatever_request_a_reshard_dies_at_a_fix_mends_it() {
-    let mut asked = Vec::new();
+fn fix_repairs_a_reshard_aborted_at_any_request() {
+    let mut prompted = Vec::new();
     for count in 1..=23 {
-        let (mut text, summary) = common::try_run(&mend(count, &[]));
+        let (mut text, summary) = common::try_run(&abort_and_fix(count, &[]));
         if summary.ending != Ending::Done {
-            asked.push(count);
-            (text, _) = common::run(&mend(count, &["> yes"]));
+            prompted.push(count);
+            (text, _) = common::run(&abort_and_fix(count, &["> yes"]));
             assert!(text.contains("slots have keys in just one node:\n[10]\n"), "{text}");
         }
         assert!(text.contains(&format!("aborted after request {count}: ")), "{text}");
     }
-    // Once the source was told that the slot is not its own any more, no master serves it until the
-    // target is told, too: the next in the list, or the last.
-    assert!(asked == [15] || asked == [15, 16], "{asked:?}");
+    // `fix` only prompts if the slot has no owner, which happens when `SETSLOT NODE` has reached
+    // the source but not the target. Depending on the node order, the target gets the command
+    // either next or last.
+    assert!(prompted == [15] || prompted == [15, 16], "{prompted:?}");
 }
 
 #[test]
-fn the_last_request_is_carried_out_although_nobody_reads_the_reply() {
+fn last_request_before_an_abort_is_executed() {
     let abort = format!("abort after 9: {RESHARD}");
     let steps = [
         abort.as_str(),
@@ -156,14 +159,14 @@ fn the_last_request_is_carried_out_although_nobody_reads_the_reply() {
 }
 
 #[test]
-fn a_fault_that_never_comes_is_a_failure() {
+fn abort_that_never_triggers_fails_the_run() {
     let check = "abort after 11: redis-cli --cluster check 127.0.0.1:21701";
-    let message = "redis-cli ended before it was to be aborted";
-    fails(&plan(&[check], &[]), Ending::Unexpected, message, "it sent only 10 requests");
+    let message = "redis-cli exited before it could be aborted";
+    assert_fails(&plan(&[check], &[]), Ending::Unexpected, message, "it sent only 10 requests");
 }
 
 #[test]
-fn what_dies_needs_the_answers_to_what_it_asks_before() {
+fn aborted_redis_cli_needs_input_only_for_prompts_it_reaches() {
     let reshard = |count: u32| {
         format!("abort after {count}: redis-cli --cluster reshard 127.0.0.1:21701 --cluster-yes")
     };
@@ -174,16 +177,16 @@ fn what_dies_needs_the_answers_to_what_it_asks_before() {
     assert!(text.contains("(from 1 to 16384)? 2\n"), "{text}");
     assert!(text.contains("Source node #1: all\n"), "{text}");
 
-    let label = "it asks `What is the receiving node ID?`";
+    let label = "it prompts with `What is the receiving node ID?`";
     let steps = &steps[..2];
-    fails(&plan(steps, &[]), Ending::Impossible, "an answer is missing", label);
+    assert_fails(&plan(steps, &[]), Ending::Impossible, "redis-cli is waiting for input", label);
 
     let early = reshard(3);
     let (text, _) = common::run(&plan(&[&early], &[]));
     assert!(text.contains("aborted after request 3: "), "{text}");
     let label = "it printed nothing";
     let steps = [early.as_str(), "> 2"];
-    fails(
+    assert_fails(
         &plan(&steps, &[]),
         Ending::Impossible,
         "redis-cli exited before it read this input",
@@ -191,13 +194,13 @@ fn what_dies_needs_the_answers_to_what_it_asks_before() {
     );
 }
 
-/// Slots 10 to 29 move in the background.
+/// Returns a step that moves slots 10 to 29 in the background.
 fn background() -> String {
     format!("in background: {RESHARD}").replace("--cluster-slots 2", "--cluster-slots 20")
 }
 
 #[test]
-fn a_script_goes_on_while_redis_cli_works_in_the_background() {
+fn script_continues_while_redis_cli_runs_in_the_background() {
     let background = background();
     let steps = [
         background.as_str(),
@@ -221,7 +224,7 @@ fn a_script_goes_on_while_redis_cli_works_in_the_background() {
     ]
     .map(|part| text.find(part).unwrap_or_else(|| panic!("no {part:?} in\n{text}")));
     assert!(places.is_sorted(), "{places:?}\n{text}");
-    // The reply of the command between was not torn apart.
+    // Background output must not be interleaved with the foreground command and its reply.
     assert_eq!(
         text.matches("$ redis-cli -p 21701 get x\n(error) MOVED 16287").count(),
         1,
@@ -230,7 +233,7 @@ fn a_script_goes_on_while_redis_cli_works_in_the_background() {
 }
 
 #[test]
-fn keys_that_have_arrived_leave_their_old_node_although_migrate_fails_11_16() {
+fn failed_migrate_still_deletes_acknowledged_keys_11_16() {
     let background = background();
     let steps = [
         "redis-cli -p 21701 mset {7Ok}a 1 {7Ok}b 2",
@@ -247,7 +250,7 @@ fn keys_that_have_arrived_leave_their_old_node_although_migrate_fails_11_16() {
 }
 
 #[test]
-fn answers_are_typed_before_redis_cli_goes_into_the_background() {
+fn input_is_read_before_redis_cli_moves_to_the_background() {
     let reshard = background().replace(" --cluster-yes", "");
     let steps = [reshard.as_str(), "> yes", "expect slot 10 owner 21701", "wait for redis-cli"];
     let (text, _) = common::run(&plan(&steps, &[]));
@@ -258,7 +261,7 @@ fn answers_are_typed_before_redis_cli_goes_into_the_background() {
 }
 
 #[test]
-fn redis_cli_in_the_background_can_be_waited_for_in_vain() {
+fn waiting_for_background_redis_cli_can_time_out() {
     let background = background();
     let waiting = "wait for redis-cli within 20s";
     let steps = [background.as_str(), "wait 5ms", "pause 21702", waiting, "resume 21702"];
@@ -273,13 +276,13 @@ fn redis_cli_in_the_background_can_be_waited_for_in_vain() {
     assert_eq!(summary.ending, Ending::Limit);
     let until = Some(Time::ZERO + Span::secs(8));
     let stopped = runner::Options { until, ..runner::Options::default() };
-    let finished = runner::run(&limited, &stopped, &mut Keeper::default());
+    let finished = runner::run(&limited, &stopped, &mut CollectingSink::default());
     assert_eq!(finished.summary.ending, Ending::Stopped);
 }
 
 #[test]
-fn a_question_in_the_background_needs_its_answer_too() {
-    // Whether a fix asks anything depends on what it finds.
+fn background_prompt_without_input_is_an_error() {
+    // Validation cannot predict this prompt, because it depends on the state of the cluster.
     let fix = "in background: redis-cli --cluster fix 127.0.0.1:21701";
     let steps = [
         "redis-cli -p 21701 cluster delslots 20",
@@ -288,13 +291,18 @@ fn a_question_in_the_background_needs_its_answer_too() {
         fix,
         "wait for redis-cli",
     ];
-    let question = "it asks `Fix these slots by covering with a random node? (type 'yes' to \
+    let question = "it prompts with `Fix these slots by covering with a random node? (type 'yes' to \
         accept):`";
-    fails(&plan(&steps, &[]), Ending::Impossible, "an answer is missing", question);
+    assert_fails(
+        &plan(&steps, &[]),
+        Ending::Impossible,
+        "redis-cli is waiting for input",
+        question,
+    );
 }
 
 #[test]
-fn records_tell_what_died_and_what_was_in_the_background() {
+fn json_records_mark_aborted_and_background_commands() {
     let abort = format!("abort after 2: {RESHARD}");
     let background = background();
     let help = "in background: redis-cli --cluster help";
@@ -318,7 +326,7 @@ fn records_tell_what_died_and_what_was_in_the_background() {
     let [aborted] = of("aborted")[..] else { panic!("{text}") };
     assert_eq!(aborted["requests"], 2);
     assert_eq!(aborted["last"], "127.0.0.1:21701 <- CLUSTER NODES");
-    // It is in the background even if it is over before the script goes on.
+    // The last command exits before the next step, but still counts as a background command.
     let exits: Vec<_> = of("exited").iter().map(|exit| exit["background"].clone()).collect();
     assert_eq!(exits, [serde_json::Value::Null, true.into(), true.into()]);
     let commands: Vec<_> = of("command").iter().map(|command| command["text"].clone()).collect();

@@ -1,5 +1,5 @@
-//! A reckless administrator: types any command with any argument at any node, edits nodes.conf by hand
-//! and turns the clocks. Single nodes may die of it; the program never does.
+//! Fuzzes nodes with random commands, corrupted nodes.conf files and clock jumps. A simulated node
+//! may crash, but the simulator must never panic.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::panic::catch_unwind;
@@ -13,14 +13,14 @@ use redis_cluster_sim::time::{Millis, Span};
 use redis_cluster_sim::world::{ClientEvent, NodeNo, Setup, World};
 
 const LOCALHOST: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
-/// Five make up a cluster, the last is a plain server.
+/// Five cluster nodes and one standalone server.
 const NODES: u32 = 6;
-/// Nodes start this often, from the files that the last ones left, as edited.
+/// How many times the cluster is restarted from its corrupted files.
 const ROUNDS: u32 = 4;
-const DEEDS: u32 = 60;
+const ACTIONS_PER_ROUND: u32 = 60;
 
-/// What is typed; a word that begins with `#` stands for many.
-const SENTENCES: &[&str] = &[
+/// Command templates. A word that starts with `#` is replaced with a random value of that kind.
+const TEMPLATES: &[&str] = &[
     "#command #any",
     "#command #any #any",
     "#command #any #any #any",
@@ -116,7 +116,7 @@ const SENTENCES: &[&str] = &[
     "xadd #key maxlen #number * #any #any",
 ];
 
-/// Numbers at the edges of what something can hold, and what is none.
+/// Boundary values and malformed numbers.
 const NUMBERS: &[&str] = &[
     "0",
     "1",
@@ -209,9 +209,10 @@ const WORDS: &[&str] = &[
 
 const KEYS: &[&str] = &["a", "b", "{a}b", "{a}c", "foo", "key:1", "list", "set", "hash"];
 
-/// Types commands at random, with the names that the servers have printed.
+/// Generates random commands, using the command names, config options and node IDs that the servers
+/// report.
 struct Administrator {
-    draws: SmallStream,
+    rng: SmallStream,
     commands: Vec<String>,
     options: Vec<String>,
     ids: Vec<String>,
@@ -219,29 +220,29 @@ struct Administrator {
 
 impl Administrator {
     fn one_in(&mut self, chances: u32) -> bool {
-        self.draws.below(chances) == 0
+        self.rng.below(chances) == 0
     }
 
     fn pick(&mut self, words: &[&str]) -> String {
-        words[self.draws.below(words.len() as u32) as usize].to_owned()
+        words[self.rng.below(words.len() as u32) as usize].to_owned()
     }
 
     fn word(&mut self, word: &str) -> String {
-        let learned = |draws: &mut SmallStream, words: &[String]| {
-            words.get(draws.below(words.len().max(1) as u32) as usize).cloned().unwrap_or_default()
+        let learned = |rng: &mut SmallStream, words: &[String]| {
+            words.get(rng.below(words.len().max(1) as u32) as usize).cloned().unwrap_or_default()
         };
         match word {
-            "#command" => learned(&mut self.draws, &self.commands),
-            "#option" => learned(&mut self.draws, &self.options),
-            "#node" => learned(&mut self.draws, &self.ids),
+            "#command" => learned(&mut self.rng, &self.commands),
+            "#option" => learned(&mut self.rng, &self.options),
+            "#node" => learned(&mut self.rng, &self.ids),
             "#number" => self.pick(NUMBERS),
             "#number-#number" => format!("{}-{}", self.pick(NUMBERS), self.pick(NUMBERS)),
             "#word" => self.pick(WORDS),
             "#key" => self.pick(KEYS),
             "#slot" if self.one_in(8) => self.pick(NUMBERS),
-            "#slot" => [0, 1, 5_460, 5_461, 16_383][self.draws.below(5) as usize].to_string(),
+            "#slot" => [0, 1, 5_460, 5_461, 16_383][self.rng.below(5) as usize].to_string(),
             "#port" if self.one_in(4) => self.pick(NUMBERS),
-            "#port" => (7_000 + self.draws.below(NODES + 1)).to_string(),
+            "#port" => (7_000 + self.rng.below(NODES + 1)).to_string(),
             "#any" => {
                 let kinds = ["#command", "#option", "#node", "#number", "#word", "#key", "#slot"];
                 let kind = self.pick(&kinds);
@@ -251,25 +252,25 @@ impl Administrator {
         }
     }
 
-    fn sentence(&mut self) -> Vec<String> {
-        let sentence = self.pick(SENTENCES);
-        sentence.split(' ').map(|word| self.word(word)).collect()
+    fn command(&mut self) -> Vec<String> {
+        let template = self.pick(TEMPLATES);
+        template.split(' ').map(|word| self.word(word)).collect()
     }
 
-    /// Changes a few words and lines of a nodes.conf.
+    /// Randomly corrupts a few words and lines of a nodes.conf.
     fn edit(&mut self, text: &str) -> String {
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
-        for _ in 0..self.draws.below(4) {
-            let at = self.draws.below(lines.len().max(1) as u32) as usize;
+        for _ in 0..self.rng.below(4) {
+            let at = self.rng.below(lines.len().max(1) as u32) as usize;
             let Some(line) = lines.get(at).cloned() else { break };
             let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            let word = self.draws.below(words.len() as u32) as usize;
-            match self.draws.below(8) {
+            let word = self.rng.below(words.len() as u32) as usize;
+            match self.rng.below(8) {
                 0 => lines.insert(0, line),
                 1 => drop(lines.remove(at)),
                 2 => words.push(self.word("#any")),
                 3 => drop(words.remove(word)),
-                4 => words[word] = words[self.draws.below(words.len() as u32) as usize].clone(),
+                4 => words[word] = words[self.rng.below(words.len() as u32) as usize].clone(),
                 _ => words[word] = self.word("#any"),
             }
             if let Some(line) = lines.get_mut(at) {
@@ -280,11 +281,11 @@ impl Administrator {
     }
 }
 
-/// The cluster as formed, or what starts from these disks.
+/// Builds a formed cluster, or one that boots from `disks` if given.
 fn world(seed: u64, disks: Option<Vec<Disk>>) -> World {
     let config = Config { port: 7_000, node_timeout: Millis(1_000), ..Config::default() };
     let mut setup = Setup::cluster(Seed(seed), 2, 2, &config);
-    // One of the replicas is no replica but the plain server.
+    // Turn the last replica into the standalone server.
     setup.nodes[NODES as usize - 1].config.mode = Mode::Standalone;
     setup.formed = setup.formed.filter(|_| disks.is_none());
     if let Some(formation) = &mut setup.formed {
@@ -296,14 +297,14 @@ fn world(seed: u64, disks: Option<Vec<Disk>>) -> World {
     World::new(Setup { event_budget: 2_000_000, ..setup })
 }
 
-/// Starts every node that does not run.
+/// Starts every stopped node.
 fn start_all(world: &mut World) {
     for node in (0..NODES).map(NodeNo) {
         let _ = world.start(node);
     }
 }
 
-/// What a node answers within a second, if it does.
+/// Sends a command and returns the reply, or `None` if there is none within a second.
 fn ask(world: &mut World, node: u32, words: &[&str]) -> Option<Reply> {
     let client = world.client_connect(LOCALHOST, 7_000 + node as u16);
     world.client_send(client, args(words.iter().copied()));
@@ -327,13 +328,13 @@ fn texts(reply: Option<Reply>) -> Vec<String> {
 }
 
 impl Administrator {
-    /// One command, or something done to a clock or a process.
+    /// Performs one random action: a clock jump, starting the stopped nodes, or a few commands.
     fn act(&mut self, world: &mut World) {
-        let node = NodeNo(self.draws.below(NODES));
-        match self.draws.below(12) {
+        let node = NodeNo(self.rng.below(NODES));
+        match self.rng.below(12) {
             0 => {
                 let far =
-                    [1, 3_600, 86_400, 400_000_000, 4_000_000_000][self.draws.below(5) as usize];
+                    [1, 3_600, 86_400, 400_000_000, 4_000_000_000][self.rng.below(5) as usize];
                 let by = if self.one_in(2) { far } else { -far };
                 println!("{} clock {} by {by}s", world.now().0, node.0);
                 let _ = world.jump_clock(node, by * 1_000_000);
@@ -344,8 +345,8 @@ impl Administrator {
             }
             _ => {
                 let client = world.client_connect(LOCALHOST, 7_000 + node.0 as u16);
-                for _ in 0..=self.draws.below(3) {
-                    let words = self.sentence();
+                for _ in 0..=self.rng.below(3) {
+                    let words = self.command();
                     println!("{} {} {words:?}", world.now().0, 7_000 + node.0);
                     world.client_send(client, args(words.iter().map(String::as_str)));
                 }
@@ -353,7 +354,7 @@ impl Administrator {
         }
     }
 
-    /// What the nodes have on their disks now, edited.
+    /// Returns a copy of each node's disk with a corrupted nodes.conf.
     fn disks(&mut self, world: &World) -> Vec<Disk> {
         let disks = (0..NODES).map(|node| {
             let disk = world.disk(NodeNo(node)).cloned().unwrap_or_default();
@@ -367,7 +368,7 @@ impl Administrator {
     }
 }
 
-fn play(seed: u64) {
+fn run_seed(seed: u64) {
     println!("seed {seed}");
     let mut world = self::world(seed, None);
     start_all(&mut world);
@@ -377,15 +378,15 @@ fn play(seed: u64) {
         texts(ask(&mut world, 0, &["config", "get", "*"])).into_iter().step_by(2).collect();
     let nodes = texts(ask(&mut world, 0, &["cluster", "nodes"])).concat();
     let ids = nodes.lines().filter_map(|line| Some(line.split_once(' ')?.0.to_owned())).collect();
-    let draws = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
-    let mut administrator = Administrator { draws, commands, options, ids };
+    let rng = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
+    let mut administrator = Administrator { rng, commands, options, ids };
     assert!(administrator.commands.len() > 200 && administrator.options.len() > 50);
     assert_eq!(administrator.ids.len() as u32, NODES - 1);
     (0..NODES).for_each(|node| drop(ask(&mut world, node, &["cluster", "saveconfig"])));
     for round in 1..=ROUNDS {
-        for _ in 0..DEEDS {
+        for _ in 0..ACTIONS_PER_ROUND {
             administrator.act(&mut world);
-            let pause = administrator.draws.span(Span::ZERO, Span::millis(700));
+            let pause = administrator.rng.span(Span::ZERO, Span::millis(700));
             if world.run_until(world.now() + pause).is_err() {
                 break;
             }
@@ -397,25 +398,25 @@ fn play(seed: u64) {
     }
 }
 
-/// Plays with each seed, also after one has gone wrong, and says which did.
-fn play_all(seeds: impl Iterator<Item = u64>) {
-    let failed: Vec<u64> = seeds.filter(|&seed| catch_unwind(|| play(seed)).is_err()).collect();
-    assert!(failed.is_empty(), "the program fell over with the seeds {failed:?}");
+/// Runs all seeds, continuing after a panic, and reports the seeds that failed.
+fn run_seeds(seeds: impl Iterator<Item = u64>) {
+    let failed: Vec<u64> = seeds.filter(|&seed| catch_unwind(|| run_seed(seed)).is_err()).collect();
+    assert!(failed.is_empty(), "the simulator panicked with seeds {failed:?}");
 }
 
 #[test]
-fn whatever_is_typed_takes_single_nodes_at_most() {
-    play_all(0..6);
+fn random_administration_never_panics() {
+    run_seeds(0..6);
 }
 
 #[test]
 #[ignore = "takes minutes"]
 #[allow(
     clippy::disallowed_methods,
-    reason = "a longer search names other seeds: `SEEDS=1000-9000`"
+    reason = "`SEEDS=1000-9000` selects other seeds for a longer run"
 )]
-fn whatever_is_typed_takes_single_nodes_at_most_many_times() {
+fn long_random_administration_never_panics() {
     let seeds = std::env::var("SEEDS").unwrap_or_default();
     let (first, last) = seeds.split_once('-').unwrap_or(("100", "1000"));
-    play_all(first.parse().unwrap()..last.parse().unwrap());
+    run_seeds(first.parse().unwrap()..last.parse().unwrap());
 }

@@ -1,4 +1,5 @@
-//! Scenarios in the words that a Redis user tries first, and the errors and notes that a newcomer gets.
+//! Tests for the alternative phrasings that scenarios accept, and for the errors and notes that new
+//! users see.
 
 use std::process::Command;
 
@@ -58,7 +59,8 @@ fn case(name: &str) -> Plan {
     common::load(&format!("tests/data/first_use/{name}.toml"), &[])
 }
 
-/// Asserts that each wording, separated by `;`, parses to the same step as the canonical one.
+/// Asserts that each synonym parses to the same step as the canonical form. Synonyms are separated
+/// by `;`.
 fn assert_synonyms(verb: &str, table: &[(&str, &str)]) {
     for (canonical, wordings) in table {
         let parse = |words: &str| {
@@ -76,7 +78,7 @@ fn assert_synonyms(verb: &str, table: &[(&str, &str)]) {
 }
 
 #[test]
-fn conditions_accept_the_words_of_redis() {
+fn conditions_accept_redis_terms() {
     let table = [
         (
             "7005 sees 7005 master",
@@ -176,7 +178,7 @@ fn conditions_accept_the_words_of_redis() {
 }
 
 #[test]
-fn steps_accept_the_words_of_an_operator() {
+fn steps_accept_synonyms() {
     let table = [
         ("wait 5s", "sleep 5; sleep 5s; wait 5 seconds; wait for 5s; Wait 5sec"),
         (
@@ -217,7 +219,7 @@ fn steps_accept_the_words_of_an_operator() {
 }
 
 #[test]
-fn a_wording_with_two_meanings_gets_the_exact_steps_as_a_hint() {
+fn ambiguous_step_gets_a_hint() {
     for (step, hint) in [
         ("expect 7002 is down", "`7002 stopped` tests the process; `7002 is fail`"),
         ("expect 7002 is pfail", "sees 7002 pfail"),
@@ -323,7 +325,7 @@ fn a_redis_command_runs_on_the_named_or_first_running_node() {
 }
 
 #[test]
-fn questions_and_the_control_port_accept_the_same_words() {
+fn questions_and_control_port_accept_synonyms() {
     let plan = plan(&["wait 1s"]);
     let question = |text| Question::parse(text, &plan).unwrap();
     assert_eq!(question("7000 sees 7002 fail?"), question("7000 sees 7002 pfail"));
@@ -334,7 +336,8 @@ fn questions_and_the_control_port_accept_the_same_words() {
     );
     assert_eq!(question("cluster_state:ok"), question("cluster ok"));
 
-    // The inferred `formed = true` has to survive in the steps of a session and in its recording.
+    // `formed = true` is inferred here. It must stay in effect for the whole session and appear in
+    // the recording.
     let unformed = text("[cluster]\nmasters = 3\n", &["cluster info"]);
     let file = scenario::parse("a.toml", unformed.as_bytes(), &[]).unwrap();
     let reload = |text: &str| scenario::load("a.toml", text.as_bytes(), &[]);
@@ -380,20 +383,22 @@ fn keys_accept_common_spellings() {
             .unwrap()
     };
     assert_eq!(hint("replicas = 3"), "write `replicas-per-master = 1` for 3 in total");
-    assert!(hint("node_timeout = 3000").starts_with("`cluster-node-timeout` is a directive"));
+    assert!(
+        hint("node_timeout = 3000").starts_with("`cluster-node-timeout` is a redis.conf directive")
+    );
     assert_eq!(hint("latency = '1ms'"), "`latency` belongs in `[network]`");
     assert!(hint("seed = 1").starts_with("`seed` belongs at the top"));
 }
 
 #[test]
-fn all_errors_of_a_file_come_in_one_round() {
+fn all_errors_are_reported_at_once() {
     let head = format!("titel = 'x'\nlimit = 1h\n{CLUSTER}version = 'banana'\n{EXTRA_NODE}");
     let steps = [
         "expect 7000 sleeps",
         "kill 7006",
         "kill 7009",
         "segfualt 7001",
-        // No error: the line before may have stopped it.
+        // Not an error: the misspelled step above might have stopped this node.
         "start 7001",
         "kill 7002",
         "kill 7002",
@@ -402,7 +407,7 @@ fn all_errors_of_a_file_come_in_one_round() {
         errors(&text(&head, &steps)).into_iter().map(|it| it.message).collect();
     let expected = [
         "unknown key `titel`",
-        "not TOML",
+        "invalid TOML",
         "unknown version `banana`",
         "unexpected `sleeps`",
         "node 7006 was never started",
@@ -412,11 +417,15 @@ fn all_errors_of_a_file_come_in_one_round() {
     ];
     assert_eq!(found.len(), expected.len(), "{found:#?}");
     assert!(found.iter().zip(expected).all(|(found, it)| found.starts_with(it)), "{found:#?}");
-    assert_eq!(errors("[cluster]\nmasters = 0\n").len(), 2, "a missing script hides nothing");
+    assert_eq!(
+        errors("[cluster]\nmasters = 0\n").len(),
+        2,
+        "a missing script must not hide other errors"
+    );
 }
 
 #[test]
-fn a_cluster_is_formed_only_if_the_script_cannot_mean_otherwise() {
+fn formed_is_inferred_only_if_unambiguous() {
     let head = "[cluster]\nmasters = 3\n";
     let is_formed = |steps: &[&str]| load(&text(head, steps)).formation.is_some();
     assert!(is_formed(&["kill 7002", "start 7002"]));
@@ -430,9 +439,9 @@ fn a_cluster_is_formed_only_if_the_script_cannot_mean_otherwise() {
 }
 
 #[test]
-fn the_first_scenario_of_a_newcomer_runs_with_notes() {
+fn first_scenario_runs_with_notes() {
     let plan = case("owners_words");
-    assert!(plan.notes[0].contains("the cluster starts formed"));
+    assert!(plan.notes[0].contains("assuming `formed = true`"));
     let transcript = passes(&plan);
     assert_eq!(transcript.matches("$ redis-cli -p 7000 cluster").count(), 3);
     assert_eq!(transcript.matches("note: no node has detected `segfault 7002` yet").count(), 1);
@@ -450,7 +459,7 @@ fn a_question_mark_after_fail_means_pfail() {
 }
 
 #[test]
-fn an_expectation_straight_after_a_fault_says_to_wait() {
+fn expect_right_after_a_fault_suggests_waiting() {
     for fault in ["kill 7002", "isolate 7002"] {
         let hint = failure(&plan(&[fault, "expect 7005 is master"])).hint.unwrap();
         assert!(
@@ -462,7 +471,7 @@ fn an_expectation_straight_after_a_fault_says_to_wait() {
 }
 
 #[test]
-fn a_reshard_straight_after_add_node_says_to_wait() {
+fn reshard_right_after_add_node_suggests_waiting() {
     let add = ["start 7006", "redis-cli --cluster add-node 127.0.0.1:7006 127.0.0.1:7000"];
     let with =
         |steps: &[&str]| load(&text(&format!("{CLUSTER}{EXTRA_NODE}"), &[&add, steps].concat()));
@@ -488,20 +497,20 @@ fn a_reshard_straight_after_add_node_says_to_wait() {
 }
 
 #[test]
-fn a_failed_condition_reports_the_true_state_whether_negated_or_not() {
+fn failed_condition_reports_the_actual_state() {
     assert_eq!(
         failure(&case("not_nodes_agree_says_no_node_runs")).label,
         "found: 7000, 7001, 7002 agree"
     );
     let head = "[cluster]\nmasters = 2\nformed = true\n";
     for (conditions, found) in [
-        ("not cluster ok; cluster fail", "7000, 7001 say ok"),
-        ("not epochs differ", "7000, 7001 say that no two masters have the same config epoch"),
-        ("not slot 0 owner 7000; slot 0 owner 7001", "7000, 7001 say 7000"),
+        ("not cluster ok; cluster fail", "7000, 7001 report ok"),
+        ("not epochs differ", "7000, 7001 report that no two masters have the same config epoch"),
+        ("not slot 0 owner 7000; slot 0 owner 7001", "7000, 7001 report 7000"),
         ("not all knows 2; not 7000,7001 knows 2", "7000 knows 2 nodes; 7001 knows 2 nodes"),
         ("all knows 1; no node knows 2; not 7000 knows 2", "7000 knows 2 nodes"),
         ("not 7000 running; 7000 stopped", "7000 is running"),
-        ("not 7000 state ok; 7000 state fail", "7000 says ok"),
+        ("not 7000 state ok; 7000 state fail", "7000 reports ok"),
         (
             "7000 is not master; 7000 is replica of 7001",
             "7000 sees itself as ok, connected, master",
@@ -534,10 +543,13 @@ fn the_help_for_steps_opens_with_a_complete_scenario() {
     let example: Vec<&str> =
         lines.take_while(|line| line.is_empty() || line.starts_with(' ')).collect();
     passes(&load(&example.join("\n")));
-    assert!(help.contains("\n  cluster info\n  cluster nodes\n"), "each step has its own line");
+    assert!(
+        help.contains("\n  cluster info\n  cluster nodes\n"),
+        "each step should be on its own line"
+    );
 }
 
-/// Returns the label of the error that ends the run.
+/// Runs steps that are expected to fail, and returns the error's label.
 #[track_caller]
 fn found(steps: &[&str]) -> String {
     run(&plan(steps)).1.failure.expect("the run fails").label
@@ -568,7 +580,8 @@ fn conditions_joined_by_and_must_all_hold() {
         error("expect 7000 running or 7001 running and 7002 running").contains("cannot be mixed")
     );
     passes(&plan(&["kill 7000", "wait until 7004 is master or 7003 is master within 20s"]));
-    // With this timeout 7004 learns of the FAIL by broadcast and skips PFAIL. That ends a plain wait for PFAIL, too.
+    // With the longer timeout, 7004 receives the FAIL broadcast without ever flagging PFAIL. FAIL
+    // also satisfies a wait for PFAIL.
     let suspected = "wait until 7004 sees 7002 pfail or 7003 is master within 5s";
     passes(&plan(&["send on 7004 config set cluster-node-timeout 60000", "kill 7002", suspected]));
     assert!(found(&[suspected]).contains("7004 sees 7002 as ok"));
@@ -578,7 +591,7 @@ fn conditions_joined_by_and_must_all_hold() {
 }
 
 #[test]
-fn a_range_of_slots_has_an_owner_only_if_every_slot_has_it() {
+fn slot_range_condition_checks_every_slot() {
     passes(&plan(&["expect 7000 owns slots 0-5460", "expect not slots 0-5461 belong to 7000"]));
     let label = found(&["expect 7001 owns slots 5461-11000"]);
     assert!(label.contains("slot 10923") && label.contains("7002"), "{label}");
@@ -595,11 +608,11 @@ fn a_number_of_nodes_declares_empty_nodes() {
     let rejected =
         load("cluster = { nodes = 6, formed = true }\n", &["expect all know 6"]).unwrap_err();
     let messages: Vec<&str> = rejected.diagnostics.iter().map(|it| it.message.as_str()).collect();
-    assert_eq!(messages, ["`nodes = 6` is only for empty nodes"]);
+    assert_eq!(messages, ["`nodes = 6` can only be used for empty nodes"]);
 }
 
 #[test]
-fn a_negated_report_needs_every_node_that_it_is_about() {
+fn negated_condition_requires_running_nodes() {
     assert!(found(&["kill 7000", "expect 7000 is not master"]).starts_with("found: 7000 is "));
     passes(&plan(&["kill 7000", "expect 7000 is not running", "expect not 7000 is master"]));
     passes(&plan(&["expect 7003,7004 are not masters", "expect cluster is not down"]));
@@ -609,14 +622,14 @@ fn a_negated_report_needs_every_node_that_it_is_about() {
 }
 
 #[test]
-fn a_plain_word_that_is_also_a_field_of_info_stays_a_key() {
+fn bare_word_is_a_key_even_if_info_has_the_field() {
     let plan = plan(&["expect not 7000 loading = 0", "expect 7000 info loading = 0"]);
-    assert!(plan.notes[0].contains("`loading` is read as a key"), "{:?}", plan.notes);
+    assert!(plan.notes[0].contains("`loading` is treated as a key"), "{:?}", plan.notes);
     passes(&plan);
 }
 
 #[test]
-fn an_id_can_be_kept_and_a_missing_one_is_an_error() {
+fn node_id_can_be_saved_in_a_variable() {
     let replace = ["let old = {7003.id}", "kill 7003", "lose disk 7003"];
     let forget = [
         "expect on 7000 cluster nodes contains {old}",
@@ -677,7 +690,7 @@ fn the_version_may_be_a_top_level_key() {
 }
 
 #[test]
-fn scenarios_in_the_words_of_a_newcomer_pass() {
+fn newcomer_scenarios_pass() {
     let files = std::fs::read_dir(common::path("tests/data/newcomer")).unwrap();
     let names: Vec<String> =
         files.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();

@@ -1,6 +1,6 @@
-//! A virtual node answers what a real one was recorded to answer.
+//! Compares a simulated node's replies with replies recorded from real servers.
 //!
-//! The recordings are made by `tests/data/replies/record.py`, which also describes their format.
+//! `tests/data/replies/record.py` makes the recordings and documents their format.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -22,30 +22,30 @@ use redis_cluster_sim::resp::{Args, args};
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::time::{Span, Wall};
 
-/// One node, its clients, and what it says to them.
-struct Lab {
+/// A test harness that drives a single node and collects its replies.
+struct ReplyHarness {
     node: Node,
     ids: Ids,
     out: Outbox,
     now: Wall,
     next_tick: Wall,
     running: bool,
-    /// When which child process ends.
+    /// The exit time and PID of each child process.
     children: Vec<(Wall, u32)>,
-    /// The bytes sent to each client, or `None` where its connection was closed.
-    said: Vec<(LinkId, Option<Vec<u8>>)>,
-    connected: BTreeMap<LinkId, Conversation>,
+    /// The replies sent to each client. `None` means that the node closed the connection.
+    replies: Vec<(LinkId, Option<Vec<u8>>)>,
+    connected: BTreeMap<LinkId, ClientConnection>,
 }
 
-/// The other end of a client's connection.
+/// The client-side state of a connection.
 #[derive(Default)]
-struct Conversation {
-    typist: Typist,
+struct ClientConnection {
+    reply_types: Typist,
     last_command: Args,
 }
 
-impl Lab {
-    fn new(mode: Mode, version: Version, frames: bool) -> Lab {
+impl ReplyHarness {
+    fn new(mode: Mode, version: Version, frames: bool) -> ReplyHarness {
         let mut config = Config { mode, ..Config::of(version) };
         config.set("port", "17400").unwrap();
         config.set("cluster-node-timeout", "3000").unwrap();
@@ -64,7 +64,7 @@ impl Lab {
         out.frames = frames;
         let now = Wall(1_800_000_000_000_000);
         let node = Node::start(boot, &mut Ctx { now, ids: &mut ids, out: &mut out });
-        let mut lab = Lab {
+        let mut lab = ReplyHarness {
             node,
             ids,
             out,
@@ -72,7 +72,7 @@ impl Lab {
             next_tick: now,
             running: false,
             children: Vec::new(),
-            said: Vec::new(),
+            replies: Vec::new(),
             connected: BTreeMap::new(),
         };
         while !lab.running {
@@ -85,7 +85,7 @@ impl Lab {
 
     fn input(&mut self, input: Input<'_>) {
         self.now = self.now + Span::millis(1);
-        let Lab { node, ids, out, now, .. } = self;
+        let ReplyHarness { node, ids, out, now, .. } = self;
         node.handle(input, &mut Ctx { now: *now, ids, out });
         for effect in std::mem::take(&mut self.out.effects) {
             match effect {
@@ -93,18 +93,18 @@ impl Lab {
                 Effect::Frame(client, frame) => {
                     let mut bytes = Vec::new();
                     write_frame(frame, &mut bytes);
-                    self.said.push((client, Some(bytes)));
+                    self.replies.push((client, Some(bytes)));
                 }
                 Effect::Reply(client, reply) => {
-                    let Conversation { typist, last_command } =
+                    let ClientConnection { reply_types: typist, last_command } =
                         self.connected.get_mut(&client).unwrap();
                     let mut bytes = Vec::new();
                     write_typed_reply(&typist.type_reply(last_command, reply), &mut bytes);
-                    self.said.push((client, Some(bytes)));
+                    self.replies.push((client, Some(bytes)));
                 }
                 Effect::CloseClient(client) => {
                     self.connected.remove(&client);
-                    self.said.push((client, None));
+                    self.replies.push((client, None));
                 }
                 Effect::Fork { pid, runs } => self.children.push((self.now + runs, pid)),
                 Effect::Sleep(span) => self.now = self.now + span,
@@ -112,16 +112,16 @@ impl Lab {
                     let error = Some(CallError::Refused);
                     self.input(Input::CallDone(CallResult { replies: Vec::new(), error }));
                 }
-                Effect::Exit(Exit::Shutdown) => self.said.push((client(1), None)),
+                Effect::Exit(Exit::Shutdown) => self.replies.push((client(1), None)),
                 _ => {}
             }
         }
     }
 
-    /// A client says something, and connects first if it is not connected.
-    fn say(&mut self, client: LinkId, words: Args) {
+    /// Sends a command from a client, connecting first if necessary.
+    fn send(&mut self, client: LinkId, words: Args) {
         if let Entry::Vacant(unknown) = self.connected.entry(client) {
-            unknown.insert(Conversation::default());
+            unknown.insert(ClientConnection::default());
             self.input(Input::ClientAccepted(client));
         }
         if let Some(conversation) = self.connected.get_mut(&client) {
@@ -149,21 +149,22 @@ impl Lab {
         self.now = self.now.max(end);
     }
 
-    /// Waits for replies as long as the recorder does: a while for the first, then until it is quiet.
-    fn listen(&mut self) {
-        if self.said.is_empty() {
+    /// Waits for replies with the same timeouts as `record.py`: 150 ms for the first reply, then 20
+    /// ms for any others.
+    fn wait_for_replies(&mut self) {
+        if self.replies.is_empty() {
             self.wait(150);
         }
         self.wait(20);
     }
 }
 
-/// The accepting end of a client's connection.
+/// Returns the server-side link ID of a client connection.
 fn client(name: u32) -> LinkId {
     LinkId(2 * name + 1)
 }
 
-/// Splits a line into words; a word in double quotes may hold anything.
+/// Splits a line into arguments. Double-quoted arguments may contain spaces and escapes.
 fn split(line: &str) -> Args {
     let mut words = Vec::new();
     let mut rest = line.bytes().peekable();
@@ -189,7 +190,7 @@ fn split(line: &str) -> Args {
 }
 
 fn unescape(rest: &mut impl Iterator<Item = u8>) -> u8 {
-    let byte = rest.next().expect("something follows a backslash");
+    let byte = rest.next().expect("unterminated escape sequence");
     match byte {
         b'n' => b'\n',
         b'r' => b'\r',
@@ -247,7 +248,7 @@ fn quote(bytes: &[u8]) -> String {
     text + "\""
 }
 
-/// Masks node ids.
+/// Replaces node IDs with `<id>`.
 fn mask(line: &str) -> String {
     let mut masked = String::new();
     let mut word = String::new();
@@ -264,53 +265,54 @@ fn mask(line: &str) -> String {
     masked.trim_end_matches('\n').to_owned()
 }
 
-/// Plays a recording to a virtual node of a version; returns it with the virtual node's replies.
+/// Replays a recording against a simulated node. Returns the recording with the simulated replies
+/// in place of the real ones.
 fn replay(recording: &str, version: Version, frames: bool) -> String {
     let mode = if recording.contains("#! plain") { Mode::Standalone } else { Mode::Cluster };
-    let mut lab = Lab::new(mode, version, frames);
+    let mut lab = ReplyHarness::new(mode, version, frames);
     let mut out: Vec<String> = Vec::new();
     if mode == Mode::Cluster && !recording.contains("#! fresh") {
         let slots = (0..16_384).map(|slot| slot.to_string());
         let words = ["CLUSTER", "ADDSLOTS"].map(str::to_owned).into_iter().chain(slots);
-        lab.say(client(1), args(words));
+        lab.send(client(1), args(words));
         lab.wait(4_000);
-        lab.said.clear();
+        lab.replies.clear();
     }
     for line in recording.lines() {
-        let (me, command) = match line.split_once("> ") {
+        let (sender, command) = match line.split_once("> ") {
             Some(("", command)) => (Some(client(1)), command),
             Some((name, command)) if name.len() == 1 => {
                 (Some(client(name.parse().unwrap())), command)
             }
             _ => (None, ""),
         };
-        if let Some(me) = me {
+        if let Some(me) = sender {
             out.push(line.to_owned());
-            lab.say(me, split(command));
-            lab.listen();
+            lab.send(me, split(command));
+            lab.wait_for_replies();
         } else if let Some(ms) = line.strip_prefix("wait ") {
             out.push(line.to_owned());
             lab.wait(ms.parse().unwrap());
         } else if line.starts_with('#') || line.trim().is_empty() {
             out.push(line.to_owned());
         }
-        let mut said = std::mem::take(&mut lab.said);
-        said.sort_by_key(|(to, _)| (me != Some(*to), *to));
-        for (to, reply) in said {
+        let mut replies = std::mem::take(&mut lab.replies);
+        replies.sort_by_key(|(to, _)| (sender != Some(*to), *to));
+        for (to, reply) in replies {
             let mut lines = Vec::new();
             match reply {
                 Some(reply) => render(&mut reply.as_slice(), 0, &mut lines),
                 None => lines.push("closed".to_owned()),
             }
             let prefix =
-                if me == Some(to) { String::new() } else { format!("{}< ", to.connection()) };
+                if sender == Some(to) { String::new() } else { format!("{}< ", to.connection()) };
             out.extend(lines.iter().map(|line| prefix.clone() + &mask(line)));
         }
     }
     out.join("\n") + "\n"
 }
 
-/// Lines of both texts that differ, with the command before them.
+/// Describes each command whose replies differ between the two recordings.
 fn differences(expected: &str, actual: &str) -> Vec<String> {
     let group = |text: &str| {
         let mut groups: Vec<Vec<String>> = vec![Vec::new()];
@@ -337,17 +339,18 @@ fn differences(expected: &str, actual: &str) -> Vec<String> {
         .collect()
 }
 
-/// Whether a command was answered as it should be. A line with a tilde says what 6.2.3 answers.
+/// Returns true if the replies match. Expected lines that start with `~` hold the reply from Redis
+/// 6.2.3.
 fn same(expected: &[String], actual: &[String]) -> bool {
     let expected = expected.iter().map(|line| line.strip_prefix("~ ").unwrap_or(line));
     expected.eq(actual)
 }
 
-/// Compares all recordings in a folder with a virtual node of a version. Returns how many commands there were; what was
-/// answered otherwise is added to `failures`.
-fn compare(folder: &Path, version: Version, failures: &mut BTreeMap<PathBuf, String>) -> usize {
+/// Replays every recording in a directory and adds mismatches to `failures`. Returns the number of
+/// commands replayed.
+fn compare(dir: &Path, version: Version, failures: &mut BTreeMap<PathBuf, String>) -> usize {
     let mut commands = 0;
-    for file in fs::read_dir(folder).unwrap() {
+    for file in fs::read_dir(dir).unwrap() {
         let path = file.unwrap().path();
         if path.extension().is_none_or(|extension| extension != "txt") {
             continue;
@@ -367,35 +370,37 @@ fn assert_none(failures: &BTreeMap<PathBuf, String>) {
     assert!(failures.is_empty(), "{}", report.collect::<String>());
 }
 
-fn folder() -> PathBuf {
+fn recordings_dir() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/replies")
 }
 
 #[test]
-fn a_virtual_node_answers_what_a_real_one_answers() {
+fn replies_match_the_default_version() {
     let mut failures = BTreeMap::new();
-    let commands = compare(&folder(), Version::default(), &mut failures);
+    let commands = compare(&recordings_dir(), Version::default(), &mut failures);
     assert_none(&failures);
     assert!(commands > 1_000, "only {commands} commands were compared");
 }
 
-/// A host of the released versions does not accept frames, and gets the types from `Typist`.
+/// Host implementations written for earlier releases of this crate do not accept frames. They rely
+/// on `Typist` to recover the RESP3 types.
 #[test]
-fn the_released_typist_restores_the_types() {
+fn legacy_hosts_get_resp3_types() {
     let version = Version::named("redis-8.10").unwrap();
     for name in ["resp3.txt", "resp3_sorted_sets.txt", "resp3_streams.txt", "push_lookalikes.txt"] {
-        let expected = fs::read_to_string(folder().join("redis-8.10").join(name)).unwrap();
+        let expected = fs::read_to_string(recordings_dir().join("redis-8.10").join(name)).unwrap();
         assert_eq!(differences(&expected, &replay(&expected, version, false)), [""; 0], "{name}");
     }
 }
 
-/// The folders have the names of versions.
+/// Each subdirectory is named after the version that it was recorded with.
 #[test]
-fn a_node_of_a_later_version_answers_what_a_real_one_answers() {
-    let versions = Version::ALL.iter().filter(|(name, _)| folder().join(name).is_dir());
+fn replies_match_later_versions() {
+    let versions = Version::ALL.iter().filter(|(name, _)| recordings_dir().join(name).is_dir());
     let mut failures = BTreeMap::new();
-    let compare =
-        |(name, version): &(_, Version)| compare(&folder().join(name), *version, &mut failures);
+    let compare = |(name, version): &(_, Version)| {
+        compare(&recordings_dir().join(name), *version, &mut failures)
+    };
     let commands: usize = versions.map(compare).sum();
     assert_none(&failures);
     assert!(commands > 700, "only {commands} commands were compared");

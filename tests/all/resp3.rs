@@ -1,6 +1,6 @@
 //! RESP3 types and out-of-band messages, as `sim serve` and redis-cli deliver them.
 //!
-//! The types of individual commands are compared with recordings in `replies`.
+//! The `replies` module checks each command's reply type against recordings.
 
 use std::io::Write as _;
 use std::net::Shutdown;
@@ -24,15 +24,15 @@ fn read_until(client: &mut Client, end: &str) -> String {
 }
 
 #[test]
-fn a_slot_that_moves_unsubscribes_its_shard_channel_with_a_push() {
+fn slot_migration_pushes_sunsubscribe() {
     let served = serve(&["--as", "redis-8.10"]);
     let mut subscriber = Client::connect(served.port + 2);
     subscriber.stream.write_all(b"HELLO 3\r\nSSUBSCRIBE a\r\n").unwrap();
     read_until(&mut subscriber, ">3\r\n$10\r\nssubscribe\r\n$1\r\na\r\n:1\r\n");
     let mut nodes = [1, 2].map(|node| Client::connect(served.port + node));
-    let [target, source] = nodes.each_mut().map(|node| node.says(&["CLUSTER", "MYID"]));
+    let [target, source] = nodes.each_mut().map(|node| node.call(&["CLUSTER", "MYID"]));
     let set_slot = |node: &mut Client, state, id: &Reply| {
-        let reply = node.says(&["CLUSTER", "SETSLOT", "15495", state, id.text().unwrap()]);
+        let reply = node.call(&["CLUSTER", "SETSLOT", "15495", state, id.text().unwrap()]);
         assert_eq!(reply, Reply::ok());
     };
     set_slot(&mut nodes[0], "IMPORTING", &source);
@@ -41,7 +41,8 @@ fn a_slot_that_moves_unsubscribes_its_shard_channel_with_a_push() {
     assert_eq!(push, ">3\r\n$12\r\nsunsubscribe\r\n$1\r\na\r\n:0\r\n");
 }
 
-/// The server closes a half-closed connection when every command is complete, however many frames each one sent.
+/// The server keeps a half-closed connection open until every command has completed. Extra push
+/// frames must not make it close early.
 #[test]
 fn pushes_do_not_count_as_replies() {
     let served = serve(&["--as", "redis-8.10"]);

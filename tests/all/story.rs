@@ -1,4 +1,4 @@
-//! What `sim timeline` and `sim why` tell of a run.
+//! Tests for `sim timeline` and `sim why`.
 
 mod questions;
 
@@ -14,17 +14,17 @@ use redis_cluster_sim::node::effect::Notice;
 use redis_cluster_sim::report::timeline::TimelineReport;
 use redis_cluster_sim::report::why::WhyReport;
 use redis_cluster_sim::report::width::Width;
-use redis_cluster_sim::runner::record::{Record, Silence, Sink, What};
+use redis_cluster_sim::runner::record::{Record, RecordEvent, Silence, Sink};
 use redis_cluster_sim::runner::{self, LiveLogs, Options};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::story::why::{self, Question};
-use redis_cluster_sim::story::{Act, Attention, Causes, Story, Timeline};
+use redis_cluster_sim::story::{Act, Causes, RecordingOptions, Story, Timeline};
 use redis_cluster_sim::time::{Span, Wall};
 use redis_cluster_sim::workload::Loss;
 
 use crate::common;
 
-const WHY: &str = include_str!("../../docs/why.md");
+const WHY: &str = include_str!("../../docs/analysis.md");
 
 fn sim(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).args(args).output().unwrap()
@@ -34,7 +34,7 @@ fn scenario(name: &str) -> Plan {
     common::load(&format!("scenarios/{name}.toml"), &[])
 }
 
-/// What is printed, without colours.
+/// Captures the output of `print` with colours stripped.
 fn plain(print: impl FnOnce(&mut dyn std::io::Write) -> std::io::Result<()>) -> String {
     let mut out = anstream::StripStream::new(Vec::new());
     print(&mut out).unwrap();
@@ -52,11 +52,11 @@ fn timeline(name: &str) -> String {
 
 fn answer(name: &str, question: &str) -> String {
     let plan = scenario(name);
-    let asked = Question::parse(question, &plan).unwrap();
-    let judged = matches!(asked, Question::Broken(_));
+    let parsed = Question::parse(question, &plan).unwrap();
+    let judged = matches!(parsed, Question::Broken(_));
     let options = Options { judged, ..Options::default() };
-    let story = Story::listen(&plan, &options, &asked.attention(), &mut Silence);
-    match why::answer(&story, &asked, None) {
+    let story = Story::with_options(&plan, &options, &parsed.recording_options(), &mut Silence);
+    match why::answer(&story, &parsed, None) {
         Ok(answer) => plain(|out| WhyReport { question, answer: &answer }.text(out)),
         Err(none) => panic!("{question}: {} {}", none.message, none.hint),
     }
@@ -71,14 +71,14 @@ fn assert_snapshot(name: &str, text: &str) {
 }
 
 #[test]
-fn time_lines_read_as_they_did_before() {
+fn timelines_match_snapshots() {
     for name in ["master_dies", "partition", "two_masters_die", "manual_failover", "reshard"] {
         assert_snapshot(name, &timeline(name));
     }
 }
 
 #[test]
-fn answers_read_as_they_did_before() {
+fn answers_match_snapshots() {
     let asked = [
         ("master_dies", "7001 sees 7000 fail"),
         ("master_dies", "7005 state fail"),
@@ -102,9 +102,10 @@ fn answers_read_as_they_did_before() {
 }
 
 #[test]
-fn the_manual_shows_what_is_printed_now() {
+fn manual_examples_are_current() {
     let mut shown = 0;
-    for block in WHY.split("```console\n$ sim ").skip(1) {
+    let blocks = WHY.split("```console\n$ sim ").skip(1);
+    for block in blocks.filter(|block| !block.starts_with("sweep ")) {
         let (command, rest) = block.split_once('\n').unwrap();
         let (what, rest) = (command.split(' ').next(), rest.split("```").next().unwrap());
         let name = command.split("scenarios/").nth(1).unwrap().split(".toml").next().unwrap();
@@ -115,25 +116,26 @@ fn the_manual_shows_what_is_printed_now() {
         assert_eq!(rest, printed, "{command}");
         shown += 1;
     }
-    assert!(shown >= 3, "there are examples");
+    assert!(shown >= 3, "examples are missing from the manual");
 }
 
 #[test]
-fn a_run_is_the_same_when_its_story_is_taken_down() {
+fn recording_events_preserves_the_fingerprint() {
     for name in ["master_dies", "minority_with_clients", "add_node"] {
         let plan = scenario(name);
         let alone = runner::run(&plan, &Options::default(), &mut Silence).summary;
-        let attention = Question::parse("cluster ok", &plan).unwrap().attention();
-        let attention = Attention { refusals: true, ..attention };
-        let story = Story::listen(&plan, &Options::default(), &attention, &mut Silence);
+        let attention = Question::parse("cluster ok", &plan).unwrap().recording_options();
+        let attention = RecordingOptions { refusals: true, ..attention };
+        let story = Story::with_options(&plan, &Options::default(), &attention, &mut Silence);
         assert_eq!(story.summary.fingerprint, alone.fingerprint, "{name}");
     }
 }
 
-/// The scenarios in some folders, but for a day of random partitions.
-fn shipped(folders: &[&str]) -> Vec<(String, Plan)> {
+/// Loads the bundled scenarios in these directories, except for the long-running
+/// `antirez_partitions`.
+fn shipped(dirs: &[&str]) -> Vec<(String, Plan)> {
     let mut names = Vec::new();
-    for folder in folders {
+    for folder in dirs {
         let files = std::fs::read_dir(common::path("scenarios").join(folder)).unwrap();
         let files = files.map(|file| file.unwrap().file_name().into_string().unwrap());
         let files = files.filter_map(|file| Some(file.strip_suffix(".toml")?.to_owned()));
@@ -145,40 +147,41 @@ fn shipped(folders: &[&str]) -> Vec<(String, Plan)> {
 }
 
 #[test]
-fn every_failure_promotion_and_refusal_leads_back_to_what_somebody_has_done() {
+fn every_key_event_traces_back_to_a_step() {
     let explained = explain_all(&[""]);
     assert!(explained > 500, "{explained}");
 }
 
 #[test]
 #[ignore = "many scenarios: cargo test --profile ci --test all story:: -- --ignored"]
-fn so_it_does_in_all_other_scenarios() {
+fn every_key_event_traces_back_to_a_step_in_other_scenarios() {
     let explained = explain_all(&["found/", "redis-suite/"]);
     assert!(explained > 500, "{explained}");
 }
 
-/// Looks for the reasons of all that matters; returns how many there were.
-fn explain_all(folders: &[&str]) -> usize {
+/// Asserts that every FAIL, promotion, outage and lost write has a complete causal chain. Returns
+/// the number of events checked.
+fn explain_all(dirs: &[&str]) -> usize {
     let explained = AtomicUsize::new(0);
-    let gaps = shipped(folders).into_par_iter().flat_map_iter(|(name, plan)| {
-        let attention = Attention { refusals: true, ..Attention::default() };
-        let story = Story::listen(&plan, &Options::default(), &attention, &mut Silence);
+    let gaps = shipped(dirs).into_par_iter().flat_map_iter(|(name, plan)| {
+        let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
+        let story = Story::with_options(&plan, &Options::default(), &attention, &mut Silence);
         let causes = Causes::of(&story);
         let mut gaps = Vec::new();
-        for (at, turn) in story.turns.iter().enumerate().filter(|(_, turn)| !turn.is_found) {
-            let is_asked = match &turn.act {
+        for (at, event) in story.turns.iter().enumerate().filter(|(_, event)| !event.is_found) {
+            let needs_cause = match &event.act {
                 Act::Notice(_, Notice::Fail { .. } | Notice::Promoted { .. }) => true,
                 Act::Notice(_, Notice::State { ok: false, .. }) => true,
                 Act::Refused(_, _, error) => error.starts_with("CLUSTERDOWN"),
                 _ => false,
             };
-            if is_asked {
+            if needs_cause {
                 let gap = causes.gap(&story, at).map(|gap| &story.turns[gap]);
-                gaps.extend(gap.map(|gap| format!("{name}: {turn:?}\n    because of {gap:?}")));
+                gaps.extend(gap.map(|gap| format!("{name}: {event:?}\n    because of {gap:?}")));
                 explained.fetch_add(1, Ordering::Relaxed);
             }
         }
-        // Writes that were lost in the same event have the same reason.
+        // Writes lost in the same event share a cause, so check only one per event.
         let losses = story.workloads.iter().flat_map(|clients| &clients.losses);
         let losses: BTreeMap<usize, &Loss> = losses.map(|loss| (loss.event, loss)).collect();
         for loss in losses.into_values() {
@@ -195,13 +198,13 @@ fn explain_all(folders: &[&str]) -> usize {
     explained.into_inner()
 }
 
-/// What nodes have logged, and when by their own clocks.
+/// Collects log lines with the node's index and its local wall-clock time.
 #[derive(Default)]
 struct Logged(Vec<(u32, Wall, String)>);
 
 impl Sink for Logged {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        if let What::Log { line, .. } = &record.what {
+        if let RecordEvent::Log { line, .. } = &record.what {
             self.0.push((line.node.0, line.wall, line.text.clone()));
         }
         ControlFlow::Continue(())
@@ -209,37 +212,38 @@ impl Sink for Logged {
 }
 
 #[test]
-fn the_times_of_turns_are_those_of_the_logs() {
+fn event_times_match_the_logs() {
     let mut compared = 0;
     for name in ["master_dies", "partition", "two_masters_die"] {
         let plan = scenario(name);
         let mut logged = Logged::default();
         let options = Options { live_logs: LiveLogs::All, ..Options::default() };
         let story = Story::of(&plan, &options, &mut logged);
-        let told = |words: &[&str], fits: &dyn Fn(&Notice) -> bool| {
+        let compare = |words: &[&str], is_match: &dyn Fn(&Notice) -> bool| {
             let lines =
                 logged.0.iter().filter(|(.., text)| words.iter().any(|it| text.contains(it)));
             let lines: Vec<(u32, u64)> = lines.map(|(node, at, _)| (*node, at.0 / 1_000)).collect();
             let turns = story.turns.iter().filter(|turn| !turn.is_found).filter_map(|turn| {
                 let at = plan.header.start + Span(turn.at.0);
                 match &turn.act {
-                    Act::Notice(node, notice) if fits(notice) => Some((node.0, at.0 / 1_000)),
+                    Act::Notice(node, notice) if is_match(notice) => Some((node.0, at.0 / 1_000)),
                     _ => None,
                 }
             });
             let turns: Vec<(u32, u64)> = turns.collect();
-            // How a cluster starts that exists from the beginning is logged and not told.
+            // The startup of a preformed cluster appears in the logs but not in the timeline.
             let first = turns.first().map_or(0, |turn| turn.1);
             let lines: Vec<(u32, u64)> = lines.into_iter().filter(|line| line.1 >= first).collect();
             assert_eq!(turns, lines, "{name}: {words:?}");
             turns.len()
         };
-        compared += told(&["as failing (quorum reached)", "FAIL message received"], &|notice| {
+        compared += compare(&["as failing (quorum reached)", "FAIL message received"], &|notice| {
             matches!(notice, Notice::Fail { .. })
         });
-        compared +=
-            told(&["Failover election won"], &|notice| matches!(notice, Notice::Promoted { .. }));
-        compared += told(&["Cluster state changed: fail"], &|notice| {
+        compared += compare(&["Failover election won"], &|notice| {
+            matches!(notice, Notice::Promoted { .. })
+        });
+        compared += compare(&["Cluster state changed: fail"], &|notice| {
             matches!(notice, Notice::State { ok: false, .. })
         });
     }
@@ -247,24 +251,27 @@ fn the_times_of_turns_are_those_of_the_logs() {
 }
 
 #[test]
-fn what_cannot_be_answered_is_said_with_what_could() {
+fn unanswerable_questions_get_a_hint() {
     let file = common::path("scenarios/master_dies.toml");
     let file = file.to_str().unwrap();
     let cases: [(&[&str], &str); 8] = [
-        (&["timeline", file, "--from", "+1h"], "the run is over by then"),
+        (&["timeline", file, "--from", "+1h"], "`--since +1h` is after the end of the run"),
         (&["timeline", file, "--from", "soon"], "`--since soon`"),
-        (&["why", file, "7001 sees 7009 fail"], "no node is called this"),
-        (&["why", file, "7001 sees 7002 fail"], "what was so: `7001 sees 7000 fail`"),
-        (&["why", file, "7001 sees 7000 fail", "--at", "+1h"], "the run is over by then"),
-        (&["why", file, "7001 sees 7000 fail", "--at", "+1s"], "it is so from +2.6"),
-        (&["why", file, "lost foo"], "no write to `foo` is lost"),
-        (&["why", file, "broken best-replica-wins"], "`best-replica-wins` has held"),
+        (&["why", file, "7001 sees 7009 fail"], "unknown node `7009`"),
+        (&["why", file, "7001 sees 7002 fail"], "you can ask about: `7001 sees 7000 fail`"),
+        (
+            &["why", file, "7001 sees 7000 fail", "--at", "+1h"],
+            "`--at +1h` is after the end of the run",
+        ),
+        (&["why", file, "7001 sees 7000 fail", "--at", "+1s"], "it becomes true at +2.6"),
+        (&["why", file, "lost foo"], "no write to `foo` was lost"),
+        (&["why", file, "broken best-replica-wins"], "`best-replica-wins` was not violated"),
     ];
-    for (args, complaint) in cases {
+    for (args, expected) in cases {
         let output = sim(args);
-        let said = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(2), "{said}");
-        assert!(said.contains(complaint) && said.contains("hint"), "{complaint}: {said}");
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(2), "{stderr}");
+        assert!(stderr.contains(expected) && stderr.contains("hint"), "{expected}: {stderr}");
     }
     let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
@@ -273,7 +280,7 @@ fn what_cannot_be_answered_is_said_with_what_could() {
 }
 
 #[test]
-fn a_part_of_a_time_line_counts_from_the_same_zero() {
+fn partial_timeline_keeps_its_origin() {
     let file = common::path("scenarios/master_dies.toml");
     let args = ["timeline", file.to_str().unwrap(), "--from", "+50s", "--format", "json"];
     let text = String::from_utf8(sim(&args).stdout).unwrap();
@@ -281,14 +288,14 @@ fn a_part_of_a_time_line_counts_from_the_same_zero() {
         text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(
         (&lines[0]["type"], &lines[1]["text"]),
-        (&"timeline".into(), &"7000 runs again".into())
+        (&"timeline".into(), &"7000 restarts".into())
     );
     let since = lines[1]["at_us"].as_u64().unwrap() - lines[0]["zero_us"].as_u64().unwrap();
     assert!(since > 50_000_000, "{text}");
 }
 
 #[test]
-fn a_time_line_is_as_wide_as_the_terminal_and_keeps_its_columns() {
+fn timeline_fits_the_terminal_width() {
     for name in ["master_dies", "two_masters_die", "partition", "zone_failure"] {
         let plan = scenario(name);
         let story = Story::of(&plan, &Options::default(), &mut Silence);

@@ -1,4 +1,6 @@
-//! A cluster in a few lines of Rust: build it, break something, and see what happens when.
+//! A high-level API for building a simulated cluster, injecting faults and waiting for conditions.
+
+#![warn(missing_docs)]
 
 use std::cell::{Ref, RefCell};
 use std::rc::Rc;
@@ -12,12 +14,13 @@ use sim_node::config::{Config, ConfigError};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// The port of the first master. The others follow, then the replicas: the first of each master, the second, …
+/// The port of the first master. Ports are assigned consecutively: first to the masters, then to
+/// the first replica of each master, then to the second replica of each master, and so on.
 const FIRST_PORT: u16 = 7_000;
-/// A cluster that has not settled after this time never will.
-const PATIENCE: Span = Span::secs(600);
+/// The virtual time limit for cluster startup and for a `redis-cli` invocation.
+const TIME_LIMIT: Span = Span::secs(600);
 
-/// A cluster of virtual nodes, at 127.0.0.1 on ports from 7000 on.
+/// A simulated cluster whose nodes listen on 127.0.0.1, starting at port 7000.
 ///
 /// ```
 /// # use sim_engine::{cluster::Cluster, world::Fault};
@@ -27,7 +30,7 @@ const PATIENCE: Span = Span::secs(600);
 /// let (master, replica) = (cluster.at(7000)?, cluster.at(7003)?);
 /// cluster.apply(Fault::Kill(master))?;
 /// let took = cluster.run_until(Span::secs(60), |view| view.is_master(replica))?;
-/// assert!(took > Span::secs(15), "the node timeout");
+/// assert!(took > Span::secs(15), "failover should wait for the node timeout");
 /// assert!(cluster.redis_cli("-p 7003 cluster info")?.contains("cluster_state:ok"));
 /// # Ok::<(), sim_engine::cluster::ClusterError>(())
 /// ```
@@ -37,7 +40,7 @@ pub struct Cluster {
     view: Rc<RefCell<View>>,
 }
 
-/// How a [`Cluster`] is to be.
+/// A builder for a [`Cluster`].
 #[derive(Debug, Clone)]
 #[must_use]
 pub struct ClusterBuilder {
@@ -47,90 +50,93 @@ pub struct ClusterBuilder {
     settings: Vec<(String, String)>,
 }
 
-/// Why something could not be done with a [`Cluster`].
+/// An error from a [`Cluster`] operation.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ClusterError {
-    /// A directive of redis.conf is wrong.
+    /// A redis.conf directive is invalid.
     #[error(transparent)]
     Setting(#[from] ConfigError),
-    /// No node has this port.
-    #[error("no node has port {0}")]
+    /// No node listens on this port.
+    #[error("no node listens on port {0}")]
     NoNode(u16),
-    /// A fault is not possible now.
+    /// The fault cannot be applied in the current state.
     #[error(transparent)]
     Fault(#[from] FaultError),
-    /// What was waited for did not come.
-    #[error("it was not so within {0}")]
+    /// The condition did not become true within the time limit.
+    #[error("timed out after {0}")]
     TooLate(Span),
-    /// redis-cli has not ended by itself.
-    #[error("redis-cli did not end: {0}")]
+    /// `redis-cli` could not run to completion.
+    #[error("redis-cli did not finish: {0}")]
     Tool(String),
-    /// The run was stopped.
+    /// The simulation exhausted its budget.
     #[error(transparent)]
     Stopped(#[from] BudgetSpent),
 }
 
 impl Cluster {
-    /// Begins to describe a cluster: three masters without replicas, unless more is said. The seed decides everything
-    /// that is left to chance.
+    /// Returns a builder for a cluster, which defaults to three masters and no replicas. The seed
+    /// determines every random choice in the simulation.
     pub fn build(seed: Seed) -> ClusterBuilder {
         ClusterBuilder { seed, masters: 3, replicas: 0, settings: Vec::new() }
     }
 
-    /// The node on a port.
+    /// Returns the node that listens on `port`.
     ///
     /// # Errors
-    /// If there is none.
+    /// Returns an error if no node has that port.
     pub fn at(&self, port: u16) -> Result<NodeNo, ClusterError> {
         let nodes = (0..self.stage.world.node_count() as u32).map(NodeNo);
         let mut nodes = nodes.filter(|&node| self.stage.world.address(node).port() == port);
         nodes.next().ok_or(ClusterError::NoNode(port))
     }
 
-    /// Does something to processes, machines or the network.
+    /// Applies a process, machine or network fault.
     ///
     /// # Errors
-    /// If that is not possible now, such as to kill a node that does not run.
+    /// Returns an error if the fault is not applicable, such as killing a node that is not running.
     pub fn apply(&mut self, fault: Fault) -> Result<(), ClusterError> {
         Ok(self.stage.world.apply(&fault)?)
     }
 
-    /// Lets time pass.
+    /// Advances virtual time by the given duration.
     ///
     /// # Errors
-    /// If the run is stopped.
+    /// Returns an error if the simulation exhausts its budget.
     pub fn run_for(&mut self, time: Span) -> Result<(), ClusterError> {
         Ok(self.stage.run_until(self.stage.now() + time)?)
     }
 
-    /// Lets time pass until something is so. Says how long that took.
+    /// Runs until a condition holds and returns the elapsed virtual time.
     ///
     /// # Errors
-    /// If it was not so within the longest time.
+    /// Returns an error if the condition does not hold within the time limit.
     pub fn run_until(
         &mut self,
-        longest: Span,
-        is_so: impl Fn(&View) -> bool,
+        timeout: Span,
+        condition: impl Fn(&View) -> bool,
     ) -> Result<Span, ClusterError> {
-        let (begun, view) = (self.stage.now(), Rc::clone(&self.view));
-        match self.stage.run_until_so(begun + longest, |_| is_so(&view.borrow()))? {
-            true => Ok(self.stage.now().since(begun)),
-            false => Err(ClusterError::TooLate(longest)),
+        let (start, view) = (self.stage.now(), Rc::clone(&self.view));
+        match self.stage.run_until_condition(start + timeout, |_| condition(&view.borrow()))? {
+            true => Ok(self.stage.now().since(start)),
+            false => Err(ClusterError::TooLate(timeout)),
         }
     }
 
-    /// What `redis-cli` prints with these arguments, such as `-p 7000 cluster nodes`. Time passes until it has ended.
+    /// Runs `redis-cli` to completion with the given arguments, such as `-p 7000 cluster nodes`,
+    /// and returns its output.
     ///
     /// # Errors
-    /// If it does not end by itself, or is used in a way that is not simulated.
+    /// Returns an error if `redis-cli` times out, prompts for input or needs a feature that is not
+    /// simulated.
     pub fn redis_cli(&mut self, arguments: &str) -> Result<String, ClusterError> {
         let unbalanced = || ClusterError::Tool("unbalanced quotes in its arguments".to_owned());
         let words = split_args(arguments.as_bytes()).ok_or_else(unbalanced)?;
         let words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect();
         let Stage { world, tools, .. } = &mut self.stage;
         let tool = tools.start(world, Invocation { words, ..Invocation::default() });
-        let limit = world.now() + PATIENCE;
-        self.stage.run_until_so(limit, |stage| stage.tools.status(tool) != Status::Running)?;
+        let limit = world.now() + TIME_LIMIT;
+        self.stage
+            .run_until_condition(limit, |stage| stage.tools.status(tool) != Status::Running)?;
         let Stage { world, tools, .. } = &mut self.stage;
         let status = tools.status(tool);
         let printed = tools.printed(tool, |printed| {
@@ -141,55 +147,57 @@ impl Cluster {
         match status {
             Status::Ended(_) => Ok(String::from_utf8_lossy(&printed).into_owned()),
             Status::Stuck(why) => Err(ClusterError::Tool(why.to_string())),
-            Status::Asks { question } => Err(ClusterError::Tool(format!("it asks `{question}`"))),
-            Status::Running | Status::Interrupted => Err(ClusterError::TooLate(PATIENCE)),
+            Status::Asks { question } => {
+                Err(ClusterError::Tool(format!("waiting for input at the prompt `{question}`")))
+            }
+            Status::Running | Status::Interrupted => Err(ClusterError::TooLate(TIME_LIMIT)),
         }
     }
 
-    /// What the nodes believe of each other now.
+    /// Returns the nodes' current views of the cluster.
     #[must_use]
     pub fn view(&self) -> Ref<'_, View> {
         self.view.borrow()
     }
 
-    /// The time since the processes were started.
+    /// Returns the virtual time since the nodes were started.
     #[must_use]
     pub fn now(&self) -> Time {
         self.stage.now()
     }
 
-    /// The nodes and all that acts on them, for what cannot be done here.
+    /// Returns the underlying [`Stage`], for operations that this API does not cover.
     pub fn stage(&mut self) -> &mut Stage {
         &mut self.stage
     }
 }
 
 impl ClusterBuilder {
-    /// How many masters there are.
+    /// Sets the number of masters.
     pub fn masters(self, masters: u16) -> ClusterBuilder {
         ClusterBuilder { masters, ..self }
     }
 
-    /// How many replicas each master has.
+    /// Sets the number of replicas per master.
     pub fn replicas(self, replicas: u16) -> ClusterBuilder {
         ClusterBuilder { replicas, ..self }
     }
 
-    /// `cluster-node-timeout`; 15 s if nothing is said.
+    /// Sets `cluster-node-timeout`. The default is 15 seconds.
     pub fn node_timeout(self, timeout: Span) -> ClusterBuilder {
         self.set("cluster-node-timeout", &timeout.as_millis().to_string())
     }
 
-    /// A directive of redis.conf, for all nodes.
+    /// Sets a redis.conf directive on every node.
     pub fn set(mut self, directive: &str, value: &str) -> ClusterBuilder {
         self.settings.push((directive.to_owned(), value.to_owned()));
         self
     }
 
-    /// Starts the nodes and waits until all slots are served and nothing more changes.
+    /// Starts the nodes and waits until the cluster is quiescent and serves all slots.
     ///
     /// # Errors
-    /// If a directive is wrong, or the nodes never serve all slots.
+    /// Returns an error if a directive is invalid or the cluster never serves all slots.
     pub fn start(self) -> Result<Cluster, ClusterError> {
         let mut config = Config { port: FIRST_PORT, ..Config::default() };
         for (directive, value) in &self.settings {
@@ -199,9 +207,11 @@ impl ClusterBuilder {
         let mut stage = Stage::new(setup);
         let view = Rc::new(RefCell::new(View::default()));
         stage.world.observe(Box::new(Rc::clone(&view)));
-        match stage.run_until_rest(stage.now() + PATIENCE)? && view.borrow().serves_all_slots() {
+        match stage.run_until_quiescent(stage.now() + TIME_LIMIT)?
+            && view.borrow().serves_all_slots()
+        {
             true => Ok(Cluster { stage, view }),
-            false => Err(ClusterError::TooLate(PATIENCE)),
+            false => Err(ClusterError::TooLate(TIME_LIMIT)),
         }
     }
 }
@@ -215,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_waited_for_in_vain_is_an_error() {
+    fn unmet_condition_times_out() {
         let mut cluster = cluster();
         let (begun, master) = (cluster.now(), cluster.at(7_000).unwrap());
         let never = cluster.run_until(Span::secs(5), |view| view.has_failed(master));
@@ -225,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_fail_in_the_order_of_the_protocol() {
+    fn killed_master_goes_through_pfail_fail_and_failover() {
         let mut cluster = cluster();
         let (master, replica) = (cluster.at(7_000).unwrap(), cluster.at(7_003).unwrap());
         cluster.apply(Fault::Kill(master)).unwrap();
@@ -241,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_setting_and_a_tool_that_asks_are_errors() {
+    fn invalid_settings_and_cli_arguments_are_errors() {
         assert!(Cluster::build(Seed(1)).set("cluster-node-timeout", "soon").start().is_err());
         let mut cluster = cluster();
         assert!(cluster.redis_cli("-p 7000 get 'key").is_err());

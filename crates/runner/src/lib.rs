@@ -1,7 +1,6 @@
-//! Runs scenarios and reports what happened: transcripts, JSON, timelines, sweeps and lessons.
-//!
-//! Nothing here opens a file or a socket.
+//! This crate never opens a file or a socket.
 
+mod compat;
 pub mod lesson;
 pub mod report;
 pub mod runner;

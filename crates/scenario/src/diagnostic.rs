@@ -1,6 +1,6 @@
-//! What is wrong with a scenario, and where: shown as a compiler shows it.
+//! Compiler-style error messages for scenario files.
 //!
-//! A [`Diagnostic`] is plain data about spans; only [`render`] knows how it looks.
+//! A [`Diagnostic`] is plain data. Only [`render`] decides how it is displayed.
 
 use std::error::Error;
 use std::fmt;
@@ -8,64 +8,67 @@ use std::fmt;
 use annotate_snippets::{AnnotationKind, Group, Level, Renderer, Snippet};
 
 use crate::characters;
-use crate::source::{Bytes, Source, char_start};
-use crate::units::several;
-use crate::visible::cited;
+use crate::source::{ByteSpan, Source, char_start};
+use crate::units::plural;
+use crate::visible::sanitised;
 
-/// More mistakes than this in one file are counted, not shown.
-const SHOWN_MAX: usize = 20;
+/// The maximum number of errors to display per file. Further errors are only counted.
+const MAX_SHOWN: usize = 20;
 
-/// Begins the label of a failed condition.
+/// The prefix of the label for a failed condition.
 pub const FOUND: &str = "found: ";
 
-/// One mistake.
+/// An error with a location in the source text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// What is wrong, in one sentence without a full stop.
+    /// The headline: one lowercase sentence without a full stop.
     pub message: String,
-    /// The words to underline.
-    pub span: Bytes,
-    /// What stands under the underlined words: mostly what was expected.
+    /// The byte range to underline.
+    pub span: ByteSpan,
+    /// The text shown under the span, usually "expected ...".
     pub label: String,
-    /// Other words that matter: "first used here".
-    pub context: Vec<(Bytes, String)>,
-    /// What would be accepted.
+    /// Secondary spans and their labels, such as "first used here".
+    pub context: Vec<(ByteSpan, String)>,
+    /// A suggestion for how to fix the error.
     pub hint: Option<String>,
-    /// What the mistake is about, where that decides whether it is worth showing.
+    /// The category of the error, used to suppress follow-on errors.
     pub topic: Topic,
 }
 
-/// What a mistake is about.
+/// The category of a diagnostic, used to suppress follow-on errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Topic {
-    /// Itself.
+    /// A standalone error.
     #[default]
     Own,
-    /// A node that is not there: nothing new if the list of nodes itself is wrong.
+    /// A reference to an unknown node. Suppressed if the node definitions themselves are invalid.
     UnknownNode,
-    /// The definition of the nodes or of the script. Checks that need all nodes and steps are skipped.
+    /// An error in the node definitions or the script's structure. Checks that need all nodes and
+    /// steps are skipped.
     Structure,
-    /// The syntax of TOML.
+    /// A TOML syntax error.
     Syntax,
     /// A step needs a node that no earlier step starts.
     NeverStarted,
-    /// A known ambiguous wording. Its hint is more specific than any general one.
+    /// The step uses a phrase that is known to be ambiguous. The hint for this error takes
+    /// precedence over generic hints.
     Wording,
 }
 
-/// A scenario that cannot be run: its text and everything that is wrong with it.
+/// The error returned for an invalid scenario.
 ///
-/// As an error it shows the mistakes as the command line does, without colours.
+/// Its `Display` output is the same as on the command line, but without colours.
+#[warn(missing_docs)]
 pub struct Rejected {
-    /// The text.
+    /// The source text of the scenario.
     pub source: Source,
-    /// The mistakes, in the order of the text.
+    /// The errors, in source order.
     pub diagnostics: Vec<Diagnostic>,
 }
 
 impl Diagnostic {
-    /// A mistake at `span`; `label` says there what was expected.
-    pub fn new(message: impl Into<String>, span: Bytes, label: impl Into<String>) -> Diagnostic {
+    /// Creates an error that underlines `span` with `label`.
+    pub fn new(message: impl Into<String>, span: ByteSpan, label: impl Into<String>) -> Diagnostic {
         Diagnostic {
             message: message.into(),
             span,
@@ -76,61 +79,60 @@ impl Diagnostic {
         }
     }
 
-    /// Returns the label as a clause for a longer sentence.
+    /// Returns the label without its "found: " prefix, for use inside a sentence.
     #[must_use]
     pub fn finding(&self) -> &str {
         self.label.strip_prefix(FOUND).unwrap_or(&self.label)
     }
 
-    /// Adds what would be accepted.
+    /// Sets the suggestion for how to fix the error.
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Diagnostic {
         self.hint = Some(hint.into());
         self
     }
 
-    /// Adds what would be accepted, if anything is known to be.
+    /// Sets the hint if `hint` is `Some`, and otherwise keeps the existing one.
     #[must_use]
     pub fn maybe_hint(mut self, hint: Option<String>) -> Diagnostic {
         self.hint = hint.or(self.hint);
         self
     }
 
-    /// Underlines other words, too.
+    /// Adds a secondary span with a label.
     #[must_use]
-    pub fn see(mut self, span: Bytes, label: impl Into<String>) -> Diagnostic {
+    pub fn see(mut self, span: ByteSpan, label: impl Into<String>) -> Diagnostic {
         self.context.push((span, label.into()));
         self
     }
 
-    /// Says what the mistake is about.
     #[must_use]
     pub fn about(mut self, topic: Topic) -> Diagnostic {
         self.topic = topic;
         self
     }
 
-    /// Names the first character in the word that looks like another one, or like nothing: without that a reader
-    /// would not see what the message is about.
+    /// Points out the first lookalike or invisible character in the span. Without this, the
+    /// underlined word would appear to be correct.
     #[must_use]
-    pub fn name_odd_characters(self, source: &Source) -> Diagnostic {
+    pub fn explain_lookalikes(self, source: &Source) -> Diagnostic {
         let piece = source.piece(self.span.start);
         let begin = self.span.start.saturating_sub(piece.start);
         let text = piece.text.get(begin..).unwrap_or_default();
-        // The parser stops before a character that it does not take.
+        // The TOML parser reports an empty span just before a character that it rejects.
         let length = self.span.len().max(text.chars().next().map_or(0, char::len_utf8));
         let word = text.get(..length).filter(|word| !word.contains([' ', '\n']));
         let odd = word.and_then(|word| {
             word.char_indices().find_map(|(at, c)| Some((at, c, characters::describe(c)?)))
         });
-        let Some((at, c, (name, meant))) = odd else { return self };
-        let hint = match meant {
+        let Some((at, c, (name, replacement))) = odd else { return self };
+        let hint = match replacement {
             characters::NOTHING => "delete it".to_owned(),
             plain => format!("write {plain}"),
         };
         let what = format!("this is {name} (U+{:04X})", u32::from(c));
         if self.span.len() <= c.len_utf8() {
-            // Where there is a hint, it is about this character already.
+            // An existing hint already refers to this character.
             let is_named = self.hint.is_some();
             return if is_named {
                 self
@@ -149,7 +151,7 @@ impl fmt::Display for Rejected {
     }
 }
 
-/// What `main` and `unwrap` print of an error.
+/// Delegates to `Display`, so that `main` and `unwrap` print readable diagnostics.
 impl fmt::Debug for Rejected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, f)
@@ -158,18 +160,19 @@ impl fmt::Debug for Rejected {
 
 impl Error for Rejected {}
 
+#[warn(missing_docs)]
 impl Rejected {
-    /// The mistakes as text, with colours as escape sequences.
+    /// Renders all diagnostics as text with ANSI colours.
     #[must_use]
     pub fn render(&self) -> String {
         let mut text = String::new();
-        for diagnostic in self.diagnostics.iter().take(SHOWN_MAX) {
+        for diagnostic in self.diagnostics.iter().take(MAX_SHOWN) {
             text.push_str(&render(&self.source, diagnostic));
             text.push_str("\n\n");
         }
-        let rest = self.diagnostics.len().saturating_sub(SHOWN_MAX);
-        if rest > 0 {
-            let rest = several(rest, "more mistake");
+        let hidden = self.diagnostics.len().saturating_sub(MAX_SHOWN);
+        if hidden > 0 {
+            let rest = plural(hidden, "more error");
             text.push_str(&format!("error: {rest} not shown\n\n"));
         }
         text.truncate(text.trim_end().len());
@@ -178,39 +181,42 @@ impl Rejected {
     }
 }
 
-/// One mistake as text, with colours as escape sequences.
+/// Renders one diagnostic as text with ANSI colours.
 #[must_use]
 pub fn render(source: &Source, diagnostic: &Diagnostic) -> String {
-    let mut group = Group::with_title(Level::ERROR.primary_title(cited(&diagnostic.message)));
+    let mut group = Group::with_title(Level::ERROR.primary_title(sanitised(&diagnostic.message)));
     let home = source.piece(diagnostic.span.start);
-    let mut snippet = Snippet::source(&home.text).path(cited(&home.name)).annotation(
+    let mut snippet = Snippet::source(&home.text).path(sanitised(&home.name)).annotation(
         AnnotationKind::Primary
-            .span(within(&diagnostic.span, home.start, &home.text))
-            .label(cited(&diagnostic.label)),
+            .span(local_span(&diagnostic.span, home.start, &home.text))
+            .label(sanitised(&diagnostic.label)),
     );
     let mut elsewhere = Vec::new();
     for (span, label) in &diagnostic.context {
         let piece = source.piece(span.start);
         let annotation = AnnotationKind::Context
-            .span(within(span, piece.start, &piece.text))
-            .label(cited(label));
+            .span(local_span(span, piece.start, &piece.text))
+            .label(sanitised(label));
         if piece.start == home.start {
             snippet = snippet.annotation(annotation);
         } else {
-            elsewhere
-                .push(Snippet::source(&piece.text).path(cited(&piece.name)).annotation(annotation));
+            elsewhere.push(
+                Snippet::source(&piece.text).path(sanitised(&piece.name)).annotation(annotation),
+            );
         }
     }
     group = group.element(snippet).elements(elsewhere);
     if let Some(hint) = &diagnostic.hint {
-        group = group.element(Level::HELP.with_name("hint").message(cited(hint)));
+        group = group.element(Level::HELP.with_name("hint").message(sanitised(hint)));
     }
     Renderer::styled().render(&[group])
 }
 
-/// A span as the bytes of one piece of text: in bounds, on character boundaries. Of a line that is marked as a
-/// whole and too long to read, the beginning is marked: only what is marked is always shown.
-fn within(span: &Bytes, start: usize, text: &str) -> Bytes {
+/// Converts a span to a valid byte range within one source text.
+///
+/// The renderer always prints the whole underlined text, so a very long span is truncated to its
+/// beginning.
+fn local_span(span: &ByteSpan, start: usize, text: &str) -> ByteSpan {
     const MARKED_MAX: usize = 300;
     let from = char_start(text, span.start.saturating_sub(start));
     let to = char_start(text, span.end.saturating_sub(start)).max(from);
@@ -223,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rejected_scenario_is_an_error_that_shows_the_mistakes() {
+    fn rejected_displays_its_diagnostics() {
         let error = crate::load("a.toml", b"sed = 1", &[]).map(|_| ());
         let error: Box<dyn Error> = error.unwrap_err().into();
         assert!(error.to_string().starts_with("error: unknown key `sed`"), "{error}");
@@ -232,14 +238,14 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_seen_is_named() {
+    fn invisible_characters_are_named() {
         let source = Source::new("a.toml", "kill 7000\u{200b} –p ok");
-        let at = |span| Diagnostic::new("unknown", span, "no").name_odd_characters(&source);
+        let at = |span| Diagnostic::new("unknown", span, "no").explain_lookalikes(&source);
         let seen = "this is a zero width space (U+200B): delete it".to_owned();
         assert_eq!(at(5..12).context, [(9..12, seen)]);
         assert_eq!(at(13..16).label, "this is an en dash (U+2013)");
         assert_eq!(at(13..16).hint.as_deref(), Some("write `-`"));
         assert_eq!(at(18..20), Diagnostic::new("unknown", 18..20, "no"));
-        assert_eq!(at(0..20).context, [], "a whole line may well have such characters");
+        assert_eq!(at(0..20).context, [], "only single words are checked");
     }
 }

@@ -1,31 +1,31 @@
-//! A first scenario of a cluster that there is: its nodes, and a master that dies.
+//! Generates a starter scenario from an existing cluster, with a script that kills one master.
 
 use crate::diagnostic::Rejected;
-use crate::listing::{self, ListedCluster, ListedNode, Mistake};
+use crate::listing::{self, ListedCluster, ListedNode, ListingError};
 use crate::located::Located;
 use crate::plan::listing_mistakes;
 use crate::source::Source;
-use crate::units::several;
+use crate::units::plural;
 use crate::{reject, text};
 use sim_store::rules::majority;
 
-/// Reads the listing of a cluster from a file.
+/// Parses the contents of a file as CLUSTER NODES output.
 ///
 /// # Errors
-/// If that is no listing, or not whole.
+/// Fails if the listing is invalid or incomplete.
 pub fn cluster(name: &str, bytes: &[u8]) -> Result<ListedCluster, Box<Rejected>> {
     let files = [(name.to_owned(), bytes.to_vec())];
     read_all(&files, |texts| listing::read(texts[0].1))
 }
 
-/// Reads files with names, and shows where in them a mistake is. `read` gets each text, and the place where its
-/// first byte counts from.
+/// Decodes `files`, passes them to `read`, and converts any errors to diagnostics. The `read`
+/// callback receives each file's text together with its offset in the combined source.
 ///
 /// # Errors
-/// If `read` finds mistakes.
+/// Fails if the `read` callback fails.
 pub fn read_all<T>(
     files: &[(String, Vec<u8>)],
-    read: impl FnOnce(&[(usize, &str)]) -> Result<T, Vec<Mistake>>,
+    read: impl FnOnce(&[(usize, &str)]) -> Result<T, Vec<ListingError>>,
 ) -> Result<T, Box<Rejected>> {
     let texts: Vec<String> = files.iter().map(|(_, bytes)| text::decode(bytes).0).collect();
     let mut source: Option<Source> = None;
@@ -40,66 +40,66 @@ pub fn read_all<T>(
         };
         placed.push((start, text.as_str()));
     }
-    read(&placed).or_else(|mistakes| {
-        // Places count from the first byte of the first file.
+    read(&placed).or_else(|errors| {
+        // Offsets are relative to the start of the first file.
         let all = Located { span: 0..0, value: String::new() };
         let source = source.unwrap_or_else(|| Source::new("", ""));
-        reject(source, listing_mistakes(&all, mistakes))
+        reject(source, listing_mistakes(&all, errors))
     })
 }
 
-/// The text of a scenario with the cluster that CLUSTER NODES has listed in a file.
+/// Generates a scenario from a file that contains CLUSTER NODES output.
 ///
 /// # Errors
-/// If that is no listing, or not whole.
-pub fn of(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
-    cluster(name, bytes).map(|cluster| written(&cluster))
+/// Fails if the listing is invalid or incomplete.
+pub fn from_listing(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
+    cluster(name, bytes).map(|cluster| generate(&cluster))
 }
 
-/// The text of a scenario with this cluster.
+/// Generates a scenario for `cluster`.
 #[must_use]
-pub fn written(cluster: &ListedCluster) -> String {
-    written_as(cluster, None)
+pub fn generate(cluster: &ListedCluster) -> String {
+    generate_with_version(cluster, None)
 }
 
-/// The same with nodes of this version.
+/// Generates a scenario for `cluster` whose nodes run `version`.
 #[must_use]
-pub fn written_as(cluster: &ListedCluster, version: Option<&str>) -> String {
+pub fn generate_with_version(cluster: &ListedCluster, version: Option<&str>) -> String {
     let version = version.map_or_else(String::new, |version| {
-        format!("version = \"{version}\" # which server: `sim versions` lists them\n")
+        format!("version = \"{version}\" # see `sim versions` for the choices\n")
     });
     let nodes = &cluster.nodes;
     let masters = nodes.iter().filter(|node| node.slots().is_some()).count();
     let mut hosts: Vec<_> = nodes.iter().map(|node| node.address.ip()).collect();
     hosts.sort_unstable();
     hosts.dedup();
-    let who = format!("{}, {}", several(nodes.len(), "node"), several(hosts.len(), "host"));
+    let counts = format!("{}, {}", plural(nodes.len(), "node"), plural(hosts.len(), "host"));
     let (title, steps) = match victim(cluster) {
         Some((victim, witness)) => {
-            let title = format!("{} dies. Who takes over, and when?", victim.called());
+            let title = format!("Failover after {} is killed", victim.display_name());
             (title, failover(cluster, victim, witness))
         }
-        None => ("A cluster as it is".to_owned(), look(nodes)),
+        None => ("Current state of the cluster".to_owned(), inspection_steps(nodes)),
     };
     let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
     format!(
-        "# A cluster as its nodes have listed it: {masters} masters with slots, {who}.\n\
-         # `sim run FILE` runs this. Change something, and run it again.\n\
+        "# Generated from CLUSTER NODES: {masters} masters with slots, {counts}.\n\
+         # Run this scenario with `sim run FILE`.\n\
          title = \"{title}\"\n\
-         seed  = 1 # another one is another run: `sim run FILE --seed 2`\n\n\
-         [config] # as in redis.conf, for all nodes: is this yours?\n\
+         seed  = 1 # try other seeds with `sim run FILE --seed 2`\n\n\
+         [config] # redis.conf directives for all nodes; adjust these to match your cluster\n\
          cluster-node-timeout = 15000\n\n\
-         [cluster] # each master, and its replicas behind it\n\
+         [cluster] # each master is followed by its replicas\n\
          {version}\
          nodes = '''\n{}'''\n\n\
-         [script] # commands as at a terminal, and what no terminal can do\n\
+         [script] # shell commands, faults and assertions\n\
          steps = [\n{steps}]\n",
         cluster
     )
 }
 
-/// A master that can die without taking the cluster with it, best with a replica on another host, and a node that
-/// sees it.
+/// Picks a master whose failure the cluster can survive, and another master to observe the failure.
+/// Prefers a master with a replica on another host.
 fn victim(cluster: &ListedCluster) -> Option<(&ListedNode, &ListedNode)> {
     let nodes = &cluster.nodes;
     let masters: Vec<&ListedNode> = nodes.iter().filter(|node| node.slots().is_some()).collect();
@@ -107,19 +107,22 @@ fn victim(cluster: &ListedCluster) -> Option<(&ListedNode, &ListedNode)> {
     if alive.saturating_sub(1) < majority(masters.len()) {
         return None;
     }
-    let heirs = |master: &ListedNode| {
-        heirs(nodes, master).map(|heir| heir.address.ip()).collect::<Vec<_>>()
+    let replica_ips = |master: &ListedNode| {
+        eligible_replicas(nodes, master).map(|replica| replica.address.ip()).collect::<Vec<_>>()
     };
-    let is_apart =
-        |master: &&&ListedNode| heirs(master).iter().any(|ip| *ip != master.address.ip());
-    let has_heir = |master: &&&ListedNode| master.is_up && !heirs(master).is_empty();
-    let able = || masters.iter().filter(has_heir);
-    let victim = *able().find(is_apart).or_else(|| able().next())?;
+    let has_remote_replica =
+        |master: &&&ListedNode| replica_ips(master).iter().any(|ip| *ip != master.address.ip());
+    let has_replica = |master: &&&ListedNode| master.is_up && !replica_ips(master).is_empty();
+    let candidates = || masters.iter().filter(has_replica);
+    let victim = *candidates().find(has_remote_replica).or_else(|| candidates().next())?;
     let witness = masters.iter().find(|node| node.is_up && node.id != victim.id)?;
     Some((victim, witness))
 }
 
-fn heirs<'n>(nodes: &'n [ListedNode], master: &ListedNode) -> impl Iterator<Item = &'n ListedNode> {
+fn eligible_replicas<'n>(
+    nodes: &'n [ListedNode],
+    master: &ListedNode,
+) -> impl Iterator<Item = &'n ListedNode> {
     let id = master.id;
     nodes
         .iter()
@@ -127,26 +130,27 @@ fn heirs<'n>(nodes: &'n [ListedNode], master: &ListedNode) -> impl Iterator<Item
 }
 
 fn failover(cluster: &ListedCluster, victim: &ListedNode, witness: &ListedNode) -> Vec<String> {
-    let (dead, sees) = (victim.called(), witness.called());
-    let asked = witness.address;
+    let (dead, observer) = (victim.display_name(), witness.display_name());
+    let address = witness.address;
     let mut steps = vec![
         "wait 5s".to_owned(),
         format!("kill {dead}"),
-        format!("wait until {sees} sees {dead} fail within 1m"),
+        format!("wait until {observer} sees {dead} fail within 1m"),
         "wait until cluster ok within 1m".to_owned(),
-        format!("redis-cli -h {} -p {} cluster nodes", asked.ip(), asked.port()),
+        format!("redis-cli -h {} -p {} cluster nodes", address.ip(), address.port()),
     ];
-    let mut heirs = heirs(&cluster.nodes, victim);
-    if let (Some(heir), None, Some(slots)) = (heirs.next(), heirs.next(), victim.slots())
+    let mut replicas = eligible_replicas(&cluster.nodes, victim);
+    if let (Some(replica), None, Some(slots)) = (replicas.next(), replicas.next(), victim.slots())
         && let Some((first, _)) = slots.runs().next()
     {
-        steps.push(format!("expect slot {first} owner {}", heir.called()));
+        steps.push(format!("expect slot {first} owner {}", replica.display_name()));
     }
     steps
 }
 
-fn look(nodes: &[ListedNode]) -> Vec<String> {
-    let asked = nodes.iter().find(|node| node.is_up).map(|node| node.address);
-    let asked = asked.map(|at| format!("redis-cli -h {} -p {} cluster nodes", at.ip(), at.port()));
-    std::iter::once("wait 5s".to_owned()).chain(asked).collect()
+fn inspection_steps(nodes: &[ListedNode]) -> Vec<String> {
+    let entry_node = nodes.iter().find(|node| node.is_up).map(|node| node.address);
+    let command =
+        entry_node.map(|at| format!("redis-cli -h {} -p {} cluster nodes", at.ip(), at.port()));
+    std::iter::once("wait 5s".to_owned()).chain(command).collect()
 }

@@ -1,29 +1,31 @@
-//! Files that a scenario names: a CLUSTER NODES listing, a redis.conf and its includes.
+//! Reads the files that a scenario refers to: a CLUSTER NODES listing, a redis.conf and its
+//! includes.
 //!
-//! Each file becomes part of the scenario's [`Source`], so that an error in it has a location. A scenario may come from a
-//! stranger, so the number and size of its files are limited, and no message quotes a file outside its directory.
+//! Each file is added to the scenario's [`Source`], so that errors in it have a location. Scenarios
+//! may be untrusted, so the number and size of the files are limited, and messages never quote a
+//! file outside the scenario's directory.
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::ScenarioFile;
 use crate::listing;
 use crate::located::Located;
 use crate::redis_conf;
-use crate::source::{Bytes, Source};
+use crate::source::{ByteSpan, Source};
 use crate::text;
 
-/// The maximum number of files and directories that one scenario may read. A few lines of `include` can
-/// otherwise name exponentially many.
+/// The maximum number of files and directories that a scenario may read. Without a limit, a few
+/// nested `include` lines could expand exponentially.
 const READS_MAX: usize = 1_000;
-/// The maximum total size of those files.
+/// The maximum total size of the files that a scenario reads.
 const BYTES_MAX: usize = 64 << 20;
 
-/// Reads a file by the name that a scenario gives it, or returns the reason why it cannot be read.
+/// A function that reads a file by name, or returns an error message.
 ///
-/// A name that ends with `/` is a directory. The result then lists its entries, one per line, with a `/` after
-/// each subdirectory. A missing directory is empty.
+/// A name that ends with `/` is a directory. The result then lists its entries, one per line, with
+/// a `/` after each subdirectory. A missing directory is treated as empty.
 pub type Files<'a> = &'a dyn Fn(&str) -> Result<Vec<u8>, String>;
 
-/// Provides the files that a scenario names.
+/// Provides the files that a scenario refers to.
 pub trait FileSource {
     /// Reads a file or lists a directory, as described for [`Files`].
     ///
@@ -53,10 +55,11 @@ pub(super) struct Imports<'a> {
 
 /// A file outside the scenario's directory.
 struct OutsideFile {
-    /// The position of its text in the source.
-    text: Bytes,
-    /// The name, inside the directory, through which it was reached.
-    named_at: Bytes,
+    /// The span of the file's text in the source.
+    text: ByteSpan,
+    /// Where this file was referenced, directly or through includes. The span is always in a file
+    /// inside the scenario's directory.
+    named_at: ByteSpan,
 }
 
 impl<'a> Imports<'a> {
@@ -64,12 +67,13 @@ impl<'a> Imports<'a> {
         Imports { files, reads: 0, bytes: 0, outside: Vec::new() }
     }
 
-    /// Replaces the file names in `file` with the contents of the files. Returns notes about directives that have no effect.
+    /// Replaces the file names in `file` with the contents of the files. Returns notes about
+    /// directives that have no effect.
     pub(super) fn resolve(
         &mut self,
         file: &mut ScenarioFile,
         source: &mut Source,
-        mistakes: &mut Vec<Diagnostic>,
+        errors: &mut Vec<Diagnostic>,
     ) -> Vec<String> {
         let nodes = file.cluster.as_ref().and_then(|cluster| cluster.value.nodes.as_ref());
         if let Some(nodes) = nodes {
@@ -78,8 +82,8 @@ impl<'a> Imports<'a> {
                     let table = file.cluster.as_mut().map(|cluster| &mut cluster.value);
                     table.into_iter().for_each(|table| table.nodes = Some(text.clone()));
                 }
-                Err(mistake) => {
-                    mistakes.push(mistake.about(Topic::Structure));
+                Err(error) => {
+                    errors.push(error.about(Topic::Structure));
                     // Any further error about the cluster would only be a consequence of this one.
                     file.cluster = None;
                 }
@@ -87,61 +91,67 @@ impl<'a> Imports<'a> {
         }
         let Some(conf) = &file.redis_conf else { return Vec::new() };
         let value = conf.value.trim();
-        // Both a file name and a one-line redis.conf can contain spaces.
+        // File names can contain spaces too, so treat the value as inline text only if it has
+        // several lines or cannot be read as a file.
         let is_text =
             value.contains('\n') || value.contains(' ') && self.files.read(value).is_err();
         match self.text_of(conf, is_text, source) {
             Ok(text) => {
-                let mut settings = redis_conf::read(&text, source, self, mistakes);
+                let mut settings = redis_conf::read(&text, source, self, errors);
                 settings.directives.append(&mut file.config.0);
                 file.config.0 = settings.directives;
                 settings.notes
             }
-            Err(mistake) => {
-                mistakes.push(mistake);
+            Err(error) => {
+                errors.push(error);
                 Vec::new()
             }
         }
     }
 
-    /// Returns the value itself if it is inline text, and otherwise the contents of the file that it names.
+    /// Returns the text of a setting, which is either given inline or read from a file.
     fn text_of(
         &mut self,
-        given: &Located<String>,
+        setting: &Located<String>,
         is_text: bool,
         source: &mut Source,
     ) -> Result<Located<String>, Diagnostic> {
         if is_text {
-            let inside = source.text(&given.span).find(&given.value);
-            let span = inside.map_or(given.span.clone(), |at| {
-                let start = given.span.start + at;
-                start..start + given.value.len()
+            let inside = source.text(&setting.span).find(&setting.value);
+            let span = inside.map_or(setting.span.clone(), |at| {
+                let start = setting.span.start + at;
+                start..start + setting.value.len()
             });
-            return Ok(Located { value: given.value.clone(), span });
+            return Ok(Located { value: setting.value.clone(), span });
         }
-        self.import(&given.value, &source.inside_quotes(&given.span), source)
+        self.import(&setting.value, &source.inside_quotes(&setting.span), source)
     }
 
-    /// Reads the file that is named at `place` and adds it to the source.
+    /// Reads the file `name`, which is referenced at `place`, and adds it to the source.
     pub(super) fn import(
         &mut self,
         name: &str,
-        place: &Bytes,
+        place: &ByteSpan,
         source: &mut Source,
     ) -> Result<Located<String>, Diagnostic> {
-        const HINT: &str = "a path is relative to the scenario's directory, or absolute";
+        const HINT: &str = "paths must be absolute or relative to the scenario's directory";
         if name.trim().is_empty() {
-            return Err(Diagnostic::new("missing file name", place.clone(), "empty").hint(HINT));
+            return Err(Diagnostic::new(
+                "missing file name",
+                place.clone(),
+                "expected a file name",
+            )
+            .hint(HINT));
         }
         let bytes = self.read(name).map_err(|why| {
             Diagnostic::new(format!("cannot read {name}"), place.clone(), why).hint(HINT)
         })?;
         match text::decode(&bytes) {
-            (text, Some(damage)) if text.is_empty() => {
-                Err(Diagnostic::new(damage.message, place.clone(), damage.label)
-                    .maybe_hint(damage.hint))
+            (text, Some(error)) if text.is_empty() => {
+                Err(Diagnostic::new(error.message, place.clone(), error.label)
+                    .maybe_hint(error.hint))
             }
-            // Bytes in a legacy code page can only be part of a comment.
+            // Tolerate invalid UTF-8, since text in a legacy encoding is expected only in comments.
             (text, _) => {
                 let start = source.add(name, text.clone());
                 let span = start..start + text.len();
@@ -173,33 +183,34 @@ impl<'a> Imports<'a> {
     }
 
     /// Returns true if the span lies in a file outside the scenario's directory.
-    pub(super) fn is_outside(&self, span: &Bytes) -> bool {
+    pub(super) fn is_outside(&self, span: &ByteSpan) -> bool {
         self.outside_at(span).is_some()
     }
 
-    fn outside_at(&self, span: &Bytes) -> Option<&OutsideFile> {
+    fn outside_at(&self, span: &ByteSpan) -> Option<&OutsideFile> {
         self.outside.iter().find(|file| (file.text.start..=file.text.end).contains(&span.start))
     }
 
-    /// Removes the contents of outside files from the source and from the errors. The errors in each such file are
-    /// replaced by one that gives only the line of the first.
-    pub(super) fn withhold(&self, source: &mut Source, mistakes: &mut Vec<Diagnostic>) {
+    /// Redacts files outside the scenario's directory from the source and the errors. The errors in
+    /// each such file are collapsed into one, which reveals only the line number of the first
+    /// error.
+    pub(super) fn redact(&self, source: &mut Source, errors: &mut Vec<Diagnostic>) {
         let mut replacements = Vec::new();
         for file in &self.outside {
-            let starts = mistakes.iter().map(|mistake| mistake.span.start);
+            let starts = errors.iter().map(|error| error.span.start);
             let inside = starts.filter(|at| (file.text.start..=file.text.end).contains(at));
             let Some(first) = inside.min() else { continue };
-            let place = source.place(first);
-            let message = format!("error in line {} of {}", place.line, place.name);
+            let location = source.location(first);
+            let message = format!("error in line {} of {}", location.line, location.name);
             let label = "the file is outside the scenario's directory, so its content is not shown";
             let hint = "copy the file into the scenario's directory to see the details";
             replacements.push(Diagnostic::new(message, file.named_at.clone(), label).hint(hint));
         }
-        mistakes.retain(|mistake| !self.is_outside(&mistake.span));
-        for mistake in mistakes.iter_mut() {
-            mistake.context.retain(|(span, _)| !self.is_outside(span));
+        errors.retain(|error| !self.is_outside(&error.span));
+        for error in errors.iter_mut() {
+            error.context.retain(|(span, _)| !self.is_outside(span));
         }
-        mistakes.extend(replacements);
+        errors.extend(replacements);
         self.outside.iter().for_each(|file| source.blank(file.text.start));
     }
 }

@@ -1,103 +1,105 @@
-//! Commands that a step sends to nodes, and what their replies are held against:
-//! `on 7000 get key = "Hello"`, `100 times via 7000 get key:{n} = "value:{n}"`,
-//! `7000 info connected_slaves >= 1`.
+//! Client commands in steps, and assertions on their replies: `on 7000 get key = "Hello"`,
+//! `100 times via 7000 get key:{n} = "value:{n}"` or `7000 info connected_slaves >= 1`.
 //!
-//! Unlike a [`condition`](crate::condition), which looks at nodes from outside and takes no
-//! time, an inquiry is a client's: it has to reach a node, and the node has to answer.
+//! A [`condition`](crate::condition) inspects node state directly and takes no virtual time. These
+//! commands are sent by a simulated client, so the node must be reachable and has to reply.
 
 use crate::condition::{COMPARISONS, Comparison};
 use crate::diagnostic::Diagnostic;
 use crate::step::not_modelled;
 use crate::suggest;
 use crate::units;
-use crate::words::{Counted, Cursor, Word, bad_unit, expand, unknown};
+use crate::words::{ArgTemplate, Cursor, Word, bad_value, expand, unknown};
 use sim_engine::network::NodeNo;
 use sim_node::clients::command;
 use sim_store::resp::args;
 use sim_store::time::Span;
 
-/// More repetitions than this are a slip.
+/// The maximum repeat count. A larger one is probably a typo.
 const TIMES_MAX: u64 = 1_000_000;
 
-const WHOM: &str = "`on` or `via`, and a node";
-const WAYS: [(&str, ()); 2] = [("on", ()), ("via", ())];
+const EXPECTED_TARGET: &str = "`on NODE` or `via NODE`";
+const TARGET_KEYWORDS: [(&str, ()); 2] = [("on", ()), ("via", ())];
 
-/// A command and what is made of its reply.
+/// A client command and an assertion on its reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Inquiry {
-    /// Whether the opposite is meant.
+pub struct ClientQuery {
     pub negated: bool,
-    /// How often it is asked.
+    /// The number of times to send the command.
     pub times: u64,
-    /// Whether that is said. `{n}` in the command and in the test counts from 0 then.
+    /// Whether the step has an explicit `N times`. If so, `{n}` in the command and in the assertion
+    /// expands to the repetition number, starting at 0.
     pub counts: bool,
-    /// The nodes that are asked.
-    pub asked: Asked,
-    /// The command.
-    pub command: Vec<Counted>,
-    /// The line of INFO that is meant, if it is one.
+    pub asked: QueryTarget,
+    pub command: Vec<ArgTemplate>,
+    /// The INFO field to check, for the form `NODE info FIELD`.
     pub field: Option<String>,
-    /// What the reply has to be.
-    pub test: Test,
+    pub test: ReplyCheck,
 }
 
-impl Inquiry {
-    /// Returns a command that is sent once, and may get any reply but an error.
+impl ClientQuery {
+    /// Creates a query that is sent once and accepts any reply except an error.
     #[must_use]
-    pub fn new(asked: Asked, command: Vec<String>) -> Inquiry {
-        let (command, test) = (command.into_iter().map(Counted::plain).collect(), Test::Answered);
-        Inquiry { negated: false, times: 1, counts: false, asked, command, field: None, test }
+    pub fn new(target: QueryTarget, command: Vec<String>) -> ClientQuery {
+        let (command, test) =
+            (command.into_iter().map(ArgTemplate::plain).collect(), ReplyCheck::Answered);
+        ClientQuery {
+            negated: false,
+            times: 1,
+            counts: false,
+            asked: target,
+            command,
+            field: None,
+            test,
+        }
     }
 
-    /// The command when it was sent `n` times before.
+    /// Returns the command's arguments for repetition `n`, counted from 0.
     pub fn command_at(&self, n: u64) -> impl Iterator<Item = String> + '_ {
         self.command.iter().map(move |word| word.at(n))
     }
 
-    /// Whether it leaves everything as it is.
+    /// Returns true if the command has no side effects.
     #[must_use]
-    pub fn only_asks(&self) -> bool {
-        command::only_asks(&args(self.command_at(0)))
+    pub fn is_read_only(&self) -> bool {
+        command::is_query(&args(self.command_at(0)))
     }
 
-    fn counted(&self, word: &Word) -> Counted {
-        if self.counts { Counted::new(word) } else { Counted::plain(word.text.clone()) }
+    fn counted(&self, word: &Word) -> ArgTemplate {
+        if self.counts { ArgTemplate::new(word) } else { ArgTemplate::plain(word.text.clone()) }
     }
 }
 
-/// The nodes that are asked.
+/// The nodes that a command is sent to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Asked {
-    /// Each of these nodes.
+pub enum QueryTarget {
     Nodes(Vec<NodeNo>),
-    /// Each node that runs.
+    /// All running nodes.
     Running,
-    /// This node first, and then the one to which the cluster points.
+    /// Sends the command to this node and follows redirections, like `redis-cli -c`.
     Cluster(NodeNo),
 }
 
-/// What a reply has to be.
+/// An assertion on a reply.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Test {
-    /// No error.
+pub enum ReplyCheck {
+    /// Any reply except an error.
     Answered,
-    /// This text.
-    Equal(Counted),
-    /// A number that compares so with this one.
+    Equal(ArgTemplate),
+    /// The reply is an integer that satisfies this comparison.
     Number(Comparison, i64),
-    /// A text that has this in it.
-    Contains(Counted),
-    /// A text that has this in it so often.
-    ContainsTimes(Counted, Comparison, u64),
-    /// A text that this glob pattern matches.
-    Matches(Counted),
-    /// The same from all nodes that are asked.
+    Contains(ArgTemplate),
+    /// Compares the number of times that the text occurs in the reply.
+    ContainsTimes(ArgTemplate, Comparison, u64),
+    /// The reply matches this glob pattern.
+    Matches(ArgTemplate),
+    /// All nodes return the same reply.
     Same,
-    /// Another from each node that is asked.
+    /// Every node returns a different reply.
     Different,
 }
 
-/// Whether an inquiry begins here, maybe behind `not`.
+/// Returns true if the cursor is at the start of a query, optionally preceded by `not`.
 #[must_use]
 pub fn begins(cursor: &Cursor<'_>) -> bool {
     let words = cursor.ahead();
@@ -109,77 +111,80 @@ pub fn begins(cursor: &Cursor<'_>) -> bool {
     let is_node = |word: &&Word| {
         matches!(word.text.as_str(), "all" | "and" | ",") || cursor.begins_with_node(word)
     };
-    let behind_nodes = words.iter().take_while(is_node).count();
+    let after_nodes = words.iter().take_while(is_node).count();
     let is = |at: usize, text: &str| word(at) == text && !words[at].quoted;
     matches!(word(0), "on" | "via")
         || is(1, "times")
-        || (behind_nodes > 0 && is(behind_nodes, "info"))
+        || (after_nodes > 0 && is(after_nodes, "info"))
 }
 
-/// Reads an inquiry up to the end of the line.
+/// Parses a query that extends to the end of the line.
 ///
 /// # Errors
-/// If there is none.
-pub fn parse(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
+/// Fails if the query is missing or invalid.
+pub fn parse(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let negated = cursor.take_if("not").is_some();
-    let inquiry = opening(cursor)?;
+    let inquiry = parse_target(cursor)?;
     let (command, test) = with_test(cursor, cursor.ahead(), &inquiry)?;
     cursor.rest_words();
-    finish(cursor, Inquiry { negated, test, ..inquiry }, command)
+    finish(cursor, ClientQuery { negated, test, ..inquiry }, command)
 }
 
-/// Reads an inquiry and `within 5s` behind it, if that is there.
+/// Parses a query with an optional timeout, such as `within 5s`.
 ///
 /// # Errors
-/// If there is none.
-pub fn parse_with_limit(cursor: &mut Cursor<'_>) -> Result<(Inquiry, Option<Span>), Diagnostic> {
+/// Fails if the query or the timeout is invalid.
+pub fn parse_with_limit(
+    cursor: &mut Cursor<'_>,
+) -> Result<(ClientQuery, Option<Span>), Diagnostic> {
     let negated = cursor.take_if("not").is_some();
-    let inquiry = opening(cursor)?;
+    let inquiry = parse_target(cursor)?;
     let words = cursor.rest_words();
     let (words, limit) = match words {
         [before @ .., within, span] if within.text == "within" && !within.quoted => {
             let limit = units::positive(&span.text);
-            let limit = limit.map_err(|error| bad_unit("a duration", span.span.clone(), error))?;
+            let limit = limit
+                .map_err(|error| bad_value("a duration", &span.text, span.span.clone(), error))?;
             (before, Some(limit))
         }
         _ => (words, None),
     };
     let (command, test) = with_test(cursor, words, &inquiry)?;
-    Ok((finish(cursor, Inquiry { negated, test, ..inquiry }, command)?, limit))
+    Ok((finish(cursor, ClientQuery { negated, test, ..inquiry }, command)?, limit))
 }
 
-/// Reads a command without a test, up to the end of the line.
+/// Parses a command without an assertion, up to the end of the line.
 ///
 /// # Errors
-/// If there is none.
-pub fn parse_untested(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
+/// Fails if the command is missing or invalid.
+pub fn parse_untested(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let words = cursor.ahead();
     let repeated = words.get(1).is_some_and(|word| word.text == "times");
     if let Some(word) = words.get(if repeated { 2 } else { 0 })
         && !matches!(word.text.as_str(), "on" | "via")
     {
-        return Err(unknown(word, WHOM, &WAYS));
+        return Err(unknown(word, EXPECTED_TARGET, &TARGET_KEYWORDS));
     }
-    let inquiry = opening(cursor)?;
+    let inquiry = parse_target(cursor)?;
     let command = cursor.rest_words();
     refuse_listening(command)?;
     finish(cursor, inquiry, command)
 }
 
-/// The commands that make a client listen.
+/// The commands that `listen` accepts.
 const SUBSCRIBING: [&str; 2] = ["subscribe", "psubscribe"];
 
-/// Reads a command that makes its senders listen, up to the end of the line.
+/// Parses a SUBSCRIBE or PSUBSCRIBE command, up to the end of the line.
 ///
 /// # Errors
-/// If it is another one, or none.
-pub fn parse_listening(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
-    let inquiry = opening(cursor)?;
+/// Fails if the command is missing or is not a subscription.
+pub fn parse_listening(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
+    let inquiry = parse_target(cursor)?;
     let words = cursor.rest_words();
     match words.first().filter(|word| !subscribes(word)) {
         None => finish(cursor, inquiry, words),
         Some(word) => {
-            let message = format!("`{}` does not make a client listen", word.text);
+            let message = format!("`{}` is not a subscription command", word.text);
             let label = "expected `subscribe` or `psubscribe`";
             Err(Diagnostic::new(message, word.span.clone(), label))
         }
@@ -190,136 +195,159 @@ fn subscribes(word: &Word) -> bool {
     SUBSCRIBING.iter().any(|name| word.text.eq_ignore_ascii_case(name))
 }
 
-/// Complains of a command after which its sender would have to stay.
+/// Rejects SUBSCRIBE, PSUBSCRIBE and MONITOR, which need a connection that stays open.
 fn refuse_listening(words: &[Word]) -> Result<(), Diagnostic> {
     let listens = |word: &&Word| subscribes(word) || word.text.eq_ignore_ascii_case("monitor");
     let Some(word) = words.first().filter(listens) else { return Ok(()) };
-    let message = format!("after `{}` a client has to keep listening", word.text);
-    let mistake = Diagnostic::new(message, word.span.clone(), "this client disconnects at once");
-    Err(mistake.hint("for example `listen on 7000 subscribe news`"))
+    let message = format!("`{}` needs a connection that stays open", word.text);
+    let error =
+        Diagnostic::new(message, word.span.clone(), "this step disconnects after the first reply");
+    Err(error.hint("use a `listen` step, such as `listen on 7000 subscribe news`"))
 }
 
-/// `[N times] on NODE…`, `[N times] via NODE`, `NODE… info FIELD`
-fn opening(cursor: &mut Cursor<'_>) -> Result<Inquiry, Diagnostic> {
+/// Parses the start of a query: `[N times] on NODE…`, `[N times] via NODE` or `NODE… info FIELD`.
+fn parse_target(cursor: &mut Cursor<'_>) -> Result<ClientQuery, Diagnostic> {
     let mut times = 1;
     let counts = cursor.ahead().get(1).is_some_and(|word| word.text == "times");
     if counts {
-        times = cursor.value("how often", |text| units::count(text, 1, TIMES_MAX))?;
+        times = cursor.value("a repeat count", |text| units::count(text, 1, TIMES_MAX))?;
         cursor.keyword("times")?;
     }
-    let begin = |asked| Inquiry { times, counts, ..Inquiry::new(asked, Vec::new()) };
+    let begin = |target| ClientQuery { times, counts, ..ClientQuery::new(target, Vec::new()) };
     if cursor.take_if("via").is_some() {
-        return Ok(begin(Asked::Cluster(cursor.node()?)));
+        return Ok(begin(QueryTarget::Cluster(cursor.node()?)));
     }
     if cursor.take_if("on").is_some() {
         return Ok(begin(nodes(cursor)?));
     }
     if !cursor.peek().is_some_and(|word| word.text == "all" || cursor.begins_with_node(word)) {
-        return Err(unknown(cursor.take(WHOM)?, WHOM, &WAYS));
+        return Err(unknown(cursor.take(EXPECTED_TARGET)?, EXPECTED_TARGET, &TARGET_KEYWORDS));
     }
-    let asked = nodes(cursor)?;
+    let target = nodes(cursor)?;
     cursor.keyword("info")?;
-    let field = cursor.take("a line of INFO, such as `role`")?.text.clone();
-    Ok(Inquiry { field: Some(field), ..begin(asked) })
+    let field = cursor.take("an INFO field, such as `role`")?.text.clone();
+    Ok(ClientQuery { field: Some(field), ..begin(target) })
 }
 
-/// `all`, or nodes up to a word that names none.
-fn nodes(cursor: &mut Cursor<'_>) -> Result<Asked, Diagnostic> {
+/// Parses `all` or a list of nodes.
+fn nodes(cursor: &mut Cursor<'_>) -> Result<QueryTarget, Diagnostic> {
     if cursor.take_if("all").is_some() {
-        return Ok(Asked::Running);
+        return Ok(QueryTarget::Running);
     }
-    cursor.node_list().map(Asked::Nodes)
+    cursor.node_list().map(QueryTarget::Nodes)
 }
 
-/// The words of the command, and the test behind them.
+/// Splits `words` into the command and the assertion that follows it.
 fn with_test<'a>(
     cursor: &Cursor<'_>,
     words: &'a [Word],
-    inquiry: &Inquiry,
-) -> Result<(&'a [Word], Test), Diagnostic> {
+    inquiry: &ClientQuery,
+) -> Result<(&'a [Word], ReplyCheck), Diagnostic> {
     match words {
         [command @ .., last]
             if !last.quoted && matches!(last.text.as_str(), "same" | "different") =>
         {
             let alone = match &inquiry.asked {
-                Asked::Nodes(nodes) => nodes.len() < 2,
-                Asked::Running => false,
-                Asked::Cluster(_) => true,
+                QueryTarget::Nodes(nodes) => nodes.len() < 2,
+                QueryTarget::Running => false,
+                QueryTarget::Cluster(_) => true,
             };
             if alone {
                 let message = "there is only one reply to compare";
-                let mistake =
-                    Diagnostic::new(message, last.span.clone(), "expected two nodes or more");
-                return Err(mistake.hint("for example `on 7000 7005 debug digest same`"));
+                let error =
+                    Diagnostic::new(message, last.span.clone(), "expected at least two nodes");
+                return Err(
+                    error.hint("list several nodes, as in `on 7000 7005 debug digest same`")
+                );
             }
             let same = last.text == "same";
-            Ok((command, if same { Test::Same } else { Test::Different }))
+            Ok((command, if same { ReplyCheck::Same } else { ReplyCheck::Different }))
         }
         [command @ .., contains, part, comparison, number, times]
             if contains.text == "contains" && !contains.quoted && times.text == "times" =>
         {
-            Ok((command, so_often(inquiry.counted(part), comparison, number)?))
+            Ok((command, occurrence_check(inquiry.counted(part), comparison, number)?))
         }
         [command @ .., operator, value] if !operator.quoted => {
             match test(operator, value, inquiry)? {
                 Some(test) => Ok((command, test)),
-                None => Err(untested(cursor)),
+                None => Err(missing_assertion(cursor)),
             }
         }
-        _ => Err(untested(cursor)),
+        _ => Err(missing_assertion(cursor)),
     }
 }
 
-/// `contains TEXT >= 2 times`, from the comparison on.
-fn so_often(part: Counted, comparison: &Word, number: &Word) -> Result<Test, Diagnostic> {
+/// Parses the comparison and the count in `contains TEXT >= 2 times`.
+fn occurrence_check(
+    part: ArgTemplate,
+    comparison: &Word,
+    number: &Word,
+) -> Result<ReplyCheck, Diagnostic> {
     let Some((_, how)) = COMPARISONS.iter().find(|(sign, _)| *sign == comparison.text) else {
         return Err(unknown(comparison, "a comparison", &COMPARISONS));
     };
-    let number = units::count(&number.text, 0, u64::MAX)
-        .map_err(|error| bad_unit("how often", number.span.clone(), error))?;
-    Ok(Test::ContainsTimes(part, *how, number))
+    let number = units::count(&number.text, 0, u64::MAX).map_err(|error| {
+        bad_value("a number of occurrences", &number.text, number.span.clone(), error)
+    })?;
+    Ok(ReplyCheck::ContainsTimes(part, *how, number))
 }
 
-fn test(operator: &Word, value: &Word, inquiry: &Inquiry) -> Result<Option<Test>, Diagnostic> {
+fn test(
+    operator: &Word,
+    value: &Word,
+    inquiry: &ClientQuery,
+) -> Result<Option<ReplyCheck>, Diagnostic> {
     let text = || inquiry.counted(value);
-    let plain = |text: &str| Counted::plain(text.to_owned());
+    let plain = |text: &str| ArgTemplate::plain(text.to_owned());
     let is_role = inquiry.field.as_deref() == Some("role");
     Ok(match operator.text.as_str() {
-        // INFO prints the old names of the roles, in Valkey too.
-        "=" if is_role && value.text == "replica" => Some(Test::Equal(plain("slave"))),
-        "=" if is_role && value.text == "primary" => Some(Test::Equal(plain("master"))),
-        "=" => Some(Test::Equal(text())),
-        "contains" => Some(Test::Contains(text())),
-        "matches" => Some(Test::Matches(text())),
+        // INFO reports the roles as `master` and `slave`, even in Valkey.
+        "=" if is_role && value.text == "replica" => Some(ReplyCheck::Equal(plain("slave"))),
+        "=" if is_role && value.text == "primary" => Some(ReplyCheck::Equal(plain("master"))),
+        "=" => Some(ReplyCheck::Equal(text())),
+        "contains" => Some(ReplyCheck::Contains(text())),
+        "matches" => Some(ReplyCheck::Matches(text())),
         other => match COMPARISONS.iter().find(|(name, _)| *name == other) {
             Some((_, comparison)) => {
                 let number = value.text.parse().map_err(|_| {
-                    Diagnostic::new("expected a number", value.span.clone(), "not a whole number")
+                    let message = format!("expected a number, found `{}`", value.text);
+                    Diagnostic::new(message, value.span.clone(), "not an integer")
                 })?;
-                Some(Test::Number(*comparison, number))
+                Some(ReplyCheck::Number(*comparison, number))
             }
             None => None,
         },
     })
 }
 
-fn untested(cursor: &Cursor<'_>) -> Diagnostic {
-    cursor
-        .missing("what the reply has to be")
-        .hint("one of: = VALUE, < <= > >= NUMBER, contains TEXT, contains TEXT >= NUMBER times, matches PATTERN, same, different")
+fn missing_assertion(cursor: &Cursor<'_>) -> Diagnostic {
+    cursor.missing("an assertion on the reply").hint(
+        "add one of `= VALUE`, `< NUMBER` (or `<=`, `>`, `>=`), `contains TEXT`, `contains \
+            TEXT >= NUMBER times`, `matches PATTERN`, `same` or `different`",
+    )
 }
 
-/// Puts the command in, if it is one.
-fn finish(cursor: &Cursor<'_>, inquiry: Inquiry, words: &[Word]) -> Result<Inquiry, Diagnostic> {
+/// Validates the command in `words` and stores it in the query.
+fn finish(
+    cursor: &Cursor<'_>,
+    inquiry: ClientQuery,
+    words: &[Word],
+) -> Result<ClientQuery, Diagnostic> {
     if inquiry.field.is_some() {
         return match words.first() {
             None => {
-                let command = ["info", "everything"].map(|word| Counted::plain(word.to_owned()));
-                Ok(Inquiry { command: command.into(), ..inquiry })
+                let command =
+                    ["info", "everything"].map(|word| ArgTemplate::plain(word.to_owned()));
+                Ok(ClientQuery { command: command.into(), ..inquiry })
             }
             Some(word) => {
                 let message = format!("unexpected `{}`", word.text);
-                Err(Diagnostic::new(message, word.span.clone(), "expected what the line has to be"))
+                Err(Diagnostic::new(
+                    message,
+                    word.span.clone(),
+                    "expected an assertion on the field",
+                ))
             }
         };
     }
@@ -329,14 +357,14 @@ fn finish(cursor: &Cursor<'_>, inquiry: Inquiry, words: &[Word]) -> Result<Inqui
     let is_known = command::names().any(|name| name.eq_ignore_ascii_case(&first.text));
     if !is_known && !is_later {
         let near = suggest::nearest(&first.text, command::names());
-        let message = format!("Redis has no command `{}`", first.text);
-        return Err(Diagnostic::new(message, first.span.clone(), "not in Redis 6.2")
+        let message = format!("unknown command `{}`", first.text);
+        return Err(Diagnostic::new(message, first.span.clone(), "not a Redis 6.2 command")
             .maybe_hint(near.map(|near| format!("did you mean `{near}`?"))));
     }
-    // Whether a later command is known is up to the version of the node.
+    // Commands added after 6.2 are checked at run time, against the node's version.
     if !command::is_modelled(&first.text) && !is_later {
         return Err(not_modelled(&first.text, first.span.clone()));
     }
     let command = expand(words)?.iter().map(|word| inquiry.counted(word)).collect();
-    Ok(Inquiry { command, ..inquiry })
+    Ok(ClientQuery { command, ..inquiry })
 }

@@ -1,16 +1,17 @@
-//! Scenarios: files that read like the terminal sessions they replay.
+//! The scenario format: parsing, validation and diagnostics.
 //!
-//! The loader ([`load`]) turns text into a [`Plan`]:
-//! checked, resolved, plain data made before anything runs. Every mistake it finds is a
-//! [`Diagnostic`] that points at words. `sim_runner` carries out the steps of a plan.
+//! A scenario is a TOML file that describes a cluster and a script of steps. [`load`] turns it into
+//! a validated [`Plan`], which `sim_runner` executes. Every error is reported as a [`Diagnostic`]
+//! with a span in the source text.
 //!
-//! *Architecture invariant:* a step only says what is to be done. Nothing here runs, and nothing knows of terminals,
-//! colours or output formats.
+//! *Architecture invariant:* a step is plain data. This crate does not execute steps and does not
+//! depend on terminals or output formats.
 //!
-//! The language is described in `docs/scenario.md`.
+//! The format is documented in `docs/scenario.md`. See [`step`] for how to add a step.
 
 mod aliases;
 mod characters;
+mod compat;
 pub mod condition;
 pub mod diagnostic;
 pub mod draft;
@@ -53,19 +54,24 @@ use crate::plan::Plan;
 use crate::source::Source;
 use crate::tree::TreeTable;
 
-/// Reads a scenario. `name` is what messages call it; `overrides` are `key=value` pairs that go over
-/// the file's own values.
+/// Parses and validates a scenario.
+///
+/// `name` is the file name shown in diagnostics. `overrides` are `key=value` pairs that take
+/// precedence over the values in the file.
 ///
 /// # Errors
-/// If anything is wrong with it: everything that is, as far as one mistake does not hide another.
+/// Returns all errors in the scenario, except those hidden by an earlier error.
+#[warn(missing_docs)]
 pub fn load(name: &str, bytes: &[u8], overrides: &[String]) -> Result<Plan, Box<Rejected>> {
-    load_with(name, bytes, overrides, &|_| Err("no files can be read here".to_owned()))
+    load_with(name, bytes, overrides, &|_| {
+        Err("external files are not available in this context".to_owned())
+    })
 }
 
-/// The same for one that may name files, which `files` reads.
+/// Like [`load`], but uses `files` to read the files that the scenario refers to.
 ///
 /// # Errors
-/// If anything is wrong with it or with them.
+/// Returns all errors in the scenario and its files.
 pub fn load_with(
     name: &str,
     bytes: &[u8],
@@ -75,34 +81,37 @@ pub fn load_with(
     load_from(name, bytes, overrides, &files)
 }
 
-/// Like [`load_with`], for a source that distinguishes files outside the scenario's directory.
+/// Like [`load_with`], but takes a [`FileSource`], which can report that a file is outside the
+/// scenario's directory.
 ///
 /// # Errors
-/// Returns all errors in the scenario and its files.
+/// Fails if the scenario or any of its files is invalid. All errors are returned together.
 pub fn load_from(
     name: &str,
     bytes: &[u8],
     overrides: &[String],
     files: &dyn FileSource,
 ) -> Result<Plan, Box<Rejected>> {
-    let (file, source, mistakes) = read(name, bytes, overrides)?;
-    finish(file, source, mistakes, files)
+    let (file, source, errors) = read(name, bytes, overrides)?;
+    finish(file, source, errors, files)
 }
 
-/// Loads generated tables without their steps, for a [`ScriptBuilder`](plan::ScriptBuilder) to continue.
+/// Validates the settings of a generated scenario, ignoring its steps. Use a
+/// [`ScriptBuilder`](plan::ScriptBuilder) to add steps to the result.
 ///
 /// # Errors
-/// Returns the errors in the tables. They have no location, because there is no text.
+/// Fails if the settings are invalid. The errors have no location, because there is no source text.
 pub fn load_settings(mut file: ScenarioFile) -> Result<Plan, Box<Rejected>> {
-    let no_files: Files<'_> = &|_| Err("no files can be read here".to_owned());
+    let no_files: Files<'_> =
+        &|_| Err("external files are not available in this context".to_owned());
     file.script = Located::new(ScriptTable { steps: Vec::new(), ..file.script.value });
     finish(file, Source::new("", String::new()), Vec::new(), &no_files)
 }
 
-/// Like [`load_from`], with the nodes of an existing cluster. The script may be empty.
+/// Like [`load_from`], but takes the nodes from an existing cluster. The script may be empty.
 ///
 /// # Errors
-/// Returns all errors in the scenario and its files.
+/// Fails if the scenario or any of its files is invalid. All errors are returned together.
 pub fn load_with_cluster(
     name: &str,
     bytes: &[u8],
@@ -110,65 +119,67 @@ pub fn load_with_cluster(
     cluster: &ListedCluster,
     files: &dyn FileSource,
 ) -> Result<Plan, Box<Rejected>> {
-    let (mut file, mut source, mistakes) = read(name, bytes, overrides)?;
+    let (mut file, mut source, errors) = read(name, bytes, overrides)?;
     let listing = cluster.to_string();
     let start = source.add("the listing", listing.clone());
     let table = file.cluster.get_or_insert_default();
     table.value.nodes = Some(Located { span: start..start + listing.len(), value: listing });
     file.script = Located::new(file.script.value);
-    finish(file, source, mistakes, files)
+    finish(file, source, errors, files)
 }
 
 fn finish(
     mut file: ScenarioFile,
     mut source: Source,
-    mut mistakes: Vec<Diagnostic>,
+    mut errors: Vec<Diagnostic>,
     files: &dyn FileSource,
 ) -> Result<Plan, Box<Rejected>> {
     let mut imports = Imports::new(files);
-    let notes = imports.resolve(&mut file, &mut source, &mut mistakes);
-    match plan::build(file, source, mistakes) {
+    let notes = imports.resolve(&mut file, &mut source, &mut errors);
+    match plan::build(file, source, errors) {
         Ok(mut plan) => {
             plan.notes.splice(0..0, notes);
-            imports.withhold(&mut plan.source, &mut Vec::new());
+            imports.redact(&mut plan.source, &mut Vec::new());
             Ok(plan)
         }
-        Err((mut source, mut mistakes)) => {
-            imports.withhold(&mut source, &mut mistakes);
-            reject(source, mistakes)
+        Err((mut source, mut errors)) => {
+            imports.redact(&mut source, &mut errors);
+            reject(source, errors)
         }
     }
 }
 
-/// Reads the tables of a scenario and leaves open what their values mean, so that they can be changed and
-/// [written back](ScenarioFile::to_toml). Comments are lost.
+/// Parses a scenario without validating its values, so that it can be edited and [serialised
+/// again](ScenarioFile::to_toml). Comments are not preserved.
 ///
 /// # Errors
-/// If it is no TOML, or has keys or types that no scenario has.
+/// Fails on invalid TOML, unknown keys and values of the wrong type.
 pub fn parse(
     name: &str,
     bytes: &[u8],
     overrides: &[String],
 ) -> Result<ScenarioFile, Box<Rejected>> {
     match read(name, bytes, overrides)? {
-        (mut file, source, mistakes) if mistakes.is_empty() => {
+        (mut file, source, errors) if errors.is_empty() => {
             plan::unformed::make_explicit(&mut file, source);
             Ok(file)
         }
-        (_, source, mistakes) => reject(source, mistakes),
+        (_, source, errors) => reject(source, errors),
     }
 }
 
-/// Returns the error that rejects `source` with these diagnostics.
+/// Builds a [`Rejected`] error, sorting the diagnostics and removing redundant ones.
 pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<Rejected>> {
-    let named = diagnostics.into_iter().map(|mistake| mistake.name_odd_characters(&source));
+    let named = diagnostics.into_iter().map(|error| error.explain_lookalikes(&source));
     let mut diagnostics: Vec<Diagnostic> = named.collect();
     diagnostics.sort_by_key(|diagnostic| diagnostic.span.start);
-    // What is wrong with a value that many nodes share is found at each of them.
+    // An invalid value that several nodes share is reported once per node, so remove the
+    // duplicates.
     diagnostics.dedup();
-    // The parser guesses the value after a syntax error, so other errors about that value are noise.
+    // The parser guesses the value after a syntax error, so any other errors on the same line would
+    // be misleading.
     let line =
-        |it: &Diagnostic| (source.piece(it.span.start).start, source.place(it.span.start).line);
+        |it: &Diagnostic| (source.piece(it.span.start).start, source.location(it.span.start).line);
     let broken: Vec<_> =
         diagnostics.iter().filter(|it| it.topic == Topic::Syntax).map(line).collect();
     if !broken.is_empty() {
@@ -177,34 +188,35 @@ pub fn reject<T>(source: Source, diagnostics: Vec<Diagnostic>) -> Result<T, Box<
     Err(Box::new(Rejected { source, diagnostics }))
 }
 
-/// The tables of a scenario without what does not fit, and the mistakes in that.
+/// Parses the tables of a scenario. Invalid entries are dropped and returned as diagnostics.
 fn read(
     name: &str,
     bytes: &[u8],
     overrides: &[String],
 ) -> Result<(ScenarioFile, Source, Vec<Diagnostic>), Box<Rejected>> {
-    let form = FileKind { schema: &schema::SCHEMA, called: "the scenario", if_empty: Some(empty) };
+    let form =
+        FileKind { schema: &schema::SCHEMA, description: "the scenario", if_empty: Some(empty) };
     normalised_tables(name, bytes, overrides, &form, aliases::normalise)
 }
 
-/// A kind of file in TOML.
+/// Describes a TOML file format, such as scenarios or challenges.
 pub struct FileKind<'a> {
-    /// Which tables and keys there are.
+    /// The JSON Schema that the file is checked against.
     pub schema: &'a Value,
-    /// What messages call it.
-    pub called: &'static str,
-    /// What is said if there is nothing in it, unless that is as good as anything.
+    /// The name of the format in diagnostics, such as "the scenario".
+    pub description: &'static str,
+    /// Builds the error for an empty file. `None` if an empty file is valid.
     pub if_empty: Option<fn() -> Diagnostic>,
 }
 
-/// The tables of a file without what does not fit, and the mistakes in that.
+/// Parses a TOML file against its schema. Invalid entries are dropped and returned as diagnostics.
 pub fn tables<T: DeserializeOwned>(
     name: &str,
     bytes: &[u8],
     overrides: &[String],
-    form: &FileKind<'_>,
+    kind: &FileKind<'_>,
 ) -> Result<(T, Source, Vec<Diagnostic>), Box<Rejected>> {
-    normalised_tables(name, bytes, overrides, form, |_, _| Vec::new())
+    normalised_tables(name, bytes, overrides, kind, |_, _| Vec::new())
 }
 
 /// Reads the tables of a file, and lets `normalise` rewrite them before the schema check.
@@ -212,58 +224,60 @@ fn normalised_tables<T: DeserializeOwned>(
     name: &str,
     bytes: &[u8],
     overrides: &[String],
-    form: &FileKind<'_>,
+    kind: &FileKind<'_>,
     normalise: fn(&mut TreeTable<'_>, usize) -> Vec<Diagnostic>,
 ) -> Result<(T, Source, Vec<Diagnostic>), Box<Rejected>> {
-    let (text, damage) = text::decode(bytes);
+    let (text, encoding_error) = text::decode(bytes);
     let mut source = Source::new(name, text);
     let is_empty = source.file().text.trim().is_empty();
-    let empty = form.if_empty.filter(|_| is_empty).map(|mistake| mistake());
-    if let Some(mistake) = damage.or(empty) {
-        return reject(source, vec![mistake]);
+    let empty = kind.if_empty.filter(|_| is_empty).map(|diagnostic| diagnostic());
+    if let Some(diagnostic) = encoding_error.or(empty) {
+        return reject(source, vec![diagnostic]);
     }
-    let mut mistakes = Vec::new();
-    let mut pairs: Vec<tree::Pair> = Vec::new();
+    let mut errors = Vec::new();
+    let mut pairs: Vec<tree::KeyOverride> = Vec::new();
     for pair in overrides {
-        pairs.extend(tree::read_pair(&mut source, pair).map_err(|error| mistakes.push(error)).ok());
+        pairs.extend(
+            tree::parse_override(&mut source, pair).map_err(|error| errors.push(error)).ok(),
+        );
     }
     let text = source.file().toml.clone();
     let (mut table, syntax_errors) = tree::parse(&text);
     if !syntax_errors.iter().all(|error| tree::is_recoverable(&text, error)) {
-        return reject(source, mistakes.into_iter().chain(syntax_errors).collect());
+        return reject(source, errors.into_iter().chain(syntax_errors).collect());
     }
     for pair in &pairs {
-        mistakes.extend(tree::put_over(&mut table, pair).err());
+        errors.extend(tree::apply_override(&mut table, pair).err());
     }
-    // Any key may be missing or wrong after these errors.
-    let mut mistakes: Vec<Diagnostic> =
-        mistakes.into_iter().map(|it| it.about(Topic::Structure)).collect();
+    // A failed override may leave any key missing or wrong, so treat these errors as structural.
+    let mut errors: Vec<Diagnostic> =
+        errors.into_iter().map(|it| it.about(Topic::Structure)).collect();
     let end = text.trim_end().len();
-    mistakes.extend(normalise(&mut table, text.len()));
-    mistakes.extend(shape::check(&mut table, form.schema, end..end, form.called));
-    mistakes.extend(syntax_errors);
-    if form.schema["properties"].get("script").is_some() {
+    errors.extend(normalise(&mut table, text.len()));
+    errors.extend(shape::check(&mut table, kind.schema, end..end, kind.description));
+    errors.extend(syntax_errors);
+    if kind.schema["properties"].get("script").is_some() {
         tree::ensure_script(&mut table);
     }
     tree::dates_to_strings(&mut table);
     match deserialize(table) {
-        Ok(file) => Ok((file, source, mistakes)),
-        Err(mistake) if mistakes.is_empty() => reject(source, vec![mistake]),
-        Err(_) => reject(source, mistakes),
+        Ok(file) => Ok((file, source, errors)),
+        Err(error) if errors.is_empty() => reject(source, vec![error]),
+        Err(_) => reject(source, errors),
     }
 }
 
-/// What the shape's check has let through fits the types; should it not, the complaint is shown all
-/// the same.
+/// Deserialises a table that has passed the schema check. This should not fail, but any error is
+/// still reported as a diagnostic.
 fn deserialize<T: DeserializeOwned>(table: TreeTable<'_>) -> Result<T, Diagnostic> {
     let root = toml::de::Deserializer::from(Spanned::new(0..0, table));
     T::deserialize(root).map_err(|error| {
-        Diagnostic::new(error.message(), error.span().unwrap_or(0..0), "this does not fit")
+        Diagnostic::new(error.message(), error.span().unwrap_or(0..0), "invalid value")
     })
 }
 
 fn empty() -> Diagnostic {
-    Diagnostic::new("this scenario is empty", 0..0, "expected `[script]`, at least")
+    Diagnostic::new("the scenario is empty", 0..0, "expected at least a `[script]` table")
         .hint("a scenario needs nodes (`[cluster]` or `[[node]]`) and a `[script]` of steps")
 }
 
@@ -272,10 +286,10 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// A scenario with something of everything.
+    /// A scenario that uses most features of the format.
     const RICH: &str = include_str!("../tests/data/rich.toml");
 
-    /// Pieces that a mutation puts in.
+    /// Tokens that the mutation test inserts.
     const TOKENS: [&str; 28] = [
         "\"",
         "'",
@@ -307,8 +321,8 @@ mod tests {
         "#",
     ];
 
-    /// Loads the text, and shows what is wrong with it.
-    fn exercise(bytes: &[u8]) {
+    /// Loads `bytes` as a scenario and renders any errors.
+    fn load_and_render(bytes: &[u8]) {
         if let Err(rejected) = load("a.toml", bytes, &[]) {
             assert!(!rejected.diagnostics.is_empty());
             assert!(rejected.render().contains("error"));
@@ -325,16 +339,16 @@ mod tests {
     fn deep_nesting_never_panics() {
         for (open, close) in [("[", "]"), ("{a=", "}"), ("a.", "")] {
             let text = format!("a={}1{}", open.repeat(100_000), close.repeat(100_000));
-            exercise(text.as_bytes());
+            load_and_render(text.as_bytes());
         }
-        exercise(format!("{}a=1", "a.".repeat(100_000)).as_bytes());
-        exercise(format!("[{}a]", "a.".repeat(100_000)).as_bytes());
+        load_and_render(format!("{}a=1", "a.".repeat(100_000)).as_bytes());
+        load_and_render(format!("[{}a]", "a.".repeat(100_000)).as_bytes());
     }
 
     proptest! {
         #[test]
         fn reading_arbitrary_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-            exercise(&bytes);
+            load_and_render(&bytes);
         }
 
         #[test]
@@ -347,7 +361,7 @@ mod tests {
                 let end = (at + cut).min(bytes.len());
                 bytes.splice(at..end, TOKENS[token].bytes());
             }
-            exercise(&bytes);
+            load_and_render(&bytes);
         }
 
         #[test]
@@ -359,7 +373,7 @@ mod tests {
             )
         ) {
             let step = toml::Value::String(words.join(" "));
-            exercise(format!("[cluster]\nmasters=3\n[script]\nsteps=[{step}]\n").as_bytes());
+            load_and_render(format!("[cluster]\nmasters=3\n[script]\nsteps=[{step}]\n").as_bytes());
         }
 
         #[test]

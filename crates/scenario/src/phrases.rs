@@ -1,24 +1,29 @@
-//! Translates the wordings that Redis users try first into the canonical grammar of steps and conditions.
+//! Rewrites alternative phrasings of steps and conditions into the canonical grammar.
 //!
-//! The parsers know one spelling of each step. All others are rows of two tables, `steps` and `conditions`: a
-//! pattern with its canonical replacement, or with a hint if the wording has no single meaning.
+//! The parsers accept only one spelling of each step. Every other spelling is a row in the `steps`
+//! or `conditions` table. A row maps a pattern to its canonical replacement, or to a hint if the
+//! phrase is ambiguous.
 //!
-//! A pattern matches the beginning of a line, in any letter case. A quoted word is not a keyword.
+//! A pattern matches the start of a line, ignoring case. A quoted word never matches a keyword.
 //!
 //! | token | matches |
 //! |---|---|
-//! | `a\|b`, `[a\|b]` | one of these words; the same, but optional |
-//! | `'a\|b` | one of these words, also in quotes |
+//! | `a\|b` | one of these words |
+//! | `[a\|b]` | one of these words, or nothing |
+//! | `'a\|b` | one of these words, even if it is quoted |
 //! | `NAME=a\|b` | one of these words, captured as `NAME` |
-//! | `NODE`, `PEER`; `NODES`, `PEERS` | one node; a list of nodes, zones and hosts |
+//! | `NODE`, `PEER` | one node |
+//! | `NODES`, `PEERS` | a list of nodes, zones and hosts |
 //! | `SUBJECT` | the nodes that a condition is about, with `not` before or after them |
 //! | `ANY` | as few words as possible |
 //! | `NOT` | an optional `not` |
-//! | `EOL`; `END` | the end of the line; also a pipe, `for` or `within`. Both consume nothing |
+//! | `EOL` | the end of the line |
+//! | `END` | the end of the line, a pipe, `for` or `within`, without consuming it |
 //! | other uppercase names | one word of a class; see `is_in_class` |
 //!
-//! In a replacement, `$NAME` inserts a capture, `$name` inserts it in lowercase, and `+` joins two pieces into one word.
-//! The words after the match are kept. Captured words keep their location in the file.
+//! In a replacement, `$NAME` inserts a capture, `$name` inserts it in lowercase, and `+` joins two
+//! pieces into one word. The words after the match are kept. Captured words keep their location in
+//! the file.
 
 mod conditions;
 mod steps;
@@ -31,12 +36,13 @@ use crate::step;
 use crate::units;
 use crate::words::{Cursor, Line, Word};
 
-/// Bounds the rewriting of a line such as `is a a a …`. Real phrases need fewer than ten passes.
+/// The maximum number of rewrites per line. This limits the work spent on input such as
+/// `is a a a …`. Real phrases need fewer than ten rewrites.
 const PASSES_MAX: usize = 24;
 
 /// A pattern and its replacement.
 type Synonym = (&'static str, &'static str);
-/// A pattern, the problem with that wording, and what to write instead.
+/// A pattern for an ambiguous phrase, followed by the error label and the hint to report for it.
 type Advice = (&'static str, &'static str, &'static str);
 
 /// Rewrites a step to its canonical wording. No pattern matches a canonical step.
@@ -44,16 +50,16 @@ pub(super) fn normalise_step(line: Line) -> Line {
     rewrite(&line, steps::SYNONYMS).unwrap_or(line)
 }
 
-/// Replaces the error for a step by a specific one if the wording is a known mistake.
+/// Replaces a generic parse error with a specific one if the line matches a known ambiguous phrase.
 pub(super) fn explain_step(line: &Line, error: Diagnostic) -> Diagnostic {
     advise(line, steps::ADVICE).unwrap_or(error)
 }
 
-/// Parses the rest of a line as a condition, first as written and then with its synonyms replaced. This order keeps
-/// the meaning of a key that is spelled like a synonym: `7000 leader = a`.
+/// Parses the rest of the line as a condition. The line is tried as written before any synonyms are
+/// replaced, so that a key can have the same name as a synonym, as in `7000 leader = a`.
 ///
 /// # Errors
-/// If neither reading is a condition.
+/// Fails if the line is not a valid condition, even after replacing synonyms.
 pub fn parse_condition<T>(
     cursor: &mut Cursor<'_>,
     parse: impl Fn(&mut Cursor<'_>) -> Result<T, Diagnostic>,
@@ -82,7 +88,7 @@ pub fn parse_condition<T>(
 fn separate_operators(mut line: Line) -> Line {
     const SIGNS: [char; 5] = [':', '=', '<', '>', '!'];
     let Ok(words) = line.words() else { return line };
-    // The text that a reply is compared with stays intact.
+    // Do not split the expected value of an assertion.
     let is_test = |word: &Word| ["=", "==", "contains", "matches"].contains(&word.text.as_str());
     let before_test = words.iter().take_while(|word| !is_test(word)).take(6);
     let found = before_test.filter(|word| !word.quoted).find_map(|word| {
@@ -98,7 +104,8 @@ fn separate_operators(mut line: Line) -> Line {
     line
 }
 
-/// Applies the first synonym that changes the line, until none does. Returns `None` if none ever did.
+/// Repeatedly applies the first synonym that changes the line. Returns `None` if the line is
+/// unchanged.
 fn rewrite(line: &Line, synonyms: &[Synonym]) -> Option<Line> {
     let mut rewritten: Option<Line> = None;
     for _ in 0..PASSES_MAX {
@@ -130,7 +137,8 @@ fn advise(line: &Line, advice: &[Advice]) -> Option<Diagnostic> {
     })
 }
 
-/// The indices at which a phrase can begin: the first word, and the words after `at TIME` and `after DURATION`.
+/// Returns the word indices at which a phrase can start: the first word, and the words after
+/// `at TIME` and `after DURATION`.
 fn starts(words: &[Word]) -> impl Iterator<Item = usize> {
     let is_time = |pair: &&[Word]| matches!(pair[0].text.as_str(), "at" | "after");
     (0..=words.chunks_exact(2).take(2).take_while(is_time).count()).map(|pairs| 2 * pairs)
@@ -156,7 +164,7 @@ impl<'a> PhraseMatch<'a> {
         found.extend(pattern, start).then_some(found)
     }
 
-    /// Matches the tokens of `pattern` against the words from index `at` on.
+    /// Matches the tokens of `pattern` against the words starting at index `at`.
     fn extend(&mut self, pattern: &'static str, at: usize) -> bool {
         if pattern.is_empty() {
             self.end = at;
@@ -186,7 +194,7 @@ impl<'a> PhraseMatch<'a> {
         false
     }
 
-    /// Returns a run of words as it is written, or `None` if the run is empty.
+    /// Returns the original text of a range of words, or `None` if the range is empty.
     fn part(&self, words: Range<usize>) -> Option<Line> {
         let begin = self.words[words.clone()].first()?.at;
         let next = self.words.get(words.end).map_or(self.line.text.len(), |word| word.at);
@@ -235,7 +243,8 @@ fn is_one_of(word: Option<&Word>, choices: &str) -> bool {
     word.is_some_and(|word| choices.any(|choice| word.text.eq_ignore_ascii_case(choice)))
 }
 
-/// Returns how many of the words an uppercase token consumes, or `None` if it does not match.
+/// Returns the number of words matched by an uppercase token such as `NODES`, or `None` if there is
+/// no match.
 fn length_of(token: &str, words: &[Word]) -> Option<usize> {
     let not = |at: usize| usize::from(is_one_of(words.get(at), "not"));
     match token {
@@ -270,18 +279,21 @@ fn is_in_class(class: &str, word: &str) -> bool {
         "UNIT" => units::is_unit_of_time(word),
         "DURATION" => units::span_range(word).is_ok(),
         "VERB" => step::verbs().any(|verb| verb != word && verb.eq_ignore_ascii_case(word)),
-        // Any Redis command, and one that is not also a step.
+        // `COMMAND` matches any Redis command. `REDIS` only matches commands that are not also step
+        // keywords.
         "COMMAND" => step::is_redis_command(word),
         "REDIS" => step::is_redis_command(word) && !step::verbs().any(|it| it == lowercase()),
-        // A number of CLUSTER INFO, the same without its prefix, and a field of INFO.
+        // `FIELD` matches a numeric CLUSTER INFO field, `SHORT` matches such a field without its
+        // `cluster_` prefix, and `INFO` matches an INFO field.
         "FIELD" => fields::is_counter(&lowercase()),
         "SHORT" => fields::is_short_counter(&lowercase()),
         "INFO" => fields::is_info_field(&lowercase()) && lowercase() != "role",
-        _ => unreachable!("a pattern has the unknown token {class}"),
+        _ => unreachable!("unknown token {class} in a phrase pattern"),
     }
 }
 
-/// Recognises a port, an address with a port, or a name from `let`. The parser checks later that the node exists.
+/// Returns true if `word` looks like a port, an address with a port, or a name defined by `let`.
+/// The parser checks later whether the node exists.
 fn looks_like_node(word: &str) -> bool {
     let port = word.rsplit_once(':').map_or(word, |(_, port)| port);
     let is_port = !port.is_empty() && port.bytes().all(|byte| byte.is_ascii_digit());
@@ -310,9 +322,10 @@ fn node_list(words: &[Word]) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// An unknown token would panic only for the rare line that reaches it, and a wrong capture would vanish silently.
+    /// Checks the tables for typos. Without this test, an unknown token would only panic when some
+    /// input reached it, and an unknown capture would be silently dropped.
     #[test]
-    fn every_token_is_known_and_every_reference_is_captured() {
+    fn patterns_use_known_tokens_and_captures() {
         let synonyms = steps::SYNONYMS.iter().chain(conditions::SYNONYMS).copied();
         let advice = steps::ADVICE.iter().chain(conditions::ADVICE);
         let advice =

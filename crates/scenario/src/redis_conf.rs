@@ -1,8 +1,8 @@
-//! A redis.conf as it is, with comments, quotes, repeated directives and includes.
+//! Imports a real redis.conf, including comments, quoting, repeated directives and includes.
 //!
-//! It is that of one node, and becomes that of all: what concerns its own address and files is left out. What
-//! virtual nodes do not have, or only other versions have, is left out, too, and named once. What is nearly a
-//! known directive is a mistake.
+//! One node's file is applied to all nodes, so node-specific directives (addresses and file names)
+//! are dropped. Directives that are not modelled or belong to other versions are also dropped, with
+//! a note. Likely misspellings of known directives are errors.
 
 mod include;
 mod others;
@@ -13,33 +13,33 @@ use crate::diagnostic::Diagnostic;
 use crate::file::Directive;
 use crate::imports::Imports;
 use crate::located::Located;
-use crate::redis_conf::others::{OF_ONE_NODE, OF_SECRETS};
-use crate::source::{Bytes, Source};
+use crate::redis_conf::others::{CREDENTIALS, NODE_SPECIFIC};
+use crate::source::{ByteSpan, Source};
 use sim_engine::codec::split_args;
 use sim_node::config::{self, Config, ConfigError};
 
-/// Files that include each other for ever are told by this.
+/// The maximum `include` depth. Exceeding it is treated as a cycle.
 const DEPTH_MAX: usize = 16;
 
-/// What a redis.conf sets.
+/// The directives read from a redis.conf.
 #[derive(Debug, Default)]
 pub(super) struct ConfSettings {
     pub(super) directives: Vec<Directive>,
-    /// What has no effect.
+    /// Notes about the directives that were ignored.
     pub(super) notes: Vec<String>,
 }
 
-/// Reads the text of a redis.conf and of all that it includes.
+/// Parses a redis.conf and all files that it includes.
 pub(super) fn read(
     text: &Located<String>,
     source: &mut Source,
     imports: &mut Imports<'_>,
-    mistakes: &mut Vec<Diagnostic>,
+    errors: &mut Vec<Diagnostic>,
 ) -> ConfSettings {
     let mut reader = ConfReader {
         source,
         imports,
-        mistakes,
+        errors,
         directives: Vec::new(),
         save: None,
         not_modelled: Vec::new(),
@@ -59,13 +59,13 @@ pub(super) fn read(
 struct ConfReader<'a, 'f> {
     source: &'a mut Source,
     imports: &'a mut Imports<'f>,
-    mistakes: &'a mut Vec<Diagnostic>,
+    errors: &'a mut Vec<Diagnostic>,
     directives: Vec<Directive>,
-    /// Where all `save` lines are, as one directive.
+    /// The index of the directive that combines all `save` lines.
     save: Option<usize>,
-    /// What has no effect, in the order of the file.
+    /// The ignored directives, in file order.
     not_modelled: Vec<String>,
-    /// The same, to look it up.
+    /// The same entries as `not_modelled`, as a set for detecting duplicates.
     known: BTreeSet<String>,
     notes: Vec<String>,
     depth: usize,
@@ -73,7 +73,6 @@ struct ConfReader<'a, 'f> {
 }
 
 impl ConfReader<'_, '_> {
-    /// Reads a file.
     fn read(&mut self, text: &Located<String>) {
         let is_in_place = text.span.len() == text.value.len();
         let (mut at, mut has_saved) = (0, false);
@@ -89,12 +88,13 @@ impl ConfReader<'_, '_> {
         }
     }
 
-    /// Reads a line. `has_saved` says whether one before it in the same file was a `save`.
-    fn line(&mut self, line: &str, span: Bytes, has_saved: &mut bool) {
+    /// Parses one line. `has_saved` tracks whether a `save` line has already been seen in the
+    /// current file.
+    fn line(&mut self, line: &str, span: ByteSpan, has_saved: &mut bool) {
         let Some(words) = split_args(line.as_bytes()) else {
-            let mistake =
-                Diagnostic::new("the quotes of this directive do not match", span, "redis.conf");
-            return self.mistakes.push(mistake);
+            let diagnostic =
+                Diagnostic::new("unbalanced quotes in redis.conf", span, "in this directive");
+            return self.errors.push(diagnostic);
         };
         let mut words = words.iter().map(|word| String::from_utf8_lossy(word).into_owned());
         let Some(name) = words.next().map(|name| name.to_lowercase()) else { return };
@@ -106,7 +106,7 @@ impl ConfReader<'_, '_> {
         let name = Located { value: name, span: span.start..name_end };
         let value_start = (name_end + 1).min(span.end);
         let directive = Directive { name, value: Located { value, span: value_start..span.end } };
-        if OF_ONE_NODE.contains(&directive.name.value.as_str()) {
+        if NODE_SPECIFIC.contains(&directive.name.value.as_str()) {
             return;
         }
         let error = Config::default().set(&directive.name.value, &directive.value.value).err();
@@ -115,22 +115,22 @@ impl ConfReader<'_, '_> {
                 self.save(directive, !*has_saved);
                 *has_saved = true;
             }
-            None if !OF_SECRETS.contains(&directive.name.value.as_str()) => {
+            None if !CREDENTIALS.contains(&directive.name.value.as_str()) => {
                 self.directives.push(directive);
             }
-            None => self.pass_over(&directive.name.value, &directive.name.span),
+            None => self.ignore(&directive.name.value, &directive.name.span),
             Some(error) => self.refused(directive, &error),
         }
     }
 
-    /// Each line adds points at which data are saved. An empty one takes all away that stood before it, and so
-    /// does the first one of each file.
+    /// Merges a `save` line into the combined directive. Save points accumulate, but an empty value
+    /// or the first `save` line of a file resets them.
     fn save(&mut self, line: Directive, is_first: bool) {
-        let Some(place) = self.save else {
+        let Some(index) = self.save else {
             self.save = Some(self.directives.len());
             return self.directives.push(line);
         };
-        let points = &mut self.directives[place].value.value;
+        let points = &mut self.directives[index].value.value;
         if is_first || line.value.value.is_empty() {
             points.clear();
         }
@@ -140,46 +140,46 @@ impl ConfReader<'_, '_> {
         points.push_str(&line.value.value);
     }
 
-    /// A line that Redis 6.2 would not take.
+    /// Handles a directive that Redis 6.2 would reject.
     fn refused(&mut self, directive: Directive, error: &ConfigError) {
         let (name, value) = (&directive.name, &directive.value.value);
         match error {
             ConfigError::Unknown(_) if !others::is_name(&name.value) => {
-                let mistake = Diagnostic::new(
-                    "this is no line of a redis.conf",
+                let diagnostic = Diagnostic::new(
+                    "invalid line in redis.conf",
                     name.span.clone(),
                     "expected the name of a directive",
                 );
-                self.mistakes.push(mistake);
+                self.errors.push(diagnostic);
             }
-            ConfigError::Unknown(_) => match others::slip_of(&name.value) {
+            ConfigError::Unknown(_) => match others::typo_of(&name.value) {
                 Some(near) => {
-                    let message = format!("redis.conf has no directive `{}`", name.value);
-                    let mistake = Diagnostic::new(message, name.span.clone(), "not known");
-                    self.mistakes.push(mistake.hint(format!("did you mean `{near}`?")));
+                    let message = format!("unknown directive `{}`", name.value);
+                    let diagnostic =
+                        Diagnostic::new(message, name.span.clone(), "not a redis.conf directive");
+                    self.errors.push(diagnostic.hint(format!("did you mean `{near}`?")));
                 }
-                None => self.pass_over(&directive.name.value, &directive.name.span),
+                None => self.ignore(&directive.name.value, &directive.name.span),
             },
-            ConfigError::NotModelled(_) => {
-                self.pass_over(&directive.name.value, &directive.name.span)
-            }
-            _ if OF_SECRETS.contains(&name.value.as_str()) => {
-                self.pass_over(&directive.name.value, &directive.name.span)
+            ConfigError::NotModelled(_) => self.ignore(&directive.name.value, &directive.name.span),
+            _ if CREDENTIALS.contains(&name.value.as_str()) => {
+                self.ignore(&directive.name.value, &directive.name.span)
             }
             ConfigError::Value { .. } => {
                 let known = config::find(&name.value);
                 match known.is_some_and(|known| others::is_of_later_version(known, value)) {
-                    true => self.pass_over(&format!("{} {value}", name.value), &name.span),
-                    // It is shown in its place when the nodes are made.
+                    true => self.ignore(&format!("{} {value}", name.value), &name.span),
+                    // Keep the directive, so that the error is reported when the nodes are built.
                     false => self.directives.push(directive),
                 }
             }
         }
     }
 
-    /// Records a directive that has no effect, once.
-    fn pass_over(&mut self, directive: &str, span: &Bytes) {
-        // Any word passes for the directive of some module, so naming it would quote an arbitrary file.
+    /// Records an ignored directive, skipping duplicates.
+    fn ignore(&mut self, directive: &str, span: &ByteSpan) {
+        // Do not name the directive if the file is outside the scenario's directory. Any word is
+        // accepted as a module directive, so the note could leak the contents of an arbitrary file.
         let entry = match self.imports.is_outside(span) {
             true => format!("some lines of {}", self.source.piece(span.start).name),
             false => directive.to_owned(),
@@ -189,50 +189,51 @@ impl ConfReader<'_, '_> {
         }
     }
 
-    /// Returns true once an error has been reported that every further `include` would repeat.
+    /// Returns true once a cycle has been found or a read limit has been reached. Any further
+    /// `include` would only repeat the error.
     fn stops_including(&self) -> bool {
         self.has_cycle || self.imports.is_exhausted()
     }
 
-    fn include(&mut self, file: &str, place: &Bytes) {
+    fn include(&mut self, file: &str, span: &ByteSpan) {
         if self.stops_including() {
             return;
         }
         if !include::is_pattern(file) {
-            return self.include_one(file, place);
+            return self.include_one(file, span);
         }
         match include::matching(file, &mut |directory| self.imports.read(directory)) {
-            Ok(found) if found.is_empty() && self.imports.is_outside(place) => {
-                self.pass_over(file, place);
+            Ok(found) if found.is_empty() && self.imports.is_outside(span) => {
+                self.ignore(file, span);
             }
             Ok(found) if found.is_empty() => {
-                self.notes.push(format!("redis.conf: there is no file {file}"));
+                self.notes.push(format!("redis.conf: no files match {file}"));
             }
-            Ok(found) => found.iter().for_each(|file| self.include_one(file, place)),
+            Ok(found) => found.iter().for_each(|file| self.include_one(file, span)),
             Err(why) => {
-                let message = format!("cannot look for {file}");
-                self.mistakes.push(Diagnostic::new(message, place.clone(), why));
+                let message = format!("cannot expand the pattern {file}");
+                self.errors.push(Diagnostic::new(message, span.clone(), why));
             }
         }
     }
 
-    fn include_one(&mut self, file: &str, place: &Bytes) {
+    fn include_one(&mut self, file: &str, span: &ByteSpan) {
         if self.stops_including() {
             return;
         }
         if self.depth == DEPTH_MAX {
             self.has_cycle = true;
-            let label = format!("{DEPTH_MAX} files include one another");
-            let mistake = Diagnostic::new("this never ends", place.clone(), label);
-            return self.mistakes.push(mistake);
+            let label = format!("nested {DEPTH_MAX} levels deep");
+            let error = Diagnostic::new("recursive `include`", span.clone(), label);
+            return self.errors.push(error);
         }
-        match self.imports.import(file, place, self.source) {
+        match self.imports.import(file, span, self.source) {
             Ok(text) => {
                 self.depth += 1;
                 self.read(&text);
                 self.depth -= 1;
             }
-            Err(mistake) => self.mistakes.push(mistake),
+            Err(error) => self.errors.push(error),
         }
     }
 }

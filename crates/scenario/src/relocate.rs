@@ -1,17 +1,17 @@
-//! Moves diagnostics from [generated TOML](crate::file::ScenarioFile::to_toml) to the text that the user
-//! wrote. A value has the same key path in both.
+//! Maps diagnostics from [generated TOML](crate::file::ScenarioFile::to_toml) back to the text that
+//! the user wrote, by matching key paths.
 
 use toml::de::DeValue;
 
 use crate::diagnostic::{Diagnostic, Rejected};
-use crate::source::{Bytes, Source};
+use crate::source::{ByteSpan, Source};
 use crate::text;
 use crate::tree::{self, TreeTable, TreeValue};
 
-/// A value that a command-line option has put into the scenario.
+/// A scenario value that came from a command-line option.
 #[derive(Debug, Clone)]
 pub struct OptionOrigin {
-    /// Its key path, with list indices as numbers: `node.3`.
+    /// The key path, with list indices as numbers, such as `node.3`.
     pub key: String,
     /// The option as the user typed it.
     pub option: String,
@@ -22,10 +22,11 @@ struct TomlItem {
     /// The key path, with a dot after each part.
     path: String,
     is_key: bool,
-    span: Bytes,
+    span: ByteSpan,
 }
 
-/// Returns the diagnostics with their locations in the original file, its overrides and imports, or an option.
+/// Remaps each diagnostic so that it points to its origin: the original file, an override, an
+/// imported file or a command-line option.
 pub fn relocate(
     generated: &Rejected,
     name: &str,
@@ -34,17 +35,18 @@ pub fn relocate(
     options: &[OptionOrigin],
 ) -> Rejected {
     let mut source = Source::new(name, text::decode(bytes).0);
-    // The generated text was made from these, so they parse.
+    // These overrides were already parsed when the text was generated, so parsing them again cannot
+    // fail.
     let pairs: Vec<_> =
-        overrides.iter().flat_map(|pair| tree::read_pair(&mut source, pair)).collect();
+        overrides.iter().flat_map(|pair| tree::parse_override(&mut source, pair)).collect();
     let toml = source.file().toml.clone();
     let mut table = tree::parse(&toml).0;
     for pair in &pairs {
-        let _ = tree::put_over(&mut table, pair);
+        let _ = tree::apply_override(&mut table, pair);
     }
     let originals = items(&table);
     let copies = items(&tree::parse(&generated.source.file().toml).0);
-    let mut locate = |span: &Bytes| {
+    let mut locate = |span: &ByteSpan| {
         let piece = generated.source.piece(span.start);
         if piece.start > 0 {
             let start = source.adopt(piece);
@@ -61,7 +63,7 @@ pub fn relocate(
             let start = source.add("the command line", &value.option);
             return start..start + value.option.len();
         }
-        // A value that only the generated text has belongs to the closest table that the original has.
+        // If a value is not in the original text, point to the closest enclosing table instead.
         let is_origin = |item: &&TomlItem| copy.path.starts_with(&item.path);
         let rank = |item: &&TomlItem| (item.path.len(), item.is_key == copy.is_key);
         let Some(original) = originals.iter().filter(is_origin).max_by_key(rank) else {

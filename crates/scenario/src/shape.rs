@@ -1,15 +1,15 @@
-//! Checks keys and types of a scenario against the schema of the format, all of them at once, and
-//! takes out what does not fit, so that the rest can be looked at, too.
+//! Checks the keys and types of a file against its JSON Schema. Invalid entries are reported and
+//! removed, so that the rest of the file can still be validated.
 //!
-//! The schema is the same one that editors get (`sim schema`), so the two cannot disagree. Only the
-//! keywords that the format's types produce are understood.
+//! Editors use the same schema (`sim schema`), so they always agree with the loader. Only the JSON
+//! Schema keywords that are generated from our types are supported.
 
 use serde_json::Value as Json;
 use toml::de::{DeArray, DeValue};
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::DATE;
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use crate::suggest;
 use crate::tree::{TreeTable, TreeValue, article};
 use sim_node::config;
@@ -17,32 +17,32 @@ use sim_node::config;
 /// The keys that define the nodes and the script.
 const STRUCTURE: [&str; 3] = ["cluster", "node", "script"];
 
-/// The mistakes in the shape of a whole file; `end` is where a missing key is complained of, and `called` what
-/// the file is called.
+/// Checks a whole file and returns its errors. Missing top-level keys are reported at `end`.
+/// `description` is the name used for the file in error messages.
 pub(super) fn check(
     table: &mut TreeTable<'_>,
     schema: &Json,
-    end: Bytes,
-    called: &str,
+    end: ByteSpan,
+    description: &str,
 ) -> Vec<Diagnostic> {
-    let mut shape = Shape { root: schema, mistakes: Vec::new() };
-    shape.table(table, schema, &end, called);
-    shape.mistakes
+    let mut shape = Shape { root: schema, errors: Vec::new() };
+    shape.table(table, schema, &end, description);
+    shape.errors
 }
 
 struct Shape<'a> {
     root: &'a Json,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
 }
 
 impl<'a> Shape<'a> {
-    /// Follows a reference into the definitions.
+    /// Resolves a `$ref` to its definition.
     fn resolve(&self, schema: &'a Json) -> &'a Json {
         let Some(path) = schema["$ref"].as_str() else { return schema };
         self.root.pointer(path.trim_start_matches('#')).unwrap_or(&Json::Null)
     }
 
-    /// The schemas of which a value has to fit one.
+    /// Flattens `anyOf` into the list of schemas that a value may match.
     fn alternatives(&self, schema: &'a Json) -> Vec<&'a Json> {
         let schema = self.resolve(schema);
         match schema["anyOf"].as_array() {
@@ -51,7 +51,7 @@ impl<'a> Shape<'a> {
         }
     }
 
-    /// Checks a value; false if it has to go.
+    /// Validates a value. Returns false if the caller should remove it.
     fn value(&mut self, value: &mut TreeValue<'_>, schema: &'a Json, key: &str) -> bool {
         let alternatives = self.alternatives(schema);
         let kind = json_type(value.get_ref(), schema);
@@ -82,26 +82,25 @@ impl<'a> Shape<'a> {
         let kinds = choices.iter().flat_map(|choice| types(choice)).filter(|kind| *kind != "null");
         let kinds: Vec<&str> = kinds.collect();
         let expected: Vec<&str> = kinds.iter().map(|kind| article(toml_type(kind))).collect();
-        let expected = expected.join(" or ");
+        let expected = suggest::join_list(&expected, "or");
         let found = article(value.get_ref().type_str());
-        let message = format!("`{key}` cannot be {found}");
+        let message = format!("invalid type for `{key}`");
         let label = format!("expected {expected}, found {found}");
-        let mistake =
-            Diagnostic::new(message, value.span(), label).maybe_hint(meaning(key, schema));
+        let error = Diagnostic::new(message, value.span(), label).maybe_hint(meaning(key, schema));
         let quoted = value.get_ref().as_str().filter(|text| {
             let is_number = text.parse::<i64>().is_ok() && kinds.contains(&"integer");
             is_number || matches!(*text, "true" | "false") && kinds.contains(&"boolean")
         });
-        let unquoted = quoted.map(|text| format!("leave out the quotes: `{text}`"));
-        self.mistakes.push(mistake.maybe_hint(unquoted));
+        let unquoted = quoted.map(|text| format!("remove the quotes: `{text}`"));
+        self.errors.push(error.maybe_hint(unquoted));
     }
 
-    /// Checks a table; false if it lacks what it must have.
+    /// Checks a table, and returns false if a required key is missing.
     fn table(
         &mut self,
         table: &mut TreeTable<'_>,
         schema: &'a Json,
-        span: &Bytes,
+        span: &ByteSpan,
         name: &str,
     ) -> bool {
         let known = schema["properties"].as_object();
@@ -111,7 +110,7 @@ impl<'a> Shape<'a> {
         for key in keys {
             let Some(value) = table.get_mut(&key) else { continue };
             let word = key.get_ref().as_ref();
-            let before = self.mistakes.len();
+            let before = self.errors.len();
             let is_table = value.get_ref().is_table() || value.get_ref().is_array();
             let fits = if let Some(property) = known.and_then(|known| known.get(word)) {
                 self.value(value, property, word)
@@ -119,16 +118,16 @@ impl<'a> Shape<'a> {
                 self.value(value, &schema["additionalProperties"], word)
             } else {
                 let message = format!("unknown key `{word}`");
-                let label = format!("{name} has no such key");
+                let label = format!("not allowed in {name}");
                 let hint = self
                     .misplaced(word)
                     .or_else(|| suggest::hint(word, names().collect::<Vec<_>>()));
-                self.mistakes.push(Diagnostic::new(message, key.span(), label).maybe_hint(hint));
+                self.errors.push(Diagnostic::new(message, key.span(), label).maybe_hint(hint));
                 false
             };
             let is_unknown_table = is_table && known.is_some_and(|known| !known.contains_key(word));
             if STRUCTURE.contains(&word) || is_unknown_table {
-                self.mistakes[before..].iter_mut().for_each(|it| it.topic = Topic::Structure);
+                self.errors[before..].iter_mut().for_each(|it| it.topic = Topic::Structure);
             }
             if !fits {
                 table.remove(&key);
@@ -140,18 +139,21 @@ impl<'a> Shape<'a> {
             complete &= table.get(key).is_some();
             if !present.iter().any(|present| present == key) {
                 let meaning = meaning(key, &schema["properties"][key]);
-                // A table in a list is known by the key of the list, which may be the same one.
+                // An array item is named after the array's key, which could produce "`steps` is
+                // missing `steps`".
                 let is_item = name == format!("`{key}`");
-                let message =
-                    format!("{} needs `{key}`", if is_item { "this table" } else { name });
-                let mistake = Diagnostic::new(message, span.clone(), "missing here");
-                self.mistakes.push(mistake.maybe_hint(meaning));
+                let message = format!(
+                    "{} is missing the key `{key}`",
+                    if is_item { "this table" } else { name }
+                );
+                let error = Diagnostic::new(message, span.clone(), format!("expected `{key}`"));
+                self.errors.push(error.maybe_hint(meaning));
             }
         }
         complete
     }
 
-    /// Names the table in which an unknown key would be valid.
+    /// Returns a hint that names the table in which an unknown key would be valid.
     fn misplaced(&self, key: &str) -> Option<String> {
         let tables = self.root["properties"].as_object()?;
         if tables
@@ -169,11 +171,11 @@ impl<'a> Shape<'a> {
         });
         table.map(|table| format!("`{key}` belongs in `{table}`")).or_else(|| {
             let directive = config_directive(key).filter(|_| tables.contains_key("config"))?;
-            Some(format!("`{directive}` is a directive of redis.conf and belongs in `[config]`"))
+            Some(format!("`{directive}` is a redis.conf directive and belongs in `[config]`"))
         })
     }
 
-    fn range(&mut self, number: Option<i128>, span: Bytes, schema: &Json, key: &str) -> bool {
+    fn range(&mut self, number: Option<i128>, span: ByteSpan, schema: &Json, key: &str) -> bool {
         let bound = |name: &str| schema[name].as_i64().map(i128::from);
         let unsigned = schema["format"].as_str().is_some_and(|format| format.starts_with("uint"));
         let least = bound("minimum").unwrap_or(if unsigned { 0 } else { i128::from(i64::MIN) });
@@ -184,21 +186,21 @@ impl<'a> Shape<'a> {
         });
         let fits = number.is_some_and(|number| (least..=most).contains(&number));
         if !fits {
-            let label = format!("not between {least} and {most}");
-            self.mistakes.push(Diagnostic::new(format!("`{key}` is out of range"), span, label));
+            let label = format!("must be between {least} and {most}");
+            self.errors.push(Diagnostic::new(format!("`{key}` is out of range"), span, label));
         }
         fits
     }
 }
 
-/// Finds a directive by its name, also with underscores or without `cluster-`.
+/// Finds a directive by name, accepting underscores and a missing `cluster-` prefix.
 pub(super) fn config_directive(key: &str) -> Option<&'static str> {
     let key = key.replace('_', "-");
     let mut names = config::directives().flat_map(|directive| directive.names());
     names.find(|name| *name == key || name.strip_prefix("cluster-") == Some(&key))
 }
 
-/// The types that a schema names.
+/// Returns the types that a schema allows.
 fn types(schema: &Json) -> Vec<&str> {
     match &schema["type"] {
         Json::String(name) => vec![name],
@@ -207,12 +209,12 @@ fn types(schema: &Json) -> Vec<&str> {
     }
 }
 
-/// What a key is for.
+/// Returns the schema's description of a key, for use as a hint.
 fn meaning(key: &str, schema: &Json) -> Option<String> {
     schema["description"].as_str().map(|meaning| format!("`{key}`: {meaning}"))
 }
 
-/// What JSON calls the type of a value. A date is a string where the schema asks for one.
+/// Returns the JSON type of a TOML value. A date counts as a string if the schema expects a date.
 fn json_type(value: &DeValue<'_>, schema: &Json) -> &'static str {
     match value {
         DeValue::String(_) => "string",
@@ -226,7 +228,7 @@ fn json_type(value: &DeValue<'_>, schema: &Json) -> &'static str {
     }
 }
 
-/// What TOML calls a type of JSON.
+/// Returns the TOML name of a JSON type.
 fn toml_type(name: &str) -> &str {
     match name {
         "number" => "float",

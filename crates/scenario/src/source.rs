@@ -1,63 +1,60 @@
-//! The text that a scenario was read from, and where in it a byte lies.
+//! The source text of a scenario, and the mapping from byte offsets to locations.
 //!
-//! The overrides of a command line (`--set network.latency=5ms`) are text like the file's own. They
-//! lie behind it in one space of byte offsets, so that a span alone says what to underline, wherever
-//! the text came from.
+//! The file, its imports and any command-line overrides (`--set network.latency=5ms`) share a
+//! single range of byte offsets. A span is therefore enough to identify the text to underline,
+//! wherever that text came from.
 
 use std::ops::Range;
 
 use crate::spelling::as_toml;
 
-/// A range of bytes in the text of a [`Source`].
-pub type Bytes = Range<usize>;
+/// A byte range in a [`Source`].
+pub type ByteSpan = Range<usize>;
 
-/// A scenario's text: the file and what the command line put over it.
+/// The text of a scenario file, followed by its overrides and imports.
 #[derive(Debug, Clone)]
 pub struct Source {
-    pieces: Vec<Piece>,
+    pieces: Vec<SourcePart>,
 }
 
-/// One piece of text with a name of its own.
+/// A named part of a [`Source`], such as a file or an override.
 #[derive(Debug, Clone)]
-pub struct Piece {
-    /// What it is called in messages: a path, or the words of an option.
+pub struct SourcePart {
+    /// The name shown in diagnostics: a path or a command-line option.
     pub name: String,
-    /// The text.
     pub text: String,
-    /// The same as TOML, each byte in its place: what spaces and quotes of other kinds stand for.
+    /// The text with typographic spaces and quotes normalised for the TOML parser. Byte offsets are
+    /// unchanged.
     pub toml: String,
-    /// The offset of its first byte.
+    /// The offset of the first byte within the whole source.
     pub start: usize,
 }
 
-/// A place for a person: line and column count from 1, columns in characters.
+/// A human-readable location. Lines and columns start at 1, and columns count characters.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Place<'a> {
-    /// The name of the piece of text.
+pub struct SourceLocation<'a> {
     pub name: &'a str,
-    /// The line.
     pub line: usize,
-    /// The column.
     pub column: usize,
 }
 
 impl Source {
-    /// The text of a file.
+    /// Creates a source from the text of the main file.
     pub fn new(name: impl Into<String>, text: impl Into<String>) -> Source {
         let text = text.into();
         let toml = as_toml(&text);
-        Source { pieces: vec![Piece { name: name.into(), text, toml, start: 0 }] }
+        Source { pieces: vec![SourcePart { name: name.into(), text, toml, start: 0 }] }
     }
 
-    /// Adds a piece of text; returns the offset of its first byte.
+    /// Appends a named text and returns its starting offset.
     pub fn add(&mut self, name: impl Into<String>, text: impl Into<String>) -> usize {
         let start = self.end();
         let text = text.into();
-        self.pieces.push(Piece { name: name.into(), toml: text.clone(), text, start });
+        self.pieces.push(SourcePart { name: name.into(), toml: text.clone(), text, start });
         start
     }
 
-    /// Overwrites the piece at `offset` with spaces. Offsets and line numbers stay valid.
+    /// Overwrites the part that contains `offset` with spaces. Offsets and line numbers stay valid.
     pub(super) fn blank(&mut self, offset: usize) {
         let Some(piece) = self.pieces.iter_mut().rfind(|piece| piece.start <= offset) else {
             return;
@@ -67,35 +64,36 @@ impl Source {
         piece.toml.clone_from(&piece.text);
     }
 
-    /// The file itself.
+    /// Returns the main file.
     #[must_use]
-    pub fn file(&self) -> &Piece {
+    pub fn file(&self) -> &SourcePart {
         &self.pieces[0]
     }
 
-    /// Adds a piece of another source, and returns the offset of its first byte here.
-    pub fn adopt(&mut self, piece: &Piece) -> usize {
+    /// Appends a part of another source and returns its new starting offset.
+    pub fn adopt(&mut self, piece: &SourcePart) -> usize {
         let start = self.end();
-        self.pieces.push(Piece { start, ..piece.clone() });
+        self.pieces.push(SourcePart { start, ..piece.clone() });
         start
     }
 
-    /// One behind the last byte, with a gap so that no two pieces touch.
+    /// Returns the starting offset for the next part. Parts are separated by a one-byte gap, so
+    /// that the end of one part is never the start of the next.
     #[must_use]
     pub fn end(&self) -> usize {
         self.pieces.last().map_or(0, |last| last.start + last.text.len() + 1)
     }
 
-    /// The piece that holds an offset.
+    /// Returns the part that contains `offset`.
     #[must_use]
-    pub fn piece(&self, offset: usize) -> &Piece {
+    pub fn piece(&self, offset: usize) -> &SourcePart {
         let after = self.pieces.partition_point(|piece| piece.start <= offset);
         &self.pieces[after.saturating_sub(1)]
     }
 
-    /// The TOML of a range; empty if the range does not lie in one piece.
+    /// Returns the normalised text of `range`, or an empty string if the range spans several parts.
     #[must_use]
-    pub fn text(&self, range: &Bytes) -> &str {
+    pub fn text(&self, range: &ByteSpan) -> &str {
         let piece = self.piece(range.start);
         piece
             .toml
@@ -103,21 +101,21 @@ impl Source {
             .unwrap_or("")
     }
 
-    /// The place of what a TOML string says, without its quotes.
+    /// Returns the span of a TOML string without its quotes.
     #[must_use]
-    pub fn inside_quotes(&self, range: &Bytes) -> Bytes {
+    pub fn inside_quotes(&self, range: &ByteSpan) -> ByteSpan {
         let quoted = self.text(range).starts_with(['"', '\'']);
         if quoted && range.len() > 2 { range.start + 1..range.end - 1 } else { range.clone() }
     }
 
-    /// The place of an offset.
+    /// Returns the file name, line and column of `offset`.
     #[must_use]
-    pub fn place(&self, offset: usize) -> Place<'_> {
+    pub fn location(&self, offset: usize) -> SourceLocation<'_> {
         let piece = self.piece(offset);
         let within = char_start(&piece.text, offset - piece.start);
         let before = &piece.text[..within];
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);
-        Place {
+        SourceLocation {
             name: &piece.name,
             line: before.matches('\n').count() + 1,
             column: before[line_start..].chars().count() + 1,
@@ -125,7 +123,7 @@ impl Source {
     }
 }
 
-/// The start of the character that a byte belongs to, or the end of the text.
+/// Rounds `offset` down to a character boundary, clamping it to the length of `text`.
 pub(super) fn char_start(text: &str, offset: usize) -> usize {
     let near = offset.min(text.len());
     (0..=near).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0)
@@ -136,26 +134,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_counts_lines_and_characters_from_one() {
+    fn lines_and_columns_start_at_one() {
         let source = Source::new("a.toml", "eins\nzwölf = 1\n");
-        assert_eq!(source.place(0), Place { name: "a.toml", line: 1, column: 1 });
+        assert_eq!(source.location(0), SourceLocation { name: "a.toml", line: 1, column: 1 });
         let equals = source.file().text.find('=').unwrap();
-        assert_eq!(source.place(equals), Place { name: "a.toml", line: 2, column: 7 });
+        assert_eq!(source.location(equals), SourceLocation { name: "a.toml", line: 2, column: 7 });
     }
 
     #[test]
-    fn an_offset_belongs_to_the_piece_it_lies_in() {
+    fn offset_maps_to_its_piece() {
         let mut source = Source::new("a.toml", "seed = 1");
         let start = source.add("--set seed=2", "seed = 2");
-        assert_eq!(source.place(start).name, "--set seed=2");
-        assert_eq!(source.place(start + 7).column, 8);
+        assert_eq!(source.location(start).name, "--set seed=2");
+        assert_eq!(source.location(start + 7).column, 8);
         assert_eq!(source.text(&(start..start + 4)), "seed");
-        assert_eq!(source.place(8).name, "a.toml");
+        assert_eq!(source.location(8).name, "a.toml");
     }
 
     #[test]
-    fn an_offset_beyond_the_end_is_the_end() {
-        assert_eq!(Source::new("a", "xy").place(99).column, 3);
-        assert_eq!(Source::new("a", "").place(0).line, 1);
+    fn offset_is_clamped_to_the_end() {
+        assert_eq!(Source::new("a", "xy").location(99).column, 3);
+        assert_eq!(Source::new("a", "").location(0).line, 1);
     }
 }

@@ -1,33 +1,35 @@
-//! "Did you mean …?"
+//! "Did you mean" suggestions for misspelt words.
 
 /// Prefixes that change the meaning of a word: `unpause`, `disagree`, `restart`, `pfail`.
 const PREFIXES: [&str; 7] = ["un", "dis", "non", "no", "re", "de", "p"];
 
-/// Returns the candidate that a word is a typo of. A similar word with a meaning of its own is not a typo.
+/// Returns the closest candidate that `word` could be a typo of. Similar words with a different
+/// meaning are ignored.
 pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let word = word.to_lowercase();
-    // One slip for each three letters: more of them make it another word.
+    // Allow one edit per three letters. Beyond that, it is probably a different word.
     let letters = word.chars().count();
-    let slips_max = (letters / 3).clamp(1, 3);
+    let max_distance = (letters / 3).clamp(1, 3);
     let mut near: Vec<(usize, &str)> = candidates
         .into_iter()
-        // A slip adds or drops one letter at most. To compare the letters takes long for a long word.
-        .filter(|candidate| candidate.chars().count().abs_diff(letters) <= slips_max)
+        // The length difference is a lower bound on the edit distance, and much cheaper to compute.
+        .filter(|candidate| candidate.chars().count().abs_diff(letters) <= max_distance)
         .filter(|candidate| !differ_in_meaning(&word, &candidate.to_lowercase()))
         .map(|candidate| (strsim::osa_distance(&word, &candidate.to_lowercase()), candidate))
-        .filter(|&(slips, _)| slips <= slips_max)
+        .filter(|&(distance, _)| distance <= max_distance)
         .collect();
-    near.sort_by_key(|&(slips, _)| slips);
+    near.sort_by_key(|&(distance, _)| distance);
     let is_numeric = word.starts_with(|c: char| c.is_ascii_digit());
     match near[..] {
-        // 7003 is as near to 7000 as to 7001: it is another port, not a typo.
+        // Do not guess if a number is equally close to several candidates. For example, given 7000
+        // and 7001, 7003 is probably another port and not a typo.
         [(best, _), (next, _), ..] if is_numeric && best == next => None,
         _ => near.first().map(|&(_, candidate)| candidate),
     }
 }
 
 fn differ_in_meaning(one: &str, other: &str) -> bool {
-    /// Words of Redis Cluster that are within typo distance of each other.
+    /// Redis terms that look like other words but should never be treated as typos.
     const TERMS: [&str; 12] = [
         "fail", "fail?", "pfail", "ping", "pong", "sent", "send", "set", "get", "slave", "save",
         "reset",
@@ -39,7 +41,17 @@ fn differ_in_meaning(one: &str, other: &str) -> bool {
     is_term || has_prefix(one, other) || has_prefix(other, one)
 }
 
-/// Returns the hint for a name that no node has.
+/// Joins items as in prose, such as `a, b or c`.
+pub(crate) fn join_list(items: &[&str], conjunction: &str) -> String {
+    match items {
+        [first @ .., last] if !first.is_empty() => {
+            format!("{} {conjunction} {last}", first.join(", "))
+        }
+        _ => items.concat(),
+    }
+}
+
+/// Returns the hint for an unknown node name.
 pub(crate) fn node_hint(word: &str, names: &[String]) -> String {
     const LISTED_MAX: usize = 12;
     let known = match names {
@@ -49,25 +61,26 @@ pub(crate) fn node_hint(word: &str, names: &[String]) -> String {
     };
     match word.parse::<u16>() {
         Ok(port) if names.iter().any(|name| name.ends_with(&format!(":{port}"))) => known,
-        Ok(port) => format!("{known}; `[[node]]` with `port = {port}` declares another one"),
+        Ok(port) => format!("{known}; add a `[[node]]` with `port = {port}` to define another"),
         Err(_) => nearest(word, names.iter().map(String::as_str))
             .map_or(known, |near| format!("did you mean `{near}`?")),
     }
 }
 
-/// A hint that names the nearest candidate, or else all of them if they are few.
+/// Returns a hint that suggests the closest candidate, or lists all candidates if there are few
+/// enough.
 pub fn hint<'a>(
     word: &str,
     candidates: impl IntoIterator<Item = &'a str> + Clone,
 ) -> Option<String> {
-    /// More than these are no help to read.
+    /// The maximum number of candidates to list in a hint.
     const LISTED_MAX: usize = 48;
     if let Some(near) = nearest(word, candidates.clone()) {
         return Some(format!("did you mean `{near}`?"));
     }
     let all: Vec<&str> = candidates.into_iter().collect();
     let listed = 1..=LISTED_MAX;
-    listed.contains(&all.len()).then(|| format!("one of: {}", all.join(", ")))
+    listed.contains(&all.len()).then(|| format!("use one of: {}", all.join(", ")))
 }
 
 #[cfg(test)]
@@ -75,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_of_the_finger_is_recognised() {
+    fn typos_are_recognised() {
         let steps = ["partition", "pause", "restart", "start", "segfault"];
         assert_eq!(nearest("segfualt", steps), Some("segfault"));
         assert_eq!(nearest("Restart", steps), Some("restart"));
@@ -102,8 +115,8 @@ mod tests {
     }
 
     #[test]
-    fn a_short_list_is_shown_where_nothing_is_near() {
-        assert_eq!(hint("x9", ["ok", "fail"]).as_deref(), Some("one of: ok, fail"));
+    fn candidates_are_listed_if_none_is_close() {
+        assert_eq!(hint("x9", ["ok", "fail"]).as_deref(), Some("use one of: ok, fail"));
         assert_eq!(hint("fial", ["ok", "fail"]).as_deref(), Some("did you mean `fail`?"));
         assert_eq!(hint("x", []), None);
     }

@@ -1,84 +1,80 @@
-//! Names in braces that stand for something which is known only when the step is done:
-//! `{7000.id}`, `{victim}`, `{victim.id}`, `{epoch}`, `{round}`.
+//! Placeholders that are resolved when a step executes: `{7000.id}`, `{victim}`, `{victim.id}`,
+//! `{epoch}` and `{round}`.
 //!
-//! What stands in other braces is left alone in commands: keys have hash tags, and `{n}` counts
-//! repetitions of a command. A doubled pair, `{{tag}}`, stands for a plain one in any case.
+//! Other braces in a command are left unchanged, because keys can have hash tags and `{n}` is the
+//! repeat counter. Doubled braces, as in `{{tag}}`, are always literal.
 
 use crate::roster::Roster;
 use sim_engine::network::NodeNo;
 use sim_store::id::NodeId;
 
-/// What a name of `let` can be given to.
+/// The value of a name defined by `let`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Named {
-    /// A node.
+pub enum BoundValue {
     Node(NodeNo),
-    /// A number.
     Number(u64),
-    /// A node ID, which outlives the node's nodes.conf.
+    /// A saved node ID, which stays the same even if the node loses its nodes.conf.
     Id(NodeId),
 }
 
-/// What a pair of braces can stand for.
+/// The value that a placeholder refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Meaning {
-    /// What a node is called.
+pub enum PlaceholderValue {
+    /// The name of a node, as used in steps.
     Name(NodeNo),
-    /// A node's id.
     Id(NodeNo),
-    /// A node's port.
     Port(NodeNo),
-    /// A number that was given a name.
+    /// A number bound by `let`.
     Number(u64),
-    /// Which round of a repetition it is.
+    /// The iteration of the enclosing `repeat` block.
     Round,
-    /// A node ID that was given a name.
+    /// A node ID bound by `let`.
     SavedId(NodeId),
 }
 
-/// What the text in a pair of braces stands for, if anything. `named` knows the names that steps
-/// have given.
-pub fn meaning(
+/// Resolves the text inside a pair of braces, or returns `None` if it is not a placeholder. `named`
+/// looks up the names defined by `let`.
+pub fn resolve(
     text: &str,
     roster: &Roster,
-    named: impl Fn(&str) -> Option<Named>,
-) -> Option<Meaning> {
+    named: impl Fn(&str) -> Option<BoundValue>,
+) -> Option<PlaceholderValue> {
     if text == "round" {
-        return Some(Meaning::Round);
+        return Some(PlaceholderValue::Round);
     }
     match text.rsplit_once('.') {
         None => named(text).map(|named| match named {
-            Named::Node(node) => Meaning::Name(node),
-            Named::Number(number) => Meaning::Number(number),
-            Named::Id(id) => Meaning::SavedId(id),
+            BoundValue::Node(node) => PlaceholderValue::Name(node),
+            BoundValue::Number(number) => PlaceholderValue::Number(number),
+            BoundValue::Id(id) => PlaceholderValue::SavedId(id),
         }),
         Some((name, what)) => {
             let node = match named(name) {
-                Some(Named::Node(node)) => node,
-                Some(Named::Number(_) | Named::Id(_)) => return None,
+                Some(BoundValue::Node(node)) => node,
+                Some(BoundValue::Number(_) | BoundValue::Id(_)) => return None,
                 None => roster.find(name).ok()?,
             };
             match what {
-                "id" => Some(Meaning::Id(node)),
-                "port" => Some(Meaning::Port(node)),
+                "id" => Some(PlaceholderValue::Id(node)),
+                "port" => Some(PlaceholderValue::Port(node)),
                 _ => None,
             }
         }
     }
 }
 
-/// A piece of a text.
+/// A token of a template string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TemplatePiece<'t> {
-    /// It stands for itself.
+    /// Literal text.
     Plain(&'t str),
-    /// A pair of braces that begins at this byte, and what is in it. It could stand for something.
+    /// A potential placeholder: the offset of the `{`, and the text inside the braces.
     Pair(usize, &'t str),
-    /// What is in a doubled pair, which stands for a plain one.
+    /// The text inside doubled braces, which expand to literal single braces.
     Doubled(&'t str),
 }
 
-/// Cuts a text into its pieces.
+/// Splits `text` into literal text and pairs of braces.
 pub fn pieces(text: &str) -> Vec<TemplatePiece<'_>> {
     let mut pieces = Vec::new();
     let mut at = 0;
@@ -106,32 +102,32 @@ pub fn pieces(text: &str) -> Vec<TemplatePiece<'_>> {
     pieces
 }
 
-/// What stands at the beginning of a text between an opening and a closing, if no brace is in it.
+/// If `text` starts with `opening`, returns the text between `opening` and `closing`. Returns
+/// `None` if that text contains a brace.
 fn inside<'t>(text: &'t str, opening: &str, closing: &str) -> Option<&'t str> {
     let inner = text.strip_prefix(opening)?;
     let end = inner.find(['{', '}'])?;
     inner[end..].starts_with(closing).then_some(&inner[..end])
 }
 
-/// A text in which braces were replaced by what they stand for.
+/// A string whose placeholders have been expanded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Expanded {
-    /// The text.
     pub text: String,
-    /// Where braces open in it that stand for themselves, because they were doubled.
+    /// The offsets of opening braces that were escaped by doubling.
     pub meant: Vec<usize>,
 }
 
-/// Replaces every pair of braces for which `value` knows something, and each doubled pair by a plain
-/// one.
+/// Expands placeholders and unescapes doubled braces. A placeholder is left unchanged if `value`
+/// returns `None`.
 pub fn expand(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> Expanded {
     let mut expanded = String::with_capacity(text.len());
-    let mut meant = Vec::new();
+    let mut resolved = Vec::new();
     for piece in pieces(text) {
         match piece {
             TemplatePiece::Plain(text) => expanded.push_str(text),
             TemplatePiece::Doubled(inner) => {
-                meant.push(expanded.len());
+                resolved.push(expanded.len());
                 expanded.extend(["{", inner, "}"]);
             }
             TemplatePiece::Pair(_, inner) => match value(inner) {
@@ -140,7 +136,7 @@ pub fn expand(text: &str, mut value: impl FnMut(&str) -> Option<String>) -> Expa
             },
         }
     }
-    Expanded { text: expanded, meant }
+    Expanded { text: expanded, meant: resolved }
 }
 
 #[cfg(test)]
@@ -148,7 +144,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_is_known_is_replaced() {
+    fn unknown_placeholders_are_kept() {
         let value = |text: &str| (text == "a").then(|| "1".to_owned());
         let expand = |text| super::expand(text, value).text;
         assert_eq!(expand("{a} {b} {a"), "1 {b} {a");
@@ -156,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_doubled_pair_stands_for_a_plain_one() {
+    fn doubled_braces_are_literal() {
         let value = |text: &str| (text == "a").then(|| "1".to_owned());
         let expand = |text| super::expand(text, value);
         let expanded = expand("{{a}} {{b}} {{a} {a}}");
@@ -172,20 +168,20 @@ mod tests {
     }
 
     #[test]
-    fn braces_stand_for_nodes_that_have_a_name_and_for_parts_of_them() {
+    fn placeholders_resolve_to_nodes_and_numbers() {
         let mut roster = Roster::default();
         let node = roster.add("127.0.0.1:7000".parse().unwrap()).unwrap();
         let named = |name: &str| match name {
-            "victim" => Some(Named::Node(node)),
-            "epoch" => Some(Named::Number(7)),
+            "victim" => Some(BoundValue::Node(node)),
+            "epoch" => Some(BoundValue::Number(7)),
             _ => None,
         };
-        let meaning = |text: &str| meaning(text, &roster, named);
-        assert_eq!(meaning("victim"), Some(Meaning::Name(node)));
-        assert_eq!(meaning("victim.id"), Some(Meaning::Id(node)));
-        assert_eq!(meaning("7000.port"), Some(Meaning::Port(node)));
-        assert_eq!(meaning("epoch"), Some(Meaning::Number(7)));
-        assert_eq!(meaning("round"), Some(Meaning::Round));
+        let meaning = |text: &str| resolve(text, &roster, named);
+        assert_eq!(meaning("victim"), Some(PlaceholderValue::Name(node)));
+        assert_eq!(meaning("victim.id"), Some(PlaceholderValue::Id(node)));
+        assert_eq!(meaning("7000.port"), Some(PlaceholderValue::Port(node)));
+        assert_eq!(meaning("epoch"), Some(PlaceholderValue::Number(7)));
+        assert_eq!(meaning("round"), Some(PlaceholderValue::Round));
         for text in ["7000", "7001.id", "victim.size", "epoch.id", "06S", "n", ""] {
             assert_eq!(meaning(text), None, "{text}");
         }

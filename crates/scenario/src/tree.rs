@@ -1,5 +1,4 @@
-//! From text to a tree of TOML values that know their places, with a command line's overrides put
-//! over the file's own values.
+//! Parses TOML into a tree of spanned values, and applies command-line overrides to it.
 
 use toml::Spanned;
 use toml::de::{DeArray, DeString, DeTable, DeValue};
@@ -7,37 +6,38 @@ use toml::de::{DeArray, DeString, DeTable, DeValue};
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::source::Source;
 
-/// A value with its place.
+/// A TOML value with its span.
 pub(super) type TreeValue<'t> = Spanned<DeValue<'t>>;
-/// A table whose keys and values know their places.
+/// A TOML table whose keys and values have spans.
 pub(super) type TreeTable<'t> = DeTable<'t>;
 type TreeKey<'t> = Spanned<DeString<'t>>;
 
-/// Reads the text of a scenario. As much as can be made out is returned next to the mistakes.
+/// Parses TOML with error recovery, and returns the partial table along with the syntax errors.
 pub(super) fn parse(text: &str) -> (TreeTable<'_>, Vec<Diagnostic>) {
     let (table, errors) = DeTable::parse_recoverable(text);
-    let mut mistakes: Vec<Diagnostic> = Vec::new();
+    let mut diagnostics: Vec<Diagnostic> = Vec::new();
     for error in errors {
         let span = error.span().unwrap_or(0..0);
-        // One slip makes the parser stumble more than once in the same line.
+        // A single typo often causes several errors on the same line, so keep only the first.
         let same_line = |known: &Diagnostic| {
             text.get(known.span.start..span.start).is_some_and(|between| !between.contains('\n'))
         };
-        if mistakes.iter().any(same_line) {
+        if diagnostics.iter().any(same_line) {
             continue;
         }
         let (title, label) = match error.message().split_once(", expected ") {
             Some((title, expected)) => (title, format!("expected {expected}")),
             None => (error.message(), String::new()),
         };
-        mistakes
-            .push(Diagnostic::new(format!("not TOML: {title}"), span, label).about(Topic::Syntax));
+        diagnostics.push(
+            Diagnostic::new(format!("invalid TOML: {title}"), span, label).about(Topic::Syntax),
+        );
     }
-    (table.into_inner(), mistakes)
+    (table.into_inner(), diagnostics)
 }
 
-/// Returns true if the rest of the file keeps its structure despite a syntax error: a missing comma, or a value without
-/// quotes. After an unclosed string or bracket, any further error would be a guess.
+/// Returns true if parsing can safely continue after this syntax error. For example, a missing
+/// comma or an unquoted value is recoverable, but an unclosed string or bracket is not.
 pub(super) fn is_recoverable(text: &str, error: &Diagnostic) -> bool {
     let (before, after) = text.split_at_checked(error.span.start).unwrap_or((text, ""));
     let before = before.rsplit('\n').next().unwrap_or_default();
@@ -48,7 +48,8 @@ pub(super) fn is_recoverable(text: &str, error: &Diagnostic) -> bool {
         || error.message.contains("missing comma between array") && before.trim().is_empty()
 }
 
-/// Adds an empty script if the schema check has reported or removed it, so that the other tables are still checked.
+/// Adds an empty script if `[script]` is missing or was removed by the schema check, so that the
+/// other tables can still be checked.
 pub(super) fn ensure_script(table: &mut TreeTable<'_>) {
     if table.get("script").is_none() {
         let (empty, _) = DeTable::parse_recoverable("script.steps = []");
@@ -58,68 +59,79 @@ pub(super) fn ensure_script(table: &mut TreeTable<'_>) {
     }
 }
 
-/// One `key=value` of a command line, as TOML.
+/// A `key=value` override from the command line, formatted as TOML.
 #[derive(Debug)]
-pub(super) struct Pair {
+pub(super) struct KeyOverride {
     text: String,
-    /// Where it begins in the source.
+    /// The offset of the override in the source.
     start: usize,
 }
 
-/// Reads one `key=value` of a command line and adds it to the source, as TOML: a value that is none
-/// is taken as a string.
+/// Parses a `key=value` override and adds it to the source. A value that is not valid TOML is
+/// treated as a string.
 ///
 /// # Errors
-/// If it is no such pair.
-pub(super) fn read_pair(source: &mut Source, pair: &str) -> Result<Pair, Diagnostic> {
+/// Fails if the `=` is missing or the key is invalid.
+pub(super) fn parse_override(source: &mut Source, pair: &str) -> Result<KeyOverride, Diagnostic> {
     let name = format!("--set {pair}");
     let Some((key, value)) = pair.split_once('=') else {
         let start = source.add(name, pair);
         let span = start..start + pair.len();
-        return Err(Diagnostic::new("`--set` needs a key and a value", span, "no `=` in it")
-            .hint("for example `--set network.latency=5ms`"));
+        return Err(Diagnostic::new(
+            "`--set` needs a key and a value",
+            span,
+            "expected `KEY=VALUE`",
+        )
+        .hint("use the form `--set network.latency=5ms`"));
     };
     let quoted = toml::Value::String(value.to_owned()).to_string();
     for value in [value, quoted.as_str()] {
         let text = format!("{key}={value}");
         if !text.contains('\n') && DeTable::parse(&text).is_ok() {
             let start = source.add(name, text.clone());
-            return Ok(Pair { text, start });
+            return Ok(KeyOverride { text, start });
         }
     }
     let start = source.add(name, pair);
-    Err(Diagnostic::new("`--set` needs the name of a key", start..start + key.len(), "not a key"))
+    Err(Diagnostic::new(
+        "invalid key in `--set`",
+        start..start + key.len(),
+        "expected a key such as `network.latency`",
+    ))
 }
 
-/// Puts a pair that was read over the table.
+/// Applies an override to the table.
 ///
 /// # Errors
-/// If its key leads through something that is no table.
-pub(super) fn put_over<'t>(table: &mut TreeTable<'t>, pair: &'t Pair) -> Result<(), Diagnostic> {
+/// Fails if a parent of the key is not a table.
+pub(super) fn apply_override<'t>(
+    table: &mut TreeTable<'t>,
+    pair: &'t KeyOverride,
+) -> Result<(), Diagnostic> {
     let (over, _) = DeTable::parse_recoverable(&pair.text);
-    merge(table, moved(over.into_inner(), pair.start))
+    merge(table, shift_spans(over.into_inner(), pair.start))
 }
 
-/// The table with all its places moved by so many bytes.
-fn moved(table: TreeTable<'_>, by: usize) -> TreeTable<'_> {
+/// Shifts all spans in the table by `by` bytes.
+fn shift_spans(table: TreeTable<'_>, by: usize) -> TreeTable<'_> {
     let entries = table.into_iter().map(|(key, value)| {
-        let place = key.span();
-        let key = Spanned::new(place.start + by..place.end + by, key.into_inner());
-        (key, moved_value(value, by))
+        let span = key.span();
+        let key = Spanned::new(span.start + by..span.end + by, key.into_inner());
+        (key, shift_value_spans(value, by))
     });
     entries.collect()
 }
 
-fn moved_value(value: TreeValue<'_>, by: usize) -> TreeValue<'_> {
-    let place = value.span();
+fn shift_value_spans(value: TreeValue<'_>, by: usize) -> TreeValue<'_> {
+    let span = value.span();
     let value = match value.into_inner() {
-        DeValue::Table(table) => DeValue::Table(moved(table, by)),
+        DeValue::Table(table) => DeValue::Table(shift_spans(table, by)),
         DeValue::Array(list) => {
-            DeValue::Array(list.into_iter().map(|value| moved_value(value, by)).collect())
+            DeValue::Array(list.into_iter().map(|value| shift_value_spans(value, by)).collect())
         }
         plain => plain,
     };
-    Spanned::new(place.start + by..place.end + by, value)
+    Spanned::new(span.start + by..span.end + by, value)
 }
 
 fn merge<'t>(table: &mut TreeTable<'t>, over: TreeTable<'t>) -> Result<(), Diagnostic> {
@@ -147,25 +159,31 @@ fn is_table(value: &TreeValue<'_>) -> bool {
     value.get_ref().is_table()
 }
 
-/// `workload.shop.rate=500`, `node.7000.clock-offset=5ms`: tables of a list are called by their names or ports.
+/// Applies overrides to an array of tables. Entries are selected by name or port, as in
+/// `workload.shop.rate=500` or `node.7000.clock-offset=5ms`.
 fn merge_into_list<'t>(
     list_key: &TreeKey<'t>,
     list: &mut DeArray<'t>,
     over: TreeTable<'t>,
 ) -> Result<(), Diagnostic> {
     for (name, value) in over {
-        let called = list.iter().filter_map(|one| called(one.get_ref()));
-        let names: Vec<String> = called.collect();
+        let names: Vec<_> = list.iter().map(|entry| entry_name(entry.get_ref())).collect();
         let list_name = list_key.get_ref();
-        let Some(at) = names.iter().position(|known| known == name.get_ref()) else {
-            let message = format!("no `{list_name}` is called `{}`", name.get_ref());
-            let mistake = Diagnostic::new(message, name.span(), "no such name");
-            let hint = format!("there is {}", names.join(", "));
-            return Err(mistake.hint(hint));
+        let Some(at) = names.iter().position(|known| known.as_deref() == Some(name.get_ref()))
+        else {
+            let message = format!("unknown {list_name} `{}`", name.get_ref());
+            let error = Diagnostic::new(message, name.span(), "not defined in this scenario");
+            let names: Vec<String> = names.into_iter().flatten().collect();
+            let hint = format!("use one of: {}", names.join(", "));
+            return Err(error.hint(hint));
         };
         let DeValue::Table(more) = value.into_inner() else {
             let message = format!("`{list_name}.{}` is a table", name.get_ref());
-            return Err(Diagnostic::new(message, name.span(), "which of its keys?"));
+            return Err(Diagnostic::new(
+                message,
+                name.span(),
+                "expected one of its keys after this",
+            ));
         };
         if let Some(DeValue::Table(inside)) = list.get_mut(at).map(Spanned::get_mut) {
             merge(inside, more)?;
@@ -174,8 +192,8 @@ fn merge_into_list<'t>(
     Ok(())
 }
 
-/// The name or the port of a table in a list.
-fn called(value: &DeValue<'_>) -> Option<String> {
+/// Returns the `name` or `port` that identifies a table in an array.
+fn entry_name(value: &DeValue<'_>) -> Option<String> {
     let table = value.as_table()?;
     match (table.get("name"), table.get("port")) {
         (Some(name), _) => name.get_ref().as_str().map(str::to_owned),
@@ -185,24 +203,24 @@ fn called(value: &DeValue<'_>) -> Option<String> {
 }
 
 fn inside_of(key: &TreeKey<'_>, kind: &str) -> Diagnostic {
-    let message = format!("`--set` cannot reach into `{}`", key.get_ref());
+    let message = format!("`--set` cannot set a key inside `{}`", key.get_ref());
     Diagnostic::new(message, key.span(), format!("this is {}, not a table", article(kind)))
 }
 
-/// What a TOML type is called in messages.
+/// Describes a TOML type for error messages, such as "a string" or "an array".
 pub(super) fn article(kind: &str) -> &'static str {
     match kind {
         "string" => "a string",
-        "integer" => "a whole number",
-        "float" => "a number with a fraction",
-        "boolean" => "true or false",
+        "integer" => "an integer",
+        "float" => "a float",
+        "boolean" => "a boolean",
         "datetime" => "a date",
-        "array" => "a list",
+        "array" => "an array",
         _ => "a table",
     }
 }
 
-/// Dates become strings: what a date means is read in one place only.
+/// Converts TOML dates to strings, so that quoted and unquoted dates share one parser.
 pub(super) fn dates_to_strings(table: &mut TreeTable<'_>) {
     let keys: Vec<_> = table.keys().cloned().collect();
     for key in keys {
@@ -219,19 +237,19 @@ pub(super) fn dates_to_strings(table: &mut TreeTable<'_>) {
 mod tests {
     use super::*;
 
-    /// What `look` finds in a table after overrides.
+    /// Parses `text`, applies the overrides, and passes the table to `look`.
     fn with<T>(
         text: &str,
         pairs: &[&str],
         look: impl Fn(&TreeTable<'_>) -> T,
     ) -> Result<T, Diagnostic> {
         let mut source = Source::new("a.toml", text);
-        let pairs: Vec<Pair> =
-            pairs.iter().map(|pair| read_pair(&mut source, pair)).collect::<Result<_, _>>()?;
-        let (mut table, mistakes) = parse(text);
-        assert_eq!(mistakes, []);
+        let pairs: Vec<KeyOverride> =
+            pairs.iter().map(|pair| parse_override(&mut source, pair)).collect::<Result<_, _>>()?;
+        let (mut table, errors) = parse(text);
+        assert_eq!(errors, []);
         for pair in &pairs {
-            put_over(&mut table, pair)?;
+            apply_override(&mut table, pair)?;
         }
         Ok(look(&table))
     }
@@ -261,24 +279,28 @@ mod tests {
         };
         let rates = with(text, &["workload.b.rate=5"], |table| [rate(table, 0), rate(table, 1)]);
         assert_eq!(rates.unwrap(), ["1", "5"]);
-        let mistake = with(text, &["workload.c.rate=5"], |_| ()).unwrap_err();
-        assert_eq!(mistake.message, "no `workload` is called `c`");
+        let unnamed = text.replace("name = 'a'\n", "");
+        let rates =
+            with(&unnamed, &["workload.b.rate=5"], |table| [rate(table, 0), rate(table, 1)]);
+        assert_eq!(rates.unwrap(), ["1", "5"], "entries without a name keep their position");
+        let error = with(text, &["workload.c.rate=5"], |_| ()).unwrap_err();
+        assert_eq!(error.message, "unknown workload `c`");
         assert!(with(text, &["workload.a=5"], |_| ()).is_err());
     }
 
     #[test]
     fn an_override_is_underlined_in_its_own_text() {
         let mut source = Source::new("a.toml", "seed = 1");
-        let pair = read_pair(&mut source, "seed=77").unwrap();
+        let pair = parse_override(&mut source, "seed=77").unwrap();
         let (mut table, _) = parse("seed = 1");
-        put_over(&mut table, &pair).unwrap();
+        apply_override(&mut table, &pair).unwrap();
         let span = table["seed"].span();
         assert_eq!(source.text(&span), "77");
-        assert_eq!(source.place(span.start).name, "--set seed=77");
+        assert_eq!(source.location(span.start).name, "--set seed=77");
     }
 
     #[test]
-    fn an_override_cannot_reach_into_what_is_no_table() {
+    fn invalid_overrides_are_rejected() {
         let fails = |text, pair| with(text, &[pair], |_| ()).is_err();
         assert!(fails("seed = 1", "seed.x=1"));
         assert!(fails("seed = 1", "seed"));
@@ -287,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn an_override_is_one_key() {
+    fn override_cannot_set_several_keys() {
         assert!(with("", &["a=1\nb=2"], |_| ()).is_err());
     }
 }

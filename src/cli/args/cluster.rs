@@ -19,36 +19,37 @@ Examples:
 
 Nothing is sent to your cluster.";
 
-/// `sim whatif`
 #[derive(Debug, clap::Args)]
 #[command(after_help = WHATIF_HELP)]
 pub(in crate::cli) struct WhatifArgs {
-    /// A file with the output of CLUSTER NODES, or `-` for standard input.
+    /// A file containing CLUSTER NODES output, or `-` for standard input.
     #[arg(value_name = "NODES")]
     pub(in crate::cli) nodes: PathBuf,
 
-    /// The faults, written as scenario steps: `kill host 10.0.0.5`, `partition zone a | rest`. `each host`, `each zone` and
-    /// `each master` try every one in turn.
+    /// The faults to simulate, for example `kill host 10.0.0.5` or `partition zone a | rest`. Use
+    /// `each host`, `each zone` or `each master` to apply the fault to each host, zone or master in
+    /// turn.
     #[arg(value_name = "FAULT", required = true)]
     pub(in crate::cli) faults: Vec<String>,
 
-    /// Compare settings, for example `config.cluster-node-timeout=1000,5000,15000`.
+    /// Compare several values of a setting, for example
+    /// `config.cluster-node-timeout=1000,5000,15000`.
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Repeat the runs without each rule that the version adds to Redis 6.2.3, to find the rule behind a result.
+    /// Disable each version-specific behaviour in turn to see which ones affect the result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 
-    /// The unmodified redis.conf of one of the nodes.
+    /// Read settings from a node's redis.conf.
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) config: Option<PathBuf>,
 
-    /// A zone and its hosts, for example `a=10.0.0.1,10.0.1.*`.
+    /// Assign hosts to a zone, for example `a=10.0.0.1,10.0.1.*`.
     #[arg(long, value_name = "NAME=HOST,HOST")]
     pub(in crate::cli) zone: Vec<String>,
 
-    /// The number of writes per second.
+    /// The simulated write load, in writes per second.
     #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(in crate::cli) rate: u32,
 
@@ -63,16 +64,16 @@ pub(in crate::cli) struct WhatifArgs {
     #[arg(long, value_enum, default_value_t = WhatifFormat::Text)]
     pub(in crate::cli) format: WhatifFormat,
 
-    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see `sim versions`).
+    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
+    /// `sim versions`).
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Override a key of the scenario, for example `config.appendonly=yes` or `network.latency=5ms`.
+    /// Override a scenario setting, for example `config.appendonly=yes` or `network.latency=5ms`.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum WhatifFormat {
     /// A short report.
@@ -83,11 +84,10 @@ pub(in crate::cli) enum WhatifFormat {
     Json,
 }
 
-/// `sim diagnose`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct DiagnoseArgs {
-    /// The output of CLUSTER NODES from one or more nodes, or `-` for standard input. CLUSTER SHARDS, CLUSTER SLOTS and
-    /// `redis-cli --cluster check` also work.
+    /// Files containing CLUSTER NODES output from one or more nodes, or `-` for standard input.
+    /// Output from CLUSTER SHARDS, CLUSTER SLOTS and `redis-cli --cluster check` is also accepted.
     #[arg(required = true, value_name = "FILE")]
     pub(in crate::cli) files: Vec<PathBuf>,
 
@@ -96,7 +96,6 @@ pub(in crate::cli) struct DiagnoseArgs {
     pub(in crate::cli) format: DiagnoseFormat,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum DiagnoseFormat {
     /// A report with suggested commands.
@@ -105,14 +104,14 @@ pub(in crate::cli) enum DiagnoseFormat {
     Json,
 }
 
-/// `sim new`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct NewArgs {
-    /// The file to create, or `-` for standard output. An existing file is never replaced.
+    /// The file to create, or `-` for standard output. Existing files are never overwritten.
     #[arg(value_name = "FILE", default_value = "scenario.toml")]
     pub(in crate::cli) file: PathBuf,
 
-    /// Start from an existing cluster: a file with the output of CLUSTER NODES, SHARDS or SLOTS, or `-` for standard input.
+    /// Generate the scenario from saved CLUSTER NODES, SHARDS or SLOTS output. Use `-` for standard
+    /// input.
     #[arg(long, value_name = "NODES")]
     pub(in crate::cli) from: Option<PathBuf>,
 }

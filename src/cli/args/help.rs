@@ -1,4 +1,5 @@
-//! The top-level help, with the commands grouped by purpose. clap itself can only print one flat list.
+//! The top-level help, with the commands grouped by purpose. clap itself can only print one flat
+//! list.
 
 use std::fmt::Write as _;
 
@@ -17,7 +18,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Reference", &["help", "man", "versions", "schema", "completions"]),
 ];
 
-const HELP_ABOUT: &str = "Print help on a command or topic, such as `sim help steps`";
+const HELP_ABOUT: &str = "Print help for a command or topic, such as `sim help steps`";
 
 pub(super) const AFTER_HELP: &str = "\
 Examples:
@@ -30,14 +31,14 @@ Examples:
 
 Exit codes:
   0    success
-  1    an assertion, snapshot or safety invariant failed, or `diagnose` or
-       `verify` found a problem
-  2    invalid arguments or input, an impossible step, or an I/O error
-  3    a wait or the run timed out, or a liveness invariant was violated
+  1    an assertion failed, a snapshot did not match, a safety invariant was
+       violated, or `diagnose` or `verify` found a problem
+  2    invalid arguments or input, a step that cannot run, or an I/O error
+  3    the scenario timed out, or a liveness invariant was violated
   4    a `fuzz` campaign is incomplete
   101  internal error: a bug in sim
   130  interrupted by SIGINT (143: by SIGTERM)
-  `sim serve -- COMMAND` exits with the code of COMMAND.";
+  `sim serve -- COMMAND` exits with COMMAND's exit code.";
 
 /// Returns the command-line definition with grouped help.
 pub(in crate::cli) fn command() -> Command {

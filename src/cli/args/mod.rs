@@ -28,83 +28,84 @@ pub(super) use serve::{ServeArgs, ServeSpeed};
 #[cfg(unix)]
 pub(super) use verify::{VerifyArgs, VerifyFormat};
 
-/// The text of `--version`.
 const VERSION: &str =
     concat!(env!("CARGO_PKG_VERSION"), ", a model of Redis 6.2 to 8.10 and Valkey 8.1 to 9.1");
 
-/// A deterministic simulator of Redis Cluster: gossip, failure detection, failover and resharding on virtual time.
+/// A deterministic simulator of Redis Cluster: gossip, failure detection, failover and resharding
+/// in virtual time.
 #[derive(Debug, Parser)]
 #[command(name = "sim", version, long_version = VERSION, after_help = help::AFTER_HELP, max_term_width = 100)]
 pub(super) struct CliArgs {
     #[command(subcommand)]
     pub(super) command: CliCommand,
 
-    /// When to use colours.
+    /// Control when to use colour.
     #[arg(long, global = true, value_enum, default_value_t = Color::Auto, value_name = "WHEN", display_order = 900)]
     pub(super) color: Color,
 
-    /// Forbid a scenario to read files outside its own directory.
+    /// Prevent a scenario from reading files outside its own directory.
     #[arg(long, global = true, display_order = 900)]
     pub(super) deny_outside_files: bool,
 }
 
-// `help::GROUPS` decides where a command appears in `sim --help`. Its description must fit in 65 columns there.
+// `help::GROUPS` determines where a command appears in `sim --help`. Each description must fit in
+// 65 columns.
 #[derive(Debug, Subcommand)]
 pub(super) enum CliCommand {
     /// Run a scenario and print its transcript.
     Run(RunArgs),
     /// Run scenarios and compare their output with snapshots.
     Test(TestArgs),
-    /// Create a scenario file to start from.
+    /// Create a new scenario file.
     New(NewArgs),
     /// Check scenario files for errors without running them.
     Check(CheckArgs),
     /// List the built-in scenarios, or print one.
     Examples(ExamplesArgs),
-    /// Show the events of a run in order, as text or as a picture.
+    /// Show a timeline of the events in a run.
     Timeline(TimelineArgs),
     /// Explain why an event did or did not happen.
     Why(WhyArgs),
-    /// Play a run in the terminal.
+    /// Replay a run as an animation in the terminal.
     Watch(WatchArgs),
-    /// Write a run as an interactive web page.
+    /// Export a run as an interactive web page.
     Page(PageArgs),
-    /// Print the network of a scenario as a Graphviz graph.
+    /// Print a scenario's network in Graphviz format.
     Graph(GraphArgs),
     /// Run a scenario with many seeds and print timing statistics.
     Sweep(SweepArgs),
     /// Search for fault schedules that violate an invariant.
     Fuzz(FuzzArgs),
-    /// Run a scenario on real servers and compare with the simulator.
+    /// Check simulation results against real servers.
     #[cfg(unix)]
     Verify(VerifyArgs),
-    /// Learn failure detection and failover in five-minute lessons.
+    /// Take a short lesson on failure detection and failover.
     Lesson(LessonArgs),
-    /// Solve a puzzle: break a cluster in as few steps as possible.
+    /// Try to break a cluster in as few steps as possible.
     Challenge(ChallengeArgs),
-    /// Write a web page that runs the simulator in a browser.
+    /// Generate a web page that runs the simulator in a browser.
     Playground(PlaygroundArgs),
     /// Predict how a fault would affect an existing cluster.
     Whatif(WhatifArgs),
     /// Find problems in CLUSTER NODES output and suggest fixes.
     Diagnose(DiagnoseArgs),
-    /// Serve a virtual cluster to real clients, with faults on demand.
+    /// Run a simulated cluster that real clients can connect to.
     #[cfg(unix)]
     Serve(ServeArgs),
     /// Print a page of the manual.
     Man(ManArgs),
-    /// List or compare the modelled Redis and Valkey versions.
+    /// List or compare the supported Redis and Valkey versions.
     Versions(VersionsArgs),
-    /// Print the JSON Schema of scenario files.
+    /// Print the JSON Schema for scenario files.
     Schema,
     /// Print a shell completion script.
     Completions {
-        /// The shell.
+        /// The shell to generate completions for.
         shell: clap_complete::Shell,
     },
 }
 
-/// `--jobs`, for every command that runs simulations in parallel.
+/// The `--jobs` option, shared by all commands that run simulations in parallel.
 #[derive(Debug, clap::Args)]
 pub(super) struct JobsArgs {
     /// The number of parallel runs [default: the number of cores].
@@ -112,28 +113,27 @@ pub(super) struct JobsArgs {
     pub(super) jobs: Option<u16>,
 }
 
-/// `sim lesson`
 #[derive(Debug, clap::Args)]
 pub(super) struct LessonArgs {
-    /// A lesson number, a scenario file with a `[lesson]` table, or `words` for the glossary. Without it, the lessons are
-    /// listed.
+    /// A lesson number, a scenario file with a `[lesson]` table, or `words` for the glossary. If
+    /// omitted, lists the lessons.
     #[arg(value_name = "LESSON")]
     pub(super) lesson: Option<String>,
 
-    /// The server version to simulate, for example `redis-8.10` (see `sim versions`). The questions and answers describe
-    /// Redis 6.2.3.
+    /// The server version to simulate, for example `redis-8.10` (see `sim versions`). The questions
+    /// and answers assume Redis 6.2.3.
     #[arg(long = "as", value_name = "VERSION", requires = "lesson")]
     pub(super) version: Option<String>,
 
-    /// The number of runs behind each statistic; 0 omits the statistics.
+    /// The number of runs used to compute statistics. Use 0 to skip statistics.
     #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
     pub(super) runs: u32,
 
-    /// Write the lesson's starting point to a new scenario file, to experiment with.
+    /// Write the lesson's initial state to a new scenario file.
     #[arg(long, value_name = "FILE", requires = "lesson", alias = "ground")]
     pub(super) export: Option<PathBuf>,
 
-    /// Check whether this scenario reaches the lesson's goal.
+    /// Check whether this scenario meets the lesson's goal.
     #[arg(
         long,
         value_name = "FILE",
@@ -144,22 +144,23 @@ pub(super) struct LessonArgs {
     pub(super) solution: Option<PathBuf>,
 }
 
-/// `sim challenge`
 #[derive(Debug, clap::Args)]
 pub(super) struct ChallengeArgs {
-    /// A challenge number or name. Without it, the challenges are listed.
+    /// A challenge number or name. If omitted, lists the challenges.
     #[arg(value_name = "CHALLENGE")]
     pub(super) challenge: Option<String>,
 
-    /// Your steps, for example `"after 5s kill 7000"`. Without steps, the challenge is described.
+    /// The steps of your solution, for example `"after 5s kill 7000"`. If omitted, describes the
+    /// challenge.
     #[arg(value_name = "STEP", conflicts_with_all = ["export", "solution"])]
     pub(super) steps: Vec<String>,
 
-    /// Write the challenge's starting point to a new scenario file, for `sim run` and `sim watch`.
+    /// Write the challenge's initial state to a new scenario file, for use with `sim run` and
+    /// `sim watch`.
     #[arg(long, value_name = "FILE", requires = "challenge", alias = "ground")]
     pub(super) export: Option<PathBuf>,
 
-    /// Check whether this scenario solves the challenge. Only the steps that you added count.
+    /// Check whether this scenario solves the challenge. Only the added steps are counted.
     #[arg(
         long,
         value_name = "FILE",
@@ -170,7 +171,6 @@ pub(super) struct ChallengeArgs {
     pub(super) solution: Option<PathBuf>,
 }
 
-/// `sim playground`
 #[derive(Debug, clap::Args)]
 pub(super) struct PlaygroundArgs {
     /// The HTML file to write. It is self-contained and works offline.
@@ -178,40 +178,37 @@ pub(super) struct PlaygroundArgs {
     pub(super) output: PathBuf,
 }
 
-/// `sim examples`
 #[derive(Debug, clap::Args)]
 pub(super) struct ExamplesArgs {
-    /// The scenario to print, for example `@node_down`. `sim run @node_down` runs it.
+    /// The scenario to print, for example `@node_down`. To run it, use `sim run @node_down`.
     #[arg(value_name = "NAME")]
     pub(super) name: Option<String>,
 }
 
-/// `sim versions`
 #[derive(Debug, clap::Args)]
 pub(super) struct VersionsArgs {
-    /// Print the rules of one version, or the differences between two, for example `redis-8.10 valkey-9.1`.
+    /// A version to describe, or two versions to compare, for example `redis-8.10 valkey-9.1`.
     #[arg(value_name = "VERSION", num_args = 0..=2)]
     pub(super) version: Vec<String>,
 
-    /// Run the scenarios in `@found` on each version, and report which weaknesses it has.
+    /// Run the scenarios in `@found` and report which known bugs affect each version.
     #[arg(long, conflicts_with = "version")]
     pub(super) weaknesses: bool,
 }
 
-/// `sim man`
 #[derive(Debug, clap::Args)]
 pub(super) struct ManArgs {
-    /// A command (`whatif`, `fuzz merge`), a topic (`steps`, `conditions`, `faults`, `scenario`, `testing`, `invariants`,
-    /// `json`), or the first word of a step. In a pipe, the page of a command is in `man` format.
+    /// A command (`whatif`, `fuzz merge`), a topic (`start`, `glossary`, `scenario`, `steps`,
+    /// `conditions`, `faults`), or a step name. Command pages are printed in `man` format when the
+    /// output is piped.
     #[arg(value_name = "PAGE")]
     pub(super) page: Vec<PathBuf>,
 
-    /// Write the man pages of all commands to this directory.
+    /// Write man pages for all commands to this directory.
     #[arg(long, value_name = "DIR", conflicts_with = "page")]
     pub(super) out: Option<PathBuf>,
 }
 
-/// When to use colours.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum Color {
     Auto,
@@ -236,12 +233,12 @@ mod tests {
     use sim_store::rules::Version;
 
     #[test]
-    fn the_arguments_are_well_formed() {
+    fn arguments_are_well_formed() {
         super::CliArgs::command().debug_assert();
     }
 
     #[test]
-    fn the_version_names_the_first_and_last_servers_that_nodes_can_be() {
+    fn version_text_names_oldest_and_newest_releases() {
         for (name, version) in Version::ALL {
             let (major, minor, _) = version.release().number();
             let is_outer = !matches!(name, "redis-7.0" | "redis-7.2" | "redis-8.2");

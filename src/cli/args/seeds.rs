@@ -7,10 +7,10 @@ use clap::{Subcommand, ValueEnum};
 use crate::cli::args::JobsArgs;
 use sim_runner::sweep::Seeds;
 
-/// `sim sweep`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SweepArgs {
-    /// The scenario file, `-` for standard input, or `@NAME` for a built-in scenario (see `sim examples`).
+    /// The scenario file, `-` for standard input, or `@NAME` for a built-in scenario (see
+    /// `sim examples`).
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) file: PathBuf,
 
@@ -18,9 +18,10 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
     pub(in crate::cli) seeds: Seeds,
 
-    /// What to measure. Durations: pfail, fail-first, fail-last, election, promotion, ok, rejoin, restart-ok, known, or
-    /// `FROM -> TO`. Counts: lost-writes, failovers, slot-seconds, up, packets, bytes (see `sim man sweep`). The default is
-    /// every named duration that can occur in the scenario.
+    /// The metrics to report. Durations: pfail, fail-first, fail-last, election, promotion, ok,
+    /// rejoin, restart-ok, known, or `FROM -> TO`. Counts: lost-writes, failovers, slot-seconds,
+    /// up, packets, bytes (see `sim man sweep`). By default, all durations that apply to the
+    /// scenario are reported.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(in crate::cli) measure: Vec<String>,
 
@@ -35,24 +36,24 @@ pub(in crate::cli) struct SweepArgs {
     #[arg(long, short, value_name = "FILE")]
     pub(in crate::cli) output: Option<PathBuf>,
 
-    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see `sim versions`).
+    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
+    /// `sim versions`).
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Override a key of the scenario, for example `network.latency=5ms`.
+    /// Override a scenario setting, for example `network.latency=5ms`.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 
-    /// Sweep once for each of these values of a key, and compare.
+    /// Run one sweep for each value of KEY, and compare the results.
     #[arg(long, value_name = "KEY=A,B,C")]
     pub(in crate::cli) vary: Option<String>,
 
-    /// Repeat the sweep without each rule that the version adds to Redis 6.2.3, to find the rule behind a result.
+    /// Disable each version-specific behaviour in turn to see which ones affect the result.
     #[arg(long, conflicts_with = "vary")]
     pub(in crate::cli) without_each: bool,
 }
 
-/// `sim fuzz`
 #[derive(Debug, clap::Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(in crate::cli) struct FuzzArgs {
@@ -63,7 +64,6 @@ pub(in crate::cli) struct FuzzArgs {
     pub(in crate::cli) search: SearchArgs,
 }
 
-/// The subcommands of `sim fuzz`.
 #[derive(Debug, Subcommand)]
 pub(in crate::cli) enum FuzzAction {
     /// Merge the results of several campaigns or shards.
@@ -74,31 +74,33 @@ pub(in crate::cli) enum FuzzAction {
     Report(ReportArgs),
 }
 
-/// `sim fuzz`, searching
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SearchArgs {
-    /// Use the cluster, settings and workloads of this scenario, and generate only the faults.
+    /// A scenario that provides the cluster, settings and workloads. The fuzzer generates only the
+    /// faults.
     #[arg(value_name = "SCENARIO")]
-    pub(in crate::cli) ground: Option<PathBuf>,
+    pub(in crate::cli) scenario: Option<PathBuf>,
 
-    /// The profile that generates the test cases: `default`, `partitions`, or a file (see `sim man fuzz`).
+    /// The profile used to generate test cases: `default`, `partitions`, or a file (see `sim man
+    /// fuzz`).
     #[arg(long, value_name = "PROFILE", default_value = "default")]
     pub(in crate::cli) profile: String,
 
-    /// Print the test case of this seed as a scenario, and exit.
+    /// Print this seed's test case as a scenario and exit.
     #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "time", "out", "shard"])]
     pub(in crate::cli) show: Option<u64>,
 
-    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see `sim versions`).
+    /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
+    /// `sim versions`).
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// `known` enables the fixes for all known weaknesses, so that only new ones are found.
+    /// Exclude known protocol bugs from the search, so that only new bugs are reported.
     #[arg(long, value_name = "WEAKNESSES", value_parser = ["known"])]
     pub(in crate::cli) without: Option<String>,
 
-    /// Run the first 200 test cases, or those of `--seeds`, with each protocol rule toggled in turn, and print how many
-    /// violations disappear and appear.
+    /// Toggle each version-specific behaviour in turn and report how many violations each change
+    /// fixes or introduces. Uses the first 200 test cases unless `--seeds` is given.
     #[arg(long, conflicts_with_all = ["time", "out", "shard"])]
     pub(in crate::cli) with_each: bool,
 
@@ -106,33 +108,35 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
     pub(in crate::cli) seeds: Option<Seeds>,
 
-    /// How long to search, for example `10m`. Without this option or `--seeds`, the first 10,000 seeds are run.
+    /// How long to search, for example `10m`. If neither `--for` nor `--seeds` is given, the first
+    /// 10,000 seeds are tested.
     #[arg(long = "for", value_name = "TIME")]
     pub(in crate::cli) time: Option<String>,
 
     #[command(flatten)]
     pub(in crate::cli) jobs: JobsArgs,
 
-    /// The directory for the campaign and its findings. An existing campaign is resumed.
+    /// Save the campaign and its findings in this directory. If it already contains a campaign,
+    /// resume it.
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) out: Option<PathBuf>,
 
-    /// Replay each finding on this `redis-server` or `valkey-server`, and record in its scenario whether it reproduces.
-    /// Can be repeated.
+    /// Replay each finding on this `redis-server` or `valkey-server`, and record the result in the
+    /// finding's scenario file. Can be repeated.
     #[cfg(unix)]
     #[arg(long, value_name = "PROGRAM", requires = "out")]
     pub(in crate::cli) server: Vec<PathBuf>,
 
-    /// The share of the seeds that this process runs: `0/4` is the first of four. With `/4`, the index comes from
-    /// HQ_TASK_ID, SLURM_ARRAY_TASK_ID or JOB_COMPLETION_INDEX.
+    /// Split the seeds into shards and run only one, for example `0/4` for the first of four. If
+    /// the index is omitted (`/4`), it is read from HQ_TASK_ID, SLURM_ARRAY_TASK_ID or
+    /// JOB_COMPLETION_INDEX.
     #[arg(long, value_name = "I/N")]
     pub(in crate::cli) shard: Option<String>,
 }
 
-/// `sim fuzz merge`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct MergeArgs {
-    /// The directories of the campaigns.
+    /// The campaign directories to merge.
     #[arg(value_name = "DIR", required = true)]
     pub(in crate::cli) from: Vec<PathBuf>,
 
@@ -144,10 +148,9 @@ pub(in crate::cli) struct MergeArgs {
     pub(in crate::cli) jobs: JobsArgs,
 }
 
-/// `sim fuzz report`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ReportArgs {
-    /// The directory of the campaign.
+    /// The campaign directory.
     #[arg(value_name = "DIR")]
     pub(in crate::cli) from: PathBuf,
 
@@ -156,10 +159,10 @@ pub(in crate::cli) struct ReportArgs {
     pub(in crate::cli) output: Option<PathBuf>,
 }
 
-/// `sim fuzz shrink`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ShrinkArgs {
-    /// The scenario file, or `-` for standard input. The shrunk scenario is printed.
+    /// The scenario file to shrink, or `-` for standard input. The result is printed to standard
+    /// output.
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) file: PathBuf,
 
@@ -167,16 +170,15 @@ pub(in crate::cli) struct ShrinkArgs {
     pub(in crate::cli) jobs: JobsArgs,
 }
 
-/// The output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum SweepFormat {
-    /// A table of seconds.
+    /// A summary table, in seconds.
     #[value(name = "text", alias = "table")]
     Table,
-    /// CSV in microseconds, including every run.
+    /// CSV, with a row for each run. Times are in microseconds.
     Csv,
-    /// JSON Lines in microseconds, including every run.
+    /// JSON Lines, with an object for each run. Times are in microseconds.
     Json,
-    /// A picture with a curve for each distribution.
+    /// An SVG plot with a curve for each distribution.
     Svg,
 }

@@ -1,4 +1,4 @@
-//! `sim serve`
+//! Arguments of `sim serve`.
 
 use std::ffi::OsString;
 use std::net::{IpAddr, SocketAddr};
@@ -6,30 +6,31 @@ use std::path::PathBuf;
 
 use clap::ValueEnum;
 
-/// `sim serve`
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct ServeArgs {
-    /// The scenario to serve; its steps run first. The default is three masters with one replica each.
+    /// The scenario to run before accepting clients [default: three masters with one replica each].
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) file: Option<PathBuf>,
 
-    /// The port of the first node of `[cluster]`; 0 picks free ports and prints them.
+    /// The port of the first node in `[cluster]`. Use 0 to pick free ports and print them.
     #[arg(long, value_name = "N")]
     pub(in crate::cli) port: Option<u16>,
 
-    /// The control port, which accepts steps such as `SIM kill 7002` [default: the port below the first node].
+    /// The control port, which accepts steps such as `SIM kill 7002` [default: one below the first
+    /// node's port].
     #[arg(long, value_name = "N")]
     pub(in crate::cli) control: Option<u16>,
 
-    /// The address to listen on, for example `0.0.0.0` in a container. By default, only this machine can connect.
+    /// The address to listen on, for example `0.0.0.0` in a container. By default, only local
+    /// connections are accepted.
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) bind: Option<IpAddr>,
 
-    /// How fast virtual time passes while no client waits.
+    /// How fast virtual time advances while no client is waiting for a reply.
     #[arg(long, value_enum, default_value_t = ServeSpeed::Real)]
     pub(in crate::cli) speed: ServeSpeed,
 
-    /// Add the real cluster-mode server at this local address as a node.
+    /// Add a real server to the cluster. It must be running locally with cluster mode enabled.
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) real: Vec<SocketAddr>,
 
@@ -41,20 +42,20 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_name = "N")]
     pub(in crate::cli) seed: Option<u64>,
 
-    /// Override a key of the scenario, for example `config.cluster-node-timeout=2000`.
+    /// Override a scenario setting, for example `config.cluster-node-timeout=2000`.
     #[arg(long, value_name = "KEY=VALUE")]
     pub(in crate::cli) set: Vec<String>,
 
-    /// Save the session, including the clients' commands, as a scenario that `sim run` replays.
+    /// Save the session, including client commands, as a scenario for `sim run` to replay.
     #[arg(long, value_name = "FILE")]
     pub(in crate::cli) save: Option<PathBuf>,
 
-    /// A command to run against the cluster, with SIM_PORT and REDIS_URL set. `sim serve` exits with its exit code.
+    /// A command to run against the cluster, with SIM_PORT and REDIS_URL set. `sim serve` returns
+    /// the command's exit code.
     #[arg(last = true, value_name = "COMMAND")]
     pub(in crate::cli) command: Vec<OsString>,
 }
 
-/// How fast virtual time passes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(in crate::cli) enum ServeSpeed {
     /// Real time.
@@ -62,6 +63,6 @@ pub(in crate::cli) enum ServeSpeed {
     Real,
     /// As fast as possible.
     Max,
-    /// Only `SIM wait` advances time.
+    /// Paused, except during `SIM wait`.
     Step,
 }

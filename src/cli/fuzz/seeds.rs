@@ -1,29 +1,30 @@
-//! Which seeds of a campaign were tried, and which were not.
+//! Tracks which seeds each shard has tried, and finds the gaps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::fuzz::part::SeedShare;
-use sim_scenario::units::several;
+use crate::cli::fuzz::part::SeedShard;
+use sim_scenario::units::plural;
 
-/// The seeds that a process has tried, or is to try.
+/// The seed range of one shard and its progress through that range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct TriedSeeds {
     /// The first seed of the whole campaign.
     pub(super) first: u64,
-    /// The part of it that is this process's.
-    pub(super) part: SeedShare,
-    /// How many of its seeds it has tried.
+    /// The shard that this process runs.
+    pub(super) part: SeedShard,
+    /// The number of seeds that this shard has tried.
     pub(super) count: u64,
-    /// The last seed of the whole campaign; none if only the time limits it, or an older program began it.
+    /// The last seed of the whole campaign. `None` if the campaign has only a time limit or was
+    /// started by an older build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) last: Option<u64>,
 }
 
 impl TriedSeeds {
-    pub(super) fn seed(self, place: u64) -> Option<u64> {
-        let steps = place.checked_mul(self.part.of)?.checked_add(self.part.number)?;
+    pub(super) fn seed(self, index: u64) -> Option<u64> {
+        let steps = index.checked_mul(self.part.of)?.checked_add(self.part.number)?;
         self.first.checked_add(steps)
     }
 
@@ -39,50 +40,52 @@ impl TriedSeeds {
     }
 
     fn seeds(self) -> impl Iterator<Item = u64> {
-        (0..self.count).filter_map(move |place| self.seed(place))
+        (0..self.count).filter_map(move |index| self.seed(index))
     }
 
-    /// How many seeds the part has up to this one.
+    /// Returns the number of seeds in this shard up to and including `last`.
     pub(super) fn all(self, last: u64) -> u64 {
         let steps = last.checked_sub(self.first).and_then(|it| it.checked_sub(self.part.number));
         steps.map_or(0, |steps| (steps / self.part.of).saturating_add(1))
     }
 }
 
-/// What no part of a campaign has tried.
+/// A range of seeds that no shard has tried.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Gap {
-    part: SeedShare,
-    /// The first of the seeds that are missing.
+    part: SeedShard,
+    /// The first missing seed.
     from: u64,
-    /// How many are; none if only the time limits the campaign.
+    /// The number of missing seeds, or `None` if the campaign has only a time limit.
     count: Option<u64>,
 }
 
 impl std::fmt::Display for Gap {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let SeedShare { number, of } = self.part;
+        let SeedShard { number, of } = self.part;
         match self.count {
-            Some(count) => write!(f, "{} from {} on", several(count as usize, "seed"), self.from)?,
+            Some(count) => {
+                write!(f, "{} starting at {}", plural(count as usize, "seed"), self.from)?
+            }
             None => write!(f, "all seeds")?,
         }
-        if of > 1 { write!(f, " of part {number}/{of}") } else { Ok(()) }
+        if of > 1 { write!(f, " in shard {number}/{of}") } else { Ok(()) }
     }
 }
 
-/// More gaps are not looked for.
+/// The maximum number of gaps to report.
 pub(super) const GAPS_MAX: usize = 20;
 
-/// What of the campaigns that these are parts of is missing.
+/// Returns the seed ranges that none of the given shards has tried.
 pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
     let campaigns: BTreeSet<(u64, u64)> = tried.iter().map(|it| (it.first, it.part.of)).collect();
     let mut gaps = Vec::new();
     for (first, of) in campaigns {
-        let is_its = |it: &&TriedSeeds| (it.first, it.part.of) == (first, of);
-        let last = tried.iter().filter(is_its).filter_map(|it| it.last).max();
-        // Seeds of a part that another campaign has tried are not missing either.
+        let in_campaign = |it: &&TriedSeeds| (it.first, it.part.of) == (first, of);
+        let last = tried.iter().filter(in_campaign).filter_map(|it| it.last).max();
+        // Also count the seeds tried by campaigns with a different first seed or shard count.
         let mut others: BTreeMap<u64, u64> = BTreeMap::new();
-        for seed in tried.iter().filter(|it| !is_its(it)).flat_map(|it| it.seeds()) {
+        for seed in tried.iter().filter(|it| !in_campaign(it)).flat_map(|it| it.seeds()) {
             if seed >= first && last.is_some_and(|last| seed <= last) {
                 *others.entry((seed - first) % of).or_default() += 1;
             }
@@ -91,8 +94,8 @@ pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
             if gaps.len() == GAPS_MAX {
                 return gaps;
             }
-            let part = SeedShare { number, of };
-            let found = tried.iter().filter(is_its).find(|it| it.part == part);
+            let part = SeedShard { number, of };
+            let found = tried.iter().filter(in_campaign).find(|it| it.part == part);
             let own = found.copied().unwrap_or(TriedSeeds { first, part, count: 0, last });
             let missing = last.map(|last| {
                 own.all(last)
@@ -101,7 +104,7 @@ pub(super) fn gaps(tried: &[TriedSeeds]) -> Vec<Gap> {
             });
             let is_missing = missing.map_or(found.is_none(), |count| count > 0);
             if is_missing {
-                let mut seeds = (own.count..).map_while(|place| own.seed(place));
+                let mut seeds = (own.count..).map_while(|index| own.seed(index));
                 let from = seeds.find(|seed| !tried.iter().any(|other| other.includes(*seed)));
                 gaps.push(Gap { part, from: from.unwrap_or(first), count: missing });
             }
@@ -115,37 +118,40 @@ mod tests {
     use super::*;
 
     fn tried(first: u64, (number, of): (u64, u64), count: u64, last: Option<u64>) -> TriedSeeds {
-        TriedSeeds { first, part: SeedShare { number, of }, count, last }
+        TriedSeeds { first, part: SeedShard { number, of }, count, last }
     }
 
-    fn said(all: &[TriedSeeds]) -> Vec<String> {
+    fn describe_gaps(all: &[TriedSeeds]) -> Vec<String> {
         gaps(all).iter().map(Gap::to_string).collect()
     }
 
     #[test]
-    fn seeds_that_no_part_has_tried_are_named() {
+    fn untried_seeds_are_reported() {
         let part = |number, count| tried(0, (number, 4), count, Some(9));
         let whole = [part(0, 3), part(1, 3), part(2, 2), part(3, 2)];
-        assert_eq!(said(&whole), [""; 0]);
-        assert_eq!(said(&whole[..3]), ["2 seeds from 3 on of part 3/4"]);
+        assert_eq!(describe_gaps(&whole), [""; 0]);
+        assert_eq!(describe_gaps(&whole[..3]), ["2 seeds starting at 3 in shard 3/4"]);
         assert_eq!(
-            said(&[part(0, 1), part(1, 3), part(2, 2), part(3, 1)]),
-            ["2 seeds from 4 on of part 0/4", "1 seed from 7 on of part 3/4"]
+            describe_gaps(&[part(0, 1), part(1, 3), part(2, 2), part(3, 1)]),
+            ["2 seeds starting at 4 in shard 0/4", "1 seed starting at 7 in shard 3/4"]
         );
-        assert_eq!(said(&[tried(5, (0, 1), 2, Some(9))]), ["3 seeds from 7 on"]);
+        assert_eq!(describe_gaps(&[tried(5, (0, 1), 2, Some(9))]), ["3 seeds starting at 7"]);
     }
 
     #[test]
-    fn another_campaign_may_have_tried_what_is_missing() {
-        let broken_off = tried(0, (0, 1), 4, Some(9));
-        assert_eq!(said(&[broken_off, tried(4, (0, 1), 6, Some(9))]), [""; 0]);
-        assert_eq!(said(&[broken_off, tried(4, (0, 1), 2, None)]), ["4 seeds from 6 on"]);
+    fn other_campaigns_fill_gaps() {
+        let interrupted = tried(0, (0, 1), 4, Some(9));
+        assert_eq!(describe_gaps(&[interrupted, tried(4, (0, 1), 6, Some(9))]), [""; 0]);
+        assert_eq!(
+            describe_gaps(&[interrupted, tried(4, (0, 1), 2, None)]),
+            ["4 seeds starting at 6"]
+        );
     }
 
     #[test]
-    fn a_campaign_that_time_limits_has_no_end_but_all_its_parts() {
+    fn time_limited_campaign_needs_every_shard() {
         let part = |number, count| tried(0, (number, 2), count, None);
-        assert_eq!(said(&[part(0, 900), part(1, 3)]), [""; 0]);
-        assert_eq!(said(&[part(0, 900)]), ["all seeds of part 1/2"]);
+        assert_eq!(describe_gaps(&[part(0, 900), part(1, 3)]), [""; 0]);
+        assert_eq!(describe_gaps(&[part(0, 900)]), ["all seeds in shard 1/2"]);
     }
 }

@@ -1,7 +1,7 @@
 //! An in-memory copy of the files that a scenario imports.
 //!
-//! A session loads its scenario again for every replay and every reset. It does so from this copy, so no request on the
-//! control port can read a file.
+//! A session reloads its scenario for every replay and every reset. Reloading uses this copy, so a
+//! request on the control port can never read from the file system.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -9,10 +9,11 @@ use std::collections::BTreeMap;
 use crate::cli::input::ScenarioFiles;
 use sim_scenario::FileSource;
 
-/// Reads each file once, and none after [`ImportedFiles::close`].
+/// A cache that reads each file only once. No files are read after [`ImportedFiles::close`] is
+/// called.
 pub(super) struct ImportedFiles {
     disk: RefCell<Option<ScenarioFiles>>,
-    /// The files and directory listings, by the names that the scenario gives them.
+    /// The files and directory listings, keyed by the path used in the scenario.
     copies: RefCell<BTreeMap<String, ImportedFile>>,
 }
 
@@ -26,7 +27,7 @@ impl ImportedFiles {
         ImportedFiles { disk: RefCell::new(Some(disk)), copies: RefCell::default() }
     }
 
-    /// Gives up the access to the file system.
+    /// Stops reading from the file system. Files that were already read stay available.
     pub(super) fn close(&self) {
         self.disk.take();
     }

@@ -1,7 +1,7 @@
-//! The scenario that is served, and its errors in terms of the user's file and options.
+//! Builds the scenario for `sim serve`, and maps its errors back to the user's input.
 //!
-//! A session runs on TOML that is generated from the file and the options. Diagnostics about that text are moved back
-//! to where the value came from.
+//! A session runs on TOML generated from the scenario file and the options. Diagnostics in that
+//! generated text are relocated to the file or option that the value came from.
 
 use jiff::Timestamp;
 
@@ -13,8 +13,8 @@ use sim_scenario::file::{HostTable, NetworkTable, NodeTable, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::relocate::{OptionOrigin, relocate};
 
-/// The scenario that is served without a file.
-const USUAL: &str = r#"
+/// The scenario to serve when no file is given.
+const DEFAULT_SCENARIO: &str = r#"
 [config]
 cluster-node-timeout = 5000
 
@@ -26,22 +26,23 @@ formed              = true
 [script]
 steps = ["wait until cluster ok"]
 "#;
-const USUAL_NAME: &str = "the usual cluster";
-/// The latency of loopback.
+const DEFAULT_NAME: &str = "the default cluster";
+/// A typical loopback latency.
 const LATENCY: &str = "5us..15us";
-/// Above the largest process id of Linux. Test suites kill the process that INFO names.
+/// The first simulated PID. It is above Linux's maximum, so killing a PID reported by INFO can
+/// never hit a real process.
 const FIRST_PID: u32 = 5_000_000;
 
-const PORT_HINT: &str = "leave `--port` out; to move the cluster, change the ports in the scenario";
+const PORT_HINT: &str = "remove `--port`; to move the cluster, change the ports in the scenario";
 
-/// The user's input.
+/// The scenario file and options as the user gave them.
 pub(super) struct ScenarioOrigin {
     name: String,
     bytes: Vec<u8>,
     overrides: Vec<String>,
-    /// The values that other options have added.
+    /// The scenario keys that were set by options such as `--real`.
     options: Vec<OptionOrigin>,
-    /// The scenario with all options but `--port`.
+    /// The scenario with every option applied except `--port`.
     pub(super) file: ScenarioFile,
 }
 
@@ -49,12 +50,13 @@ impl ScenarioOrigin {
     pub(super) fn read(args: &ServeArgs) -> CliResult<ScenarioOrigin> {
         let (name, bytes) = match &args.file {
             Some(path) => (load::name(path), load::text(path)?),
-            None => (USUAL_NAME.to_owned(), USUAL.as_bytes().to_vec()),
+            None => (DEFAULT_NAME.to_owned(), DEFAULT_SCENARIO.as_bytes().to_vec()),
         };
         let mut overrides: Vec<String> = args.set.clone();
         overrides.extend(args.version.iter().map(|version| version_key(version)));
         overrides.extend(args.seed.map(|seed| format!("seed={seed}")));
-        let mut file = sim_scenario::parse(&name, &bytes, &overrides).map_err(without_usual)?;
+        let mut file =
+            sim_scenario::parse(&name, &bytes, &overrides).map_err(hide_default_source)?;
         let mut options = Vec::new();
         for address in &args.real {
             let key = format!("node.{}", file.node.len());
@@ -70,7 +72,7 @@ impl ScenarioOrigin {
             key: "cluster.first-port".to_owned(),
             option: format!("--port {port}"),
         }));
-        // Clients compare dates with their own clock.
+        // Start at the current time, because clients compare timestamps with their own clock.
         file.start.get_or_insert_with(|| Located::new(Timestamp::now().to_string()));
         let network = file.network.get_or_insert_with(NetworkTable::default);
         network.latency.get_or_insert_with(|| Located::new(LATENCY.to_owned()));
@@ -79,11 +81,11 @@ impl ScenarioOrigin {
         Ok(ScenarioOrigin { name, bytes, overrides, options, file })
     }
 
-    /// Returns the scenario with the first node of `[cluster]` on this port.
+    /// Returns a copy of the scenario in which the ports of `[cluster]` start at `port`.
     pub(super) fn at_port(&self, port: u16) -> CliResult<ScenarioFile> {
         let mut file = self.file.clone();
         let cluster = file.cluster.as_mut().map(|cluster| &mut cluster.value);
-        // A value that was read from the file has a location, even if it is 0.
+        // An empty span means that `masters` was not set in the file.
         let Some(cluster) = cluster.filter(|cluster| !cluster.masters.span.is_empty()) else {
             let message = format!(
                 "`--port` cannot be combined with {}, which names the ports of its nodes",
@@ -95,24 +97,24 @@ impl ScenarioOrigin {
         Ok(file)
     }
 
-    /// Reports errors in the generated text at their origin.
+    /// Converts errors in the generated TOML so that they point to the original file or option.
     pub(super) fn error(&self, generated: &Rejected) -> CliError {
-        without_usual(self.relocated(generated))
+        hide_default_source(self.relocated(generated))
     }
 
-    /// Reports a scenario that is valid without `--port`, and invalid with it.
+    /// Builds the error for a scenario that is only invalid because of `--port`.
     pub(super) fn port_error(&self, generated: &Rejected) -> CliError {
         let mut rejected = self.relocated(generated);
         rejected.diagnostics.truncate(1);
         for first in &mut rejected.diagnostics {
-            if rejected.source.piece(first.span.start).start == 0 && self.name != USUAL_NAME {
+            if rejected.source.piece(first.span.start).start == 0 && self.name != DEFAULT_NAME {
                 first.label = format!("with `--port`: {}", first.message);
                 first.message =
                     "`--port` cannot be combined with a scenario that names ports".into();
                 first.hint = Some(PORT_HINT.to_owned());
             }
         }
-        without_usual(rejected)
+        hide_default_source(rejected)
     }
 
     fn relocated(&self, generated: &Rejected) -> Box<Rejected> {
@@ -120,10 +122,10 @@ impl ScenarioOrigin {
     }
 }
 
-/// Removes references to the text of the built-in scenario, which the user has never seen.
-fn without_usual(mut rejected: Box<Rejected>) -> CliError {
+/// Strips source locations that point into the default scenario, since the user did not write it.
+fn hide_default_source(mut rejected: Box<Rejected>) -> CliError {
     let Rejected { source, diagnostics } = &mut *rejected;
-    let is_built_in = |at: usize| source.piece(at).name == USUAL_NAME;
+    let is_built_in = |at: usize| source.piece(at).name == DEFAULT_NAME;
     if let Some(error) = diagnostics.iter().find(|error| is_built_in(error.span.start)) {
         let message = format!("{}: {}", error.message, error.label);
         return CliError::Usage(message, error.hint.clone().unwrap_or_default());

@@ -1,4 +1,5 @@
-//! Handles signals and the command after `--` on a thread of their own, so neither depends on the server's loop.
+//! Handles signals and supervises the command after `--`. This runs on its own thread, so that it
+//! keeps working while the server's loop is busy.
 
 use std::process::Command;
 use std::sync::Arc;
@@ -10,13 +11,14 @@ use rustix::process::Signal as RawSignal;
 use signal_hook::flag;
 
 use crate::cli::progress::Stopwatch;
-use crate::cli::signal::{PATIENCE, Signal};
+use crate::cli::signal::{GRACE_PERIOD, Signal};
 use crate::live::ServeControl;
 use sim_tools::real::RealError;
 use sim_tools::real::child::{SupervisedCommand, is_ignored};
 
 const TICK: Duration = Duration::from_millis(10);
-/// Signals within this time count as one: `timeout` signals both its child and its process group.
+/// Signals that arrive within this interval are treated as one signal, because `timeout` signals
+/// both its child and its process group.
 const REPEAT: Duration = Duration::from_millis(500);
 
 /// The handle of the supervising thread.
@@ -27,13 +29,13 @@ pub(super) struct Supervisor {
 
 #[derive(Default)]
 struct SupervisorFlags {
-    /// Set by the thread: a signal has arrived, and a running wait is to be cancelled.
+    /// Set by the supervisor when a signal arrives, to cancel a running wait.
     cancels_wait: AtomicBool,
-    /// Set by the thread: the server is to stop.
+    /// Set by the supervisor to stop the server.
     stops: AtomicBool,
-    /// Set by the server: it has stopped.
+    /// Set by the server once it has stopped.
     has_stopped: AtomicBool,
-    /// Set by the server: the session is saved.
+    /// Set by the server once the session is saved.
     is_saved: AtomicBool,
 }
 
@@ -46,7 +48,8 @@ impl Supervisor {
         let (pending, suspends) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicBool::new(false)));
         let hang_up = (is_ignored(RawSignal::HUP) == Some(false)).then_some(RawSignal::HUP);
         for signal in [RawSignal::INT, RawSignal::TERM].into_iter().chain(hang_up) {
-            // Without a handler the signal kills this process, and the group's guard kills the command.
+            // If registration fails, the signal kills this process, and the process group guard
+            // then kills the command.
             let _ =
                 flag::register_usize(signal.as_raw(), pending.clone(), signal.as_raw() as usize);
         }
@@ -61,7 +64,7 @@ impl Supervisor {
         Ok(Supervisor { flags, thread: thread::spawn(move || supervision.run()) })
     }
 
-    /// Returns the instruction for the server's loop.
+    /// Returns whether the server's loop should continue, cancel a wait or stop.
     pub(super) fn control(&self) -> ServeControl {
         if self.flags.stops.load(Ordering::Relaxed) {
             ServeControl::Stop
@@ -72,21 +75,21 @@ impl Supervisor {
         }
     }
 
-    /// Ends the command if it still runs, while `save` executes. Returns the result of `save`, and the exit code of the
-    /// signal or the command that has ended the session.
+    /// Terminates the command if it is still running, and calls `save` in the meantime. Returns the
+    /// result of `save` and the session's exit code, which comes from the signal or the command.
     pub(super) fn finish<T>(self, save: impl FnOnce() -> T) -> (T, Option<u8>) {
         self.flags.has_stopped.store(true, Ordering::Relaxed);
         let saved = save();
         self.flags.is_saved.store(true, Ordering::Relaxed);
         self.thread.thread().unpark();
-        // A panic is our own bug, and is shown by the thread.
+        // If the thread panicked, it has already printed the message.
         (saved, self.thread.join().unwrap_or(Some(1)))
     }
 }
 
 struct Supervision {
     flags: Arc<SupervisorFlags>,
-    /// The number of the signal that has arrived since the last tick, or 0.
+    /// The number of the signal received since the last tick, or 0.
     pending: Arc<AtomicUsize>,
     suspends: Arc<AtomicBool>,
     command: Option<SupervisedCommand>,
@@ -119,7 +122,8 @@ impl Supervision {
                 }
                 if let Some(code) = command.poll() {
                     self.command = None;
-                    // After SIM SHUTDOWN, its exit code only reflects the SIGTERM.
+                    // After SIM SHUTDOWN, ignore the command's exit code, because the command was
+                    // terminated by our own SIGTERM.
                     exit_code = Some(code).filter(|_| !has_stopped);
                     self.flags.stops.store(true, Ordering::Relaxed);
                 }
@@ -127,9 +131,10 @@ impl Supervision {
             if let (None, Some((signal, _))) = (&self.command, &first) {
                 self.flags.stops.store(true, Ordering::Relaxed);
                 exit_code = Some(signal.exit_code());
-                // SIM RESET and a single long command cannot be interrupted.
+                // The server cannot be interrupted during SIM RESET or a long-running command, so
+                // exit once the grace period has expired.
                 if !has_stopped
-                    && stopping.get_or_insert_with(Stopwatch::start).elapsed() > PATIENCE
+                    && stopping.get_or_insert_with(Stopwatch::start).elapsed() > GRACE_PERIOD
                 {
                     signal.give_up();
                 }

@@ -1,4 +1,4 @@
-//! One scenario under test: loads it, runs it, and compares or updates its snapshot.
+//! A single test case. Loads and runs a scenario, then compares or updates its snapshot.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -30,39 +30,40 @@ pub(super) struct TestCase {
     name: String,
     snapshot: SnapshotPath,
     mode: TestMode,
-    /// The outcome instead, if it is known without running the scenario.
+    /// The loaded test case, or an early outcome if there is no need to run it.
     ready: Result<ReadyCase, CaseOutcome>,
 }
 
 struct ReadyCase {
     plan: Plan,
     stored: Option<StoredSnapshot>,
-    /// Present with `--update`.
+    /// The snapshot file to write. Only set with `--update`.
     output: Option<OutputFile>,
 }
 
 #[derive(Debug, Clone)]
 pub(super) enum CaseOutcome {
     Passed,
-    /// `--update` wrote the first snapshot.
+    /// `--update` created the snapshot.
     Created,
     /// `--update` replaced the snapshot.
     Updated,
-    /// Skipped, for this reason.
+    /// The scenario was skipped for the given reason.
     Ignored(String),
-    /// There is no snapshot for this text.
+    /// No snapshot exists. Holds the actual output.
     Missing(String),
     Mismatch {
         stored: String,
         actual: String,
     },
-    /// The run ended with another exit code than the scenario declares. `error` is rendered.
+    /// The exit code differs from the one that the scenario declares. `error` is the rendered
+    /// diagnostic.
     WrongExit {
         expected: u8,
         actual: ExitStatus,
         error: Option<String>,
     },
-    /// The scenario or a file could not be used. The error is rendered.
+    /// The scenario or its snapshot could not be loaded. Holds the rendered error.
     Invalid(String),
 }
 
@@ -89,10 +90,10 @@ impl CaseResult {
             CaseOutcome::Passed
             | CaseOutcome::Created
             | CaseOutcome::Updated
-            | CaseOutcome::Ignored(_) => ExitStatus::Fine,
+            | CaseOutcome::Ignored(_) => ExitStatus::Success,
             CaseOutcome::Missing(_)
             | CaseOutcome::Mismatch { .. }
-            | CaseOutcome::WrongExit { actual: ExitStatus::Fine, .. } => ExitStatus::Unexpected,
+            | CaseOutcome::WrongExit { actual: ExitStatus::Success, .. } => ExitStatus::Failure,
             CaseOutcome::WrongExit { actual, .. } => actual,
             CaseOutcome::Invalid(_) => ExitStatus::Invalid,
         }
@@ -147,12 +148,13 @@ impl TestCase {
             text: snap_file::normalise(&text),
         };
         let is_same = stored.as_ref().is_some_and(|stored| stored.text == new.text);
-        // The header is not compared, but `--update` corrects it after a rename.
+        // The header is ignored in the comparison, but `--update` still rewrites it if the scenario
+        // was renamed.
         if let Some(output) = output.as_ref().filter(|_| stored.as_ref() != Some(&new)) {
             snap_file::write(output, &new)?;
         }
         if !is_same && !self.mode.update && self.mode.writes_pending {
-            // In a read-only checkout the mismatch is still the error to report.
+            // Ignore write errors, so that the mismatch is still reported in a read-only checkout.
             let pending = snap_file::prepare(&snap_file::pending(&self.snapshot.file));
             let _ = pending.and_then(|pending| snap_file::write(&pending, &new));
         }
@@ -191,7 +193,7 @@ impl ReadyCase {
     }
 }
 
-/// Returns true if `scenario` exists and maps to this snapshot.
+/// Returns true if `scenario` exists and this is its snapshot.
 fn is_owner(scenario: &Path, snapshot: &SnapshotPath, mode: TestMode) -> bool {
     scenario.is_file() && SnapshotPath::of(scenario, mode.version).file == snapshot.file
 }

@@ -60,11 +60,15 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
     printer.finish()?;
 
     let statuses: Vec<ExitStatus> = results.iter().map(CaseResult::status).collect();
-    let by_severity = [ExitStatus::Invalid, ExitStatus::Unexpected, ExitStatus::Unfinished];
-    Ok(by_severity.into_iter().find(|status| statuses.contains(status)).unwrap_or(ExitStatus::Fine))
+    let by_severity = [ExitStatus::Invalid, ExitStatus::Failure, ExitStatus::Timeout];
+    Ok(by_severity
+        .into_iter()
+        .find(|status| statuses.contains(status))
+        .unwrap_or(ExitStatus::Success))
 }
 
-/// Runs the cases in parallel. Reports each result in the order of the cases, so that the output does not depend on `--jobs`.
+/// Runs the test cases in parallel. Results are reported in the original order, so that the output
+/// does not depend on `--jobs`.
 fn run_in_order(
     cases: &[TestCase],
     pool: &rayon::ThreadPool,
@@ -75,7 +79,7 @@ fn run_in_order(
     pool.in_place_scope(|scope| {
         scope.spawn(move |_| {
             cases.iter().enumerate().par_bridge().for_each_with(sender, |sender, (index, case)| {
-                // The receiver lives until every sender is dropped.
+                // Sending cannot fail, because the receiver outlives all senders.
                 let _ = sender.send((index, case.run()));
             });
         });
@@ -91,7 +95,8 @@ fn run_in_order(
     results
 }
 
-/// Returns true if a mismatch leaves a `.snap.new` file for `cargo insta review`. Like insta, it does not in CI.
+/// Returns true if a mismatch should write a `.snap.new` file for `cargo insta review`. As in
+/// insta, this is disabled in CI.
 #[expect(clippy::disallowed_methods, reason = "the variables do not affect a run")]
 fn writes_pending() -> bool {
     match std::env::var("INSTA_UPDATE").as_deref() {

@@ -11,14 +11,15 @@ use crate::cli::error::ExitStatus;
 use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
 use crate::cli::test::diff;
 use crate::cli::test::discover::display_name;
-use sim_scenario::units::several;
+use sim_scenario::units::plural;
 use sim_scenario::visible::Visible;
 
 const GOOD: Style = AnsiColor::Green.on_default();
 const BAD: Style = AnsiColor::Red.on_default();
 const NOTICE: Style = AnsiColor::Yellow.on_default();
 
-/// Keeps the first write error instead of returning it, so that a closed pipe does not hide a failed test.
+/// Prints test results. It stores the first write error instead of returning it, so that a closed
+/// pipe cannot hide a failed test.
 pub(super) struct TestPrinter<'o> {
     out: &'o mut dyn Write,
     mode: TestMode,
@@ -38,7 +39,7 @@ impl<'o> TestPrinter<'o> {
 
     pub(super) fn start(&mut self, count: usize) {
         let version = self.mode.version.map_or(String::new(), |version| format!(" as {version}"));
-        self.print(format_args!("running {}{version}\n", several(count, "scenario")));
+        self.print(format_args!("running {}{version}\n", plural(count, "scenario")));
     }
 
     pub(super) fn line(&mut self, result: &CaseResult) {
@@ -79,8 +80,9 @@ impl<'o> TestPrinter<'o> {
         filtered_out: usize,
         elapsed: Duration,
     ) {
-        let count = |is_it: fn(&CaseResult) -> bool| results.iter().filter(|it| is_it(it)).count();
-        let failed = count(|it| it.status() != ExitStatus::Fine);
+        let count =
+            |predicate: fn(&CaseResult) -> bool| results.iter().filter(|it| predicate(it)).count();
+        let failed = count(|it| it.status() != ExitStatus::Success);
         let ignored = count(|it| matches!(it.outcome, CaseOutcome::Ignored(_)));
         let written = count(|it| matches!(it.outcome, CaseOutcome::Created | CaseOutcome::Updated));
         let passed = results.len() - failed - ignored;
@@ -104,13 +106,13 @@ impl<'o> TestPrinter<'o> {
 
 /// The explanation of a failed test.
 pub(super) struct TestFailure {
-    /// One line.
+    /// A one-line summary.
     pub(super) summary: String,
-    /// Whole lines, with colours.
+    /// The full explanation, with ANSI colours and a trailing newline.
     pub(super) details: String,
 }
 
-/// Returns `None` if the test did not fail.
+/// Describes why a test failed, or returns `None` if it did not.
 pub(super) fn failure(result: &CaseResult, mode: TestMode) -> Option<TestFailure> {
     let version = mode.version.map_or(String::new(), |version| format!(" --as {version}"));
     let update = format!("sim test {}{version} --update", Visible(&shell_word(&result.name)));

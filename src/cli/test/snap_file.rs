@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::cli::error::{CliError, CliResult, plain};
+use crate::cli::error::{CliError, CliResult, os_message};
 use crate::cli::output::{OutputFile, OutputKind};
 
 const SNAPSHOT_FILES: OutputKind = OutputKind {
@@ -15,9 +15,9 @@ const SNAPSHOT_FILES: OutputKind = OutputKind {
 /// The contents of a snapshot file.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct StoredSnapshot {
-    /// The file that produced it.
+    /// The path of the scenario that produced the snapshot.
     pub(super) source: String,
-    /// The text, normalised.
+    /// The normalised transcript.
     pub(super) text: String,
 }
 
@@ -25,13 +25,13 @@ fn has_header(text: &str) -> bool {
     text.lines().next() == Some("---")
 }
 
-/// Returns the text as it is stored and compared. Servers end lines with CRLF, and so do some checkouts. Editors strip
-/// trailing spaces, which a prompt has.
+/// Normalises line endings and trailing whitespace. Servers and some checkouts use CRLF, and
+/// editors strip the trailing space after a prompt.
 pub(super) fn normalise(text: &str) -> String {
     text.trim_end().lines().flat_map(|line| [line.trim_end(), "\n"]).collect()
 }
 
-/// Returns `None` if the file does not exist.
+/// Reads a snapshot, or returns `None` if the file does not exist.
 pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
     let invalid = |why: String| {
         let hint = "restore it, or delete it and run `sim test --update`".to_owned();
@@ -41,10 +41,10 @@ pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
         Ok(metadata) if metadata.is_file() => {}
         Ok(_) => return Err(invalid("not a regular file".to_owned())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(invalid(plain(&error))),
+        Err(error) => return Err(invalid(os_message(&error))),
     }
-    // insta would take any other text for its legacy format.
-    if !has_header(&fs::read_to_string(path).map_err(|error| invalid(plain(&error)))?) {
+    // insta would parse a file without a header as its legacy format.
+    if !has_header(&fs::read_to_string(path).map_err(|error| invalid(os_message(&error)))?) {
         return Err(invalid("the first line is not `---`".to_owned()));
     }
     let snapshot = insta::Snapshot::from_file(path).map_err(|error| invalid(error.to_string()))?;
@@ -76,11 +76,11 @@ pub(super) fn pending(path: &Path) -> PathBuf {
     path.with_extension("snap.new")
 }
 
-/// Removes a proposed change that is out of date, so that it cannot be accepted by mistake.
+/// Removes an outdated `.snap.new` file, so that it cannot be accepted by mistake.
 pub(super) fn discard_pending(path: &Path) {
     let pending = pending(path);
     if matches!(read(&pending), Ok(Some(_))) {
-        // The result of the test does not depend on it.
+        // Failing to remove it does not affect the test result.
         let _ = fs::remove_file(pending);
     }
 }
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn insta_reads_what_is_written() {
+    fn written_snapshots_round_trip_through_insta() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("new/a.snap");
         for source in ["scenarios/a.toml", "a: b #\"ü\".toml"] {

@@ -1,50 +1,54 @@
-//! The lanes of time: what each node believed and what clients got, from the beginning on.
+//! The lanes of `sim watch`, which show the state of each node and shard over time.
 
 use std::collections::BTreeMap;
 
 use anstyle::Style;
 
 use crate::cli::watch::line::{ELECTION, FAILURE, FAINT, OUTAGE, PLAIN, SUSPICION};
-use crate::cli::watch::pace::{Place, ShowingPace};
+use crate::cli::watch::pace::{PlaybackPace, PlaybackPosition};
 use sim_engine::network::NodeNo;
 use sim_runner::story::Story;
-use sim_runner::story::playback::{Doubt, Playback, ShardService};
+use sim_runner::story::playback::{PeerHealth, Playback, ShardService};
 use sim_runner::story::timeline::Shard;
 
-/// How a node is, the worst of it.
+/// The state shown for a node. Variants are ordered by increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Mood {
-    Well,
-    Doubts(Doubt),
-    /// It wants to take over.
-    Stands,
-    Gone,
+pub(super) enum LaneState {
+    Healthy,
+    Suspects(PeerHealth),
+    /// The node is a candidate in an election.
+    Candidate,
+    Down,
 }
 
-impl Mood {
-    pub(super) fn of(playback: &Playback<'_>, node: NodeNo) -> Mood {
-        if playback.gone(node).is_some() {
-            return Mood::Gone;
+impl LaneState {
+    pub(super) fn of(playback: &Playback<'_>, node: NodeNo) -> LaneState {
+        if playback.down_reason(node).is_some() {
+            return LaneState::Down;
         }
         if playback.candidacy(node).is_some() {
-            return Mood::Stands;
+            return LaneState::Candidate;
         }
-        playback.doubts(node).into_values().max().map_or(Mood::Well, Mood::Doubts)
+        playback
+            .unhealthy_peers(node)
+            .into_values()
+            .max()
+            .map_or(LaneState::Healthy, LaneState::Suspects)
     }
 
-    fn sign(self) -> (char, Style) {
+    fn symbol(self) -> (char, Style) {
         match self {
-            Mood::Well => ('─', PLAIN),
-            Mood::Doubts(Doubt::Silent) => ('·', PLAIN),
-            Mood::Doubts(Doubt::Suspected) => ('?', SUSPICION),
-            Mood::Doubts(Doubt::Failed) => ('✕', FAILURE),
-            Mood::Stands => ('▲', ELECTION),
-            Mood::Gone => (' ', PLAIN),
+            LaneState::Healthy => ('─', PLAIN),
+            LaneState::Suspects(PeerHealth::Silent) => ('·', PLAIN),
+            LaneState::Suspects(PeerHealth::Suspected) => ('?', SUSPICION),
+            LaneState::Suspects(PeerHealth::Failed) => ('✕', FAILURE),
+            LaneState::Candidate => ('▲', ELECTION),
+            LaneState::Down => (' ', PLAIN),
         }
     }
 }
 
-fn service_sign(service: ShardService) -> (char, Style) {
+fn service_symbol(service: ShardService) -> (char, Style) {
     match service {
         ShardService::Served => ('━', PLAIN),
         ShardService::Held => ('╍', PLAIN),
@@ -54,63 +58,63 @@ fn service_sign(service: ShardService) -> (char, Style) {
     }
 }
 
-/// What lanes show in so many columns.
+/// The state of every node and shard, sampled once per terminal column.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
     columns: usize,
-    end: Place,
-    nodes: BTreeMap<NodeNo, Vec<Mood>>,
+    end: PlaybackPosition,
+    nodes: BTreeMap<NodeNo, Vec<LaneState>>,
     shards: BTreeMap<NodeNo, Vec<ShardService>>,
 }
 
 impl Lanes {
-    /// The lanes of these shards.
+    /// Samples the given shards and their nodes.
     pub(super) fn of(
         story: &Story<'_>,
-        pace: &ShowingPace,
+        pace: &PlaybackPace,
         shards: &[&Shard],
         columns: usize,
     ) -> Lanes {
         let mut lanes = Lanes { columns, end: pace.end(), ..Lanes::default() };
         let mut playback = Playback::of(story);
         for column in 0..columns {
-            // How it was when the column was full.
-            let full = lanes.place(column + 1).saturating_sub(1);
+            // Sample the state at the end of the column.
+            let full = lanes.position(column + 1).saturating_sub(1);
             playback.go_to(pace.time(full));
             for shard in shards {
                 lanes.shards.entry(shard.master).or_default().push(playback.service(shard));
                 for &node in [&shard.master].into_iter().chain(&shard.replicas) {
-                    lanes.nodes.entry(node).or_default().push(Mood::of(&playback, node));
+                    lanes.nodes.entry(node).or_default().push(LaneState::of(&playback, node));
                 }
             }
         }
         lanes
     }
 
-    /// Where a column begins.
-    fn place(&self, column: usize) -> Place {
+    /// Returns the playback position at which a column starts.
+    fn position(&self, column: usize) -> PlaybackPosition {
         self.end * column as u64 / (self.columns as u64).max(1)
     }
 
-    /// The column in which a place is.
-    pub(super) fn column(&self, place: Place) -> usize {
-        let column = place * self.columns as u64 / self.end.max(1);
+    /// Returns the column that contains a playback position.
+    pub(super) fn column(&self, position: PlaybackPosition) -> usize {
+        let column = position * self.columns as u64 / self.end.max(1);
         usize::try_from(column).unwrap_or(0).min(self.columns.saturating_sub(1))
     }
 
-    /// The lane of some nodes, the worst of them: pieces of equal style. What comes later than `now` was seen before, and is
-    /// faint.
+    /// Renders a combined lane for `nodes`, showing the worst state in each column. `at` is
+    /// `[current column, furthest column played]`.
     pub(super) fn of_nodes(
         &self,
         nodes: &[NodeNo],
-        now: Mood,
+        now: LaneState,
         at: [usize; 2],
     ) -> Vec<(String, Style)> {
         let lanes = nodes.iter().filter_map(|node| self.nodes.get(node));
-        pieces(&worst(lanes), now, at, Mood::sign)
+        spans(&worst(lanes), now, at, LaneState::symbol)
     }
 
-    /// The lane of what clients of some shards get, the worst of it.
+    /// Returns the combined lane of `shards`, showing the worst availability in each column.
     pub(super) fn of_shards(
         &self,
         shards: &[&Shard],
@@ -118,11 +122,11 @@ impl Lanes {
         at: [usize; 2],
     ) -> Vec<(String, Style)> {
         let lanes = shards.iter().filter_map(|shard| self.shards.get(&shard.master));
-        pieces(&worst(lanes), now, at, service_sign)
+        spans(&worst(lanes), now, at, service_symbol)
     }
 }
 
-/// The greatest of each column.
+/// Returns the column-wise maximum of several lanes.
 fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec<T> {
     let mut worst: Vec<T> = Vec::new();
     for lane in lanes {
@@ -132,21 +136,22 @@ fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec
     worst
 }
 
-/// A lane up to the column that was seen last. In the column of now stands how it is now.
-fn pieces<T: Copy>(
+/// Renders the part of a lane that has been played so far. The current column shows the exact
+/// state, and the columns after it are dimmed.
+fn spans<T: Copy>(
     states: &[T],
-    is: T,
+    current: T,
     [now, seen]: [usize; 2],
-    sign: impl Fn(T) -> (char, Style),
+    symbol: impl Fn(T) -> (char, Style),
 ) -> Vec<(String, Style)> {
-    let mut pieces: Vec<(String, Style)> = Vec::new();
+    let mut spans: Vec<(String, Style)> = Vec::new();
     for (column, &state) in states.iter().enumerate().take(seen.max(now) + 1) {
-        let (letter, style) = sign(if column == now { is } else { state });
+        let (letter, style) = symbol(if column == now { current } else { state });
         let style = if column > now { FAINT } else { style };
-        match pieces.last_mut() {
+        match spans.last_mut() {
             Some((text, same)) if *same == style => text.push(letter),
-            _ => pieces.push((letter.to_string(), style)),
+            _ => spans.push((letter.to_string(), style)),
         }
     }
-    pieces
+    spans
 }

@@ -1,38 +1,39 @@
-//! A line of the picture: pieces of text in colours, and how many columns they take.
+//! Styled lines of text for `sim watch`, with their display width.
 
 use anstyle::{AnsiColor, Color, Style};
 use textwrap::core::display_width;
 
-/// A node suspects another one, or a master is one of those that do.
+/// The style for PFAIL.
 pub(super) const SUSPICION: Style = fill(AnsiColor::Black, AnsiColor::Yellow);
-/// A node has failed.
+/// The style for FAIL.
 pub(super) const FAILURE: Style = fill(AnsiColor::BrightWhite, AnsiColor::Red);
-/// A replica asks for votes.
+/// The style for a replica in an election.
 pub(super) const ELECTION: Style = fill(AnsiColor::BrightWhite, AnsiColor::Blue);
-/// Clients get nothing.
+/// The style for slots or nodes that are unavailable to clients.
 pub(super) const OUTAGE: Style = Style::new().invert();
 pub(super) const STRONG: Style = Style::new().bold();
 pub(super) const FAINT: Style = Style::new().dimmed();
 pub(super) const PLAIN: Style = Style::new();
 
-const fn fill(text: AnsiColor, ground: AnsiColor) -> Style {
-    Style::new().fg_color(Some(Color::Ansi(text))).bg_color(Some(Color::Ansi(ground)))
+/// Sets both colours, so that the text is readable on light and dark terminals.
+const fn fill(foreground: AnsiColor, background: AnsiColor) -> Style {
+    Style::new().fg_color(Some(Color::Ansi(foreground))).bg_color(Some(Color::Ansi(background)))
 }
 
-/// A line of the picture. Fills have both of their colours, so that they can be read on light and dark backgrounds.
+/// A line of styled text.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct PictureLine {
+pub(super) struct StyledLine {
     text: String,
     width: usize,
 }
 
-impl PictureLine {
-    pub(super) fn of(text: &str, style: Style) -> PictureLine {
-        PictureLine::default().with(text, style)
+impl StyledLine {
+    pub(super) fn of(text: &str, style: Style) -> StyledLine {
+        StyledLine::default().with(text, style)
     }
 
-    /// The same with more text at its end.
-    pub(super) fn with(mut self, text: &str, style: Style) -> PictureLine {
+    /// Appends text and returns the line.
+    pub(super) fn with(mut self, text: &str, style: Style) -> StyledLine {
         self.push(text, style);
         self
     }
@@ -49,7 +50,7 @@ impl PictureLine {
         self.width += display_width(text);
     }
 
-    /// Goes on at this column, or behind the text if that is longer.
+    /// Pads the line with spaces up to `column`, unless it is already longer.
     pub(super) fn fill_to(&mut self, column: usize) {
         let blanks = column.saturating_sub(self.width);
         self.push(&" ".repeat(blanks), PLAIN);
@@ -59,14 +60,14 @@ impl PictureLine {
         self.width
     }
 
-    /// The text with its colours.
+    /// Returns the text, including ANSI escape codes.
     pub(super) fn text(&self) -> &str {
         &self.text
     }
 }
 
-/// As much of a text as fits into so many columns.
-pub(super) fn cut(text: &str, columns: usize) -> String {
+/// Truncates text to `columns`, ending it with an ellipsis if anything was removed.
+pub(super) fn truncate(text: &str, columns: usize) -> String {
     if display_width(text) <= columns {
         return text.to_owned();
     }
@@ -86,8 +87,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn columns_are_counted_without_colours() {
-        let mut line = PictureLine::of("a", FAILURE).with("클", PLAIN);
+    fn width_ignores_escape_codes() {
+        let mut line = StyledLine::of("a", FAILURE).with("클", PLAIN);
         line.fill_to(5);
         line.push("b", PLAIN);
         assert_eq!(line.width(), 6);
@@ -95,8 +96,8 @@ mod tests {
     }
 
     #[test]
-    fn a_text_that_is_too_long_ends_with_a_sign() {
-        assert_eq!([cut("7000", 4), cut("10.0.0.1", 5)], ["7000", "10.0…"]);
-        assert_eq!([cut("클러스터", 5), cut("7000", 0)], ["클러…", ""]);
+    fn long_text_is_truncated_with_an_ellipsis() {
+        assert_eq!([truncate("7000", 4), truncate("10.0.0.1", 5)], ["7000", "10.0…"]);
+        assert_eq!([truncate("클러스터", 5), truncate("7000", 0)], ["클러…", ""]);
     }
 }

@@ -1,104 +1,108 @@
-//! What keys and passing time do to the picture: the same keys as on the page of `sim page`.
+//! Playback state and key bindings for `sim watch`. The keys match those of `sim page`.
 
 use std::time::Duration;
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
-use crate::cli::watch::pace::Place;
-use crate::cli::watch::picture::{ShownPlace, WatchedRun};
+use crate::cli::watch::frame::{Viewport, WatchedRun};
+use crate::cli::watch::pace::PlaybackPosition;
 
-/// How fast it can play, in percent of the usual speed.
+/// The available playback speeds, in percent.
 const SPEEDS: [u64; 8] = [10, 25, 50, 100, 200, 400, 1_000, 3_000];
-const USUAL: usize = 3;
+const NORMAL_SPEED: usize = 3;
 
-/// Plays a run.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Player {
-    pub(super) shown: ShownPlace,
+    pub(super) viewport: Viewport,
     pub(super) is_playing: bool,
-    /// The place of the speed in the list.
+    /// An index into `SPEEDS`.
     speed: usize,
-    /// Time that has passed and was too short to show anything, in a hundredth of a millisecond.
-    rest: u64,
+    /// Playback time carried over from the last frame, in hundredths of a millisecond.
+    remainder: u64,
 }
 
 impl Player {
-    /// Plays from the beginning.
+    /// Creates a player that starts playing from the beginning.
     pub(super) fn new() -> Player {
-        Player { shown: ShownPlace::default(), is_playing: true, speed: USUAL, rest: 0 }
+        Player {
+            viewport: Viewport::default(),
+            is_playing: true,
+            speed: NORMAL_SPEED,
+            remainder: 0,
+        }
     }
 
-    /// Lets time pass.
-    pub(super) fn pass(&mut self, run: &WatchedRun<'_>, time: Duration) {
+    /// Advances playback by the given amount of wall-clock time.
+    pub(super) fn advance(&mut self, run: &WatchedRun<'_>, time: Duration) {
         if !self.is_playing {
             return;
         }
         let millis = u64::try_from(time.as_micros() / 10).unwrap_or(u64::MAX);
-        let passed = self.rest + millis.saturating_mul(SPEEDS[self.speed]) / 100;
-        self.rest = passed % 100;
-        self.show(self.shown.place + passed / 100);
-        if self.shown.place >= run.pace.end() {
+        let passed = self.remainder + millis.saturating_mul(SPEEDS[self.speed]) / 100;
+        self.remainder = passed % 100;
+        self.show(self.viewport.position + passed / 100);
+        if self.viewport.position >= run.pace.end() {
             self.show(run.pace.end());
             self.is_playing = false;
         }
     }
 
-    fn show(&mut self, place: Place) {
-        self.shown.place = place;
-        self.shown.seen = self.shown.seen.max(place);
+    fn show(&mut self, position: PlaybackPosition) {
+        self.viewport.position = position;
+        self.viewport.seen = self.viewport.seen.max(position);
     }
 
-    /// Goes to a place because the user wants to see it.
-    fn go(&mut self, place: Place) {
+    /// Pauses playback and seeks to a position.
+    fn seek(&mut self, position: PlaybackPosition) {
         self.is_playing = false;
-        self.rest = 0;
-        self.show(place);
+        self.remainder = 0;
+        self.show(position);
     }
 
-    /// Does what a key asks for. Returns false if it asks for the end.
+    /// Handles a key press. Returns false if the user quit.
     pub(super) fn press(&mut self, run: &WatchedRun<'_>, key: KeyEvent) -> bool {
-        let place = self.shown.place;
+        let place = self.viewport.position;
         let end = run.pace.end();
         let has_name = |&at: &usize| run.moments[at].name.is_some();
         let all = 0..run.moments.len();
-        let behind = |at: &usize| run.pace.place_of(*at) > place;
-        let before = |at: &usize| run.pace.place_of(*at) < place;
+        let behind = |at: &usize| run.pace.position_of(*at) > place;
+        let before = |at: &usize| run.pace.position_of(*at) < place;
         let to = |moment: Option<usize>, otherwise| {
-            moment.map_or(otherwise, |moment| run.pace.place_of(moment))
+            moment.map_or(otherwise, |moment| run.pace.position_of(moment))
         };
         let is_with_control = key.modifiers.contains(KeyModifiers::CONTROL);
         match key.code {
             KeyCode::Char('c' | 'd') if is_with_control => return false,
             KeyCode::Char('q') | KeyCode::Esc => return false,
-            KeyCode::Right => self.go(to(all.clone().find(behind), end)),
-            KeyCode::Left => self.go(to(all.clone().rfind(before), 0)),
+            KeyCode::Right => self.seek(to(all.clone().find(behind), end)),
+            KeyCode::Left => self.seek(to(all.clone().rfind(before), 0)),
             KeyCode::PageDown => {
-                self.go(to(all.clone().filter(has_name).find(behind), end));
+                self.seek(to(all.clone().filter(has_name).find(behind), end));
             }
-            KeyCode::PageUp => self.go(to(all.clone().filter(has_name).rfind(before), 0)),
-            KeyCode::Home => self.go(0),
-            KeyCode::End => self.go(end),
+            KeyCode::PageUp => self.seek(to(all.clone().filter(has_name).rfind(before), 0)),
+            KeyCode::Home => self.seek(0),
+            KeyCode::End => self.seek(end),
             KeyCode::Char(' ') => {
                 if place >= end {
-                    self.go(0);
+                    self.seek(0);
                 }
                 self.is_playing = !self.is_playing;
             }
             KeyCode::Char('+' | '=') => self.speed = (self.speed + 1).min(SPEEDS.len() - 1),
             KeyCode::Char('-') => self.speed = self.speed.saturating_sub(1),
-            KeyCode::Down => self.shown.above = (self.shown.above + 1).min(run.members()),
-            KeyCode::Up => self.shown.above = self.shown.above.saturating_sub(1),
+            KeyCode::Down => self.viewport.scroll = (self.viewport.scroll + 1).min(run.members()),
+            KeyCode::Up => self.viewport.scroll = self.viewport.scroll.saturating_sub(1),
             _ => {}
         }
         true
     }
 
-    /// How it plays, and the keys.
+    /// Returns the status line: the playback state, the speed and the key bindings.
     pub(super) fn help(&self) -> String {
         let (sign, space) = if self.is_playing { ("▶", "stop") } else { ("■", "play") };
         let speed = SPEEDS[self.speed] as f64 / 100.0;
         format!(
-            "{sign} {speed}x  → ← step  space {space}  PgDn PgUp named moment  Home End  + - speed  q quit"
+            "{sign} {speed}x  → ← step  space {space}  PgDn PgUp milestone  Home End  + - speed  q quit"
         )
     }
 }

@@ -1,4 +1,4 @@
-//! The whole terminal for a picture, and the terminal as it was before when that is over, also after an error.
+//! Switches the terminal to full-screen mode, and restores it on exit or panic.
 
 use std::io::{self, Write};
 use std::panic;
@@ -12,21 +12,22 @@ use crossterm::terminal::{
 };
 use crossterm::{execute, queue};
 
-use crate::cli::watch::line::PictureLine;
+use crate::cli::watch::line::StyledLine;
 
-/// The terminal while a picture has it. When this is dropped, the terminal is as it was.
+/// A guard for full-screen mode that restores the terminal when dropped.
 pub(super) struct Screen {
     has_colors: bool,
 }
 
 impl Screen {
-    /// Takes the terminal.
-    pub(super) fn take(has_colors: bool) -> io::Result<Screen> {
-        // A bug is reported where it can be read. The program ends then without dropping anything.
+    /// Enters raw mode and the alternate screen.
+    pub(super) fn enter(has_colors: bool) -> io::Result<Screen> {
+        // A panic exits without running destructors, so restore the terminal in the panic hook.
+        // Otherwise the panic message would be printed to the alternate screen and lost.
         let report: Arc<dyn Fn(&panic::PanicHookInfo<'_>) + Send + Sync> =
             panic::take_hook().into();
         panic::set_hook(Box::new(move |bug| {
-            give_back();
+            restore_terminal();
             report(bug);
         }));
         enable_raw_mode()?;
@@ -35,8 +36,8 @@ impl Screen {
         Ok(screen)
     }
 
-    /// Shows these lines and nothing else.
-    pub(super) fn show(&self, lines: &[PictureLine], columns: usize) -> io::Result<()> {
+    /// Replaces the contents of the screen with `lines`.
+    pub(super) fn show(&self, lines: &[StyledLine], columns: usize) -> io::Result<()> {
         let mut out = io::stdout().lock();
         queue!(out, BeginSynchronizedUpdate)?;
         for (line, row) in lines.iter().zip(0..) {
@@ -45,7 +46,8 @@ impl Screen {
                 true => write!(out, "{}", line.text())?,
                 false => write!(out, "{}", anstream::adapter::strip_str(line.text()))?,
             }
-            // Behind a line that is full, the cursor stands on its last letter.
+            // Do not clear after a full line. The cursor stays on the last character, so clearing
+            // would erase it.
             if line.width() < columns {
                 queue!(out, Clear(ClearType::UntilNewLine))?;
                 if usize::from(row) + 1 == lines.len() {
@@ -60,12 +62,12 @@ impl Screen {
 
 impl Drop for Screen {
     fn drop(&mut self) {
-        give_back();
+        restore_terminal();
     }
 }
 
-/// Makes the terminal what it was. Where it is gone, there is nothing to give back.
-fn give_back() {
+/// Restores the terminal. Errors are ignored, since they mean that the terminal is gone.
+fn restore_terminal() {
     let _ = execute!(io::stdout(), Show, EnableLineWrap, LeaveAlternateScreen);
     let _ = disable_raw_mode();
 }

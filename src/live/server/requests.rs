@@ -8,23 +8,24 @@ use std::time::Duration;
 use mio::{Events, Token};
 
 use crate::live::control::ControlCommand;
-use crate::live::server::answers::{jumps, step_reply};
+use crate::live::server::commands::{fast_forwards, step_reply};
 use crate::live::server::{LiveCluster, ServeControl, ServerError};
 use sim_store::resp::Reply;
 
-/// A step runs undisturbed for this long. Most steps end sooner, and so appear atomic to clients.
+/// How long a step runs before sockets are polled. Most steps finish sooner, so they appear atomic
+/// to clients.
 const FIRST_SLICE: Duration = Duration::from_millis(20);
-/// After that, the sockets are served at this interval.
+/// The polling interval once a step has exceeded [`FIRST_SLICE`].
 const SLICE: Duration = Duration::from_millis(2);
-/// A wait is cancelled for a disconnected client only after this time: `nc` half-closes its connection and still
-/// expects the reply.
+/// How long to wait before cancelling a `wait` step whose client has disconnected. The delay is
+/// needed because `nc` half-closes its connection but still expects a reply.
 const ABANDONED_AFTER: Duration = Duration::from_secs(1);
-/// A request waits this long for the step of another connection, and then gets BUSY.
+/// How long a request waits for another connection's step before it fails with BUSY.
 const BUSY_AFTER: Duration = Duration::from_secs(2);
-/// The most replays that run at a time. Each has a thread.
+/// The maximum number of concurrent replays, each of which has its own thread.
 const REPLAYS_MAX: usize = 4;
 
-const BUSY: &str = "BUSY a step of another connection is still running; SIM RESET interrupts it";
+const BUSY: &str = "BUSY another connection's step is still running; SIM RESET interrupts it";
 
 /// A request on the control port.
 #[derive(Debug)]
@@ -36,16 +37,16 @@ pub(super) enum ControlRequest {
     Malformed(Reply),
 }
 
-/// The requests that have no reply yet.
+/// The control-port requests that have not been answered yet.
 #[derive(Debug, Default)]
 pub(super) struct ControlQueue {
     /// The requests in order of arrival, each with the time at which it began to wait.
     waiting: VecDeque<(Token, Duration, ControlRequest)>,
-    /// The step that starts after this turn of the loop.
+    /// The step to start after the current iteration of the event loop.
     next_step: Option<(Token, String)>,
-    /// The connection of the running step.
+    /// The connection whose step is running.
     running: Option<Token>,
-    /// The connection whose RESET interrupts the running step.
+    /// The connection that sent RESET while a step was running.
     resetting: Option<Token>,
     /// The threads that replay the session for WHY, TIMELINE and LOG.
     pub(super) replays: Vec<(Token, JoinHandle<Reply>)>,
@@ -60,7 +61,8 @@ impl ControlQueue {
         self.next_step.is_some()
     }
 
-    /// Returns true if later requests of a connection must wait, so that its replies stay in order.
+    /// Returns true if the connection has a request in progress. Its later requests must then wait,
+    /// so that replies stay in order.
     fn is_awaited_by(&self, token: Token) -> bool {
         [self.running, self.resetting].contains(&Some(token))
             || self.next_step.as_ref().is_some_and(|(requester, _)| *requester == token)
@@ -69,7 +71,7 @@ impl ControlQueue {
 }
 
 impl LiveCluster<'_> {
-    /// Answers every request that need not wait, and selects the next step.
+    /// Replies to every request that is not blocked, and picks the next step to run.
     pub(super) fn dispatch(&mut self) -> Result<(), ServerError> {
         let replays = self.queue.replays.extract_if(.., |(_, thread)| thread.is_finished());
         for (token, thread) in replays.collect::<Vec<_>>() {
@@ -102,11 +104,11 @@ impl LiveCluster<'_> {
                     }
                 }
                 ControlRequest::Command(ControlCommand::Step(line))
-                    if self.peers.is_empty() || !jumps(&line) =>
+                    if self.peers.is_empty() || !fast_forwards(&line) =>
                 {
                     self.queue.next_step = Some((token, line));
                 }
-                ControlRequest::Command(command) => self.obey(token, command)?,
+                ControlRequest::Command(command) => self.execute(token, command)?,
             }
         }
         Ok(())
@@ -126,7 +128,7 @@ impl LiveCluster<'_> {
         }
     }
 
-    /// Runs the steps that are due, until the other clients need a turn.
+    /// Runs queued steps until it is time to poll the sockets again.
     pub(super) fn run_steps(
         &mut self,
         events: &mut Events,
@@ -138,12 +140,12 @@ impl LiveCluster<'_> {
             && let Some((token, line)) = self.queue.next_step.take()
         {
             let reply = self.run_step(token, &line, events, control)?;
-            self.hear();
-            // A node that was started has to listen when the reply arrives.
+            self.deliver_client_events();
+            // A restarted node must be listening by the time the reply arrives.
             self.set_ports()?;
             self.reply(token, reply);
             if let Some(token) = self.queue.resetting.take() {
-                self.obey(token, ControlCommand::Reset)?;
+                self.execute(token, ControlCommand::Reset)?;
             }
             self.dispatch()?;
         }
@@ -172,11 +174,11 @@ impl LiveCluster<'_> {
             turn = self.turn(events, Duration::ZERO).and_then(|()| self.write_all());
             self.session.swap_stage(stage);
             next_turn = self.launched.elapsed() + SLICE;
-            let order = control();
-            self.is_over |= order == ServeControl::Stop;
+            let instruction = control();
+            self.is_over |= instruction == ServeControl::Stop;
             let is_abandoned = next_turn >= started + ABANDONED_AFTER && self.has_left(token);
             let is_cancelled =
-                is_cancellable && (is_abandoned || order == ServeControl::CancelWait);
+                is_cancellable && (is_abandoned || instruction == ServeControl::CancelWait);
             match turn.is_err() || self.is_over || self.queue.resetting.is_some() || is_cancelled {
                 true => ControlFlow::Break(()),
                 false => ControlFlow::Continue(()),
@@ -189,6 +191,8 @@ impl LiveCluster<'_> {
     }
 
     fn has_left(&self, token: Token) -> bool {
-        self.connections.get(&token).is_none_or(|(_, client)| client.has_ended || client.hangs_up)
+        self.connections
+            .get(&token)
+            .is_none_or(|(_, client)| client.has_ended || client.has_hung_up)
     }
 }

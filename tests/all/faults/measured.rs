@@ -1,26 +1,27 @@
-//! Facts that were measured on real clusters and have to come out by themselves.
+//! Tests for emergent behaviour: effects that were measured on real clusters but are not modelled
+//! explicitly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use redis_cluster_sim::runner::record::Ending;
 
-use super::{CLUSTER, goes_well, run};
+use super::{CLUSTER, assert_passes, run};
 use crate::common;
 
-/// A time of day in milliseconds.
+/// Parses `HH:MM:SS.mmm` into milliseconds since midnight.
 fn millis(time: &str) -> u64 {
     let mut parts = time.split([':', '.']).map(|part| part.parse::<u64>().unwrap());
     let mut next = || parts.next().unwrap();
     ((next() * 60 + next()) * 60 + next()) * 1_000 + next()
 }
 
-/// When a step was done.
-fn done(printed: &str, step: &str) -> u64 {
+/// Returns the time of a step in the transcript, in milliseconds since midnight.
+fn step_time(printed: &str, step: &str) -> u64 {
     let is_it = |line: &&str| line.split(' ').skip(2).collect::<Vec<_>>().join(" ") == step;
     millis(printed.lines().find(is_it).unwrap().split(' ').nth(1).unwrap())
 }
 
-/// Log lines: the process id of the node, the time (in milliseconds of the day), and the text.
+/// Returns the PID, time (milliseconds since midnight) and message of each log line.
 fn lines(printed: &str) -> Vec<(String, u64, String)> {
     let parse = |line: &str| {
         let (pid, _, date, text) = common::log_line(line)?;
@@ -29,14 +30,15 @@ fn lines(printed: &str) -> Vec<(String, u64, String)> {
     printed.lines().filter_map(parse).collect()
 }
 
-/// When a line with this text was written first after some time.
+/// Returns the time of the first line at or after `since` that contains `text`.
 fn first(lines: &[(String, u64, String)], since: u64, text: &str) -> Option<u64> {
     lines.iter().find(|(_, at, line)| *at >= since && line.contains(text)).map(|(_, at, _)| *at)
 }
 
 #[test]
-fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
-    // Others learn that 7001's bus is at a port where no process listens. It still talks to them.
+fn peer_with_inbound_traffic_is_never_pfail_6_1() {
+    // 7001 announces a bus port that nothing listens on. Its peers cannot connect to it, but still
+    // receive its packets.
     let unreachable = "send on 7001 config set cluster-announce-bus-port 17999";
     for seed in 0..20 {
         let head = format!("seed = {seed}\n{}", *CLUSTER);
@@ -49,16 +51,16 @@ fn a_peer_that_can_reach_me_is_never_pfail_6_1() {
             assert!(failure.starts_with("timed out after 30s"), "seed {seed}: {failure}");
         }
         let fail = "wait until 7000 sees 7001 fail within 10s";
-        goes_well(&head, &[unreachable, "wait 10s", "kill 7001", fail]);
+        assert_passes(&head, &[unreachable, "wait 10s", "kill 7001", fail]);
     }
 }
 
 #[test]
-fn a_restarted_master_with_slots_says_ok_after_2_s_6_6() {
+fn restarted_master_with_slots_is_ok_after_2s_6_6() {
     for seed in 0..100 {
         let head = format!("seed = {seed}\n{}", CLUSTER.replace("= 2000", "= 15000"));
         let steps = ["stop 7000", "log 7000", "start 7000", "wait until 7000 state ok", "log 7000"];
-        let lines = lines(&goes_well(&head, &steps));
+        let lines = lines(&assert_passes(&head, &steps));
         let mut starts = lines.iter().filter(|(_, _, text)| text.contains("Redis is starting"));
         let began = starts.next_back().unwrap().1;
         let took = first(&lines, began, "Cluster state changed: ok").unwrap() - began;
@@ -66,30 +68,30 @@ fn a_restarted_master_with_slots_says_ok_after_2_s_6_6() {
     }
 }
 
-/// One time that a node said `fail` once more after a heal.
+/// A temporary return to `cluster_state:fail` after a partition has healed.
 #[derive(Debug)]
 struct Flip {
-    /// Whether the node is the one that had been cut off.
+    /// True if this is the node that was partitioned.
     healed: bool,
     pid: String,
-    /// How long after the heal it began.
+    /// The start time, relative to the end of the partition.
     after_ms: u64,
     lasted_ms: u64,
 }
 
-/// Cuts a node off for about 19 s, with a timeout of 3 s. Gives what nodes said of the cluster's state
-/// in the 40 s after the heal, once the cut-off node had said `ok`.
-fn flips_after_a_heal(network: &str, seed: u64, node: &str, behind_heal: &[&str]) -> Vec<Flip> {
+/// Partitions a node for 19 s with a 3 s node timeout, then runs `after_heal` and waits 40 s.
+/// Returns every `cluster_state:fail` period that began after the partition healed.
+fn flips_after_a_heal(network: &str, seed: u64, node: &str, after_heal: &[&str]) -> Vec<Flip> {
     let head = format!("seed = {seed}\n{network}\n{}", CLUSTER.replace("= 2000", "= 3000"));
     let others: Vec<String> =
         (7000..7006).map(|port| port.to_string()).filter(|port| port != node).collect();
     let cut = format!("partition {node} | rest");
     let (of_node, of_others) = (format!("log {node}"), format!("log {}", others.join(" ")));
     let mut steps = vec!["wait 3s..4s", &cut, "wait 19s", &of_others, "heal"];
-    steps.extend(behind_heal);
+    steps.extend(after_heal);
     steps.extend(["wait 40s", &of_node, "note others", &of_others]);
-    let printed = goes_well(&head, &steps);
-    let heal = done(&printed, "heal");
+    let printed = assert_passes(&head, &steps);
+    let heal = step_time(&printed, "heal");
     let (of_node, of_others) = printed.split_once("# others").unwrap();
     let mut flips = Vec::new();
     for (healed, log) in [(true, of_node), (false, of_others)] {
@@ -104,15 +106,16 @@ fn flips_after_a_heal(network: &str, seed: u64, node: &str, behind_heal: &[&str]
                 flips.push(Flip { healed, pid, after_ms, lasted_ms });
             }
         }
-        assert!(failed.is_empty(), "all are ok in the end");
+        assert!(failed.is_empty(), "every node should end in the ok state");
     }
     flips
 }
 
-/// Holds flips against what real nodes did: they said `fail` 7.5 to 9.4 s after the heal, when kernels
-/// tried once more, and for 39 to 1,350 ms (72 times in 24 heals), until the next packet of a master.
+/// Compares the simulated `Flip`s with 72 real ones from 24 partitions. The real flips began 7.5 to
+/// 9.4 s after the partition healed, when TCP retransmitted the stale packets. They ended 39 to
+/// 1,350 ms later, when the next packet from a master arrived.
 #[track_caller]
-fn are_as_measured(flips: &[Flip]) {
+fn assert_like_real(flips: &[Flip]) {
     assert!(flips.iter().all(|flip| (5_000..10_000).contains(&flip.after_ms)), "{flips:?}");
     let mut lasted: Vec<u64> = flips.iter().map(|flip| flip.lasted_ms).collect();
     lasted.sort_unstable();
@@ -122,16 +125,16 @@ fn are_as_measured(flips: &[Flip]) {
     assert!(lasted.iter().all(|lasted| *lasted < 4_500), "{lasted:?}");
 }
 
-/// What others sent to a master while it was cut off comes late: that its replica is a replica still,
-/// so that no master serves its old slots, until the next packet of the new master. This came
-/// in 12 real heals of 12, and no other node said `fail`.
+/// After the partition heals, the old master receives stale packets that describe the promoted node
+/// as a replica. It treats its former slots as unassigned until it hears from the new master again.
+/// This happened in all 12 real runs, and no other node changed state.
 #[test]
-fn stale_packets_make_a_healed_master_say_fail_once_more_and_nobody_else_3_9_2() {
+fn stale_packets_take_only_the_healed_master_down_again_3_9_2() {
     let is_replica = ["wait until 7000 info role = slave within 5s"];
     let mut all = Vec::new();
     for seed in 0..40 {
         let flips = flips_after_a_heal("", seed, "7000", &is_replica);
-        assert!(!flips.is_empty(), "seed {seed}: it happens");
+        assert!(!flips.is_empty(), "seed {seed}: expected at least one flip");
         assert!(flips.iter().all(|flip| flip.healed), "seed {seed}: {flips:?}");
         all.extend(flips);
     }
@@ -140,22 +143,22 @@ fn stale_packets_make_a_healed_master_say_fail_once_more_and_nobody_else_3_9_2()
         let without = flips_after_a_heal(without, seed, "7000", &is_replica);
         assert!(without.is_empty(), "seed {seed}: without stale packets: {without:?}");
     }
-    are_as_measured(&all);
+    assert_like_real(&all);
 }
 
-/// A replica that was cut off and is promoted soon after the heal: what it sent before comes late to
-/// all others. It says that the new master is a replica, so they take its slots away until they hear
-/// from it again. This came in 12 real heals of 12, and all five others said `fail`.
+/// A partitioned replica is promoted soon after the partition heals. Its delayed packets then
+/// arrive and still describe it as a replica, so its peers unassign its slots until they get a
+/// newer packet. This happened on all five peers in all 12 real runs.
 #[test]
-fn stale_packets_of_a_new_master_make_all_others_say_fail_once_more_3_9_2() {
+fn stale_packets_from_a_new_master_take_its_peers_down_again_3_9_2() {
     let promoted = [
         "wait 2s",
         "send on 7003 cluster failover force",
         "wait until 7003 info role = master within 5s",
     ];
     let mut all = Vec::new();
-    // While a failover spreads, some hear of the old master's new role before the claim of the new one,
-    // and say `fail` for that moment. Of 180 real manual failovers 4 did so.
+    // Ignore the brief state flaps during the failover. They occur when a node learns of the
+    // demotion before the promotion, as happened in 4 of 180 real manual failovers.
     let stale = |network: &str, seed: u64| {
         let mut flips = flips_after_a_heal(network, seed, "7003", &promoted);
         flips.retain(|flip| flip.after_ms > 3_000 || flip.lasted_ms > 100);
@@ -170,10 +173,10 @@ fn stale_packets_of_a_new_master_make_all_others_say_fail_once_more_3_9_2() {
         let without = stale("[network]\norphans = false\n", seed);
         assert!(without.is_empty(), "seed {seed}: without stale packets: {without:?}");
     }
-    are_as_measured(&all);
+    assert_like_real(&all);
 }
 
-/// When a node asked for votes, and in which epochs.
+/// Returns the time and log message (which includes the epoch) of each election in a log.
 fn elections(log: &str) -> Vec<(u64, String)> {
     let mut lines = lines(log);
     lines.retain(|(_, _, text)| text.contains("Starting a failover election"));
@@ -182,7 +185,7 @@ fn elections(log: &str) -> Vec<(u64, String)> {
 
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all faults:: -- --ignored"]
-fn two_replicas_may_ask_in_the_same_epoch_and_the_loser_comes_back_after_4_timeouts_8_2() {
+fn loser_of_a_tied_election_retries_after_4_timeouts_8_2() {
     let (mut waits, mut ties) = (Vec::new(), 0);
     for seed in 0..100 {
         let cluster = CLUSTER.replace("= 2000", "= 1000").replace("masters = 3", "masters = 7");
@@ -197,7 +200,7 @@ fn two_replicas_may_ask_in_the_same_epoch_and_the_loser_comes_back_after_4_timeo
             "note next",
             "log 7009",
         ];
-        let printed = goes_well(&head, &steps);
+        let printed = assert_passes(&head, &steps);
         let all: Vec<_> = printed.rsplitn(4, "# next").map(elections).collect();
         let is_tied = |at: usize| {
             let mut others = all.iter().enumerate().filter(|(other, _)| *other != at);
@@ -205,13 +208,14 @@ fn two_replicas_may_ask_in_the_same_epoch_and_the_loser_comes_back_after_4_timeo
         };
         let tied: Vec<_> = (0..3).filter(|&at| is_tied(at)).map(|at| &all[at]).collect();
         ties += usize::from(!tied.is_empty());
-        // A replica that has lost the election starts another one.
+        // A replica that loses the election starts a second election.
         let losers = tied.into_iter().filter(|one| one.len() > 1);
         waits.extend(losers.map(|one| one[1].0 - one[0].0));
     }
-    // In 20 of them, when this was written; other delays may make it some more or fewer.
+    // The expected count is about 20. The margin allows for changes to the simulated delays.
     assert!((14..=26).contains(&ties), "{ties} of 100 runs");
-    assert!(waits.len() >= ties, "a replica loses each time: {} of {ties}", waits.len());
-    // Four timeouts from when it was to start, then another delay of 500 to 1000 ms and a tick.
+    assert!(waits.len() >= ties, "every tie should have a loser: {} of {ties}", waits.len());
+    // The retry starts four node timeouts after the first election was due, plus a new 500 to 1000
+    // ms delay and one cron tick.
     assert!(waits.iter().all(|wait| (4_000..5_250).contains(wait)), "{waits:?}");
 }

@@ -1,53 +1,54 @@
-//! The logs of later versions, line by line.
+//! Compares the logs of later Redis and Valkey versions with real ones, line by line.
 //!
-//! `tests/data/golden/versions` holds the logs of one session with each version, and the session as a scenario: six
-//! servers become a cluster, a master is killed, and it is started again after its replica has taken over. Each virtual
-//! node must write the same lines as the real one, at the same levels. Lines about the same [`Subject`] must be in the
-//! same order.
+//! `tests/data/golden/versions` holds one recorded session per version, and a scenario that
+//! reproduces it. Six servers form a cluster, and then a master is killed and restarted after the
+//! failover. Each simulated node must log the same lines at the same levels as the real one. Order
+//! only matters among lines with the same [`Subject`].
 
 use std::collections::BTreeMap;
 
 use super::{Logs, names, normal_line};
 use crate::common;
 
-/// A session with real servers.
+/// A session recorded on real servers.
 struct Recording {
     version: &'static str,
-    /// The port of the first server; those of the others follow.
+    /// The port of the first server. The others use consecutive ports.
     first_port: u16,
-    /// redis-cli deals the replicas out at random. With this seed it gives them to the same masters.
+    /// A seed that reproduces the recorded replica assignment, which redis-cli picks at random.
     seed: u64,
 }
 
 const NODES: [&str; 6] = ["A", "B", "C", "D", "E", "F"];
 
-/// What a line is about. News of different things come from different processes, over connections of their own, so it is
-/// chance in which order they arrive.
+/// The subject of a log line. Lines with different subjects are triggered by different processes,
+/// so they can appear in any order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
-    /// What the node does itself, and the conversations with its master and its replicas.
+    /// The node's own actions, including replication with its master and replicas.
     Itself,
-    /// Whether the cluster is ok. That depends on the time since the start, too.
+    /// Cluster state changes. Their timing also depends on the node's uptime.
     State,
-    /// What a child process says.
+    /// Output of a forked child process.
     Child,
-    /// What this node says of itself.
-    News(char),
-    /// That this node is back. It answers a ping, while its news come in its own pings.
-    Return(char),
+    /// A role or shard change announced by the given peer.
+    PeerUpdate(char),
+    /// The given peer is reachable again. This line is triggered by a PONG from the peer, whereas
+    /// role changes are announced in PINGs.
+    PeerRecovered(char),
 }
 
 impl Subject {
     fn of(line: &str) -> Subject {
-        let says = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
+        let contains_any = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
         let node = || line.split("ode ").nth(1).and_then(|rest| rest.chars().next()).unwrap();
-        if says(&["Cluster state changed", "Cluster is currently down"]) {
+        if contains_any(&["Cluster state changed", "Cluster is currently down"]) {
             Subject::State
-        } else if says(&["Fork CoW", "BGSAVE done"]) {
+        } else if contains_any(&["Fork CoW", "BGSAVE done"]) {
             Subject::Child
-        } else if says(&["Clear FAIL state"]) {
-            Subject::Return(node())
-        } else if says(&[
+        } else if contains_any(&["Clear FAIL state"]) {
+            Subject::PeerRecovered(node())
+        } else if contains_any(&[
             " is now part of ",
             " is now a replica of ",
             " is no longer ",
@@ -55,39 +56,40 @@ impl Subject {
             "Mismatch in topology",
             "A failover occurred",
         ]) {
-            Subject::News(node())
+            Subject::PeerUpdate(node())
         } else {
             Subject::Itself
         }
     }
 }
 
-/// Lines that a virtual node need not write, or that it writes at another time.
-const LEFT_OUT: [&str; 8] = [
-    // They are about the machine and the build.
+/// Lines that a simulated node may omit, or log at a different time.
+const IGNORED: [&str; 8] = [
+    // These depend on the host and the build.
     "monotonic clock",
     "WARNING Memory overcommit",
     "Missing implement of connection type",
-    // A node may suspect another one, or hear of a suspicion, before it hears that the failure is certain. That depends
-    // on which nodes are pinged.
+    // Depending on which peers were pinged, a node may or may not log PFAIL or a failure report
+    // before it receives FAIL.
     "possibly failing.",
     " as not reachable.",
     " is back online.",
-    // It stands behind a failed attempt to reach a master: see below.
+    // This line follows a failed connection to the master; see `FAILED_ATTEMPT`.
     "did not respond to command during SYNC handshake",
-    // A node may hear of a replica before it hears anything of the master.
+    // A node may receive a packet from a replica before any packet from its master.
     "diverges from existing primary shard id",
 ];
 
-/// Behind these words stands a number that differs from session to session.
-const NUMBERS_BEHIND: [&str; 15] = [
-    // The build and the machine.
+/// Prefixes of the numbers that vary between sessions.
+const NUMBER_PREFIXES: [&str; 15] = [
+    // Properties of the build and the host.
     "commit=",
     "modified=",
     "RDB memory usage when created ",
     "keys skipped, ",
     "started by pid ",
-    // The moment: when a cron runs, the random part of a delay, how many PINGs were sent and votes counted until then.
+    // Values that depend on timing: the cron phase, random delays, and the number of PINGs and
+    // votes so far.
     "RDB age ",
     "delayed for ",
     ", offset ",
@@ -95,14 +97,14 @@ const NUMBERS_BEHIND: [&str; 15] = [
     "from master: ID:",
     "from primary: ID:",
     "received so far: ",
-    // The connection of a client.
+    // Details of a client connection.
     "'id=",
     " addr=127.0.0.1:",
     " fd=",
 ];
 
-/// How an attempt to reach a master ends if the master is dead. A replica tries again every second, and how often it does
-/// depends on the moment. Right after the death, the kernel may still accept the connection.
+/// Errors logged when a connection to a dead master fails. A replica retries every second, so their
+/// number depends on timing. Right after the kill, the kernel may still accept the connection.
 const FAILED_ATTEMPT: [&str; 2] =
     ["Error condition on socket for SYNC", "Failed to read response from the server"];
 
@@ -130,13 +132,13 @@ fn simulated(of: &Recording) -> Logs {
     (0..).zip(NODES).map(|(node, name)| (name, read(node))).collect()
 }
 
-/// The lines of each node without what may differ, by their subjects.
+/// Masks the parts of each log that vary between runs, and groups its lines by subject.
 fn normalise(logs: &Logs, first_port: u16) -> BTreeMap<&'static str, String> {
     let names = names(logs);
     let normal = |lines: &[String]| {
         let mut kept: Vec<(Subject, String)> = Vec::new();
         for line in lines.iter().filter_map(|line| normal_line(line, &names)) {
-            if LEFT_OUT.iter().any(|part| line.contains(part)) {
+            if IGNORED.iter().any(|part| line.contains(part)) {
                 continue;
             }
             if FAILED_ATTEMPT.iter().any(|part| line.contains(part)) {
@@ -145,9 +147,10 @@ fn normalise(logs: &Logs, first_port: u16) -> BTreeMap<&'static str, String> {
             }
             let line = masked(&line, first_port);
             let subject = Subject::of(&line);
-            // The letter of its role stands in front. Whether a node is a replica already when news arrive is chance.
-            let said = if subject == Subject::Itself { &line } else { &line[2..] };
-            kept.push((subject, said.to_owned()));
+            // Keep the role letter only for `Subject::Itself`. Other lines may be logged before or
+            // after the node becomes a replica.
+            let text = if subject == Subject::Itself { &line } else { &line[2..] };
+            kept.push((subject, text.to_owned()));
         }
         kept.sort_by_key(|(subject, _)| *subject);
         kept.iter().map(|(subject, line)| format!("{subject:?}: {line}\n")).collect()
@@ -155,7 +158,7 @@ fn normalise(logs: &Logs, first_port: u16) -> BTreeMap<&'static str, String> {
     logs.iter().map(|(node, lines)| (*node, normal(lines))).collect()
 }
 
-/// Takes the last attempt to reach a master out of a log.
+/// Removes the lines of the most recent attempt to connect to the master.
 fn forget_attempt(kept: &mut Vec<(Subject, String)>) {
     const ATTEMPT: [&str; 3] = ["onnecting to ", "REPLICA sync started", "Non blocking connect"];
     let begins = kept.iter().rposition(|(_, line)| line.contains(ATTEMPT[0])).unwrap();
@@ -171,7 +174,7 @@ fn masked(line: &str, first_port: u16) -> String {
         let bare = word.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
         text += &if is_id(bare) { word.replace(bare, "ID") } else { word.to_owned() };
     }
-    for words in NUMBERS_BEHIND {
+    for words in NUMBER_PREFIXES {
         if let Some((before, rest)) = text.split_once(words) {
             let rest = rest.trim_start_matches(|c: char| c.is_ascii_hexdigit() || c == '.');
             text = format!("{before}{words}N{rest}");
@@ -180,11 +183,11 @@ fn masked(line: &str, first_port: u16) -> String {
     for (port, node) in (first_port..).zip(NODES) {
         text = text.replace(&port.to_string(), node);
     }
-    // Why a failure is over depends on what the node has heard before.
+    // The reason given for clearing FAIL depends on which packets arrived first.
     if let Some((before, rest)) = text.split_once("Clear FAIL state for node ") {
         text = format!("{before}Clear FAIL state for node {}", &rest[..1]);
     }
-    // Two servers of the recording with Redis 7.0 had to be started a second time.
+    // Two servers in the Redis 7.0 recording had to be started twice.
     text.replace("No cluster configuration found", "Node configuration loaded")
 }
 
@@ -193,8 +196,8 @@ fn assert_same(of: &Recording) {
     let real = normalise(&recorded(of), of.first_port);
     let virtual_ = normalise(&simulated(of), SIMULATED_PORT);
     for node in NODES {
-        assert_eq!(virtual_[node], real[node], "node {node}: simulated, then recorded");
-        assert!(real[node].lines().count() > 15, "node {node} has a log");
+        assert_eq!(virtual_[node], real[node], "node {node}: left is simulated, right is recorded");
+        assert!(real[node].lines().count() > 15, "the log of node {node} is too short");
     }
 }
 

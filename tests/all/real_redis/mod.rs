@@ -1,25 +1,27 @@
-//! Our `redis-cli` and the real one against the same real servers must print the same.
+//! Runs the simulated `redis-cli` and the real one against the same real servers, and compares
+//! their output.
 //!
-//! `REAL_REDIS_DIR` names the directory of `redis-server` and `redis-cli`; without it nothing is
-//! compared. A real server lists its nodes in an order that changes when nodes come and go, so most
-//! comparisons bring one and the same cluster into the same state twice.
+//! `REAL_REDIS_DIR` must be set to the directory that contains `redis-server` and `redis-cli`.
+//! Otherwise, the tests are skipped. The order of a real server's CLUSTER NODES output changes when
+//! nodes join or leave, so most tests reuse one cluster and reset it to the same state before each
+//! run.
 
 mod client;
 mod fixing;
 mod joining;
-mod looking;
-mod moving;
 mod outages;
 mod planned_stops;
 mod power_losses;
+mod read_only;
+mod resharding;
 mod serving;
 
 use crate::support::masking;
 use crate::support::real::{Binaries, Servers};
-use crate::support::tcp_host::{Ran, run_ours};
+use crate::support::tcp_host::{CliOutput, run_ours};
 use redis_cluster_sim::admin::Shell;
 
-/// A cluster of three masters, formed by the real tool, and some servers that are not part of it.
+/// Starts three masters, joined by the real redis-cli, and `spare` servers outside the cluster.
 fn three_masters(binaries: &Binaries, spare: usize) -> Servers {
     let servers = Servers::start(binaries, 3 + spare);
     let addresses: Vec<String> = (0..3).map(|number| servers.address(number)).collect();
@@ -30,61 +32,63 @@ fn three_masters(binaries: &Binaries, spare: usize) -> Servers {
     servers
 }
 
-/// Lets both tools run and compares everything they say.
+/// Runs both implementations of redis-cli and compares stdout, stderr and the exit code.
 struct Comparison<'a> {
     binaries: &'a Binaries,
 }
 
 impl Comparison<'_> {
-    /// For commands that change nothing.
-    fn same(&self, words: &[&str]) -> Ran {
+    /// Runs a read-only command with both implementations and compares the results.
+    fn same(&self, words: &[&str]) -> CliOutput {
         self.same_after(|| {}, words, &[])
     }
 
-    /// Brings the servers into the same state before each run, and answers questions. Gossip of the
-    /// servers may come between, so a difference counts only if it persists.
-    fn same_after(&self, prepare: impl Fn(), words: &[&str], input: &[&str]) -> Ran {
+    /// Runs a command with both implementations and compares the results. `prepare` is called
+    /// before each run, and `input` is passed on stdin. Gossip can change the cluster state between
+    /// runs, so the comparison is retried twice on a mismatch.
+    fn same_after(&self, prepare: impl Fn(), words: &[&str], input: &[&str]) -> CliOutput {
         let run = || {
             prepare();
-            let theirs = self.binaries.run_cli(words, input);
+            let real = self.binaries.run_cli(words, input);
             prepare();
-            (run_ours(words, &Shell::default(), input), theirs)
+            (run_ours(words, &Shell::default(), input), real)
         };
-        let (mut ours, mut theirs) = run();
+        let (mut ours, mut real) = run();
         for _ in 0..2 {
-            if ours != theirs {
-                (ours, theirs) = run();
+            if ours != real {
+                (ours, real) = run();
             }
         }
-        assert_same(words, &ours, &theirs);
+        assert_same(words, &ours, &real);
         ours
     }
 
-    /// For runs that see another order or other ids.
-    fn same_but_for_order_and_ids(&self, prepare: impl Fn(), words: &[&str]) -> Ran {
+    /// Runs a command with both implementations and compares the results, ignoring node IDs and the
+    /// order of nodes.
+    fn same_ignoring_order_and_ids(&self, prepare: impl Fn(), words: &[&str]) -> CliOutput {
         prepare();
-        let theirs = comparable(self.binaries.run_cli(words, &[]));
+        let real = comparable(self.binaries.run_cli(words, &[]));
         prepare();
         let ours = comparable(run_ours(words, &Shell::default(), &[]));
-        assert_same(words, &ours, &theirs);
+        assert_same(words, &ours, &real);
         ours
     }
 }
 
-/// Without ids, without the order of nodes, and without the number of seconds that a join took.
-fn comparable(ran: Ran) -> Ran {
+/// Masks node IDs, sorts the nodes, and removes the progress dots printed while nodes join.
+fn comparable(ran: CliOutput) -> CliOutput {
     let text = masking::sort_by_address(&masking::sort_listings(&masking::ids(&ran.stdout)));
     let lines =
         text.split_inclusive('\n').filter(|line| !line.trim_matches(['.', '\n']).is_empty());
-    Ran { stdout: lines.collect(), stderr: masking::ids(&ran.stderr), exit: ran.exit }
+    CliOutput { stdout: lines.collect(), stderr: masking::ids(&ran.stderr), exit: ran.exit }
 }
 
-fn assert_same(words: &[&str], ours: &Ran, theirs: &Ran) {
-    let mut lines = ours.stdout.lines().zip(theirs.stdout.lines());
-    if let Some((ours, theirs)) = lines.find(|(ours, theirs)| ours != theirs) {
-        panic!("{words:?}: where the real tool says\n{theirs}\nwe say\n{ours}");
+fn assert_same(words: &[&str], ours: &CliOutput, real: &CliOutput) {
+    let mut lines = ours.stdout.lines().zip(real.stdout.lines());
+    if let Some((ours, real)) = lines.find(|(ours, real)| ours != real) {
+        panic!("{words:?}: the real redis-cli printed\n{real}\nthe simulated one printed\n{ours}");
     }
-    assert_eq!(ours.stdout, theirs.stdout, "stdout of {words:?}");
-    assert_eq!(ours.stderr, theirs.stderr, "stderr of {words:?}");
-    assert_eq!(ours.exit, theirs.exit, "exit code of {words:?}");
+    assert_eq!(ours.stdout, real.stdout, "stdout of {words:?}");
+    assert_eq!(ours.stderr, real.stderr, "stderr of {words:?}");
+    assert_eq!(ours.exit, real.exit, "exit code of {words:?}");
 }

@@ -1,5 +1,5 @@
-//! Masters of real servers are killed, and a client notices for as long as `sim whatif` says.
-#![allow(clippy::disallowed_methods)] // Real servers live in real time.
+//! Kills real masters and checks that clients see the outage that `sim whatif` predicts.
+#![allow(clippy::disallowed_methods)] // Real servers need the wall clock.
 
 use std::thread;
 use std::time::{Duration, Instant};
@@ -7,22 +7,22 @@ use std::time::{Duration, Instant};
 use redis_cluster_sim::scenario::draft;
 use redis_cluster_sim::sweep::Distribution;
 use redis_cluster_sim::time::Span;
-use redis_cluster_sim::whatif::{Bench, WhatifQuestion};
+use redis_cluster_sim::whatif::{TrialRunner, WhatifQuestion};
 
 use crate::support::real::{Binaries, Servers};
 
 const NODES: usize = 6;
 const KILLS: usize = 20;
-/// How often the client tries again.
+/// The client's retry interval.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// The server that takes a write, if any does.
+/// Returns the server that accepts a write to the test key, if any.
 fn writable(servers: &Servers, dead: Option<usize>) -> Option<usize> {
     let mut others = (0..NODES).filter(|&number| Some(number) != dead);
     others.find(|&number| servers.call(number, "SET b value").error().is_none())
 }
 
-fn is_well(servers: &Servers) -> bool {
+fn is_healthy(servers: &Servers) -> bool {
     (0..NODES).all(|number| {
         let nodes = servers.call(number, "CLUSTER NODES");
         let nodes = nodes.text().unwrap_or_default().to_owned();
@@ -37,7 +37,7 @@ fn is_well(servers: &Servers) -> bool {
 
 #[test]
 #[ignore = "needs real servers: see .ci/run"]
-fn a_dead_master_is_missed_for_as_long_as_it_is_said() {
+fn outage_after_a_kill_matches_the_prediction() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = Servers::start(&binaries, 0);
     for _ in 0..NODES {
@@ -48,22 +48,25 @@ fn a_dead_master_is_missed_for_as_long_as_it_is_said() {
     words.extend(addresses.iter().map(String::as_str));
     words.extend(["--cluster-replicas", "1", "--cluster-yes"]);
     assert_eq!(binaries.run_cli(&words, &[]).exit, 0);
-    servers.wait_until("replicas with their data", || is_well(&servers));
+    servers.wait_until("replicas with their data", || is_healthy(&servers));
     let listing = servers.call(0, "CLUSTER NODES").text().unwrap().to_owned();
 
     let mut real = Vec::new();
     for round in 0..KILLS {
-        let master = writable(&servers, None).expect("a master has the slot");
+        let master = writable(&servers, None).expect("some master should own the slot");
         servers.kill(master);
         let killed = Instant::now();
         while writable(&servers, Some(master)).is_none() {
-            assert!(killed.elapsed() < Duration::from_secs(30), "no replica takes over");
+            assert!(
+                killed.elapsed() < Duration::from_secs(30),
+                "no replica was promoted within 30 s"
+            );
             thread::sleep(PAUSE);
         }
         real.push(Span::micros(killed.elapsed().as_micros() as u64));
-        servers.start_again(master, &[]);
-        servers.wait_until("the old master as a replica", || is_well(&servers));
-        // The next one dies at another moment of the others' rounds.
+        servers.restart(master, &[]);
+        servers.wait_until("the old master as a replica", || is_healthy(&servers));
+        // Vary the delay so that each kill lands at a different phase of the ping cycle.
         thread::sleep(Duration::from_millis(500 + 53 * round as u64));
     }
     let real: Distribution = real.into_iter().collect();
@@ -81,20 +84,21 @@ fn a_dead_master_is_missed_for_as_long_as_it_is_said() {
         files: &|_| Err("there are none".to_owned()),
     };
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
-    let answer = question.answer_in_short(&Bench { pool: &pool, done: &|| () }).unwrap();
-    let said = answer.trial.outage(&answer.hit);
+    let answer =
+        question.answer_without_advice(&TrialRunner { pool: &pool, done: &|| () }).unwrap();
+    let predicted = answer.trial.outage(&answer.hit);
     let ms = |span: Option<Span>| span.unwrap().as_millis() as i64;
     let [least, median, most] = [0, 50, 100].map(|at| ms(real.percentile(at)));
     let shown = format!(
-        "{KILLS} kills: {least}, {median}, {most} ms; said: {:?}, {:?}, {:?}",
-        said.percentile(0),
-        said.median(),
-        said.worst()
+        "{KILLS} kills: {least}, {median}, {most} ms; predicted: {:?}, {:?}, {:?}",
+        predicted.percentile(0),
+        predicted.median(),
+        predicted.worst()
     );
     eprintln!("{shown}");
-    // Simulated clients try again after up to a second.
-    let late = said.median().as_millis() as i64 - median;
+    // Simulated clients wait up to a second before they retry.
+    let late = predicted.median().as_millis() as i64 - median;
     assert!((-300..1_000).contains(&late), "{shown}");
-    assert!(most < said.worst().as_millis() as i64 + 500, "{shown}");
-    assert!(least > said.percentile(0).as_millis() as i64 - 1_000, "{shown}");
+    assert!(most < predicted.worst().as_millis() as i64 + 500, "{shown}");
+    assert!(least > predicted.percentile(0).as_millis() as i64 - 1_000, "{shown}");
 }

@@ -1,5 +1,6 @@
-//! A master of real servers is away for a moment, and clients miss what `sim whatif` says: its slots, and no others.
-#![allow(clippy::disallowed_methods)] // Real servers live in real time.
+//! Stops a real master briefly, and checks that only that master's slots become unavailable, as
+//! `sim whatif` predicts.
+#![allow(clippy::disallowed_methods)] // Real servers need the wall clock.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -9,20 +10,21 @@ use redis_cluster_sim::resp::args;
 use redis_cluster_sim::scenario::draft;
 use redis_cluster_sim::time::Span;
 use redis_cluster_sim::whatif::advice::command_to;
-use redis_cluster_sim::whatif::{Advice, Answer, Bench, WhatifQuestion};
+use redis_cluster_sim::whatif::{Advice, Answer, TrialRunner, WhatifQuestion};
 
 use crate::support::real::{Binaries, Servers};
 use redis_cluster_sim::real::client::RespClient;
 
 const NODES: usize = 6;
-/// Longer than any absence here.
+/// A node timeout that is longer than any downtime in these tests, so that no automatic failover
+/// happens.
 const NODE_TIMEOUT: &str = "15000";
-/// A key in the slots of each master, in the order in which `redis-cli --cluster create` gives them.
+/// One key per master, in the order in which `redis-cli --cluster create` assigns slots.
 const KEYS: [&str; 3] = ["b", "c", "a"];
-/// No client calls this an outage.
-const A_MOMENT: Duration = Duration::from_millis(500);
+/// Gaps shorter than this do not count as an outage.
+const OUTAGE_THRESHOLD: Duration = Duration::from_millis(500);
 
-/// Three masters with a replica each. The first server is the master of the first slots.
+/// Starts three masters with one replica each. Server 0 owns the first slot range.
 fn cluster(binaries: &Binaries) -> Servers {
     let mut servers = Servers::start(binaries, 0);
     for _ in 0..NODES {
@@ -46,7 +48,8 @@ fn cluster(binaries: &Binaries) -> Servers {
     servers
 }
 
-/// The longest time in which no write to a key succeeded, whichever server has it.
+/// Writes `key` repeatedly until `is_over` is set, and returns the longest gap between successful
+/// writes.
 fn longest_gap(ports: &[u16], key: &str, is_over: &AtomicBool) -> Duration {
     let writes = |port: u16| {
         let client = RespClient::connect("127.0.0.1", port).ok();
@@ -56,7 +59,7 @@ fn longest_gap(ports: &[u16], key: &str, is_over: &AtomicBool) -> Duration {
     let (mut owner, mut served, mut gap) = (ports[0], Instant::now(), Duration::ZERO);
     let mut is_first = true;
     while !is_over.load(Ordering::Relaxed) {
-        // The one that has served last is asked first: another may stand still.
+        // Try the last known owner first, because a request to a paused server would block.
         let found = [owner].iter().chain(ports).copied().find(|&port| writes(port));
         if let Some(port) = found {
             gap = if is_first { Duration::ZERO } else { gap.max(served.elapsed()) };
@@ -67,8 +70,8 @@ fn longest_gap(ports: &[u16], key: &str, is_over: &AtomicBool) -> Duration {
     gap.max(served.elapsed())
 }
 
-/// For how long clients miss the slots of each master while something is done.
-fn missed(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Duration; 3] {
+/// Runs `act` and returns the longest write outage for each master's slots.
+fn measure_outages(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Duration; 3] {
     let ports: Vec<u16> = (0..NODES).map(|number| servers.port(number)).collect();
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
@@ -78,12 +81,12 @@ fn missed(servers: &mut Servers, act: impl FnOnce(&mut Servers)) -> [Duration; 3
         act(servers);
         thread::sleep(Duration::from_secs(4));
         is_over.store(true, Ordering::Relaxed);
-        clients.map(|client| client.join().expect("a client that ends"))
+        clients.map(|client| client.join().expect("the client thread panicked"))
     })
 }
 
-/// What is said of the same cluster.
-fn said(servers: &Servers, fault: &str) -> Answer {
+/// Returns the prediction of `sim whatif` for `fault` on this cluster.
+fn predict(servers: &Servers, fault: &str) -> Answer {
     let listing = servers.call(0, "CLUSTER NODES").text().unwrap().to_owned();
     let question = WhatifQuestion {
         faults: vec![fault.replace("MASTER", &servers.address(0))],
@@ -96,13 +99,13 @@ fn said(servers: &Servers, fault: &str) -> Answer {
         files: &|_| Err("there are none".to_owned()),
     };
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
-    question.answer(&Bench { pool: &pool, done: &|| () }).unwrap()
+    question.answer(&TrialRunner { pool: &pool, done: &|| () }).unwrap()
 }
 
-/// Only the slots of the first master are missed, and for as long as it is said.
-fn only_its_slots(servers: &Servers, fault: &str, missed: [Duration; 3]) {
-    let answer = said(servers, fault);
-    let [its, other, third] = missed;
+/// Asserts that only the first master's slots were unavailable, and for about the predicted time.
+fn assert_outage_as_predicted(servers: &Servers, fault: &str, outages: [Duration; 3]) {
+    let answer = predict(servers, fault);
+    let [first, other, third] = outages;
     let port_of = |&at: &usize| {
         let master = answer.plan.masters[at].node;
         answer.plan.nodes[master.index()].address.port()
@@ -110,12 +113,12 @@ fn only_its_slots(servers: &Servers, fault: &str, missed: [Duration; 3]) {
     let hit: Vec<u16> = answer.hit.iter().map(port_of).collect();
     assert_eq!(hit, [servers.port(0)], "{fault}");
     assert_eq!(answer.trial.outage(&answer.others).worst(), Span::ZERO, "{fault}");
-    assert!(other < A_MOMENT && third < A_MOMENT, "{fault}: {missed:?}");
-    let said = answer.trial.outage(&answer.hit).median().as_millis() as i64;
-    let shown = format!("{fault}: {missed:?}, said {said} ms");
+    assert!(other < OUTAGE_THRESHOLD && third < OUTAGE_THRESHOLD, "{fault}: {outages:?}");
+    let predicted = answer.trial.outage(&answer.hit).median().as_millis() as i64;
+    let shown = format!("{fault}: {outages:?}, predicted {predicted} ms");
     eprintln!("{shown}");
-    // Simulated clients try again after up to a second.
-    assert!((-500..1_200).contains(&(said - its.as_millis() as i64)), "{shown}");
+    // Simulated clients wait up to a second before they retry.
+    assert!((-500..1_200).contains(&(predicted - first.as_millis() as i64)), "{shown}");
 }
 
 fn shut_down(binaries: &Binaries, servers: &mut Servers, number: usize) {
@@ -129,11 +132,11 @@ fn shut_down(binaries: &Binaries, servers: &mut Servers, number: usize) {
 fn a_restart_is_noticed_in_the_slots_of_one_master() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = cluster(&binaries);
-    let missed = missed(&mut servers, |servers| {
+    let outages = measure_outages(&mut servers, |servers| {
         shut_down(&binaries, servers, 0);
-        servers.start_again(0, &[]);
+        servers.restart(0, &[]);
     });
-    only_its_slots(&servers, "restart MASTER", missed);
+    assert_outage_as_predicted(&servers, "restart MASTER", outages);
 }
 
 #[test]
@@ -141,12 +144,12 @@ fn a_restart_is_noticed_in_the_slots_of_one_master() {
 fn a_pause_below_the_node_timeout_is_noticed_in_the_slots_of_one_master() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = cluster(&binaries);
-    let missed = missed(&mut servers, |servers| {
+    let outages = measure_outages(&mut servers, |servers| {
         servers.pause(0);
         thread::sleep(Duration::from_secs(5));
         servers.resume(0);
     });
-    only_its_slots(&servers, "pause MASTER for 5s", missed);
+    assert_outage_as_predicted(&servers, "pause MASTER for 5s", outages);
 }
 
 #[test]
@@ -154,28 +157,28 @@ fn a_pause_below_the_node_timeout_is_noticed_in_the_slots_of_one_master() {
 fn a_master_that_is_dead_for_five_seconds_is_not_replaced() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = cluster(&binaries);
-    let missed = missed(&mut servers, |servers| {
+    let outages = measure_outages(&mut servers, |servers| {
         servers.kill(0);
         thread::sleep(Duration::from_secs(5));
-        servers.start_again(0, &[]);
+        servers.restart(0, &[]);
     });
-    only_its_slots(&servers, "kill MASTER for 5s", missed);
+    assert_outage_as_predicted(&servers, "kill MASTER for 5s", outages);
 }
 
 #[test]
 #[ignore = "needs real servers: see .ci/run"]
-fn nobody_misses_a_master_whose_replica_has_taken_over_before() {
+fn failover_before_a_stop_avoids_the_outage() {
     let Some(binaries) = Binaries::find() else { return };
     let mut servers = cluster(&binaries);
-    let answer = said(&servers, "stop MASTER");
+    let answer = predict(&servers, "stop MASTER");
     let first = answer.advice.iter().find_map(|advice| match advice {
         Advice::FailOverFirst { replicas, outage, .. } => Some((replicas.clone(), outage.worst())),
         _ => None,
     });
-    let (replicas, outage) = first.expect("it is advised to fail over first");
+    let (replicas, outage) = first.expect("the advice should be to fail over first");
     assert_eq!((replicas.len(), outage), (1, Span::ZERO));
     let command = command_to(&answer.plan, replicas[0], "cluster failover");
-    let missed = missed(&mut servers, |servers| {
+    let outages = measure_outages(&mut servers, |servers| {
         let words: Vec<&str> = command.split(' ').skip(1).collect();
         assert_eq!(binaries.run_cli(&words, &[]).stdout, "OK\n");
         servers.wait_until("a new master", || {
@@ -184,6 +187,6 @@ fn nobody_misses_a_master_whose_replica_has_taken_over_before() {
         });
         shut_down(&binaries, servers, 0);
     });
-    eprintln!("{missed:?}");
-    assert!(missed.iter().all(|gap| *gap < A_MOMENT), "{missed:?}");
+    eprintln!("{outages:?}");
+    assert!(outages.iter().all(|gap| *gap < OUTAGE_THRESHOLD), "{outages:?}");
 }

@@ -1,26 +1,28 @@
-//! What was recorded, and how virtual clusters compare with it.
+//! Compares simulated clusters with measurements recorded on real ones.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::cases::Case;
 use super::logs::{Measured, is_count, measure};
-use crate::bands::{EXEC_MS as LATE_MS, chance_of_same};
+use crate::bands::{EXEC_MS as LATE_MS, ks_p_value};
 
-/// A line for each case and measure: the values of all real runs in which it occurred.
+/// The recorded measurements, one line per case and measure. A line has one value per real run,
+/// omitting runs in which the event did not occur.
 const REAL: &str = include_str!("../../data/faults.csv");
 
-/// Runs that are as different as these, or more, are met by chance less than once in a thousand times.
+/// The significance level. A smaller p-value fails the test.
 const SIGNIFICANT: f64 = 0.001;
 
-/// How many virtual clusters there are for each real one, and for each large one.
-const FOR_EACH: usize = 6;
-const FOR_EACH_LARGE: usize = 2;
+/// The number of simulated runs per real run. Large clusters use the smaller factor.
+const RUNS_PER_SAMPLE: usize = 6;
+const RUNS_PER_LARGE_SAMPLE: usize = 2;
 
-/// The fewest times whose distribution says anything; with fewer, only how often it happened does.
-const FEWEST: usize = 5;
+/// The minimum sample size for comparing distributions. For smaller samples, only the frequency of
+/// the event is compared.
+const MIN_SAMPLES: usize = 5;
 
-/// A measure of a case, on real clusters.
+/// The real samples for one measure of a case.
 struct Real {
     measure: &'static str,
     runs: usize,
@@ -37,7 +39,7 @@ fn real(case: &str) -> Vec<Real> {
     REAL.lines().filter(|line| !line.starts_with('#')).filter_map(parse).collect()
 }
 
-/// Carries a case out so many times, on all cores.
+/// Runs a case `runs` times, in parallel on all cores.
 fn simulate(case: &Case, runs: usize) -> Vec<Measured> {
     let next = AtomicUsize::new(0);
     let measured = Mutex::new(Vec::new());
@@ -58,32 +60,37 @@ fn simulate(case: &Case, runs: usize) -> Vec<Measured> {
     measured.into_inner().unwrap()
 }
 
-/// Compares cases with what was recorded of them.
+/// Asserts that no measure of these cases differs significantly from the recording.
 #[track_caller]
 pub(crate) fn assert_like_real(cases: impl IntoIterator<Item = Case>) {
     let mut wrong = Vec::new();
     for case in cases {
         let real = real(&case.name);
-        assert!(!real.is_empty(), "nothing is known of {}", case.name);
-        let for_each = if case.nodes() > 20 { FOR_EACH_LARGE } else { FOR_EACH };
-        let ours = simulate(&case, real[0].runs * for_each);
+        assert!(!real.is_empty(), "no recording for {}", case.name);
+        let factor = if case.nodes() > 20 { RUNS_PER_LARGE_SAMPLE } else { RUNS_PER_SAMPLE };
+        let ours = simulate(&case, real[0].runs * factor);
         for Real { measure, runs, values } in real {
-            let mine: Vec<u64> = ours.iter().filter_map(|run| run.get(measure).copied()).collect();
+            let simulated: Vec<u64> =
+                ours.iter().filter_map(|run| run.get(measure).copied()).collect();
             let happened = |times: &[u64], runs| -> Vec<u64> {
                 (0..runs).map(|run| u64::from(run < times.len())).collect()
             };
-            let mut chance =
-                chance_of_same(&happened(&values, runs), &happened(&mine, ours.len()), 0);
-            if values.len() >= FEWEST && mine.len() >= FEWEST {
+            let mut p_value =
+                ks_p_value(&happened(&values, runs), &happened(&simulated, ours.len()), 0);
+            if values.len() >= MIN_SAMPLES && simulated.len() >= MIN_SAMPLES {
                 let slack = if is_count(measure) { 0 } else { LATE_MS };
-                chance = chance.min(chance_of_same(&values, &mine, slack));
+                p_value = p_value.min(ks_p_value(&values, &simulated, slack));
             }
-            let counts =
-                format!("in {} of {}, real {} of {runs}", mine.len(), ours.len(), values.len());
-            let times = format!("{:?}, real {:?}", deciles(&mine), deciles(&values));
+            let counts = format!(
+                "in {} of {}, real {} of {runs}",
+                simulated.len(),
+                ours.len(),
+                values.len()
+            );
+            let times = format!("{:?}, real {:?}", deciles(&simulated), deciles(&values));
             let line = format!("{} {measure}: {times}, {counts}", case.name);
-            println!("{line} ({chance:.4})");
-            if chance < SIGNIFICANT {
+            println!("{line} ({p_value:.4})");
+            if p_value < SIGNIFICANT {
                 wrong.push(line);
             }
         }
@@ -91,7 +98,7 @@ pub(crate) fn assert_like_real(cases: impl IntoIterator<Item = Case>) {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// The 10th, 50th and 90th percentile, if there are any values.
+/// Returns the 10th, 50th and 90th percentiles, or an empty vector if there are no values.
 fn deciles(values: &[u64]) -> Vec<u64> {
     let mut sorted = values.to_vec();
     sorted.sort_unstable();

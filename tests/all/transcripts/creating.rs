@@ -1,4 +1,4 @@
-//! create (5).
+//! Recordings of `--cluster create`.
 
 use redis_cluster_sim::slot::Slot;
 
@@ -41,7 +41,7 @@ fn clusters_are_created_5() {
 }
 
 #[test]
-fn nodes_that_are_not_fit_for_a_cluster_5_1() {
+fn unsuitable_nodes_are_rejected_5_1() {
     same_creation("create-err-noauth", |toy| {
         toy.at(21781).password = Some("secret".to_owned());
     });
@@ -57,8 +57,8 @@ fn nodes_that_are_not_fit_for_a_cluster_5_1() {
     });
 }
 
-/// The shuffle of replicas depends on the second of the clock; these are such as give the recorded
-/// results.
+/// redis-cli seeds its replica shuffle with the current time. These timestamps reproduce the
+/// recorded assignments.
 #[test]
 fn replicas_are_shuffled_5_5() {
     for (name, second) in [
@@ -69,7 +69,7 @@ fn replicas_are_shuffled_5_5() {
     ] {
         same_creation(name, |toy| {
             toy.second = second;
-            toy.draws_matter = true;
+            toy.depends_on_rng = true;
         });
     }
 }

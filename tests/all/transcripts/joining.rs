@@ -1,4 +1,4 @@
-//! add-node (6) and del-node (7).
+//! Recordings of `--cluster add-node` and `--cluster del-node`.
 
 use super::{as_described, same_output};
 use crate::support::toy_cluster::ToyCluster;
@@ -13,7 +13,7 @@ fn nodes_are_added_6() {
         ("addnode-master-id-without-slave-flag", 21767),
         ("addnode-err-master-id-is-a-replica", 21768),
     ] {
-        same_output(name, name, |toy| toy.add_stranger(port));
+        same_output(name, name, |toy| toy.add_lone_node(port));
     }
 }
 
@@ -30,12 +30,12 @@ fn nodes_that_cannot_be_added_6() {
     ]);
     let name = "addnode-err-not-cluster-node";
     same_output(name, name, |toy| {
-        toy.add_stranger(21769);
+        toy.add_lone_node(21769);
         toy.at(21769).in_cluster_mode = false;
     });
 }
 
-/// The cluster on ports 21761 and up.
+/// The recording that describes the cluster on ports 21761 and up.
 const MANY: &str = "check-after-addnodes";
 
 #[test]
@@ -52,16 +52,16 @@ fn nodes_are_removed_7() {
     }
     same_output("delnode-err-node-down", "check-master-down-failed", |_| {});
     same_output("delnode-err-forget-unknown-node", MANY, |toy| {
-        // It was added again within the time for which the others had banned it.
-        toy.at(21765).knows.retain(|known| known != "127.0.0.1:21764");
+        // The removed node was re-added while this peer still had it blacklisted.
+        toy.at(21765).peers.retain(|known| known != "127.0.0.1:21764");
         toy.order =
             [65, 61, 63, 67, 66, 68, 62].map(|port| format!("127.0.0.1:217{port}")).to_vec();
     });
 }
 
-/// A master without slots on port 21774, which has a replica on port 21775.
+/// Adds a master without slots on port 21774 and makes the node on port 21775 its replica.
 fn with_empty_master(toy: &mut ToyCluster) {
-    toy.add_stranger(21774);
+    toy.add_lone_node(21774);
     toy.at(21774).id = "3722e54263f366b1c9701a5eb5f35856a7854e60".to_owned();
     let id = toy.id(21774);
     toy.at(21775).master = Some(id);
@@ -69,9 +69,10 @@ fn with_empty_master(toy: &mut ToyCluster) {
 }
 
 #[test]
-fn a_replica_of_a_removed_master_gets_another_one_7() {
+fn replica_of_a_removed_master_is_reassigned_7() {
     same_output("delnode-empty-master-with-replica", "backup-ok", with_empty_master);
-    // If the removed master comes first with the fewest replicas, it is chosen again.
+    // redis-cli picks the first master with the fewest replicas, even if that master is being
+    // removed.
     same_output("delnode-err-replica-reassigned-to-deleted-node", "backup-ok", |toy| {
         with_empty_master(toy);
         toy.remove(21779);

@@ -1,4 +1,4 @@
-//! How replies look when they are printed (cli §18.2).
+//! Reply formatting for redis-cli's output modes (cli §18.2).
 
 mod json;
 
@@ -10,8 +10,8 @@ use sim_store::text::quoted;
 
 const BREAKS_BEFORE_NESTED_VALUES: Since = Since::redis(7, 0);
 
-/// The text of a reply, in the format that the options ask for. `verbatim` replies (INFO,
-/// CLUSTER NODES, …) are printed as they are in every format.
+/// Formats a reply in the selected output mode. If `verbatim` is set, as it is for `INFO` and
+/// `CLUSTER NODES`, the reply is printed raw in every mode.
 pub(super) fn reply(
     reply: &Reply,
     options: &ToolOptions,
@@ -42,14 +42,14 @@ pub(super) fn reply(
     text
 }
 
-/// The raw text of a reply with one element per line, as `--cluster call` prints it (cli §13).
+/// Formats a reply in raw mode with one element per line, as `--cluster call` does (cli §13).
 pub fn raw(reply: &sim_store::resp::Reply) -> Vec<u8> {
     let mut text = Vec::new();
     push_raw(&reply.clone().into(), "\n", &mut text);
     text
 }
 
-/// Replies for people: quotes, types, numbered elements.
+/// The human-readable format, with quoted strings, type annotations and numbered elements.
 struct Formatter {
     release: ToolRelease,
 }
@@ -78,8 +78,8 @@ impl Formatter {
         text.push(b'\n');
     }
 
-    /// The elements of an array, numbered. The first stands on the line of its parent; the others begin
-    /// with the parents' indentation.
+    /// Appends numbered elements. The first element is printed on the same line as its parent, and
+    /// the rest are indented by `prefix`.
     fn push_numbered(
         &self,
         elements: &[Reply],
@@ -99,7 +99,8 @@ impl Formatter {
         }
     }
 
-    /// `1# "name" => "value"`. Since 7.0 a value of several lines begins on a line of its own.
+    /// Appends map entries as `1# "name" => "value"`. Since 7.0, a multi-line value starts on a new
+    /// line.
     fn push_fields(&self, fields: &[Reply], prefix: &str, text: &mut Vec<u8>) {
         let width = (fields.len() / 2).to_string().len();
         let inner = format!("{prefix}{:1$}", "", width + 2);
@@ -109,7 +110,7 @@ impl Formatter {
             self.push(name, &inner, text);
             text.pop();
             text.extend(b" => ");
-            if self.release.has(BREAKS_BEFORE_NESTED_VALUES) && has_lines(value) {
+            if self.release.has(BREAKS_BEFORE_NESTED_VALUES) && is_multiline(value) {
                 text.push(b'\n');
                 text.extend(inner.bytes());
             }
@@ -118,15 +119,14 @@ impl Formatter {
     }
 }
 
-/// Whether a value takes several lines.
-fn has_lines(value: &Reply) -> bool {
+fn is_multiline(value: &Reply) -> bool {
     match value {
         Reply::Array(elements)
         | Reply::Pairs(elements)
         | Reply::Set(elements)
-        | Reply::Push(elements) => elements.len() > 1 || elements.first().is_some_and(has_lines),
+        | Reply::Push(elements) => elements.len() > 1 || elements.first().is_some_and(is_multiline),
         Reply::Map(fields) | Reply::PairedMap(fields) => {
-            fields.len() > 2 || fields.last().is_some_and(has_lines)
+            fields.len() > 2 || fields.last().is_some_and(is_multiline)
         }
         _ => false,
     }
@@ -190,7 +190,7 @@ fn push_csv(reply: &Reply, text: &mut Vec<u8>) {
         | Reply::Pairs(elements)
         | Reply::Set(elements)
         | Reply::Push(elements) => elements,
-        // There are no maps in this format.
+        // CSV has no map syntax, so maps are flattened.
         Reply::Map(fields) | Reply::PairedMap(fields) => fields,
     };
     for (index, element) in elements.iter().enumerate() {
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn simple_replies_show_their_type_to_people_18_2() {
+    fn formats_scalar_replies_18_2() {
         assert_eq!(formatted(&Reply::ok()), "OK\n");
         assert_eq!(formatted(&Reply::err("no")), "(error) ERR no\n");
         assert_eq!(formatted(&Reply::Int(5)), "(integer) 5\n");
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn array_numbers_are_aligned_and_nested_lines_indented_18_2() {
+    fn aligns_and_indents_nested_arrays_18_2() {
         let inner = Reply::Array(vec![Reply::Int(1), Reply::bulk("x")]);
         let mut elements = vec![Reply::Int(0); 9];
         elements.push(inner);
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn raw_errors_carry_their_own_newline_18_2() {
+    fn raw_errors_end_with_newline_18_2() {
         use sim_store::resp::Reply;
         assert_eq!(raw(&Reply::err("no")), b"ERR no\n");
         assert_eq!(raw(&Reply::Nil), b"");
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn csv_quotes_text_and_names_errors_18_2() {
+    fn csv_quotes_strings_and_tags_errors_18_2() {
         let reply =
             Reply::Array(vec![Reply::bulk("a"), Reply::Int(1), Reply::Nil, Reply::err("x")]);
         assert_eq!(csv(&reply), "\"a\",1,NULL,ERROR,\"ERR x\"");
@@ -259,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn maps_and_sets_of_resp3_have_signs_of_their_own() {
+    fn formats_resp3_maps_and_sets() {
         let text = |text: &str| Reply::bulk(text);
         let set = Reply::Set(vec![text("a"), text("b")]);
         let map = Reply::Map(vec![text("one"), text("1"), text("set"), set]);

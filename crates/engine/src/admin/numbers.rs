@@ -1,11 +1,10 @@
-//! Numbers as the C library reads and writes them.
+//! Number parsing and conversion with C semantics.
 //!
-//! The tool computes plans with 32-bit floats (cli §5.3, cli §9.2, cli §10), and so do the
-//! functions that read weights and thresholds. IEEE arithmetic is deterministic; nothing here
-//! decides what a *node* does.
+//! redis-cli uses 32-bit floats for its plans, weights and thresholds (cli §5.3, cli §9.2, cli
+//! §10). IEEE 754 arithmetic is deterministic, and node behaviour never depends on this module.
 
-/// C's `strtol` in base ten: the number at the start of the text, and what follows it. No digits at
-/// all give 0 and the whole text.
+/// Parses a decimal prefix like C's `strtol`, returning the value and the remaining text. If there
+/// are no digits, returns 0 and the whole input.
 pub(super) fn strtol(text: &str) -> (i64, &str) {
     let trimmed = text.trim_start_matches(is_c_space);
     let (negative, digits) = match trimmed.as_bytes().first() {
@@ -25,12 +24,12 @@ pub(super) fn strtol(text: &str) -> (i64, &str) {
     (number, &digits[end..])
 }
 
-/// C's `atoi`: `strtol`, of which only the lowest 32 bits are kept.
+/// Parses an integer like C's `atoi`, truncating it to 32 bits.
 pub(super) fn atoi(text: &str) -> i32 {
     strtol(text).0 as i32
 }
 
-/// C's `atof` for decimal numbers: the longest number at the start of the text, else 0.
+/// Parses the longest decimal prefix like C's `atof`, returning 0 if there is none.
 pub(super) fn atof(text: &str) -> f64 {
     let text = text.trim_start_matches(is_c_space);
     let numeric = |c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '.' | 'e' | 'E');
@@ -38,8 +37,8 @@ pub(super) fn atof(text: &str) -> f64 {
     (0..=end).rev().find_map(|end| text[..end].parse().ok()).unwrap_or(0.0)
 }
 
-/// C's conversion of a float to `int` on the machines that Redis runs on: towards zero, and the
-/// smallest `int` for everything that has no place in it.
+/// Converts a float to `int` as C does on x86, truncating towards zero and returning `i32::MIN` if
+/// the value is out of range.
 pub(super) fn to_int(number: f32) -> i32 {
     if number >= i32::MIN as f32 && number < -(i32::MIN as f32) { number as i32 } else { i32::MIN }
 }
@@ -53,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn integers_are_read_like_atoi_2_1() {
+    fn parses_integers_like_atoi_2_1() {
         assert_eq!(atoi("7000"), 7000);
         assert_eq!(atoi(" -4x"), -4);
         assert_eq!(atoi("abc"), 0);
@@ -64,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn floats_are_read_like_atof_2_3() {
+    fn parses_floats_like_atof_2_3() {
         assert_eq!(atof("0.01"), 0.01);
         assert_eq!(atof("2.5%"), 2.5);
         assert_eq!(atof("1e3e"), 1000.0);
@@ -73,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn floats_without_an_int_become_the_smallest_int() {
+    fn out_of_range_floats_become_int_min() {
         assert_eq!(to_int(-3.9), -3);
         assert_eq!(to_int(f32::NAN), i32::MIN);
         assert_eq!(to_int(f32::INFINITY), i32::MIN);

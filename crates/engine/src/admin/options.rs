@@ -1,14 +1,14 @@
-//! The command line of `redis-cli`, read as the tool itself reads it (cli §2.1-cli §2.5,
-//! cli §18.0).
+//! Command-line parsing for `redis-cli` (cli §2.1-cli §2.5, cli §18.0).
 //!
-//! Its parser has habits that no library copies: words are applied from left to right, a mistake
-//! ends the program only when it is reached, positional words of `--cluster` end at the first dash,
-//! and stray words are ignored in silence.
+//! The parser is hand-written to reproduce redis-cli's quirks. Arguments are processed from left to
+//! right, so an invalid argument is only reported once the parser reaches it. The positional
+//! arguments of `--cluster` end at the first argument that starts with a dash. Stray arguments are
+//! silently ignored.
 
 use super::Shell;
 use super::host::Address;
 use super::numbers::{atof, atoi, strtol};
-use super::release::{MOVES_SLOT_RANGES, SAYS_PRIMARY, ToolRelease};
+use super::release::{MOVES_SLOT_RANGES, ToolRelease, USES_PRIMARY};
 use sim_store::resp::{Args, args};
 use sim_store::rules::Since;
 use sim_store::time::Span;
@@ -17,7 +17,6 @@ const HELP_SUCCEEDS: Since = Since::redis(7, 0);
 const HAS_JSON: Since = Since::redis(7, 0);
 const HAS_RESP2_FLAG: Since = Since::redis(7, 0);
 
-/// Everything the command line says.
 #[derive(Debug, Clone)]
 pub(super) struct ToolOptions {
     pub(super) address: Address,
@@ -28,26 +27,27 @@ pub(super) struct ToolOptions {
     pub(super) database: i32,
     pub(super) follow_redirections: bool,
     pub(super) errors_set_exit_code: bool,
-    /// How often a command is sent; negative: for ever.
+    /// The number of times to send the command. If this is negative, the command is repeated
+    /// forever.
     pub(super) repeat: i64,
     pub(super) interval: Span,
     pub(super) format: ReplyFormat,
-    /// Between the elements of an array in raw format.
+    /// The separator between array elements in raw mode.
     pub(super) element_delimiter: String,
-    /// After a reply in raw format.
+    /// The terminator after each reply in raw mode.
     pub(super) reply_delimiter: String,
     pub(super) resp3: Resp3,
-    /// `-2`: whatever else is said.
+    /// Set by `-2`, which overrides any option that would enable RESP3.
     pub(super) resp2: bool,
     pub(super) quoted_input: bool,
     pub(super) last_argument_from_stdin: bool,
     pub(super) verbose: bool,
     pub(super) cluster: Option<ClusterCommand>,
-    /// The command to send; none starts a dialogue.
+    /// The command to send. If it is empty, the client starts a REPL.
     pub(super) command: Vec<String>,
 }
 
-/// What AUTH is told after each connect.
+/// The credentials sent with `AUTH` on each new connection.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Credentials {
     pub(super) user: Option<String>,
@@ -55,7 +55,7 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    /// The AUTH command, if there is a password.
+    /// Returns the `AUTH` command, or `None` if no password is set.
     pub(super) fn auth_command(&self) -> Option<Args> {
         let password = self.password.as_deref()?;
         Some(match &self.user {
@@ -64,8 +64,8 @@ impl Credentials {
         })
     }
 
-    /// The words that MIGRATE takes for the same.
-    pub(super) fn migrate_words(&self) -> Args {
+    /// Returns the `AUTH` or `AUTH2` arguments for `MIGRATE`.
+    pub(super) fn migrate_args(&self) -> Args {
         match (&self.user, &self.password) {
             (_, None) => Args::new(),
             (None, Some(password)) => args(["AUTH", password]),
@@ -74,32 +74,29 @@ impl Credentials {
     }
 }
 
-/// How replies are printed (cli §18.2).
+/// The output mode for replies (cli §18.2).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReplyFormat {
-    /// For people: quotes, types, numbered arrays.
+    /// Human-readable output with quotes, type annotations and numbered arrays.
     Formatted,
-    /// The bytes as they are.
+    /// Unmodified bytes.
     Raw,
-    /// Comma separated.
     Csv,
-    /// `--json`
     Json,
-    /// `--quoted-json`
     QuotedJson,
 }
 
-/// Whether a connection is switched to RESP3.
+/// Whether to switch new connections to RESP3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Resp3 {
     No,
-    /// If the server can: a format asks for it.
+    /// Use RESP3 if the server supports it, as the JSON modes do.
     IfPossible,
-    /// `-3`
+    /// Require RESP3 (`-3`).
     Yes,
 }
 
-/// A `--cluster` sub-command with its arguments and every `--cluster-*` option (cli §2.3).
+/// A `--cluster` subcommand with its arguments and options (cli §2.3).
 #[derive(Debug, Clone)]
 pub(super) struct ClusterCommand {
     pub(super) name: String,
@@ -107,7 +104,7 @@ pub(super) struct ClusterCommand {
     pub(super) options: ClusterOptions,
 }
 
-/// The `--cluster-*` options. Any of them is accepted with any sub-command.
+/// The `--cluster-*` options. Every subcommand accepts all of them.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ClusterOptions {
     pub(super) replicas: i32,
@@ -134,16 +131,15 @@ pub(super) struct ClusterOptions {
     pub(super) from_ask_password: bool,
 }
 
-/// Why the command line was not taken: what is printed, and the exit code.
+/// Why argument parsing stopped early.
 #[derive(Debug)]
 pub(super) enum OptionError {
-    /// Printed on standard error; exit code 1.
+    /// An error to print to stderr before exiting with status 1.
     Error(String),
-    /// `--help`: printed on standard output; exit code 0.
+    /// The `--help` text to print to stdout before exiting with status 0.
     Help(String),
-    /// `-v`: printed on standard output; exit code 0.
+    /// The version was requested with `-v`.
     Version,
-    /// A mode that is not simulated.
     Unsupported(String),
 }
 
@@ -177,7 +173,7 @@ impl ToolOptions {
         }
     }
 
-    /// Reads the words after `redis-cli`.
+    /// Parses the arguments, excluding the program name.
     pub(super) fn parse(
         words: &[String],
         shell: &Shell,
@@ -201,8 +197,9 @@ impl ToolOptions {
         Ok(parser.finish(shell))
     }
 
-    /// The warning that a password on the command line earns (cli §2.4).
-    pub(super) fn warns_of_password(&self) -> bool {
+    /// Returns true if the warning about passwords on the command line should be printed (cli
+    /// §2.4).
+    pub(super) fn should_warn_about_password(&self) -> bool {
         !self.no_auth_warning && self.credentials.password.is_some()
     }
 }
@@ -212,7 +209,7 @@ struct Parser<'a> {
     rest: &'a [String],
     options: ToolOptions,
     cluster: ClusterOptions,
-    /// The sub-command, once `--cluster` was read.
+    /// The subcommand name, once `--cluster` has been parsed.
     name: Option<String>,
     arguments: Vec<String>,
     weights_given: bool,
@@ -241,7 +238,7 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
-    /// An option without a value.
+    /// Parses an option that takes no value. Returns false if `word` is not such an option.
     fn read_flag(&mut self, word: &str) -> Result<bool, OptionError> {
         let options = &mut self.options;
         match word {
@@ -280,17 +277,18 @@ impl<'a> Parser<'a> {
         Ok(true)
     }
 
-    /// A `--cluster-*` option without a value.
+    /// Parses a `--cluster-*` option that takes no value. Returns false if `word` is not such an
+    /// option.
     fn read_cluster_flag(&mut self, word: &str) -> bool {
         let (options, release) = (&mut self.cluster, self.release);
-        // valkey-cli knows both names.
+        // valkey-cli accepts both the old and the new spellings.
         let word = match word {
-            "--cluster-only-primaries" if release.has(SAYS_PRIMARY) => "--cluster-only-masters",
-            "--cluster-replica" if release.has(SAYS_PRIMARY) => "--cluster-slave",
-            "--cluster-use-empty-primaries" if release.has(SAYS_PRIMARY) => {
+            "--cluster-only-primaries" if release.has(USES_PRIMARY) => "--cluster-only-masters",
+            "--cluster-replica" if release.has(USES_PRIMARY) => "--cluster-slave",
+            "--cluster-use-empty-primaries" if release.has(USES_PRIMARY) => {
                 "--cluster-use-empty-masters"
             }
-            "--cluster-fix-with-unreachable-primaries" if release.has(SAYS_PRIMARY) => {
+            "--cluster-fix-with-unreachable-primaries" if release.has(USES_PRIMARY) => {
                 "--cluster-fix-with-unreachable-masters"
             }
             word => word,
@@ -316,8 +314,8 @@ impl<'a> Parser<'a> {
         true
     }
 
-    /// An option with a value: how many of the words after it were taken, or `None` if it is no
-    /// such option, or the last word (which is then no option at all).
+    /// Parses an option that takes a value and returns the number of values consumed. Returns
+    /// `None` if `word` is not such an option or is the last argument.
     fn read_option_with_value(
         &mut self,
         word: &str,
@@ -355,7 +353,7 @@ impl<'a> Parser<'a> {
             "-u" => super::uri::apply(options, value).map_err(OptionError::Error)?,
             "-d" => options.element_delimiter = value.to_owned(),
             "-D" => options.reply_delimiter = value.to_owned(),
-            // The tool does not listen to channels here.
+            // Push messages are not simulated, so this option has no effect.
             "--show-pushes" => {}
             "--pattern" | "--quoted-pattern" | "--pipe-timeout" => {}
             "--lru-test" | "--intrinsic-latency" | "--rdb" | "--eval" => {
@@ -371,7 +369,7 @@ impl<'a> Parser<'a> {
         match word {
             "--cluster-replicas" => options.replicas = atoi(value),
             "--cluster-master-id" => options.master_id = Some(value.to_owned()),
-            "--cluster-primary-id" if self.release.has(SAYS_PRIMARY) => {
+            "--cluster-primary-id" if self.release.has(USES_PRIMARY) => {
                 options.master_id = Some(value.to_owned());
             }
             "--cluster-from" => options.from = Some(value.to_owned()),
@@ -396,13 +394,13 @@ impl<'a> Parser<'a> {
             return Err(self.usage());
         }
         self.name = Some(name.to_owned());
-        // A name that begins with a dash has no arguments: the run of words ends before it.
+        // If the name starts with a dash, redis-cli finds no positional arguments after it.
         let arguments = if name.starts_with('-') { &[] } else { words_before_dash(&after[1..]) };
         self.arguments = arguments.to_vec();
         Ok(1 + arguments.len())
     }
 
-    /// All following words with a `=`; none is no mistake (cli §2.3).
+    /// Consumes the following `name=weight` arguments. An empty list is not an error (cli §2.3).
     fn read_weights(&mut self, after: &'a [String]) -> Result<usize, OptionError> {
         if self.weights_given {
             return Err(OptionError::Error(
@@ -419,8 +417,8 @@ impl<'a> Parser<'a> {
         Ok(count)
     }
 
-    /// Words that are no options after `--cluster`: the arguments, if there are none yet, else
-    /// noise (cli §2.1).
+    /// Handles positional arguments that follow other options. They are used only if the subcommand
+    /// has no arguments yet (cli §2.1).
     fn read_late_arguments(&mut self) {
         let run = words_before_dash(self.rest);
         if self.arguments.is_empty() {
@@ -469,7 +467,7 @@ mod tests {
         parse(line).cluster.unwrap()
     }
 
-    fn refusal(line: &str) -> String {
+    fn parse_error(line: &str) -> String {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         match ToolOptions::parse(&words, &Shell::default(), FIRST) {
             Err(OptionError::Error(text)) => text,
@@ -485,14 +483,14 @@ mod tests {
     }
 
     #[test]
-    fn arguments_of_a_sub_command_end_at_the_first_dash_2_1() {
+    fn subcommand_arguments_end_at_first_dash_2_1() {
         let command = cluster("--cluster call a:1 get key --cluster-only-masters stray");
         assert_eq!(command.arguments, ["a:1", "get", "key"]);
         assert!(command.options.only_masters);
     }
 
     #[test]
-    fn arguments_may_come_after_options_but_only_once_2_1() {
+    fn only_first_run_of_arguments_is_used_2_1() {
         let command = cluster("--cluster create --cluster-replicas 1 a:1 b:2 --cluster-yes c:3");
         assert_eq!(command.arguments, ["a:1", "b:2"]);
         assert_eq!(command.options.replicas, 1);
@@ -500,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn weights_are_all_words_with_an_equals_sign_2_3() {
+    fn weights_consume_arguments_with_equals_sign_2_3() {
         let command = cluster("--cluster rebalance a:1 --cluster-weight x=1 -y=2 foo --verbose");
         assert_eq!(command.options.weights, ["x=1", "-y=2"]);
         let command = cluster("--cluster rebalance a:1 --cluster-weight foo --cluster-weight x=1");
@@ -508,7 +506,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_of_an_option_counts_2_1() {
+    fn last_occurrence_of_option_wins_2_1() {
         assert_eq!(
             cluster("--cluster fix a:1 --cluster-timeout 1 --cluster-timeout 2x")
                 .options
@@ -519,14 +517,14 @@ mod tests {
     }
 
     #[test]
-    fn an_option_without_its_value_is_not_known_2_5() {
-        assert_eq!(refusal("-n"), "Unrecognized option or bad number of args for: '-n'\n");
-        assert!(refusal("-h").starts_with("redis-cli 6.2.3\n\nUsage: "));
-        assert!(refusal("--cluster").starts_with("redis-cli 6.2.3\n\nUsage: "));
+    fn option_without_value_is_unrecognized_2_5() {
+        assert_eq!(parse_error("-n"), "Unrecognized option or bad number of args for: '-n'\n");
+        assert!(parse_error("-h").starts_with("redis-cli 6.2.3\n\nUsage: "));
+        assert!(parse_error("--cluster").starts_with("redis-cli 6.2.3\n\nUsage: "));
     }
 
     #[test]
-    fn modes_that_are_not_simulated_are_refused() {
+    fn unsupported_modes_are_rejected() {
         let words = ["--scan".to_owned()];
         assert!(matches!(
             ToolOptions::parse(&words, &Shell::default(), FIRST),

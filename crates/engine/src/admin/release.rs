@@ -1,10 +1,11 @@
-//! The release of redis-cli or valkey-cli, and how each differs from redis-cli 6.2.3, which the code follows.
+//! Differences between releases of redis-cli and valkey-cli. The baseline is redis-cli 6.2.3.
 
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-/// valkey-cli prints "primary" and "replica", and accepts both words in its options.
-pub(super) const SAYS_PRIMARY: Since = Since::VALKEY;
+/// valkey-cli prints "primary" and "replica" instead of "master" and "slave". Its options accept
+/// both the old and the new terms.
+pub(super) const USES_PRIMARY: Since = Since::VALKEY;
 /// `del-node` also removes unreachable nodes.
 pub(super) const REMOVES_UNREACHABLE: Since = Since::valkey(8, 1);
 /// `reshard` and `rebalance` plan slot ranges, and can migrate them atomically.
@@ -19,39 +20,38 @@ const USAGE: ByRelease<&str> = ByRelease(
     ],
 );
 
-/// The release of the tool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ToolRelease(pub(super) Release);
 
-/// What the programs call themselves and the nodes.
+/// The product names and role names used in output.
 #[derive(Debug)]
-pub(super) struct Words {
+pub(super) struct CliTerms {
     pub(super) tool: &'static str,
     pub(super) server: &'static str,
     pub(super) master: &'static str,
     pub(super) masters: &'static str,
-    /// `master` at the start of a line.
-    pub(super) a_master: &'static str,
+    /// The capitalised form of `master`.
+    pub(super) master_capitalized: &'static str,
     pub(super) replica: &'static str,
     pub(super) replicas: &'static str,
 }
 
-static REDIS: Words = Words {
+static REDIS: CliTerms = CliTerms {
     tool: "redis-cli",
     server: "Redis",
     master: "master",
     masters: "masters",
-    a_master: "Master",
+    master_capitalized: "Master",
     replica: "slave",
     replicas: "slaves",
 };
 
-static VALKEY: Words = Words {
+static VALKEY: CliTerms = CliTerms {
     tool: "valkey-cli",
     server: "Valkey",
     master: "primary",
     masters: "primaries",
-    a_master: "Primary",
+    master_capitalized: "Primary",
     replica: "replica",
     replicas: "replicas",
 };
@@ -61,21 +61,22 @@ impl ToolRelease {
         behaviour.is_in(self.0)
     }
 
-    pub(super) fn words(self) -> &'static Words {
-        if self.has(SAYS_PRIMARY) { &VALKEY } else { &REDIS }
+    pub(super) fn terms(self) -> &'static CliTerms {
+        if self.has(USES_PRIMARY) { &VALKEY } else { &REDIS }
     }
 
-    /// All that any tool can do, for reading words before it is known which tool gets them.
+    /// The release that accepts the most options. It is used to parse the arguments before the
+    /// actual release is known.
     pub(super) const ANY: ToolRelease = ToolRelease(Release::Valkey(9, 1, 2));
 
-    /// Returns the text for `--help` and for invalid options.
+    /// Returns the usage text that is printed for `--help` and for invalid options.
     pub(super) fn usage(self) -> String {
         self.title() + "\n" + USAGE.get(self.0)
     }
 
-    /// The name and number that it gives for itself.
+    /// Returns the program name and version, as printed by `--version`.
     pub(super) fn title(self) -> String {
         let (major, minor, patch) = self.0.number();
-        format!("{} {major}.{minor}.{patch}", self.words().tool)
+        format!("{} {major}.{minor}.{patch}", self.terms().tool)
     }
 }

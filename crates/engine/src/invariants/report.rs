@@ -4,25 +4,32 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::invariants::{Invariant, InvariantKind};
+use crate::invariants::{Invariant, InvariantKind, violation_id, violation_message};
 use crate::network::NodeNo;
 use crate::world::observe::Record;
 use sim_store::time::{EventId, Span, Time};
 
 /// An invariant that was broken.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Breach {
+pub struct Violation {
     /// Which.
     pub invariant: Invariant,
     /// When.
     pub at: Time,
     /// The event during which it happened; [`EventId::OUTSIDE`] if it is something that has not happened.
     pub event: EventId,
-    /// In which way, in a few words without names or numbers: two runs in which it is the same have met the
-    /// same weakness.
+    /// A message that describes the violation. The wording may change; match on [`Violation::id`].
     pub way: &'static str,
     /// The nodes that it is about.
     pub nodes: Vec<NodeNo>,
+}
+
+impl Violation {
+    /// Returns the stable ID of this kind of violation, such as `voted-twice`.
+    #[must_use]
+    pub fn id(&self) -> &'static str {
+        violation_id(self.way)
+    }
 }
 
 /// What became of the writes that clients were told are done. Redis promises little of them, so what is lost
@@ -49,9 +56,9 @@ impl WritesDone {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
     /// The first breach of each invariant in each way.
-    breaches: Vec<Breach>,
+    violations: Vec<Violation>,
     /// How often each invariant had something to be held against.
-    examined: [u64; Invariant::ALL.len()],
+    checked: [u64; Invariant::ALL.len()],
     /// The writes of all clients, when the cluster had settled.
     pub(crate) writes: WritesDone,
     /// The longest time in which two masters served the same slots.
@@ -60,43 +67,51 @@ pub struct Report {
 
 impl Report {
     /// An invariant had something to be held against.
-    pub(crate) fn examined(&mut self, invariant: Invariant) {
-        self.examined[invariant as usize] += 1;
+    pub(crate) fn checked(&mut self, invariant: Invariant) {
+        self.checked[invariant as usize] += 1;
     }
 
     /// An invariant was broken by what this record tells.
-    pub(crate) fn broken(
+    pub(crate) fn add_violation(
         &mut self,
         invariant: Invariant,
-        way: &'static str,
+        id: &'static str,
         record: &Record<'_>,
         nodes: Vec<NodeNo>,
     ) {
-        self.add(Breach { invariant, at: record.at, event: record.event, way, nodes });
+        self.add(invariant, id, record.at, record.event, nodes);
     }
 
     /// What had to come has not come by this time.
-    pub(crate) fn missed(
+    pub(crate) fn add_missed_deadline(
         &mut self,
         invariant: Invariant,
-        way: &'static str,
+        id: &'static str,
         at: Time,
         nodes: Vec<NodeNo>,
     ) {
-        self.add(Breach { invariant, at, event: EventId::OUTSIDE, way, nodes });
+        self.add(invariant, id, at, EventId::OUTSIDE, nodes);
     }
 
-    fn add(&mut self, breach: Breach) {
-        let is_known =
-            |other: &Breach| (other.invariant, other.way) == (breach.invariant, breach.way);
-        if !self.breaches.iter().any(is_known) {
-            self.breaches.push(breach);
+    fn add(
+        &mut self,
+        invariant: Invariant,
+        id: &'static str,
+        at: Time,
+        event: EventId,
+        nodes: Vec<NodeNo>,
+    ) {
+        debug_assert!(violation_message(id).is_some(), "violation `{id}` has no message");
+        let way = violation_message(id).unwrap_or(id);
+        let is_known = |other: &Violation| (other.invariant, other.way) == (invariant, way);
+        if !self.violations.iter().any(is_known) {
+            self.violations.push(Violation { invariant, at, event, way, nodes });
         }
     }
 
     /// The first breach of each invariant in each way, in the order in which they were found.
-    pub fn breaches(&self) -> impl ExactSizeIterator<Item = &Breach> {
-        self.breaches.iter()
+    pub fn violations(&self) -> impl ExactSizeIterator<Item = &Violation> {
+        self.violations.iter()
     }
 
     /// What became of what clients have written, once the cluster had settled.
@@ -114,18 +129,18 @@ impl Report {
     /// Whether all invariants have held.
     #[must_use]
     pub fn is_clean(&self) -> bool {
-        self.breaches.is_empty()
+        self.violations.is_empty()
     }
 
     /// The worst kind of promise that was broken.
     #[must_use]
     pub fn worst(&self) -> Option<InvariantKind> {
-        self.breaches.iter().map(|breach| breach.invariant.kind()).min()
+        self.violations.iter().map(|violation| violation.invariant.kind()).min()
     }
 
     /// How often an invariant had something to be held against.
     #[must_use]
     pub fn count(&self, invariant: Invariant) -> u64 {
-        self.examined[invariant as usize]
+        self.checked[invariant as usize]
     }
 }

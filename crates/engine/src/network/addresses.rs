@@ -1,23 +1,23 @@
-//! The addresses that connections are opened from and to, as small numbers.
+//! Interning of IP addresses as small integers.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// The number of an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct AddressIx(pub(crate) u32);
 
-/// All addresses that were ever used.
+/// The table of interned IP addresses.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct AddressBook {
     all: Vec<IpAddr>,
-    /// By their bits, which are faster to compare.
+    /// The index of each address. The keys are integers because they are faster to compare than
+    /// `IpAddr`.
     numbers: BTreeMap<u128, AddressIx>,
 }
 
 impl AddressBook {
-    /// The number of an address.
-    pub(crate) fn number(&mut self, ip: IpAddr) -> AddressIx {
+    /// Interns an address and returns its index.
+    pub(crate) fn intern(&mut self, ip: IpAddr) -> AddressIx {
         let all = &mut self.all;
         *self.numbers.entry(bits(ip)).or_insert_with(|| {
             all.push(ip);
@@ -25,18 +25,17 @@ impl AddressBook {
         })
     }
 
-    /// The address with a number.
     #[inline]
     pub(crate) fn ip(&self, number: AddressIx) -> IpAddr {
         self.all[number.0 as usize]
     }
 }
 
-/// The bits of an address, be it of the old kind or of the new one.
+/// Converts an address to 128 bits, mapping IPv4 into IPv6.
 pub(crate) fn bits(ip: IpAddr) -> u128 {
     match ip {
-        IpAddr::V4(old) => old.to_ipv6_mapped().to_bits(),
-        IpAddr::V6(new) => new.to_bits(),
+        IpAddr::V4(v4) => v4.to_ipv6_mapped().to_bits(),
+        IpAddr::V6(v6) => v6.to_bits(),
     }
 }
 
@@ -45,10 +44,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_has_one_number() {
+    fn interning_is_stable() {
         let mut book = AddressBook::default();
         let (a, b) = (IpAddr::from([10, 0, 0, 1]), IpAddr::from([10, 0, 0, 2]));
-        let numbers = [a, b, a].map(|ip| book.number(ip));
+        let numbers = [a, b, a].map(|ip| book.intern(ip));
         assert_eq!(numbers, [AddressIx(0), AddressIx(1), AddressIx(0)]);
         assert_eq!(numbers.map(|number| book.ip(number)), [a, b, a]);
     }

@@ -1,33 +1,34 @@
-//! The latency of each way between two places.
+//! The base latency between each pair of sites.
 
-use sim_store::rng::{Purpose, Seed, Wander, Wanders};
+use sim_store::rng::{NoiseFamily, Purpose, Seed, SmoothNoise};
 
-/// So many ways are remembered: all of a small cluster.
-const RECENT: usize = 256;
+/// The size of the cache, which is enough for every site pair in a small cluster.
+const CACHE_SIZE: usize = 256;
 
-/// No way has this number.
-const NO_WAY: u64 = u64::MAX;
+/// The key of an empty cache entry.
+const EMPTY_KEY: u64 = u64::MAX;
 
-/// The latency of a way follows from the seed. Working it out takes longer than looking it up, and it is needed for each segment.
+/// A direct-mapped cache of latencies. Deriving the latency from the seed for every segment would
+/// be too slow.
 #[derive(Debug, Clone)]
 pub(crate) struct Latencies {
-    all: Wanders,
-    recent: Box<[(u64, Wander); RECENT]>,
+    all: NoiseFamily,
+    recent: Box<[(u64, SmoothNoise); CACHE_SIZE]>,
 }
 
 impl Latencies {
     pub(crate) fn new(seed: Seed) -> Latencies {
         let all = seed.wanders(Purpose::Latency);
-        Latencies { all, recent: Box::new([(NO_WAY, all.about(NO_WAY)); RECENT]) }
+        Latencies { all, recent: Box::new([(EMPTY_KEY, all.for_subject(EMPTY_KEY)); CACHE_SIZE]) }
     }
 
-    /// The latency from the place with one number to that with another one.
+    /// Returns the latency between two sites, which are identified by their numbers.
     #[inline]
-    pub(crate) fn between(&mut self, from: u64, to: u64) -> Wander {
-        let way = from << 32 | to;
-        let known = &mut self.recent[(from << 4 ^ to) as usize % RECENT];
-        if known.0 != way {
-            *known = (way, self.all.about(way));
+    pub(crate) fn between(&mut self, from: u64, to: u64) -> SmoothNoise {
+        let key = from << 32 | to;
+        let known = &mut self.recent[(from << 4 ^ to) as usize % CACHE_SIZE];
+        if known.0 != key {
+            *known = (key, self.all.for_subject(key));
         }
         known.1
     }
@@ -39,9 +40,9 @@ mod tests {
     use sim_store::time::{Span, Time};
 
     #[test]
-    fn ways_that_share_a_place_in_the_memory_keep_their_own_latencies() {
+    fn cache_collisions_return_correct_latency() {
         let mut latencies = Latencies::new(Seed(1));
-        let at = |wander: Wander| wander.at(Time(5), Span::ZERO, Span::secs(1));
+        let at = |wander: SmoothNoise| wander.at(Time(5), Span::ZERO, Span::secs(1));
         for (from, to) in [(2, 3), (18, 3), (2, 3), (3, 2), (2, 259)] {
             let expected = Seed(1).wander(Purpose::Latency, from << 32 | to);
             assert_eq!(at(latencies.between(from, to)), at(expected));

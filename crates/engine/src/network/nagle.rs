@@ -1,38 +1,40 @@
-//! Nagle's algorithm on the opener's side of a connection, and the delayed acknowledgements of the
-//! other side that make it felt (§3.9.3).
+//! Nagle's algorithm on the connecting side, and its interaction with delayed ACKs on the accepting
+//! side (§3.9.3).
 
 use crate::network::kernel::{DELAYED_ACK, TimerWheel};
 use sim_store::time::{Span, Time};
 
-/// A pass of a process's event loop. What it writes to one socket in one pass is one piece of data.
+/// One iteration of a process's event loop. Writes to a socket within one iteration are sent
+/// together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Pass {
-    /// When.
     pub at: Time,
-    /// Which of the passes at that time.
+    /// Distinguishes iterations that occur at the same instant.
     pub number: u8,
 }
 
-/// What the kernels at both ends remember. The opener's sends no small piece of data while another is not
-/// acknowledged. The acceptor's acknowledges at once, unless its process has lately had an answer for
-/// what came: then it waits for the next answer, and stops doing so when none comes in time.
+/// The Nagle and delayed ACK state of a connection.
+///
+/// The connecting side does not send a small segment while an earlier segment is unacknowledged.
+/// The accepting side normally sends ACKs immediately. Once its process has replied promptly to a
+/// message, it starts delaying ACKs in order to piggyback them on the next reply. It goes back to
+/// immediate ACKs when a delayed ACK times out.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Nagle {
-    /// When the opener's process wrote last.
+    /// The time of the connecting side's last write.
     written: Time,
-    /// How many microseconds later the acknowledgement of that comes back, if nothing is sent back
-    /// before.
+    /// The delay in microseconds until the last write is ACKed. A reply may acknowledge it sooner.
     round_trip: u32,
-    /// Which of the passes at that time wrote.
+    /// The event loop iteration of the last write.
     pass: u8,
-    /// Whether the acceptor's kernel expects an answer.
-    expects_answer: bool,
-    /// Whether it waits for one.
-    waits: bool,
+    /// Whether the accepting side is delaying ACKs (pingpong mode in Linux).
+    delays_acks: bool,
+    /// Whether a delayed ACK is pending.
+    ack_pending: bool,
 }
 
 impl Nagle {
-    /// When something may be sent that is written now.
+    /// Returns the earliest time at which data written in this event loop iteration can be sent.
     #[inline]
     pub(crate) fn may_send_at(&self, pass: Pass) -> Time {
         let is_same = (pass.at, pass.number) == (self.written, self.pass);
@@ -47,38 +49,38 @@ impl Nagle {
         self.round_trip = u32::try_from(time.since(self.written).0).unwrap_or(u32::MAX);
     }
 
-    /// The opener sends something that arrives at this time; what comes back takes so long.
+    /// Records a send from the connecting side. `back` is the latency of the return path.
     #[inline]
     pub(crate) fn sent(&mut self, pass: Pass, arrival: Time, back: Span, wheel: TimerWheel) {
-        self.look_at_the_clock(pass.at);
+        self.expire_delayed_ack(pass.at);
         (self.written, self.pass) = (pass.at, pass.number);
-        self.waits = self.expects_answer;
-        let at = if self.waits { wheel.fires(arrival, DELAYED_ACK) } else { arrival };
+        self.ack_pending = self.delays_acks;
+        let at = if self.ack_pending { wheel.fires(arrival, DELAYED_ACK) } else { arrival };
         self.acknowledged_at(at + back);
     }
 
-    /// The acceptor sends something, to which the last message of the opener has come at `received`.
-    /// That takes an acknowledgement along, which arrives at `arrival`.
+    /// Records a message from the accepting side. If the connecting side's last write has already
+    /// arrived, the ACK is piggybacked on this message.
     #[inline]
     pub(crate) fn answered(&mut self, now: Time, received: Time, arrival: Time) {
         if now < received {
             return;
         }
-        self.look_at_the_clock(now);
-        self.expects_answer |= now.since(received) < DELAYED_ACK;
-        self.waits = false;
+        self.expire_delayed_ack(now);
+        self.delays_acks |= now.since(received) < DELAYED_ACK;
+        self.ack_pending = false;
         self.acknowledged_at(self.acknowledged().min(arrival));
     }
 
-    /// All that was sent counts as acknowledged.
+    /// Marks all sent data as acknowledged.
     pub(crate) fn acknowledge(&mut self, now: Time) {
         self.acknowledged_at(self.acknowledged().min(now));
     }
 
-    fn look_at_the_clock(&mut self, now: Time) {
-        if self.waits && self.acknowledged() <= now {
-            self.waits = false;
-            self.expects_answer = false;
+    fn expire_delayed_ack(&mut self, now: Time) {
+        if self.ack_pending && self.acknowledged() <= now {
+            self.ack_pending = false;
+            self.delays_acks = false;
         }
     }
 }
@@ -97,28 +99,28 @@ mod tests {
         Pass { at: at(ms), number: 0 }
     }
 
-    /// Sends at this time and says how long the acknowledgement takes.
+    /// Sends a message at time `ms` and returns how many milliseconds the next one has to wait.
     fn acknowledged_after(nagle: &mut Nagle, ms: u64) -> u64 {
         nagle.sent(pass(ms), at(ms), BACK, TimerWheel::default());
         nagle.may_send_at(pass(ms + 1)).since(at(ms)).as_millis()
     }
 
-    /// A connection over which an answer has come at 10 ms.
+    /// Returns a connection whose accepting side replied promptly at 10 ms.
     fn answered() -> Nagle {
         let mut nagle = Nagle::default();
-        assert_eq!(acknowledged_after(&mut nagle, 10), 1, "at once, so at the next pass");
+        assert_eq!(acknowledged_after(&mut nagle, 10), 1, "the first ACK should be immediate");
         nagle.answered(at(10), at(10), at(11));
         nagle
     }
 
     #[test]
-    fn an_acknowledgement_waits_40_ms_where_the_last_message_had_an_answer_3_9_3() {
+    fn ack_is_delayed_after_prompt_reply_3_9_3() {
         let mut nagle = answered();
         assert!((40..46).contains(&acknowledged_after(&mut nagle, 100)));
     }
 
     #[test]
-    fn who_has_waited_in_vain_acknowledges_at_once_until_it_answers_again_3_9_3() {
+    fn delayed_ack_timeout_restores_immediate_acks_3_9_3() {
         let mut nagle = answered();
         acknowledged_after(&mut nagle, 100);
         assert_eq!(acknowledged_after(&mut nagle, 200), 1);
@@ -127,16 +129,16 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_takes_the_acknowledgement_along_3_9_3() {
+    fn reply_piggybacks_ack_3_9_3() {
         let mut nagle = answered();
         acknowledged_after(&mut nagle, 100);
         nagle.answered(at(105), at(100), at(106));
         assert_eq!(nagle.may_send_at(pass(101)), at(106));
-        assert!(acknowledged_after(&mut nagle, 200) >= 40, "it still expects answers");
+        assert!(acknowledged_after(&mut nagle, 200) >= 40, "ACKs should still be delayed");
     }
 
     #[test]
-    fn what_crosses_a_message_does_not_acknowledge_it() {
+    fn crossing_message_does_not_ack() {
         let mut nagle = answered();
         nagle.sent(pass(100), at(101), BACK, TimerWheel::default());
         nagle.answered(at(100), at(101), at(102));
@@ -144,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_pass_writes_is_one_piece_and_the_next_pass_another() {
+    fn writes_in_one_pass_are_sent_together() {
         let mut nagle = answered();
         nagle.sent(pass(100), at(100), BACK, TimerWheel::default());
         assert_eq!(nagle.may_send_at(pass(100)), at(100));

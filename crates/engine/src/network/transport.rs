@@ -1,4 +1,4 @@
-//! What the kernels at both ends of connections do: open, send, hold, send again, give up.
+//! The TCP state machine: connecting, sending, buffering, retransmitting and timing out.
 
 mod dial;
 mod probe;
@@ -11,51 +11,49 @@ use indexmap::IndexMap;
 
 use crate::network::addresses::{AddressBook, AddressIx};
 use crate::network::connection::{EndState, TcpConnection};
-use crate::network::fate::{Receiver, Rule, SendFate};
+use crate::network::delivery::{Receiver, SendContext, SendDecision};
 use crate::network::graph::{Path, Paths, SiteHasher};
-use crate::network::held::{Held, HeldList};
-use crate::network::kernel::{Resending, Segments, TimerWheel};
+use crate::network::kernel::{RetransmitSchedule, Segments, TimerWheel};
 use crate::network::latencies::Latencies;
 use crate::network::message::{Kind, Message};
 use crate::network::nagle::Pass;
-use crate::network::ports::{PortOwner, Ports};
+use crate::network::ports::{PortListener, Ports};
+use crate::network::send_buffers::{Held, HeldList};
 use crate::network::{NetworkConfig, NodeNo, Sent, Site};
 use sim_node::effect::{LinkEnd, LinkId};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{EventId, Span, Time};
 
-/// When something met with what is wrong with a path, for the first time on some connection since the
-/// paths last changed.
+/// The time of first use of each impaired path since the last network change. Each connection
+/// records its own first use, and the latest one is kept.
 type FirstHits = IndexMap<(Site, Site), Time, BuildHasherDefault<SiteHasher>>;
 
-/// All connections, and the paths they run over.
+/// The connections and network paths.
 #[derive(Debug, Clone)]
 pub struct Network {
     config: NetworkConfig,
-    /// How long the ways are between all places.
     latencies: Latencies,
     wheel: TimerWheel,
     paths: Paths,
     connections: Vec<TcpConnection>,
     addresses: AddressBook,
-    /// The address of each node.
+    /// The address of each node, indexed by node number.
     node_addresses: Vec<AddressIx>,
-    /// The address of the clients that sit beside no node.
+    /// The address of clients that are not colocated with a node.
     clients_address: AddressIx,
     ports: Ports,
     held: Held,
-    /// When the first message was sent of those whose acknowledgements cannot come back, by the
-    /// sender's end.
-    unanswered: BTreeMap<LinkId, Time>,
-    /// Nodes whose machines have no power.
-    without_power: BTreeSet<NodeNo>,
+    /// The send time of the first unacknowledged message for each sender whose return path is cut.
+    unacked_since: BTreeMap<LinkId, Time>,
+    /// The nodes whose machines are powered off.
+    powered_off: BTreeSet<NodeNo>,
     hits: FirstHits,
-    /// Ends that send nothing of what they hold until they are told to go on.
+    /// The connection ends that may not send until `resume` is called.
     stopped: BTreeSet<LinkId>,
 }
 
 impl Network {
-    /// An undisturbed network between nodes with these addresses and the clients.
+    /// Creates a healthy network for nodes with the given addresses.
     #[must_use]
     pub fn new(
         config: NetworkConfig,
@@ -63,10 +61,10 @@ impl Network {
         nodes: impl IntoIterator<Item = IpAddr>,
     ) -> Network {
         let mut addresses = AddressBook::default();
-        let clients_address = addresses.number(config.client_ip);
+        let clients_address = addresses.intern(config.client_ip);
         let node_addresses: Vec<AddressIx> =
-            nodes.into_iter().map(|ip| addresses.number(ip)).collect();
-        // The kernels have been up for some time.
+            nodes.into_iter().map(|ip| addresses.intern(ip)).collect();
+        // Randomise the timer wheel's phase, as if the machines had been up for a while.
         let phase = seed.stream(Purpose::Timers, 0, 0).span(Span::ZERO, Span::secs(60));
         Network {
             config,
@@ -79,34 +77,32 @@ impl Network {
             clients_address,
             ports: Ports::default(),
             held: Held::default(),
-            unanswered: BTreeMap::new(),
-            without_power: BTreeSet::new(),
+            unacked_since: BTreeMap::new(),
+            powered_off: BTreeSet::new(),
             hits: FirstHits::default(),
             stopped: BTreeSet::new(),
         }
     }
 
-    /// How it behaves when nothing is wrong.
     #[must_use]
     pub fn config(&self) -> &NetworkConfig {
         &self.config
     }
 
-    /// What is wrong with its paths.
     #[must_use]
     pub fn paths(&self) -> &Paths {
         &self.paths
     }
 
-    /// Whether every path is intact, and kernels hold nothing but what waits for the next acknowledgement.
-    pub(crate) fn is_undisturbed(&self, now: Time) -> bool {
+    /// Returns true if every path is intact and no message has been buffered for longer than a
+    /// delayed ACK would take.
+    pub(crate) fn is_healthy(&self, now: Time) -> bool {
         let acknowledged_by = Time(now.0.saturating_sub(Span::millis(100).0));
         self.paths.all_intact()
             && self.stopped.is_empty()
             && self.held.is_younger_than(acknowledged_by)
     }
 
-    /// A connection.
     #[inline]
     pub(crate) fn connection(&self, link: LinkId) -> &TcpConnection {
         &self.connections[link.connection()]
@@ -117,7 +113,7 @@ impl Network {
         &mut self.connections[link.connection()]
     }
 
-    /// The ends that are open at a site or on their way to be, lowest number first.
+    /// Returns the connection ends at a site that are open or still connecting, in ascending order.
     pub(crate) fn ends_at(&self, site: Site) -> Vec<LinkId> {
         (0..self.connections.len() as u32 * 2)
             .map(LinkId)
@@ -128,7 +124,7 @@ impl Network {
             .collect()
     }
 
-    /// A connection's end as the process that holds it sees it.
+    /// Returns the local and remote addresses of a connection end.
     #[inline]
     pub(crate) fn link_end(&self, link: LinkId) -> LinkEnd {
         let connection = self.connection(link);
@@ -156,35 +152,32 @@ impl Network {
         }
     }
 
-    /// Makes room for the records of so many more connections.
-    pub(crate) fn expect_connections(&mut self, count: usize) {
+    /// Reserves capacity for `count` more connections.
+    pub(crate) fn reserve_connections(&mut self, count: usize) {
         self.connections.reserve_exact(count);
     }
 
-    /// Returns the messages that wait in the kernels of their senders.
+    /// Returns all messages buffered in sender kernels.
     pub(crate) fn held_messages(&self) -> impl Iterator<Item = &Message> {
         self.held.messages()
     }
 
-    /// The process that listens now where a connection is to be opened to.
+    /// Returns the process that is currently listening on a connection's destination port.
     #[inline]
-    pub(crate) fn listener(&self, link: LinkId) -> Option<PortOwner> {
+    pub(crate) fn listener(&self, link: LinkId) -> Option<PortListener> {
         let connection = self.connection(link);
         self.ports.get(connection.dialled).listener(connection.kind)
     }
 
-    /// All ports, to look at.
     pub(crate) fn ports(&self) -> &Ports {
         &self.ports
     }
 
-    /// All ports.
     pub(crate) fn ports_mut(&mut self) -> &mut Ports {
         &mut self.ports
     }
 
-    /// Sends a message from an open end, which its process writes in this pass, or has written during
-    /// the event `by`.
+    /// Sends a message from one end of a connection. `by` is the event that caused the send.
     #[inline]
     pub(crate) fn send(&mut self, pass: Pass, by: EventId, from: LinkId, message: Message) -> Sent {
         let now = pass.at;
@@ -196,9 +189,9 @@ impl Network {
         let (mut path, mut unanswered_since) = (Path::INTACT, None);
         if connection.end(from).impaired {
             path = path_of(&self.paths, connection, from);
-            if connection.end(from).deaf {
-                // There is one at most as long as the way back is closed.
-                unanswered_since = Some(*self.unanswered.entry(from).or_insert(now));
+            if connection.end(from).return_blocked {
+                // This entry is removed when the return path reopens.
+                unanswered_since = Some(*self.unacked_since.entry(from).or_insert(now));
             }
             if path != Path::INTACT && !connection.end(from).hit {
                 connection.end_mut(from).hit = true;
@@ -211,153 +204,160 @@ impl Network {
             EndState::Vanished => Receiver::Forgetful,
             _ => Receiver::Gone,
         };
-        // A machine without power acknowledges nothing: it is asked again and again until it does.
-        path.cut |=
-            receiver == Receiver::Forgetful && lacks_power(&self.without_power, other.site());
+        // A powered-off machine sends no ACKs, so it behaves like a cut path.
+        path.cut |= receiver == Receiver::Forgetful && lacks_power(&self.powered_off, other.site());
         let may_send_at = connection.may_send_at(from, pass);
-        let rule = Rule {
+        let rule = SendContext {
             now,
             path,
             latency: connection.latency(from, &mut self.latencies),
             unanswered_since,
             receiver,
             behind_others: !connection.held(from).is_empty(),
-            resending: resending(&self.config, self.wheel, connection, from),
+            resending: retransmit_schedule(&self.config, self.wheel, connection, from),
         };
-        match rule.judge(&self.config) {
-            SendFate::Deliver(_)
+        match rule.decide(&self.config) {
+            SendDecision::Deliver(_)
                 if may_send_at > now && !matches!(message, Message::Close | Message::Reset) =>
             {
                 self.hold(now, by, from, message);
                 Sent::HeldUntil(may_send_at)
             }
-            SendFate::Deliver(delay) => {
+            SendDecision::Deliver(delay) => {
                 let arrival = connection.in_order(from, now + delay);
-                if connection.holds_back() {
+                if connection.uses_nagle() {
                     let received = connection.last_arrival(from.other());
                     match from.is_opener() {
-                        // An acknowledgement takes as long as the message.
+                        // Assume that the ACK has the same latency as the message.
                         true => connection.nagle.sent(pass, arrival, delay, self.wheel),
                         false => connection.nagle.answered(now, received, arrival),
                     }
                 }
                 Sent::Arrives(arrival, message)
             }
-            SendFate::Drop => Sent::Lost(message),
-            SendFate::Reject(delay) => Sent::Rejected(now + delay, message),
-            SendFate::Hold => {
+            SendDecision::Drop => Sent::Lost(message),
+            SendDecision::Reject(delay) => Sent::Rejected(now + delay, message),
+            SendDecision::Hold => {
                 self.hold(unanswered_since.unwrap_or(now), by, from, message);
                 Sent::Held
             }
         }
     }
 
-    /// A host accepts a connection. The opener learns it a hop later.
+    /// Opens the accepting end of a connection. The connecting end opens when the SYN-ACK arrives.
     pub(crate) fn accept(&mut self, opener: LinkId, at: Site) {
         let acceptor = opener.other();
         let end = self.connection_mut(acceptor).end_mut(acceptor);
         end.set_site(Some(at));
         end.state = EndState::Open;
-        self.look_at_paths(opener);
+        self.refresh_both_ends(opener);
     }
 
-    /// The opener learns that its connection was accepted. Says whether it still wants it.
+    /// Marks the connecting end as established. Returns false if it was closed during the
+    /// handshake.
     pub(crate) fn establish(&mut self, opener: LinkId) -> bool {
         let end = self.connection_mut(opener).end_mut(opener);
-        let waits = end.state == EndState::Connecting;
-        if waits {
+        let is_connecting = end.state == EndState::Connecting;
+        if is_connecting {
             end.state = EndState::Open;
         }
-        waits
+        is_connecting
     }
 
-    /// Whether messages can be sent and received at an end.
     #[inline]
     pub(crate) fn is_open(&self, link: LinkId) -> bool {
         self.connection(link).end(link).state == EndState::Open
     }
 
-    /// Keeps a message until the path or the connection is open.
+    /// Buffers a message until the path or the connection opens.
     pub(crate) fn hold(&mut self, now: Time, by: EventId, from: LinkId, message: Message) {
         let list = self.connections[from.connection()].held_mut(from);
         self.held.push(list, now, by, message);
     }
 
-    /// From now on an end sends nothing of what it holds.
+    /// Stops sending on a connection end. Messages stay in the send buffer until `resume` is
+    /// called.
     pub(crate) fn stop(&mut self, from: LinkId) {
         self.stopped.insert(from);
     }
 
-    /// An end may send what it holds.
-    pub(crate) fn go_on(&mut self, from: LinkId) {
+    /// Resumes sending on a connection end after `stop`.
+    pub(crate) fn resume(&mut self, from: LinkId) {
         self.stopped.remove(&from);
     }
 
-    /// Whether an end may hold anything, or be stopped.
+    /// Returns true if a connection end might be stopped or have buffered messages. This check is
+    /// fast, but can return false positives.
     #[inline]
     pub(crate) fn may_hold(&self, from: LinkId) -> bool {
         !self.stopped.is_empty() || !self.connection(from).held(from).is_empty()
     }
 
-    /// Whether an end sends nothing of what it holds.
+    /// Returns true if outgoing messages are on hold at this end of the connection.
     #[inline]
     pub(crate) fn is_stopped(&self, from: LinkId) -> bool {
         !self.stopped.is_empty() && self.stopped.contains(&from)
     }
 
-    /// The ends between two sites that send nothing of what they hold.
+    /// Returns the stopped connection ends on the path from one site to another.
     pub(crate) fn stopped_between(&self, from: Site, to: Site) -> Vec<LinkId> {
-        let is_there = |link: &&LinkId| {
+        let matches_sites = |link: &&LinkId| {
             let connection = self.connection(**link);
             connection.end(**link).site() == Some(from)
                 && connection.end(link.other()).site() == Some(to)
         };
-        self.stopped.iter().filter(is_there).copied().collect()
+        self.stopped.iter().filter(matches_sites).copied().collect()
     }
 
-    /// Whether what an end sends now would be held because of what is wrong with the path, with the
-    /// connection or with what is in front of it.
+    /// Returns true if a message sent now would be buffered because the connection is still being
+    /// established, is on hold or is cut.
     pub(crate) fn is_held_back(&self, from: LinkId) -> bool {
-        let waits = self.connection(from).end(from).state == EndState::Connecting;
-        waits || self.is_stopped(from) || self.is_closed_either_way(from)
+        let is_connecting = self.connection(from).end(from).state == EndState::Connecting;
+        is_connecting || self.is_stopped(from) || self.is_closed_either_way(from)
     }
 
     fn is_closed_either_way(&self, from: LinkId) -> bool {
         self.path(from).is_closed() || self.path(from.other()).is_closed()
     }
 
-    /// Takes everything that the kernel at an end holds.
+    /// Takes the send buffer of a connection end, leaving it empty.
     pub(crate) fn take_held(&mut self, from: LinkId) -> HeldList {
         std::mem::take(self.connection_mut(from).held_mut(from))
     }
 
-    /// The next message of what was taken, with the event during which it was sent.
+    /// Pops the next message from a buffer returned by `take_held`, along with the event that sent
+    /// the message.
     pub(crate) fn next_held(&mut self, list: &mut HeldList) -> Option<(EventId, Message)> {
         self.held.pop(list)
     }
 
-    /// When the kernel gives up what a closed end holds, if it holds anything.
-    pub(crate) fn gives_up_at(&self, closed: LinkId) -> Option<Time> {
+    /// Returns the time at which the kernel discards the unsent data of a closed socket, or `None`
+    /// if there is no unsent data.
+    pub(crate) fn orphan_deadline(&self, closed: LinkId) -> Option<Time> {
         let since = self.held.oldest(self.connection(closed).held(closed))?;
         let life = if self.config.orphans { self.config.orphan_life } else { Span::ZERO };
         Some(since + life)
     }
 
-    /// When the kernel at an end sends again what it holds, if it holds anything and the path is
-    /// open; and since when it has held it.
+    /// Returns the next retransmission time and the send time of the oldest buffered message.
+    /// Returns `None` if there is nothing to send or the peer is unreachable.
     pub(crate) fn resends_at(&self, now: Time, from: LinkId) -> Option<(Time, Time)> {
         let connection = self.connection(from);
         let since = self.held.oldest(connection.held(from))?;
-        let waits = connection.end(from).state == EndState::Connecting;
-        let is_asleep = self.lacks_power(connection.end(from.other()).site());
-        if waits || is_asleep || self.is_stopped(from) || self.is_closed_either_way(from) {
+        let is_connecting = connection.end(from).state == EndState::Connecting;
+        let peer_is_off = self.lacks_power(connection.end(from.other()).site());
+        if is_connecting || peer_is_off || self.is_stopped(from) || self.is_closed_either_way(from)
+        {
             return None;
         }
-        Some((resending(&self.config, self.wheel, connection, from).next(since, now), since))
+        Some((
+            retransmit_schedule(&self.config, self.wheel, connection, from).next(since, now),
+            since,
+        ))
     }
 
-    /// Changes what is wrong with the paths. Says which ends now wait for a retransmission, with
-    /// its time and the time since when they hold.
+    /// Modifies the paths. Returns the connection ends that can now retransmit, along with their
+    /// `resends_at` times.
     pub(crate) fn change_paths(
         &mut self,
         now: Time,
@@ -366,7 +366,7 @@ impl Network {
         change(&mut self.paths);
         let mut resends = Vec::new();
         for link in (0..self.connections.len() as u32 * 2).map(LinkId) {
-            self.look_at_path(link);
+            self.refresh_end(link);
             if let Some((at, since)) = self.resends_at(now, link) {
                 resends.push((link, at, since));
             }
@@ -374,36 +374,34 @@ impl Network {
         resends
     }
 
-    /// A machine loses its power.
     pub(crate) fn power_off(&mut self, node: NodeNo) {
-        self.without_power.insert(node);
+        self.powered_off.insert(node);
     }
 
-    /// A machine has power, maybe again. Says which ends have something for it, when their kernels send that
-    /// again, and since when they hold it.
+    /// Powers a machine on. Returns the connection ends that will retransmit to it, along with
+    /// their `resends_at` times.
     pub(crate) fn power_on(&mut self, now: Time, node: NodeNo) -> Vec<(LinkId, Time, Time)> {
-        if !self.without_power.remove(&node) {
+        if !self.powered_off.remove(&node) {
             return Vec::new();
         }
         let links = (0..self.connections.len() as u32 * 2).map(LinkId);
-        let is_to_it = |link: &LinkId| {
+        let targets_node = |link: &LinkId| {
             let other = self.connection(*link).end(link.other());
             other.state == EndState::Vanished && other.site() == Some(Site::from(node))
         };
-        let resends = links.filter(is_to_it).filter_map(|link| {
+        let resends = links.filter(targets_node).filter_map(|link| {
             let (at, since) = self.resends_at(now, link)?;
             Some((link, at, since))
         });
         resends.collect()
     }
 
-    /// Whether a machine has power.
     pub(crate) fn has_power(&self, node: NodeNo) -> bool {
-        !self.without_power.contains(&node)
+        !self.powered_off.contains(&node)
     }
 
     fn lacks_power(&self, site: Option<Site>) -> bool {
-        lacks_power(&self.without_power, site)
+        lacks_power(&self.powered_off, site)
     }
 
     fn note_hit(&mut self, now: Time, from: LinkId, path: Path) {
@@ -412,28 +410,27 @@ impl Network {
         }
     }
 
-    /// All paths that something has met with trouble on, and when it did so on some connection for the
-    /// first time since the paths last changed.
+    /// Returns the impaired paths that have carried traffic, each with a timestamp.
     pub(crate) fn hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
         self.hits.iter().map(|(&(from, to), &at)| (from, to, at))
     }
 
-    /// The ends of a new connection learn how their paths are, if there is anything to learn.
-    fn look_at_paths(&mut self, link: LinkId) {
-        if !self.paths.all_intact() || !self.unanswered.is_empty() {
-            self.look_at_path(link);
-            self.look_at_path(link.other());
+    /// Initialises the cached path state for both ends of a new connection.
+    fn refresh_both_ends(&mut self, link: LinkId) {
+        if !self.paths.all_intact() || !self.unacked_since.is_empty() {
+            self.refresh_end(link);
+            self.refresh_end(link.other());
         }
     }
 
-    fn look_at_path(&mut self, from: LinkId) {
-        let (way, back) = (self.path(from), self.path(from.other()));
+    fn refresh_end(&mut self, from: LinkId) {
+        let (forward, back) = (self.path(from), self.path(from.other()));
         let end = self.connection_mut(from).end_mut(from);
-        end.impaired = way != Path::INTACT || back != Path::INTACT;
-        end.deaf = back.is_closed();
+        end.impaired = forward != Path::INTACT || back != Path::INTACT;
+        end.return_blocked = back.is_closed();
         end.hit = false;
-        if !end.deaf && !self.unanswered.is_empty() {
-            self.unanswered.remove(&from);
+        if !end.return_blocked && !self.unacked_since.is_empty() {
+            self.unacked_since.remove(&from);
         }
     }
 
@@ -442,23 +439,22 @@ impl Network {
     }
 }
 
-/// When the kernel at an end sends again what is not acknowledged.
+/// Returns the retransmission schedule for one end of a connection.
 #[inline]
-fn resending(
+fn retransmit_schedule(
     config: &NetworkConfig,
     wheel: TimerWheel,
     connection: &TcpConnection,
     from: LinkId,
-) -> Resending {
+) -> RetransmitSchedule {
     let segments = match connection.end(from).state {
-        // The close of the connection is a segment of its own.
+        // The FIN counts as an extra segment.
         EndState::Closed => Segments::Several,
         _ => connection.segments,
     };
-    Resending { wheel, back_off: config.back_off, segments }
+    RetransmitSchedule { wheel, back_off: config.back_off, segments }
 }
 
-/// The path that an end's messages take.
 #[inline]
 fn path_of(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
     match paths.all_intact() {
@@ -467,11 +463,11 @@ fn path_of(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
     }
 }
 
-/// The path that an end's messages take, where not all paths are intact.
+/// The slow path of `path_of`, used when some path is impaired.
 fn path_between(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path {
     match (connection.end(from).site(), connection.end(from.other()).site()) {
-        // A client and the node that it sits beside are never apart.
-        (Some(from), Some(to)) => match (from.gate(), to.gate()) {
+        // A colocated client can always reach its own node.
+        (Some(from), Some(to)) => match (from.routing_site(), to.routing_site()) {
             (from, to) if from == to => Path::INTACT,
             (from, to) => paths.between(from, to),
         },
@@ -479,7 +475,7 @@ fn path_between(paths: &Paths, connection: &TcpConnection, from: LinkId) -> Path
     }
 }
 
-/// Something meets with what is wrong with its path.
+/// Records that a connection sent traffic over an impaired path.
 fn note_hit(hits: &mut FirstHits, connection: &TcpConnection, from: LinkId, now: Time) {
     let ends = (connection.end(from).site(), connection.end(from.other()).site());
     if let (Some(from), Some(to)) = ends {
@@ -487,6 +483,6 @@ fn note_hit(hits: &mut FirstHits, connection: &TcpConnection, from: LinkId, now:
     }
 }
 
-fn lacks_power(without_power: &BTreeSet<NodeNo>, site: Option<Site>) -> bool {
-    site.and_then(Site::node).is_some_and(|node| without_power.contains(&node))
+fn lacks_power(powered_off: &BTreeSet<NodeNo>, site: Option<Site>) -> bool {
+    site.and_then(Site::node).is_some_and(|node| powered_off.contains(&node))
 }

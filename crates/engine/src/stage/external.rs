@@ -1,161 +1,157 @@
-//! Clients and servers from outside: real ones that a program lets in, or those of a recorded session.
+//! External clients and servers, either live or replayed from a recording.
 //!
-//! What they do is the last thing that happens in its microsecond. So a session goes the same when it is done again
-//! from its recording.
+//! An external action always runs after all other events in the same microsecond. This makes a
+//! replay identical to the original session.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::network::{ClientNo, Site};
-use crate::world::remote::{RemoteAct, RemoteLink};
+use crate::world::remote::{RemoteAction, RemoteLink};
 use crate::world::{ClientEvent, ClientOwner, World};
 use sim_store::resp::Args;
 use sim_store::time::Time;
 
-/// Something that a client does.
+/// An action by an external client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ClientAct {
-    /// It opens its connection to this address, from this port if that is known.
+pub enum ClientAction {
+    /// Connects to the given address, optionally from a specific source port.
     Connect(SocketAddr, Option<u16>),
-    /// It sends a command.
     Send(Arc<Args>),
-    /// It closes its connection.
     Close,
 }
 
-/// Something that a client or a server does.
+/// An action by an external client or server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ExternalAct {
-    /// The client with this number does something. Each connection has its own.
-    Client(u32, ClientAct),
-    /// A real server does something on this connection.
-    Server(RemoteLink, RemoteAct),
+pub enum ExternalAction {
+    /// An action by the client with this ID. Each connection has its own ID.
+    Client(u32, ClientAction),
+    /// An action by a real server on the given link.
+    Server(RemoteLink, RemoteAction),
 }
 
-impl ExternalAct {
-    /// How many bytes are said.
+impl ExternalAction {
+    /// Returns the size of the payload in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {
-            ExternalAct::Client(_, ClientAct::Send(words)) => words.iter().map(Vec::len).sum(),
-            ExternalAct::Server(_, RemoteAct::Say(message)) => message.len(),
+            ExternalAction::Client(_, ClientAction::Send(words)) => {
+                words.iter().map(Vec::len).sum()
+            }
+            ExternalAction::Server(_, RemoteAction::Say(message)) => message.len(),
             _ => 0,
         }
     }
 }
 
-/// Something that was done in a recorded session.
+/// A timestamped action from a recorded session.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RecordedAct {
-    /// When.
+pub struct RecordedAction {
     pub at: Time,
-    /// What.
-    pub act: ExternalAct,
+    pub act: ExternalAction,
 }
 
-/// The clients from outside.
+/// The external clients of a simulation.
 #[derive(Debug, Default)]
 pub struct ExternalClients {
-    /// What those of a recording are still to do, in order of time.
-    to_come: VecDeque<RecordedAct>,
-    /// The connections that are open.
+    /// The recorded actions that have not been replayed yet, in time order.
+    pending: VecDeque<RecordedAction>,
     open: BTreeMap<u32, ClientNo>,
-    /// What they have experienced that was not taken yet.
-    heard: VecDeque<(u32, ClientEvent)>,
-    /// Whether anything takes it.
-    is_heard: bool,
+    /// Client events waiting to be consumed.
+    events: VecDeque<(u32, ClientEvent)>,
+    /// Whether client events are queued. If false, they are discarded.
+    collects_events: bool,
 }
 
 impl ExternalClients {
-    /// The clients of a recording. What they experience is of no interest.
+    /// Creates clients that replay a recording and discard their replies.
     #[must_use]
-    pub fn recorded(acts: Vec<RecordedAct>) -> ExternalClients {
-        ExternalClients { to_come: acts.into(), ..ExternalClients::default() }
+    pub fn recorded(acts: Vec<RecordedAction>) -> ExternalClients {
+        ExternalClients { pending: acts.into(), ..ExternalClients::default() }
     }
 
-    /// From now on a program takes what they experience.
+    /// Starts queueing client events for [`Self::take`].
     pub fn listen(&mut self) {
-        self.is_heard = true;
+        self.collects_events = true;
     }
 
-    /// The next thing that a client has experienced.
+    /// Removes and returns the oldest queued client event.
     pub fn take(&mut self) -> Option<(u32, ClientEvent)> {
-        self.heard.pop_front()
+        self.events.pop_front()
     }
 
-    /// Whether a client has experienced something that was not taken yet.
     #[must_use]
-    pub fn has_heard(&self) -> bool {
-        !self.heard.is_empty()
+    pub fn has_events(&self) -> bool {
+        !self.events.is_empty()
     }
 
-    /// How many such things there are.
     #[must_use]
-    pub fn heard(&self) -> usize {
-        self.heard.len()
+    pub fn event_count(&self) -> usize {
+        self.events.len()
     }
 
-    /// Whether there are none, and none will come.
+    /// Returns true if there are no open connections and no pending actions.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.open.is_empty() && self.to_come.is_empty()
+        self.open.is_empty() && self.pending.is_empty()
     }
 
-    /// Queues an action as if it had been recorded. It must be later than the present, and not before any queued one.
-    pub fn enqueue(&mut self, act: RecordedAct) {
-        self.to_come.push_back(act);
+    /// Queues an action for replay. Its time must be in the future, and actions must be queued in
+    /// time order.
+    pub fn enqueue(&mut self, act: RecordedAction) {
+        self.pending.push_back(act);
     }
 
     /// Returns the time of the last queued action.
     #[must_use]
     pub fn last(&self) -> Option<Time> {
-        self.to_come.back().map(|last| last.at)
+        self.pending.back().map(|last| last.at)
     }
 
     pub(super) fn next(&self) -> Option<Time> {
-        self.to_come.front().map(|next| next.at)
+        self.pending.front().map(|next| next.at)
     }
 
-    /// Does the next thing that was recorded.
+    /// Replays the next recorded action.
     pub(super) fn do_next(&mut self, world: &mut World) {
-        if let Some(RecordedAct { act, .. }) = self.to_come.pop_front() {
+        if let Some(RecordedAction { act, .. }) = self.pending.pop_front() {
             self.act(world, act);
         }
     }
 
-    pub(super) fn hear(&mut self, client: u32, event: ClientEvent) {
+    pub(super) fn deliver(&mut self, client: u32, event: ClientEvent) {
         if matches!(event, ClientEvent::Refused | ClientEvent::Closed) {
             self.open.remove(&client);
         }
-        if self.is_heard {
-            self.heard.push_back((client, event));
+        if self.collects_events {
+            self.events.push_back((client, event));
         }
     }
 
-    pub(super) fn act(&mut self, world: &mut World, act: ExternalAct) {
+    pub(super) fn act(&mut self, world: &mut World, act: ExternalAction) {
         match act {
-            ExternalAct::Client(client, act) => self.act_as_client(world, client, act),
-            ExternalAct::Server(link, act) => world.remote_act(link, act),
+            ExternalAction::Client(client, act) => self.act_as_client(world, client, act),
+            ExternalAction::Server(link, act) => world.remote_act(link, act),
         }
     }
 
-    fn act_as_client(&mut self, world: &mut World, client: u32, act: ClientAct) {
+    fn act_as_client(&mut self, world: &mut World, client: u32, act: ClientAction) {
         match act {
-            ClientAct::Connect(to, port) => {
+            ClientAction::Connect(to, port) => {
                 let owner = ClientOwner::External(client);
                 let connection = world.client_connect_from(Site::Clients, to, owner);
                 if let Some(port) = port {
-                    world.client_comes_from(connection, port);
+                    world.client_set_source_port(connection, port);
                 }
                 self.open.insert(client, connection);
             }
-            ClientAct::Send(args) => {
+            ClientAction::Send(args) => {
                 if let Some(&connection) = self.open.get(&client) {
                     world.client_send(connection, args);
                 }
             }
-            ClientAct::Close => {
+            ClientAction::Close => {
                 if let Some(connection) = self.open.remove(&client) {
                     world.client_close(connection);
                 }

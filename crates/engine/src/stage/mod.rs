@@ -1,76 +1,72 @@
-//! The world, and everything that acts on it from outside.
+//! The top-level simulation loop.
 //!
-//! A [`Stage`] holds the world and its actors: runs of redis-cli, workloads, clients from outside and a schedule of
-//! faults. It is the one place that
-//! lets time pass for all of them: an event of the world, then whatever they do because of it.
+//! A [`Stage`] owns the world and the actors that operate on it: redis-cli processes, workloads,
+//! external clients and the fault schedule. It advances virtual time for all of them. After each
+//! event in the world, the actors get a chance to react.
 
 pub mod external;
-mod rest;
+mod quiescence;
 
 #[cfg(test)]
 mod tests;
 
 use crate::admin::tools::Tools;
 use crate::network::NodeNo;
-use crate::stage::external::{ExternalAct, ExternalClients};
+use crate::stage::external::{ExternalAction, ExternalClients};
 use crate::workload::ClientGroups;
-use crate::world::schedule::{Schedule, Turns};
+use crate::world::schedule::{FaultPattern, Schedule};
 use crate::world::{BudgetSpent, ClientOwner, Fault, FaultError, ProcessStatus, Setup, World};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// A time that never comes.
+/// A time later than any event.
 pub const NEVER: Time = Time(u64::MAX);
 
-/// How long a machine goes on when it is shut down and its servers have ended: until then its kernel refuses
-/// connections.
-const SHUTTING_DOWN: Span = Span::secs(1);
+/// How long a machine stays up after its server exits during a clean shutdown. Connections are
+/// refused during this time.
+const SHUTDOWN_DELAY: Span = Span::secs(1);
 
-/// A world and its actors.
+/// A simulated world together with the actors that operate on it.
 #[derive(Debug)]
 pub struct Stage {
-    /// The nodes, the network between them, and time.
+    /// The nodes, the network and the virtual clock.
     pub world: World,
-    /// The runs of redis-cli.
     pub tools: Tools,
-    /// The clients that keep books.
     pub crew: ClientGroups,
-    /// The clients from outside.
     pub external: ExternalClients,
     schedule: Schedule,
-    /// Patterns of faults, in the order in which they began.
-    patterns: Vec<Turns>,
-    /// The nodes to be started as soon as their process has ended.
-    launches: Vec<NodeNo>,
-    /// What is done when a node's process has ended, and how long after that.
-    endings: Vec<(NodeNo, Vec<(Span, Fault)>)>,
-    /// Nodes whose machines are shut down in order: what they have written is on their disks when the power goes.
+    /// The active fault patterns, in start order.
+    patterns: Vec<FaultPattern>,
+    /// The nodes to start as soon as their current process exits.
+    pending_starts: Vec<NodeNo>,
+    /// The faults to schedule when a node's process exits, each with its delay.
+    exit_actions: Vec<(NodeNo, Vec<(Span, Fault)>)>,
+    /// The nodes that are being shut down cleanly. Their writes are flushed to disk before they are
+    /// powered off.
     shutting_down: Vec<NodeNo>,
-    refused: Vec<Refused>,
+    rejected_faults: Vec<RejectedFault>,
 }
 
-/// A scheduled fault that was not possible when its time came.
+/// A scheduled fault that could not be applied when it became due.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refused {
-    /// When that was.
+pub struct RejectedFault {
     pub at: Time,
-    /// The fault.
     pub fault: Fault,
-    /// Why it was not possible.
     pub error: FaultError,
 }
 
 impl Stage {
-    /// A world as it begins, without any actors.
+    /// Creates a new world with no actors.
     #[must_use]
     pub fn new(setup: Setup) -> Stage {
         let seed = setup.seed;
-        Stage::alone(World::new(setup), seed)
+        Stage::from_world(World::new(setup), seed)
     }
 
-    /// A world without any actors. The seed decides what redis-cli leaves to chance.
+    /// Creates a stage from an existing world, with no actors. `seed` is used for redis-cli's
+    /// random choices.
     #[must_use]
-    pub fn alone(world: World, seed: Seed) -> Stage {
+    pub fn from_world(world: World, seed: Seed) -> Stage {
         Stage {
             world,
             tools: Tools::new(seed),
@@ -78,32 +74,30 @@ impl Stage {
             external: ExternalClients::default(),
             schedule: Schedule::new(),
             patterns: Vec::new(),
-            launches: Vec::new(),
-            endings: Vec::new(),
+            pending_starts: Vec::new(),
+            exit_actions: Vec::new(),
             shutting_down: Vec::new(),
-            refused: Vec::new(),
+            rejected_faults: Vec::new(),
         }
     }
 
-    /// The virtual time.
     #[must_use]
     pub fn now(&self) -> Time {
         self.world.now()
     }
 
-    /// Whether no actor has to be asked after each event.
+    /// Returns true if no actor needs to be polled after each event.
     #[must_use]
-    pub fn only_the_world_moves(&self) -> bool {
+    pub fn has_no_actors(&self) -> bool {
         self.crew.is_empty() && self.only_workloads_act()
     }
 
-    /// Whether no redis-cli is at work, no client from outside is there, and nothing is to be done as soon as some process
-    /// has ended.
+    /// Returns true if there are no running tools, external clients or pending exit actions.
     fn only_workloads_act(&self) -> bool {
-        !self.tools.are_at_work() && self.external.is_empty() && self.nothing_waits_for_an_end()
+        !self.tools.any_running() && self.external.is_empty() && self.has_no_exit_actions()
     }
 
-    /// When something happens next, whatever it is.
+    /// Returns the time of the next event of any kind.
     #[must_use]
     pub fn next_event(&self) -> Option<Time> {
         let nexts = [
@@ -115,27 +109,27 @@ impl Stage {
         nexts.into_iter().flatten().min()
     }
 
-    /// Brings faults about when their time comes; what is due already, at once.
+    /// Adds faults to the schedule and immediately applies any that are already due.
     pub fn schedule(&mut self, faults: Schedule) {
         self.schedule.extend(faults);
         self.apply_due();
     }
 
-    /// Brings the faults of a pattern about when their time comes.
-    pub fn follow(&mut self, pattern: Turns) {
+    /// Adds a fault pattern and immediately applies any of its faults that are already due.
+    pub fn add_pattern(&mut self, pattern: FaultPattern) {
         self.patterns.push(pattern);
         self.apply_due();
     }
 
-    /// Starts a node's process as soon as the one that runs now has ended, or at once if none does.
+    /// Starts a node as soon as its current process exits, or immediately if it is already down.
     pub fn start_when_down(&mut self, node: NodeNo) {
-        self.launches.push(node);
+        self.pending_starts.push(node);
         self.launch();
     }
 
     fn launch(&mut self) {
-        let Stage { world, launches, .. } = self;
-        // One that cannot start because another node has its address ends at once.
+        let Stage { world, pending_starts: launches, .. } = self;
+        // If another node has taken the address, startup fails and the node stays down.
         launches.retain(|&node| {
             let is_down = world.status(node) == ProcessStatus::Down;
             let _ = is_down.then(|| world.start(node));
@@ -143,25 +137,24 @@ impl Stage {
         });
     }
 
-    /// Shuts a node's machine down in order, as an init system does: when its process has ended, it is switched
-    /// off.
+    /// Shuts a machine down cleanly, like an init system: stops the process and then powers off.
     ///
     /// # Errors
-    /// If the machine has no power.
+    /// Returns an error if the machine is already powered off.
     pub fn shut_down(&mut self, node: NodeNo) -> Result<(), FaultError> {
         let is_down = self.world.status(node) == ProcessStatus::Down;
         if is_down && !self.world.has_power(node) {
             return Err(FaultError::NoPower);
         }
         self.shutting_down.push(node);
-        self.end(node, vec![(SHUTTING_DOWN, Fault::PowerOff(node))])
+        self.end(node, vec![(SHUTDOWN_DELAY, Fault::PowerOff(node))])
     }
 
-    /// Ends a node's process in order, if there is one: with SIGTERM, and SIGCONT if it is paused. As soon as it
-    /// has ended, `then` is scheduled, each fault so long after that.
+    /// Stops a node's process with SIGTERM, followed by SIGCONT if the process is paused. The
+    /// faults in `then` are scheduled relative to the time at which the process exits.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn end(&mut self, node: NodeNo, then: Vec<(Span, Fault)>) -> Result<(), FaultError> {
         match self.world.status(node) {
             ProcessStatus::Down | ProcessStatus::Crashing => {}
@@ -172,25 +165,25 @@ impl Stage {
                 }
             }
         }
-        self.endings.push((node, then));
-        self.follow_endings();
+        self.exit_actions.push((node, then));
+        self.schedule_exit_actions();
         Ok(())
     }
 
-    /// Whether a node's process is being [ended](Stage::end), or not all is done that follows.
+    /// Returns true if a node is being [stopped](Stage::end) or still has follow-up faults pending.
     #[must_use]
     pub fn is_ending(&self, node: NodeNo) -> bool {
         let follows = |fault: &Fault| match *fault {
-            Fault::Move(its, _) | Fault::Start(its) => its == node,
+            Fault::Move(target, _) | Fault::Start(target) => target == node,
             _ => false,
         };
         self.shutting_down.contains(&node)
-            || self.endings.iter().any(|(its, _)| *its == node)
+            || self.exit_actions.iter().any(|(target, _)| *target == node)
             || self.schedule.iter().any(|(_, fault)| follows(fault))
     }
 
-    fn follow_endings(&mut self) {
-        let Stage { world, endings, schedule, .. } = self;
+    fn schedule_exit_actions(&mut self) {
+        let Stage { world, exit_actions: endings, schedule, .. } = self;
         endings.retain_mut(|(node, then)| {
             let runs = world.status(*node) != ProcessStatus::Down;
             if !runs {
@@ -200,29 +193,28 @@ impl Stage {
         });
     }
 
-    /// Whether nothing is to be done as soon as some process has ended.
-    fn nothing_waits_for_an_end(&self) -> bool {
-        self.launches.is_empty() && self.endings.is_empty()
+    fn has_no_exit_actions(&self) -> bool {
+        self.pending_starts.is_empty() && self.exit_actions.is_empty()
     }
 
-    /// The scheduled faults that are still to come, without those of patterns that [`Stage::follow`] was given.
+    /// Returns the pending faults, excluding those generated by patterns.
     #[must_use]
-    pub fn to_come(&self) -> &Schedule {
+    pub fn pending_faults(&self) -> &Schedule {
         &self.schedule
     }
 
-    /// The scheduled faults that were not possible when their time came.
+    /// Returns the scheduled faults that could not be applied.
     #[must_use]
-    pub fn refused(&self) -> &[Refused] {
-        &self.refused
+    pub fn rejected_faults(&self) -> &[RejectedFault] {
+        &self.rejected_faults
     }
 
-    /// When the next fault comes.
     fn next_fault(&self) -> Option<Time> {
-        self.patterns.iter().filter_map(Turns::due).chain(self.schedule.next()).min()
+        self.patterns.iter().filter_map(FaultPattern::due).chain(self.schedule.next()).min()
     }
 
-    /// Takes the next fault out if it is due. Of those of one moment, the pattern that began first is first.
+    /// Removes and returns the next fault that is due. If several are due at the same time,
+    /// scheduled faults come first, followed by the faults of each pattern in start order.
     fn take_due(&mut self) -> Option<(Time, Fault)> {
         let due = self.next_fault().filter(|at| *at <= self.world.now())?;
         if let Some(fault) = self.schedule.take_due(due) {
@@ -234,9 +226,9 @@ impl Stage {
     }
 
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
-        let ends_in_order = |&node: &NodeNo| *fault == Fault::PowerOff(node);
-        match self.shutting_down.iter().position(ends_in_order) {
-            Some(place) => self.world.switch_off(self.shutting_down.swap_remove(place)),
+        let is_clean_shutdown = |&node: &NodeNo| *fault == Fault::PowerOff(node);
+        match self.shutting_down.iter().position(is_clean_shutdown) {
+            Some(index) => self.world.switch_off(self.shutting_down.swap_remove(index)),
             None => self.world.apply(fault),
         }
     }
@@ -244,16 +236,16 @@ impl Stage {
     fn apply_due(&mut self) {
         while let Some((at, fault)) = self.take_due() {
             if let Err(error) = self.apply(&fault) {
-                self.refused.push(Refused { at, fault, error });
+                self.rejected_faults.push(RejectedFault { at, fault, error });
             }
         }
     }
 
-    /// Lets the next thing happen, and whatever actors do because of it. Says whether there was anything
-    /// until `limit`; if not, it is `limit` now.
+    /// Runs the next event and the actors' reactions to it. If nothing is due by `limit`, advances
+    /// the clock to `limit` and returns false.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn step(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         match self.external.next() {
             Some(due) if due <= limit => {
@@ -279,42 +271,42 @@ impl Stage {
     }
 
     fn step_actors(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
-        if self.only_the_world_moves() {
-            return self.world.step_or_pass(limit);
+        if self.has_no_actors() {
+            return self.world.step_or_advance(limit);
         }
         let wakes = self.actors_wake_at().filter(|wakes| *wakes <= limit);
-        let happened = self.world.step_or_pass(wakes.unwrap_or(limit))?;
-        self.let_actors_go_on();
+        let happened = self.world.step_or_advance(wakes.unwrap_or(limit))?;
+        self.advance_actors();
         Ok(happened || wakes.is_some())
     }
 
-    /// When the first of redis-cli and the clients goes on, whatever else happens.
+    /// Returns the earliest time at which a tool or workload client needs to wake up.
     #[inline]
     fn actors_wake_at(&self) -> Option<Time> {
         self.tools.next_wake().into_iter().chain(self.crew.wakes_at()).min()
     }
 
-    /// Tells all actors what has happened, and lets them act on it.
-    fn let_actors_go_on(&mut self) {
-        while let Some((owner, news)) = self.world.client_news() {
+    /// Delivers pending client events to the actors and lets them react.
+    fn advance_actors(&mut self) {
+        while let Some((owner, notification)) = self.world.take_notification() {
             match owner {
-                ClientOwner::Tool(tool) => self.tools.hear(tool, news),
-                ClientOwner::Workload(client) => self.crew.hear(client, news),
-                ClientOwner::External(client) => self.external.hear(client, news.event),
+                ClientOwner::Tool(tool) => self.tools.deliver(tool, notification),
+                ClientOwner::Workload(client) => self.crew.deliver(client, notification),
+                ClientOwner::External(client) => self.external.deliver(client, notification.event),
             }
         }
         self.tools.advance(&mut self.world);
         self.crew.advance(&mut self.world);
-        if !self.nothing_waits_for_an_end() {
+        if !self.has_no_exit_actions() {
             self.launch();
-            self.follow_endings();
+            self.schedule_exit_actions();
         }
     }
 
-    /// Lets everything happen until `time`, which it is afterwards.
+    /// Runs every event up to `time` and advances the clock to it.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn run_until(&mut self, time: Time) -> Result<(), BudgetSpent> {
         while let Some(due) = self.external.next().filter(|due| *due <= time) {
             self.run_before_external(due)?;
@@ -323,11 +315,12 @@ impl Stage {
         self.run_before_external(time)
     }
 
-    /// A client or server from outside does something, after everything else that happens now.
+    /// Applies an action from an external client or server, after all other events at the current
+    /// instant.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
-    pub fn act_from_outside(&mut self, act: ExternalAct) -> Result<(), BudgetSpent> {
+    /// Returns an error if the event budget is exhausted.
+    pub fn apply_external(&mut self, act: ExternalAction) -> Result<(), BudgetSpent> {
         self.run_until(self.now())?;
         self.external.act(&mut self.world, act);
         Ok(())
@@ -341,77 +334,81 @@ impl Stage {
         self.run_actors(time)
     }
 
-    /// Lets everything happen until `time`, which it is afterwards, or until the runs of redis-cli have got somewhere.
-    /// Says whether they have.
+    /// Runs until `is_done` returns true or the clock reaches `time`. Returns true if `is_done`
+    /// ended the run.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn run_until_tools(
         &mut self,
         time: Time,
-        are_there: impl Fn(&Tools) -> bool,
+        is_done: impl Fn(&Tools) -> bool,
     ) -> Result<bool, BudgetSpent> {
-        while self.step_far(time)? {
-            if are_there(&self.tools) {
+        while self.step_to_actor_event(time)? {
+            if is_done(&self.tools) {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// The same as many a [`Stage::step`]: events that concern no actor are passed over at once.
-    fn step_far(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
+    /// Like [`Stage::step`], but fast-forwards through events that do not involve an actor.
+    fn step_to_actor_event(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let next = [self.actors_wake_at(), self.next_fault(), self.external.next()];
         let next = next.into_iter().flatten().min();
         let before = Time(next.unwrap_or(limit).min(limit).0.saturating_sub(1));
-        if self.nothing_waits_for_an_end() && self.world.run_until_news(before)? {
-            self.let_actors_go_on();
+        if self.has_no_exit_actions() && self.world.run_until_notification(before)? {
+            self.advance_actors();
             return Ok(true);
         }
         self.step(limit)
     }
 
-    /// Lets time pass until clients from outside have experienced so many things that were not taken yet, but not beyond
-    /// `limit`.
+    /// Runs until at least `count` events are queued for external clients, or until `limit`.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
-    pub fn run_until_heard(&mut self, times: usize, limit: Time) -> Result<(), BudgetSpent> {
-        while self.external.heard() < times && self.step_far(limit)? {}
+    /// Returns an error if the event budget is exhausted.
+    pub fn run_until_external_events(
+        &mut self,
+        count: usize,
+        limit: Time,
+    ) -> Result<(), BudgetSpent> {
+        while self.external.event_count() < count && self.step_to_actor_event(limit)? {}
         Ok(())
     }
 
     fn run_actors(&mut self, time: Time) -> Result<(), BudgetSpent> {
-        if self.only_the_world_moves() {
+        if self.has_no_actors() {
             return self.world.run_until(time);
         }
-        // Where only clients act, most events concern none of them: these are passed over at once.
-        let mut goes_on = !self.tools.are_at_work() && self.nothing_waits_for_an_end();
-        while goes_on {
+        // Fast path: most events do not involve a client, so run them without polling the actors.
+        let mut has_more = !self.tools.any_running() && self.has_no_exit_actions();
+        while has_more {
             let wakes = self.crew.wakes_at().map_or(time, |wakes| wakes.min(time));
-            let heard = self.world.run_until_news(wakes)?;
-            self.let_actors_go_on();
-            goes_on = heard || wakes < time;
+            let had_event = self.world.run_until_notification(wakes)?;
+            self.advance_actors();
+            has_more = had_event || wakes < time;
         }
         while self.step_actors(time)? {}
         Ok(())
     }
 
-    /// Lets time pass until something is so, but not beyond `limit`. Says whether it is.
+    /// Runs until a condition holds or the clock reaches `limit`. Returns whether the condition
+    /// holds.
     ///
     /// # Errors
-    /// When the world's budget of events is used up.
-    pub fn run_until_so(
+    /// Returns an error if the event budget is exhausted.
+    pub fn run_until_condition(
         &mut self,
         limit: Time,
-        mut is_so: impl FnMut(&Stage) -> bool,
+        mut condition: impl FnMut(&Stage) -> bool,
     ) -> Result<bool, BudgetSpent> {
         loop {
-            if is_so(self) {
+            if condition(self) {
                 return Ok(true);
             }
             if !self.step(limit)? {
-                return Ok(is_so(self));
+                return Ok(condition(self));
             }
         }
     }

@@ -1,20 +1,21 @@
-//! Finds lost writes from replies alone, for servers whose data cannot be inspected.
+//! Detects lost writes from replies alone, for servers whose data cannot be inspected.
 //!
-//! A write is lost if a later reply repeats its value, or if its key is found below that value. The event that lost it
-//! is unknown.
+//! A write is considered lost if a later write returns the same value, or if the key ends up with a
+//! lower value. The cause of the loss cannot be determined.
 
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use crate::workload::books::Loss;
 use crate::workload::event::{Cause, Event};
+use crate::workload::history::Loss;
 use crate::workload::summary::Summary;
 use sim_store::time::Time;
 
 /// The acknowledged writes of a workload.
 #[derive(Debug, Clone, Default)]
 pub struct AckLog {
-    /// For each key, the ascending values of the writes that are not known to be lost.
+    /// The values returned by each key's acknowledged writes, in ascending order. Writes known to
+    /// be lost are removed.
     acknowledged: BTreeMap<String, Vec<u32>>,
     losses: Vec<Loss>,
 }
@@ -27,7 +28,8 @@ impl AckLog {
         values.push(value);
     }
 
-    /// Completes a summary with the fate of the writes. `read` returns the value of a key, if a node serves it.
+    /// Adds the counts of kept and lost writes to a summary. `read` returns a key's current value,
+    /// or `None` if no node serves it.
     pub fn audit(
         mut self,
         summary: &mut Summary,
@@ -49,7 +51,7 @@ impl AckLog {
     }
 }
 
-/// Moves the values from `first` on to the losses.
+/// Marks all writes with a value of `first` or higher as lost.
 fn lose_from(key: &str, values: &mut Vec<u32>, first: u32, losses: &mut Vec<Loss>) {
     let lost = values.drain(values.partition_point(|&value| value < first)..);
     let loss = |value| Loss { key: key.to_owned(), value, acknowledged: None, event: 0 };
@@ -61,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_is_lost_if_its_key_is_counted_from_before_it() {
+    fn repeated_value_means_lost_write() {
         let (mut log, mut summary) = (AckLog::default(), Summary::default());
         for value in [1, 2, 3, 2, 3, 4] {
             log.acknowledge(b"key", value);

@@ -1,37 +1,37 @@
-//! What clients notice by themselves: they read each key before they count it up, and compare that
-//! with what they were told last.
+//! Client-side consistency checks. The client reads each key before incrementing it and compares
+//! the value with the last reply.
 //!
-//! That is less than what the [books](crate::workload::books) know. A write that was applied without
-//! an acknowledgement is not noticed if the client tries once more and is told the sum.
+//! These checks detect fewer problems than the [audit](crate::workload::history). For example, an
+//! unacknowledged write goes unnoticed if the client's retry succeeds.
 
-use crate::workload::books::KeyNo;
+use crate::workload::history::KeyNo;
 
-/// What clients remember, and what they have noticed.
+/// The discrepancies that clients have observed.
 #[derive(Debug, Default)]
 pub(crate) struct Checks {
-    /// What a client was told last of each key.
-    told: Vec<Option<u32>>,
-    /// How much less than that keys were found to be, in all.
+    /// The last acknowledged value of each key.
+    last_acked: Vec<Option<u32>>,
+    /// The number of acknowledged increments that were missing, summed over all reads.
     pub(crate) lost: u64,
-    /// How much more.
+    /// The number of unacknowledged increments that were present, summed over all reads.
     pub(crate) applied: u64,
 }
 
 impl Checks {
-    /// A client was told how far it has counted a key.
-    pub(crate) fn told(&mut self, key: KeyNo, value: u32) {
+    /// Records the value returned by an acknowledged write.
+    pub(crate) fn record_ack(&mut self, key: KeyNo, value: u32) {
         let at = key.0 as usize;
-        if at >= self.told.len() {
-            self.told.resize(at + 1, None);
+        if at >= self.last_acked.len() {
+            self.last_acked.resize(at + 1, None);
         }
-        self.told[at] = Some(value);
+        self.last_acked[at] = Some(value);
     }
 
-    /// A client reads a key.
+    /// Compares a read with the last acknowledged value.
     pub(crate) fn read(&mut self, key: KeyNo, value: u32) {
-        let Some(&Some(told)) = self.told.get(key.0 as usize) else { return };
-        self.lost += u64::from(told.saturating_sub(value));
-        self.applied += u64::from(value.saturating_sub(told));
+        let Some(&Some(expected)) = self.last_acked.get(key.0 as usize) else { return };
+        self.lost += u64::from(expected.saturating_sub(value));
+        self.applied += u64::from(value.saturating_sub(expected));
     }
 }
 
@@ -40,21 +40,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_noticed_is_the_difference_to_what_was_told_last() {
+    fn reads_are_compared_with_last_ack() {
         let mut checks = Checks::default();
         checks.read(KeyNo(3), 7);
-        checks.told(KeyNo(3), 8);
+        checks.record_ack(KeyNo(3), 8);
         checks.read(KeyNo(2), 5);
         checks.read(KeyNo(3), 8);
         assert_eq!((checks.lost, checks.applied), (0, 0));
         checks.read(KeyNo(3), 6);
         checks.read(KeyNo(3), 6);
-        assert_eq!((checks.lost, checks.applied), (4, 0), "nothing new was told in between");
-        checks.told(KeyNo(3), 7);
+        assert_eq!(
+            (checks.lost, checks.applied),
+            (4, 0),
+            "both reads should count against the same ack"
+        );
+        checks.record_ack(KeyNo(3), 7);
         checks.read(KeyNo(3), 10);
         assert_eq!((checks.lost, checks.applied), (4, 3));
-        checks.told(KeyNo(3), 12);
+        checks.record_ack(KeyNo(3), 12);
         checks.read(KeyNo(3), 12);
-        assert_eq!((checks.lost, checks.applied), (4, 3), "it was told the sum");
+        assert_eq!(
+            (checks.lost, checks.applied),
+            (4, 3),
+            "a read that matches the last ack should change nothing"
+        );
     }
 }

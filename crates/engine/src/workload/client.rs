@@ -1,16 +1,16 @@
-//! One virtual client: its connections, its map of the slots, and the commands it has under way.
+//! A simulated cluster client, with its connections, slot map and in-flight commands.
 
-mod answers;
 mod lookup;
 mod probe;
+mod replies;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::network::NodeNo;
-use crate::workload::books::KeyNo;
+use crate::workload::endpoints::EndpointNo;
+use crate::workload::history::KeyNo;
 use crate::workload::outage::WriteAttempt;
-use crate::workload::places::PlaceNo;
 use crate::workload::settings::{Library, Pace, Settings};
 use crate::workload::shared::Shared;
 use crate::workload::slot_map::ClientSlotMap;
@@ -19,43 +19,44 @@ use crate::world::{ClientNo, WorkloadClient};
 use sim_store::rng::SmallStream;
 use sim_store::time::{EventId, Span, Time};
 
-/// A virtual client.
 #[derive(Debug)]
 pub(crate) struct VirtualClient {
     number: u32,
-    draws: SmallStream,
+    rng: SmallStream,
     map: ClientSlotMap,
     refresh: Refresh,
-    /// By place.
+    /// The open connections, indexed by `EndpointNo`.
     connections: Vec<Option<ClientConnection>>,
-    /// Places for commands under way.
+    /// The in-flight commands, with one entry per pipeline position.
     commands: Vec<Option<ClientCommand>>,
-    /// The nodes that may still be asked for another one, for each place, if it looks for nodes so.
+    /// For each pipeline position, the nodes that have not been probed yet. This is only used when
+    /// imitating redis-rb-cluster.
     untried: Vec<Vec<NodeNo>>,
-    /// How often it has asked in vain for the map of the slots, since it last got it.
-    in_vain: u32,
-    /// Since when it has reached no node that could tell it where to write.
-    lost_since: Option<Time>,
-    /// When it begins its next command.
+    /// The number of slot map requests since the last successful one.
+    refresh_attempts: u32,
+    /// When the client lost contact with all nodes.
+    disconnected_since: Option<Time>,
+    /// The time at which the next command starts.
     due: Time,
     sent: u64,
-    /// The event during which it last heard anything.
+    /// The event that delivered this client's most recent input. It is recorded as the cause of the
+    /// client's next action.
     reason: EventId,
 }
 
-/// Whether the map of the slots is looked up again.
+/// The state of the slot map refresh.
 #[derive(Debug, Clone, Copy)]
 enum Refresh {
     No,
     At(Time),
-    /// The node at this place was asked, which has time until then.
-    Asked(PlaceNo, Time),
+    /// A request was sent to this endpoint and times out at the given time.
+    InFlight(EndpointNo, Time),
 }
 
 #[derive(Debug)]
 struct ClientConnection {
     client: ClientNo,
-    /// The answers that are to come, in their order.
+    /// The replies expected on this connection, in order.
     awaited: VecDeque<ExpectedReply>,
 }
 
@@ -63,10 +64,11 @@ struct ClientConnection {
 enum ExpectedReply {
     Slots,
     Asking,
-    /// To the command in this place, if that is still the one that was sent with this number.
+    /// The reply to a command. The fields are the command's pipeline position and a sequence number
+    /// that is used to detect stale replies.
     Command(usize, u64),
     Wait(usize, u64),
-    /// From a node that was looked for on behalf of the command in this place.
+    /// The reply to a `PING` probe, which looks for a live node to send the command to.
     Pong(usize, u64),
 }
 
@@ -74,175 +76,182 @@ enum ExpectedReply {
 struct ClientCommand {
     key: KeyNo,
     is_read: bool,
-    /// For a write: which one of the workload it is.
+    /// For a write, its sequence number in the workload.
     number: u64,
-    /// When it was last sent, be it that it was redirected since.
+    /// The time of the last send, not counting redirections.
     sent: Time,
-    /// Whether the client was told that its slot is where it was sent to, and does not ask any node.
-    was_told: bool,
-    /// For a read: how far the key had been counted before.
+    /// Whether the command was routed by the slot map or a redirection, rather than retried on a
+    /// random node.
+    is_routed: bool,
+    /// For a read, the key's known value when the read started. A lower result is a stale read.
     floor: u32,
     redirections: u32,
     retries: u32,
-    /// How often it was sent.
+    /// The number of times the command has been sent.
     attempts: u32,
     stage: CommandStage,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum CommandStage {
-    /// It was not sent yet.
+    /// The command has not been sent yet.
     Fresh(Time),
-    /// It is sent once more then, to a random node.
-    Resting(Time),
-    /// It was asked whether a node is there.
-    Probing { number: u64, to: PlaceNo, until: Time },
+    /// The command is waiting to be retried on a random node.
+    BackingOff(Time),
+    /// A `PING` is in flight to find a live node.
+    Probing { number: u64, to: EndpointNo, until: Time },
     Sent {
         number: u64,
-        to: PlaceNo,
+        to: EndpointNo,
         until: Time,
-        /// The answer to the write; the one to WAIT is still to come.
+        /// The result of the write, which is kept here until the reply to `WAIT` arrives.
         value: Option<u32>,
     },
 }
 
 impl CommandStage {
-    /// When something is to be done about it.
+    /// Returns the time at which the command should be sent or retried, or at which it times out.
     fn until(self) -> Time {
         match self {
             CommandStage::Fresh(until)
-            | CommandStage::Resting(until)
+            | CommandStage::BackingOff(until)
             | CommandStage::Probing { until, .. }
             | CommandStage::Sent { until, .. } => until,
         }
     }
 }
 
-/// Why there is no answer to a command.
+/// Why a command got no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FailedCommand {
-    /// It was not even sent.
+    /// The connection could not be established.
     Unreachable,
     Lost,
 }
 
 impl VirtualClient {
-    pub(crate) fn new(number: u32, mut draws: SmallStream, shared: &Shared) -> VirtualClient {
+    pub(crate) fn new(number: u32, mut rng: SmallStream, shared: &Shared) -> VirtualClient {
         let due = match shared.settings.pace {
-            Pace::Every(span) => Time(draws.bits() % span.0.max(1)),
+            Pace::Every(span) => Time(rng.bits() % span.0.max(1)),
             Pace::Unbounded => Time::ZERO,
         };
         VirtualClient {
             number,
-            draws,
+            rng,
             map: ClientSlotMap::default(),
             refresh: Refresh::At(Time::ZERO),
             connections: Vec::new(),
             commands: vec![None; shared.settings.pipeline as usize],
             untried: Vec::new(),
-            in_vain: 0,
-            lost_since: None,
+            refresh_attempts: 0,
+            disconnected_since: None,
             due,
             sent: 0,
             reason: EventId::OUTSIDE,
         }
     }
 
-    /// Begins again now.
+    /// Starts the client. The initial value of `due` is treated as an offset from `now`.
     pub(crate) fn start(&mut self, now: Time) {
         self.due = now + Span(self.due.0);
     }
 
-    /// Whether it waits for nothing.
+    /// Returns true if no commands are in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.commands.iter().all(Option::is_none)
     }
 
-    /// When it has to go on, whatever it hears until then.
+    /// Returns the time of the client's next timeout, retry or new command.
     pub(crate) fn alarm(&self, shared: &Shared) -> Option<Time> {
         let refresh = match self.refresh {
             Refresh::No => None,
-            Refresh::At(time) | Refresh::Asked(_, time) => {
-                (shared.begins || !self.is_idle()).then_some(time)
+            Refresh::At(time) | Refresh::InFlight(_, time) => {
+                (shared.is_running || !self.is_idle()).then_some(time)
             }
         };
-        let may_begin = shared.begins && matches!(self.refresh, Refresh::No);
-        let places = self.commands.iter().filter_map(|command| match command {
+        let may_begin = shared.is_running && matches!(self.refresh, Refresh::No);
+        let deadlines = self.commands.iter().filter_map(|command| match command {
             Some(command) => Some(command.stage.until()),
             None => may_begin.then_some(self.due),
         });
-        places.chain(refresh).min()
+        deadlines.chain(refresh).min()
     }
 
-    /// Does what is due.
+    /// Handles any timeouts, retries and new commands that are due.
     pub(crate) fn advance(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         let now = net.now();
         net.react_to(self.reason);
         match self.refresh {
-            Refresh::At(at) if at <= now && (shared.begins || !self.is_idle()) => {
-                self.ask_for_slots(net, shared);
+            Refresh::At(at) if at <= now && (shared.is_running || !self.is_idle()) => {
+                self.request_slots(net, shared);
             }
-            Refresh::Asked(to, until) if until <= now => self.give_up(net, shared, to),
+            Refresh::InFlight(to, until) if until <= now => self.time_out(net, shared, to),
             _ => {}
         }
-        for place in 0..self.commands.len() {
-            match self.commands[place].map(|command| command.stage) {
-                Some(CommandStage::Fresh(_)) => self.send_first(net, shared, place),
-                Some(CommandStage::Resting(until)) if until <= now => match shared.settings.library
-                {
-                    Library::Usual => {
-                        let to = self.somebody(net, shared);
-                        self.send(net, shared, place, to, false);
+        for position in 0..self.commands.len() {
+            match self.commands[position].map(|command| command.stage) {
+                Some(CommandStage::Fresh(_)) => self.send_first(net, shared, position),
+                Some(CommandStage::BackingOff(until)) if until <= now => {
+                    match shared.settings.library {
+                        Library::Usual => {
+                            let to = self.random_endpoint(net, shared);
+                            self.send(net, shared, position, to, false);
+                        }
+                        Library::RedisRbCluster => self.probe_next(net, shared, position),
                     }
-                    Library::RedisRbCluster => self.ask_next(net, shared, place),
-                },
+                }
                 Some(
                     CommandStage::Sent { until, to, .. } | CommandStage::Probing { until, to, .. },
                 ) if until <= now => {
-                    self.give_up(net, shared, to);
+                    self.time_out(net, shared, to);
                 }
-                None if shared.begins && self.due <= now && matches!(self.refresh, Refresh::No) => {
-                    self.begin(net, shared, place);
+                None if shared.is_running
+                    && self.due <= now
+                    && matches!(self.refresh, Refresh::No) =>
+                {
+                    self.begin(net, shared, position);
                 }
                 _ => {}
             }
         }
     }
 
-    fn begin(&mut self, net: &mut impl Transport, shared: &mut Shared, place: usize) {
+    fn begin(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
         let now = net.now();
         if let Pace::Every(span) = shared.settings.pace {
             let next = self.due + span;
             self.due = if next < now { now + span } else { next };
-            // It is time, whatever was heard.
+            // Rate-limited commands are triggered by a timer, so do not attribute them to the
+            // previous reply.
             net.react_to(EventId::OUTSIDE);
         }
         let keys = shared.settings.keys;
-        let mut key = KeyNo(self.number * keys + self.draws.below(keys));
-        // A key has one command under way at a time, so that every reply can be told apart.
+        let mut key = KeyNo(self.number * keys + self.rng.below(keys));
+        // Allow only one command per key at a time, so that the value in a reply uniquely
+        // identifies a write.
         while self.commands.iter().flatten().any(|command| command.key == key) {
             key = KeyNo(self.number * keys + (key.0 + 1) % keys);
         }
         let reads = shared.settings.reads_per_mille;
-        let is_read = reads > 0 && self.draws.below(1_000) < u32::from(reads);
-        self.put(now, shared, place, key, is_read || shared.settings.checks);
-        self.send_first(net, shared, place);
+        let is_read = reads > 0 && self.rng.below(1_000) < u32::from(reads);
+        self.put(now, shared, position, key, is_read || shared.settings.checks);
+        self.send_first(net, shared, position);
         net.react_to(self.reason);
     }
 
-    /// Puts a command into a place. It is not sent yet.
-    fn put(&mut self, now: Time, shared: &mut Shared, place: usize, key: KeyNo, is_read: bool) {
+    /// Queues a new command at the given pipeline position.
+    fn put(&mut self, now: Time, shared: &mut Shared, position: usize, key: KeyNo, is_read: bool) {
         match is_read {
             true => shared.tally.reads += 1,
             false => shared.tally.writes += 1,
         }
-        self.commands[place] = Some(ClientCommand {
+        self.commands[position] = Some(ClientCommand {
             key,
             is_read,
             number: shared.tally.writes,
             sent: now,
-            was_told: true,
-            floor: shared.books.value(key),
+            is_routed: true,
+            floor: shared.history.value(key),
             redirections: 0,
             retries: 0,
             attempts: 0,
@@ -250,27 +259,28 @@ impl VirtualClient {
         });
     }
 
-    /// A command is over, for better or worse. If it was the look before a write, that comes next.
-    fn conclude(&mut self, now: Time, shared: &mut Shared, place: usize) {
-        let Some(command) = self.commands[place].take() else { return };
+    /// Finishes a command. If it was the read for a consistency check, also queues the write that
+    /// follows it.
+    fn finish(&mut self, now: Time, shared: &mut Shared, position: usize) {
+        let Some(command) = self.commands[position].take() else { return };
         if command.is_read && shared.settings.checks {
-            self.put(now, shared, place, command.key, false);
+            self.put(now, shared, position, command.key, false);
         }
     }
 
-    fn send_first(&mut self, net: &mut impl Transport, shared: &mut Shared, place: usize) {
-        let Some(ClientCommand { key, .. }) = self.commands[place] else { return };
-        let to = self.map.get(shared.books.slot(key));
-        let to = to.unwrap_or_else(|| self.somebody(net, shared));
-        self.send(net, shared, place, to, false);
+    fn send_first(&mut self, net: &mut impl Transport, shared: &mut Shared, position: usize) {
+        let Some(ClientCommand { key, .. }) = self.commands[position] else { return };
+        let to = self.map.get(shared.history.slot(key));
+        let to = to.unwrap_or_else(|| self.random_endpoint(net, shared));
+        self.send(net, shared, position, to, false);
     }
 
-    /// The connection to a place, which is opened if there is none.
+    /// Returns the connection to an endpoint, opening it if necessary.
     fn connection(
         &mut self,
         net: &mut impl Transport,
         shared: &Shared,
-        to: PlaceNo,
+        to: EndpointNo,
     ) -> &mut ClientConnection {
         let at = to.index();
         if at >= self.connections.len() {
@@ -279,7 +289,7 @@ impl VirtualClient {
         let (workload, client) = (shared.number, self.number);
         let owner = WorkloadClient { workload, client, place: to.0 };
         self.connections[at].get_or_insert_with(|| {
-            let (site, address) = (shared.settings.site, shared.places.address(to));
+            let (site, address) = (shared.settings.site, shared.endpoints.address(to));
             let client = net.connect_for(owner, site, address);
             ClientConnection { client, awaited: VecDeque::new() }
         })
@@ -289,14 +299,14 @@ impl VirtualClient {
         &mut self,
         net: &mut impl Transport,
         shared: &mut Shared,
-        place: usize,
-        to: PlaceNo,
+        position: usize,
+        to: EndpointNo,
         asking: bool,
     ) {
         self.sent += 1;
         let number = self.sent;
         let until = net.now() + shared.settings.timeout;
-        let Some(command) = &mut self.commands[place] else { return };
+        let Some(command) = &mut self.commands[position] else { return };
         if !matches!(command.stage, CommandStage::Sent { .. }) {
             command.sent = net.now();
         }
@@ -304,57 +314,58 @@ impl VirtualClient {
         command.attempts += 1;
         let ClientCommand { key, is_read, number: write, .. } = *command;
         let words = match is_read {
-            true => shared.phrases.read(key, &shared.books),
-            false => shared.phrases.write(key, write, &shared.books),
+            true => shared.commands.read(key, &shared.history),
+            false => shared.commands.write(key, write, &shared.history),
         };
         let connection = self.connection(net, shared, to);
         if asking {
             connection.awaited.push_back(ExpectedReply::Asking);
-            net.send(connection.client, Arc::clone(&shared.phrases.asking));
+            net.send(connection.client, Arc::clone(&shared.commands.asking));
         }
-        connection.awaited.push_back(ExpectedReply::Command(place, number));
+        connection.awaited.push_back(ExpectedReply::Command(position, number));
         net.send(connection.client, words);
-        if let Some(wait) = shared.phrases.wait.as_ref().filter(|_| !is_read) {
-            connection.awaited.push_back(ExpectedReply::Wait(place, number));
+        if let Some(wait) = shared.commands.wait.as_ref().filter(|_| !is_read) {
+            connection.awaited.push_back(ExpectedReply::Wait(position, number));
             net.send(connection.client, Arc::clone(wait));
         }
     }
 
-    /// A node has not answered in time: its connection is closed, and nothing more is read from it.
-    fn give_up(&mut self, net: &mut impl Transport, shared: &mut Shared, on: PlaceNo) {
+    /// Closes a connection after a timeout and fails its outstanding commands.
+    fn time_out(&mut self, net: &mut impl Transport, shared: &mut Shared, on: EndpointNo) {
         if let Some(Some(connection)) = self.connections.get(on.index()) {
             net.close(connection.client);
         }
         self.disconnected(net, shared, on, FailedCommand::Lost);
     }
 
-    /// The connection to a place is gone, and with it all answers that were to come.
+    /// Handles a lost connection by failing or retrying its outstanding commands.
     fn disconnected(
         &mut self,
         net: &impl Transport,
         shared: &mut Shared,
-        from: PlaceNo,
+        from: EndpointNo,
         why: FailedCommand,
     ) {
         let connection = self.connections.get_mut(from.index()).and_then(Option::take);
         let Some(connection) = connection else { return };
         let now = net.now();
         if connection.awaited.iter().any(|awaited| matches!(awaited, ExpectedReply::Slots)) {
-            self.learned_nothing(net, shared);
+            self.handle_failed_refresh(net, shared);
         }
-        let looks_again = shared.settings.library == Library::Usual;
-        if looks_again && !matches!(self.refresh, Refresh::At(_)) {
+        let refreshes_on_disconnect = shared.settings.library == Library::Usual;
+        if refreshes_on_disconnect && !matches!(self.refresh, Refresh::At(_)) {
             self.refresh = Refresh::At(now);
         }
         for awaited in connection.awaited {
             match awaited {
-                ExpectedReply::Slots if looks_again => {
+                ExpectedReply::Slots if refreshes_on_disconnect => {
                     self.refresh = Refresh::At(now + shared.settings.back_off);
                 }
                 ExpectedReply::Slots => self.refresh = Refresh::At(now),
-                ExpectedReply::Pong(place, number) => self.not_found(net, place, number),
-                ExpectedReply::Command(place, number) | ExpectedReply::Wait(place, number) => {
-                    self.unanswered(now, shared, place, number, why);
+                ExpectedReply::Pong(endpoint, number) => self.probe_failed(net, endpoint, number),
+                ExpectedReply::Command(endpoint, number)
+                | ExpectedReply::Wait(endpoint, number) => {
+                    self.unanswered(now, shared, endpoint, number, why);
                 }
                 ExpectedReply::Asking => {}
             }
@@ -365,49 +376,50 @@ impl VirtualClient {
         &mut self,
         now: Time,
         shared: &mut Shared,
-        place: usize,
+        position: usize,
         number: u64,
         why: FailedCommand,
     ) {
-        let Some((command, to)) = self.current(place, number) else { return };
-        let ClientCommand { key, sent, was_told, is_read, .. } = *command;
-        let (pause, is_over) = match shared.settings.library {
-            Library::Usual => {
-                (shared.settings.pause(command.retries), command.retries >= shared.settings.retries)
-            }
+        let Some((command, to)) = self.current(position, number) else { return };
+        let ClientCommand { key, sent, is_routed: was_told, is_read, .. } = *command;
+        let (pause, is_exhausted) = match shared.settings.library {
+            Library::Usual => (
+                shared.settings.retry_delay(command.retries),
+                command.retries >= shared.settings.retries,
+            ),
             Library::RedisRbCluster if command.attempts > Library::ATTEMPTS / 2 => {
                 (Library::LATE_PAUSE, command.attempts >= Library::ATTEMPTS)
             }
             Library::RedisRbCluster => (Span::ZERO, false),
         };
         command.retries += 1;
-        command.stage = CommandStage::Resting(now + pause);
-        command.was_told = false;
+        command.stage = CommandStage::BackingOff(now + pause);
+        command.is_routed = false;
         if shared.settings.library == Library::RedisRbCluster {
-            self.look_for_any_node(shared, place);
+            self.reset_probe_list(shared, position);
         }
-        shared.failed(key, WriteAttempt { sent, to, was_told }, is_read);
+        shared.record_failure(key, WriteAttempt { sent, to, is_routed: was_told }, is_read);
         if !is_read {
             match why {
                 FailedCommand::Unreachable => shared.tally.unreachable += 1,
                 FailedCommand::Lost => shared.tally.unanswered += 1,
             }
         }
-        if is_over {
-            self.fail(now, shared, place);
+        if is_exhausted {
+            self.fail(now, shared, position);
         }
     }
 
-    /// The command in a place is given up.
-    fn fail(&mut self, now: Time, shared: &mut Shared, place: usize) {
-        match self.commands[place].is_some_and(|command| command.is_read) {
+    /// Abandons a command and counts it as failed.
+    fn fail(&mut self, now: Time, shared: &mut Shared, position: usize) {
+        match self.commands[position].is_some_and(|command| command.is_read) {
             true => shared.tally.failed_reads += 1,
             false => shared.tally.given_up += 1,
         }
-        self.conclude(now, shared, place);
+        self.finish(now, shared, position);
     }
 
-    /// The client does not get on: whatever it has under way is given up, and it begins again a little later.
+    /// Recovers from a livelock by abandoning all commands and reconnecting after a delay.
     pub(crate) fn start_over(&mut self, net: &mut impl Transport, shared: &mut Shared) {
         for command in self.commands.iter_mut().filter_map(Option::take) {
             match command.is_read {
@@ -419,7 +431,7 @@ impl VirtualClient {
         self.refresh = Refresh::At(net.now() + Settings::BACK_OFF_MAX);
     }
 
-    /// Closes all connections. Nothing is under way any more.
+    /// Closes all connections. No commands may be in flight.
     pub(crate) fn close(&mut self, net: &mut impl Transport) {
         for connection in self.connections.iter_mut().filter_map(Option::take) {
             net.close(connection.client);

@@ -1,29 +1,30 @@
-//! All clients of a workload, and when each of them goes on.
+//! Manages and schedules a workload's clients.
 
 use std::net::SocketAddr;
 
 use crate::network::NodeNo;
 use crate::workload::acks::AckLog;
-use crate::workload::alarms::Alarms;
-use crate::workload::books::{WriteAudit, WriteBooks};
+use crate::workload::change_log::DataChange;
 use crate::workload::checks::Checks;
-use crate::workload::chronicle::DataChange;
 use crate::workload::client::VirtualClient;
+use crate::workload::command_cache::CommandCache;
+use crate::workload::endpoints::{EndpointNo, EndpointTable};
+use crate::workload::history::{WriteAudit, WriteHistory};
 use crate::workload::outage::WriteOutages;
-use crate::workload::phrases::Phrases;
-use crate::workload::places::{PlaceBook, PlaceNo};
 use crate::workload::settings::Settings;
 use crate::workload::shared::Shared;
 use crate::workload::summary::{ClientTally, Summary};
+use crate::workload::timers::Alarms;
 use crate::workload::transport::Transport;
-use crate::world::{News, WorkloadClient, World};
+use crate::world::{ClientNotification, WorkloadClient, World};
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::Time;
 
-/// A client that is woken more often than this at one moment does not get on. Most are woken twice at most.
-const WAKES_AT_ONCE: u32 = 100;
+/// A client is considered livelocked if it wakes up more than this many times at the same instant.
+/// Most clients wake up at most twice.
+const MAX_WAKES_PER_INSTANT: u32 = 100;
 
-/// A number of virtual clients and their books.
+/// A set of simulated clients and their write history.
 #[derive(Debug)]
 pub struct Workload {
     clients: Vec<VirtualClient>,
@@ -32,9 +33,11 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Clients that have not begun. `number` is the workload's place among all and sets its choices apart from those
-    /// of others. `addresses` are those of all nodes of the run, and `members`, at least one, the nodes of the
-    /// cluster, which are those that clients know.
+    /// Creates a workload whose clients have not started yet.
+    ///
+    /// `number` is the workload's index, which selects its random streams. `addresses` contains the
+    /// address of every node in the simulation. `members` lists the nodes that the clients know
+    /// about, and must not be empty.
     #[must_use]
     pub fn new(
         seed: Seed,
@@ -46,18 +49,18 @@ impl Workload {
         let count = settings.clients;
         let shared = Shared {
             number,
-            books: WriteBooks::new(&settings),
+            history: WriteHistory::new(&settings),
             acks: AckLog::default(),
             checks: Checks::default(),
-            phrases: Phrases::new(&settings),
+            commands: CommandCache::new(&settings),
             settings,
-            places: PlaceBook::new(addresses, members),
+            endpoints: EndpointTable::new(addresses, members),
             tally: ClientTally::default(),
             outages: WriteOutages::new(),
-            begins: false,
+            is_running: false,
         };
         let client = |client: u32| {
-            // The runner's own lots are drawn from subject 0.
+            // Random stream 0 is reserved for the runner's own random choices.
             let subject = u64::from(number + 1) << 32 | u64::from(client);
             VirtualClient::new(client, seed.small_stream(Purpose::Workload, subject, 0), &shared)
         };
@@ -65,54 +68,52 @@ impl Workload {
         Workload { clients, shared, alarms: Alarms::new(count) }
     }
 
-    /// What it does.
     #[must_use]
     pub fn settings(&self) -> &Settings {
         &self.shared.settings
     }
 
-    /// Whether its clients begin commands.
+    /// Returns true if the clients are issuing new commands.
     #[must_use]
     pub fn is_running(&self) -> bool {
-        self.shared.begins
+        self.shared.is_running
     }
 
-    /// Starts the clients.
     pub fn start(&mut self, world: &World) {
-        self.shared.books.look_around(world);
+        self.shared.history.start(world);
         self.start_at(world.now());
     }
 
-    /// Starts the clients against real servers.
+    /// Starts the clients without a `World`. This is used when running against real servers.
     pub fn start_at(&mut self, now: Time) {
-        self.shared.begins = true;
+        self.shared.is_running = true;
         for number in 0..self.clients.len() {
             self.clients[number].start(now);
             self.set_alarm(number);
         }
     }
 
-    /// The clients begin nothing new. What is under way goes on.
+    /// Stops issuing new commands. In-flight commands run to completion.
     pub fn stop(&mut self) {
-        self.shared.begins = false;
+        self.shared.is_running = false;
         for number in 0..self.clients.len() {
             let alarm = self.clients[number].alarm(&self.shared);
             self.alarms.set(number, alarm);
         }
     }
 
-    /// Whether nothing is under way.
+    /// Returns true if no commands are in flight.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.clients.iter().all(VirtualClient::is_idle)
     }
 
-    /// Closes all connections, once nothing is under way.
+    /// Closes all connections. Call this only when the workload is idle.
     pub fn close(&mut self, world: &mut World) {
         self.close_on(world);
     }
 
-    /// Like [`Workload::close`], on any transport.
+    /// Like [`Workload::close`], but for any transport.
     pub fn close_on(&mut self, net: &mut impl Transport) {
         for client in &mut self.clients {
             client.close(net);
@@ -121,7 +122,7 @@ impl Workload {
         self.alarms.clear();
     }
 
-    /// When it has to be advanced at the latest.
+    /// Returns the deadline for the next call to [`Workload::advance`].
     #[inline]
     pub fn alarm(&self) -> Option<Time> {
         self.alarms.first().map(|(time, _)| time)
@@ -133,16 +134,21 @@ impl Workload {
         self.alarms.bring_forward(number, alarm);
     }
 
-    /// Tells a client what it has experienced.
-    pub fn hear(&mut self, net: &mut impl Transport, client: WorkloadClient, news: News) {
+    /// Delivers a connection event to a client.
+    pub fn deliver(
+        &mut self,
+        net: &mut impl Transport,
+        client: WorkloadClient,
+        notification: ClientNotification,
+    ) {
         let number = client.client as usize;
-        let connection = (PlaceNo(client.place), news.client);
-        net.react_to(news.during);
-        self.clients[number].hear(net, &mut self.shared, connection, news.event);
+        let connection = (EndpointNo(client.place), notification.client);
+        net.react_to(notification.during);
+        self.clients[number].deliver(net, &mut self.shared, connection, notification.event);
         self.set_alarm(number);
     }
 
-    /// Lets those clients go on whose time has come.
+    /// Runs every client whose timer has expired.
     #[inline]
     pub fn advance(&mut self, net: &mut impl Transport) {
         let mut woken = (u32::MAX, 0);
@@ -150,8 +156,8 @@ impl Workload {
             && time <= net.now()
         {
             woken = if woken.0 == number { (number, woken.1 + 1) } else { (number, 1) };
-            if woken.1 > WAKES_AT_ONCE {
-                // Else no time would ever pass any more.
+            if woken.1 > MAX_WAKES_PER_INSTANT {
+                // Reset a livelocked client, or virtual time would never advance.
                 self.clients[number as usize].start_over(net, &mut self.shared);
             }
             self.wake(net, number as usize);
@@ -164,17 +170,23 @@ impl Workload {
         self.alarms.set(number, alarm);
     }
 
-    pub(crate) fn turn(&mut self, world: &World, at: Time, node: NodeNo, turn: DataChange) {
-        self.shared.books.turn(world, at, node, turn);
+    pub(crate) fn record_change(
+        &mut self,
+        world: &World,
+        at: Time,
+        node: NodeNo,
+        record_change: DataChange,
+    ) {
+        self.shared.history.record_change(world, at, node, record_change);
     }
 
-    /// What has become of everything so far.
+    /// Audits the writes so far and returns the workload's summary.
     #[must_use]
     pub fn summary(&self, world: &World) -> Summary {
-        Summary::new(&self.shared, self.shared.books.verdict(world), world.now())
+        Summary::new(&self.shared, self.shared.history.audit(world), world.now())
     }
 
-    /// Returns the counters of clients of real servers, and the log whose audit completes them.
+    /// Returns the summary for a run against real servers, along with the log needed to audit it.
     #[must_use]
     pub fn unaudited(&self, now: Time) -> (Summary, AckLog) {
         (Summary::new(&self.shared, WriteAudit::default(), now), self.shared.acks.clone())

@@ -1,73 +1,71 @@
-//! When slots could not be written although clients tried.
+//! Tracking of write outages as seen by clients.
 //!
-//! A slot is out from when the first write was sent that failed, of those sent since one last succeeded, until one
-//! succeeds again, of whatever client. So a client that notices its failure late, or that waits for long before it
-//! tries again, changes nothing as long as others are served. Neither does one that still asks a node that has the
-//! slots no more: if the node that served them last has refused no write, and serves the next, they were not out.
+//! An outage starts at the send time of the first failed write. It ends when a write from any
+//! client succeeds, so a single slow client cannot cause an outage. Neither can a client with a
+//! stale slot map: no outage is recorded if the same node keeps serving the slots and never rejects
+//! a write.
 //!
-//! Clients that reach no node which could tell them where to write try all slots, though they send nothing.
-//!
-//! Clients do not try all slots at any time. What holds for one holds for all that its master has, as far as clients
-//! know.
+//! Clients only write to some of the slots, so the result of each write is applied to the whole
+//! slot range that the master serves. If a client cannot reach any node, its writes are considered
+//! to be failing on all slots.
 
-use crate::workload::places::PlaceNo;
+use crate::workload::endpoints::EndpointNo;
 use sim_store::slot::{SLOTS, Slot};
 use sim_store::time::Time;
 
-/// A time in which no write to some slots succeeded although clients tried.
+/// A period during which every attempted write to a slot range failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Outage {
-    /// The first of the slots.
     pub first: u16,
-    /// The last of the slots.
     pub last: u16,
-    /// When the first write was sent that failed.
+    /// The send time of the first failed write.
     pub from: Time,
-    /// When one succeeded again; at the end of the workload, if none did.
+    /// The time of the next successful write, or the end of the workload if there was none.
     pub to: Time,
-    /// Whether one succeeded again.
+    /// Whether the outage ended with a successful write.
     pub recovered: bool,
 }
 
 impl Outage {
-    /// Slots times microseconds.
+    /// Returns the size of the outage in slot-microseconds (slots times duration).
     #[must_use]
     pub fn slot_micros(&self) -> u64 {
         u64::from(self.last - self.first + 1).saturating_mul(self.to.since(self.from).0)
     }
 }
 
-/// How a client has tried to write.
+/// The details of a failed write attempt.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WriteAttempt {
     pub(crate) sent: Time,
-    pub(crate) to: PlaceNo,
-    /// Whether it was told that the slot is there, and has not just asked any node.
-    pub(crate) was_told: bool,
+    pub(crate) to: EndpointNo,
+    /// Whether the write was routed by the slot map or a redirection, rather than sent to a random
+    /// node.
+    pub(crate) is_routed: bool,
 }
 
-/// Slots that fare alike.
+/// A slot range whose availability is tracked as a unit.
 #[derive(Debug, Clone, Copy)]
 struct SlotGroup {
     first: u16,
     last: u16,
-    /// The place that served them last.
-    by: Option<PlaceNo>,
-    /// Whether a write has failed there since.
+    /// The endpoint that last served a write in this range.
+    by: Option<EndpointNo>,
+    /// Whether a write to that endpoint has failed since the last successful write.
     has_failed: bool,
-    /// When a write last succeeded.
+    /// The time of the last successful write.
     served: Time,
-    /// When the first write since then was sent that failed.
-    out: Option<Time>,
+    /// The send time of the first failed write since the last success.
+    failing_since: Option<Time>,
 }
 
-/// All slots, and the outages that are over.
+/// Tracks the availability of each slot range and records completed outages.
 #[derive(Debug)]
 pub(crate) struct WriteOutages {
     ranges: Vec<SlotGroup>,
-    /// What each master has, as clients were told last.
-    told: Vec<(u16, u16)>,
-    over: Vec<Outage>,
+    /// The slot ranges in the most recent slot map.
+    slot_map: Vec<(u16, u16)>,
+    completed: Vec<Outage>,
 }
 
 impl WriteOutages {
@@ -78,28 +76,29 @@ impl WriteOutages {
             by: None,
             has_failed: false,
             served: Time::ZERO,
-            out: None,
+            failing_since: None,
         };
-        WriteOutages { ranges: vec![all], told: Vec::new(), over: Vec::new() }
+        WriteOutages { ranges: vec![all], slot_map: Vec::new(), completed: Vec::new() }
     }
 
-    /// Learns how slots are shared out. What is out keeps its own range until it is served again.
-    pub(crate) fn divide(&mut self, told: Vec<(u16, u16)>) {
-        if told == self.told && told.len() == self.ranges.len() {
+    /// Updates the tracked ranges to match a new slot map. A range is not merged with its
+    /// neighbours while it has an ongoing outage.
+    pub(crate) fn regroup(&mut self, slot_map: Vec<(u16, u16)>) {
+        if slot_map == self.slot_map && slot_map.len() == self.ranges.len() {
             return;
         }
         let old = std::mem::take(&mut self.ranges);
-        let mut rest = old.iter().peekable();
-        for &(first, last) in &told {
+        let mut remaining = old.iter().peekable();
+        for &(first, last) in &slot_map {
             let begin = self.ranges.len();
-            while let Some(range) = rest.peek().filter(|range| range.first <= last) {
+            while let Some(range) = remaining.peek().filter(|range| range.first <= last) {
                 let piece = SlotGroup {
                     first: range.first.max(first),
                     last: range.last.min(last),
                     ..**range
                 };
                 match self.ranges[begin..].last_mut() {
-                    Some(before) if before.out == piece.out => {
+                    Some(before) if before.failing_since == piece.failing_since => {
                         let (first, last) = (before.first, piece.last);
                         let later = if piece.served > before.served { piece } else { *before };
                         *before = SlotGroup { first, last, ..later };
@@ -109,10 +108,10 @@ impl WriteOutages {
                 if range.last > last {
                     break;
                 }
-                rest.next();
+                remaining.next();
             }
         }
-        self.told = told;
+        self.slot_map = slot_map;
     }
 
     #[inline]
@@ -121,53 +120,58 @@ impl WriteOutages {
         &mut self.ranges[at]
     }
 
-    /// A write has failed.
-    pub(crate) fn failed(&mut self, slot: Slot, WriteAttempt { sent, to, was_told }: WriteAttempt) {
+    pub(crate) fn failed(
+        &mut self,
+        slot: Slot,
+        WriteAttempt { sent, to, is_routed: got_reply }: WriteAttempt,
+    ) {
         let range = self.range(slot);
-        if sent >= range.served && was_told {
+        if sent >= range.served && got_reply {
             range.has_failed |= range.by.is_none_or(|by| by == to);
-            range.out = Some(range.out.map_or(sent, |first| first.min(sent)));
+            range.failing_since = Some(range.failing_since.map_or(sent, |first| first.min(sent)));
         }
     }
 
-    /// A write has succeeded.
     #[inline]
-    pub(crate) fn succeeded(&mut self, slot: Slot, by: PlaceNo, now: Time) {
+    pub(crate) fn succeeded(&mut self, slot: Slot, by: EndpointNo, now: Time) {
         let range = self.range(slot);
         range.served = now;
-        let Some(from) = range.out.take() else {
+        let Some(from) = range.failing_since.take() else {
             range.by = Some(by);
             return;
         };
         let has_failed = std::mem::take(&mut range.has_failed);
         if range.by.replace(by) != Some(by) || has_failed {
             let outage = range.outage(from, now, true);
-            self.over.push(outage);
+            self.completed.push(outage);
         }
     }
 
-    /// Clients want to write since then, and reach no node at all.
-    pub(crate) fn none_is_reached(&mut self, since: Time) {
+    /// Marks all slots as failing because clients have been unable to reach any node since the
+    /// given time.
+    pub(crate) fn mark_all_unreachable(&mut self, since: Time) {
         for range in &mut self.ranges {
             let since = since.max(range.served);
             range.has_failed = true;
-            range.out = Some(range.out.map_or(since, |first| first.min(since)));
+            range.failing_since = Some(range.failing_since.map_or(since, |first| first.min(since)));
         }
     }
 
-    /// The clients do not try any more.
+    /// Closes any open outages when the clients stop.
     pub(crate) fn end(&mut self, now: Time) {
-        self.over = self.until(now);
+        self.completed = self.until(now);
         for range in &mut self.ranges {
-            (range.served, range.out, range.has_failed) = (now, None, false);
+            (range.served, range.failing_since, range.has_failed) = (now, None, false);
         }
     }
 
-    /// All outages up to `now`, in the order in which they began.
+    /// Returns all outages up to `now`, ordered by start time.
     pub(crate) fn until(&self, now: Time) -> Vec<Outage> {
-        let open =
-            self.ranges.iter().filter_map(|range| Some(range.outage(range.out?, now, false)));
-        let mut all: Vec<Outage> = self.over.iter().copied().chain(open).collect();
+        let open = self
+            .ranges
+            .iter()
+            .filter_map(|range| Some(range.outage(range.failing_since?, now, false)));
+        let mut all: Vec<Outage> = self.completed.iter().copied().chain(open).collect();
         all.sort_by_key(|outage| (outage.from, outage.first));
         all
     }
@@ -188,28 +192,30 @@ mod tests {
         Slot::new(number).unwrap()
     }
 
-    const A: PlaceNo = PlaceNo(0);
-    const B: PlaceNo = PlaceNo(1);
+    const A: EndpointNo = EndpointNo(0);
+    const B: EndpointNo = EndpointNo(1);
 
-    /// A write to A, by a client that was told that the slot is there.
+    /// Returns a write attempt that was routed to endpoint A.
     fn at(sent: u64) -> WriteAttempt {
-        WriteAttempt { sent: Time(sent), to: A, was_told: true }
+        WriteAttempt { sent: Time(sent), to: A, is_routed: true }
     }
 
-    /// Two masters.
+    /// Returns a tracker for a cluster with two masters.
     fn outages() -> WriteOutages {
         let mut outages = WriteOutages::new();
-        outages.divide(vec![(0, 99), (100, 16_383)]);
+        outages.regroup(vec![(0, 99), (100, 16_383)]);
         outages
     }
 
     fn spans(outages: &WriteOutages, now: u64) -> Vec<(u16, u16, u64, u64, bool)> {
-        let span = |its: Outage| (its.first, its.last, its.from.0, its.to.0, its.recovered);
+        let span = |outage: Outage| {
+            (outage.first, outage.last, outage.from.0, outage.to.0, outage.recovered)
+        };
         outages.until(Time(now)).into_iter().map(span).collect()
     }
 
     #[test]
-    fn an_outage_lasts_from_the_first_write_that_failed_to_the_next_that_did_not() {
+    fn outage_spans_first_failure_to_next_success() {
         let mut outages = outages();
         outages.failed(slot(5), at(10));
         outages.failed(slot(6), at(20));
@@ -222,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failure_that_is_noticed_after_somebody_was_served_is_none_of_the_slots() {
+    fn failure_sent_before_last_success_is_ignored() {
         let mut outages = outages();
         outages.succeeded(slot(5), A, Time(30));
         outages.failed(slot(6), at(20));
@@ -231,11 +237,15 @@ mod tests {
         outages.failed(slot(7), at(35));
         outages.succeeded(slot(5), A, Time(50));
         outages.failed(slot(8), at(40));
-        assert_eq!(spans(&outages, 60), [(0, 99, 35, 50, true)], "the first to try is heard last");
+        assert_eq!(
+            spans(&outages, 60),
+            [(0, 99, 35, 50, true)],
+            "the earliest send should start the outage"
+        );
     }
 
     #[test]
-    fn who_asks_a_node_that_has_the_slots_no_more_finds_no_outage() {
+    fn stale_routing_is_not_an_outage() {
         let mut outages = outages();
         outages.succeeded(slot(5), A, Time(10));
         outages.failed(slot(5), at(20));
@@ -243,28 +253,28 @@ mod tests {
         outages.failed(slot(6), at(40));
         outages.succeeded(slot(5), B, Time(45));
         assert_eq!(spans(&outages, 60), [(0, 99, 20, 30, true)]);
-        outages.failed(slot(7), WriteAttempt { sent: Time(50), to: B, was_told: false });
-        outages.failed(slot(8), WriteAttempt { sent: Time(55), to: B, was_told: true });
+        outages.failed(slot(7), WriteAttempt { sent: Time(50), to: B, is_routed: false });
+        outages.failed(slot(8), WriteAttempt { sent: Time(55), to: B, is_routed: true });
         outages.succeeded(slot(5), B, Time(60));
         outages.failed(slot(8), at(70));
         outages.succeeded(slot(5), A, Time(80));
         let expected = [(0, 99, 20, 30, true), (0, 99, 55, 60, true), (0, 99, 70, 80, true)];
-        assert_eq!(spans(&outages, 90), expected, "at last they have moved back");
+        assert_eq!(spans(&outages, 90), expected, "the slots should end up back on A");
     }
 
     #[test]
-    fn all_slots_are_out_while_no_node_is_reached_although_nothing_is_sent() {
+    fn unreachable_cluster_is_an_outage_of_all_slots() {
         let mut outages = outages();
         outages.succeeded(slot(5), A, Time(10));
         outages.succeeded(slot(200), B, Time(30));
-        outages.none_is_reached(Time(20));
-        outages.none_is_reached(Time(25));
+        outages.mark_all_unreachable(Time(20));
+        outages.mark_all_unreachable(Time(25));
         outages.succeeded(slot(5), A, Time(50));
         assert_eq!(spans(&outages, 60), [(0, 99, 20, 50, true), (100, 16_383, 30, 60, false)]);
     }
 
     #[test]
-    fn who_has_stopped_trying_has_no_outage_any_more() {
+    fn stopping_clients_ends_open_outages() {
         let mut outages = outages();
         outages.failed(slot(5), at(10));
         outages.end(Time(20));
@@ -274,15 +284,15 @@ mod tests {
     }
 
     #[test]
-    fn slots_that_have_moved_fare_as_those_of_their_new_master() {
+    fn migrated_slots_join_their_new_range() {
         let mut outages = outages();
-        outages.divide(vec![(0, 49), (50, 99), (100, 16_383)]);
+        outages.regroup(vec![(0, 49), (50, 99), (100, 16_383)]);
         outages.failed(slot(60), at(10));
-        // They move back while they are out.
-        outages.divide(vec![(0, 99), (100, 16_383)]);
+        // The original slot map is restored during the outage.
+        outages.regroup(vec![(0, 99), (100, 16_383)]);
         outages.succeeded(slot(10), A, Time(20));
         outages.succeeded(slot(60), A, Time(30));
-        outages.divide(vec![(0, 99), (100, 16_383)]);
+        outages.regroup(vec![(0, 99), (100, 16_383)]);
         outages.failed(slot(10), at(40));
         outages.succeeded(slot(60), A, Time(50));
         assert_eq!(spans(&outages, 60), [(50, 99, 10, 30, true), (0, 99, 40, 50, true)]);
@@ -308,7 +318,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_outages_of_a_slot_never_overlap_and_stand_in_their_order(
+        fn outages_are_sorted_and_never_overlap(
             steps in prop::collection::vec((step(), 0..10_u64), 1..100)
         ) {
             let (mut outages, mut now) = (WriteOutages::new(), 0);
@@ -318,7 +328,7 @@ mod tests {
                     Step::Divide(firsts) => {
                         let ends = firsts.iter().map(|first| first - 1).chain([SLOTS - 1]);
                         let firsts = [0].into_iter().chain(firsts.iter().copied());
-                        outages.divide(firsts.zip(ends).collect());
+                        outages.regroup(firsts.zip(ends).collect());
                     }
                     Step::Fail(number, ago) => {
                         outages.failed(slot(number), at(now.saturating_sub(ago)));

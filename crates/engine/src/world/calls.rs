@@ -1,5 +1,4 @@
-//! Calls that a node makes to another server as its client while it does nothing else (MIGRATE,
-//! §11.16).
+//! Blocking calls from one node to another, as made by `MIGRATE` (§11.16).
 
 use std::net::IpAddr;
 
@@ -15,16 +14,16 @@ use sim_store::resp::Args;
 use sim_store::time::Span;
 
 impl<P: Program> World<P> {
-    /// A process calls another server and waits.
+    /// Sends requests to another server and blocks the process until the replies arrive.
     pub(super) fn call(&mut self, node: NodeNo, to: Endpoint, requests: Vec<Args>, timeout: Span) {
         let link = self.out.new_link();
         let to_ip = to.ip.unwrap_or(IpAddr::from([0, 0, 0, 0]));
         let call = SyncCall {
             link,
             connected: false,
-            written_blindly: false,
+            connect_timed_out: false,
             timeout,
-            limit: 0,
+            timeout_id: 0,
             expected: requests.len(),
             replies: Vec::new(),
         };
@@ -34,17 +33,17 @@ impl<P: Program> World<P> {
         for request in requests {
             self.transmit(link, Message::Request(request.into()));
         }
-        self.set_time_limit(node);
+        self.reset_call_timeout(node);
     }
 
-    /// Starts the clock for the next step of a call.
-    fn set_time_limit(&mut self, node: NodeNo) {
+    /// Resets the timeout for the next phase of a blocking call.
+    fn reset_call_timeout(&mut self, node: NodeNo) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         let Busy::Calling(call) = &mut running.busy else { return };
         running.call_timeouts += 1;
-        call.limit = running.call_timeouts;
-        let (timeout, limit) = (call.timeout, call.limit);
-        self.due_in(node, timeout, ProcessTimer::CallTimeout(limit));
+        call.timeout_id = running.call_timeouts;
+        let (timeout, limit) = (call.timeout, call.timeout_id);
+        self.set_timer(node, timeout, ProcessTimer::CallTimeout(limit));
     }
 
     fn calling(&mut self, node: NodeNo) -> Option<&mut SyncCall> {
@@ -57,11 +56,11 @@ impl<P: Program> World<P> {
     pub(super) fn call_connected(&mut self, node: NodeNo) {
         let Some(call) = self.calling(node) else { return };
         call.connected = true;
-        self.set_time_limit(node);
+        self.reset_call_timeout(node);
     }
 
-    /// Something comes back to a node that calls.
-    pub(super) fn answer(&mut self, node: NodeNo, link: LinkId, message: Message) {
+    /// Handles a message on the connection of a blocking call.
+    pub(super) fn call_message(&mut self, node: NodeNo, link: LinkId, message: Message) {
         self.fingerprint.absorb_event(EventTag::CallAnswer, link.0);
         let Some(call) = self.calling(node) else { return };
         match message {
@@ -71,7 +70,7 @@ impl<P: Program> World<P> {
                     self.close(link);
                     self.end_call(node, None);
                 } else {
-                    self.set_time_limit(node);
+                    self.reset_call_timeout(node);
                 }
             }
             _ => {
@@ -84,13 +83,14 @@ impl<P: Program> World<P> {
     pub(super) fn call_timeout(&mut self, node: NodeNo, limit: u32) {
         self.fingerprint.absorb_event(EventTag::CallTimeout, node.0);
         let Some(call) = self.calling(node) else { return };
-        if call.limit != limit {
+        if call.timeout_id != limit {
             return;
         }
-        if !call.connected && !call.written_blindly {
-            // A connection that is not open in time is not noticed: the write waits once more.
-            call.written_blindly = true;
-            return self.set_time_limit(node);
+        if !call.connected && !call.connect_timed_out {
+            // Redis does not notice the connect timeout, so the subsequent write waits for a second
+            // timeout.
+            call.connect_timed_out = true;
+            return self.reset_call_timeout(node);
         }
         let error = if call.connected { CallError::Timeout } else { CallError::Connect };
         let link = call.link;
@@ -98,15 +98,15 @@ impl<P: Program> World<P> {
         self.end_call(node, Some(error));
     }
 
-    /// The process gets the result of its call and goes on.
+    /// Delivers the result of a call and unblocks the process.
     pub(super) fn end_call(&mut self, node: NodeNo, error: Option<CallError>) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         let replies = match std::mem::replace(&mut running.busy, Busy::No) {
             Busy::Calling(call) => call.replies,
             _ => Vec::new(),
         };
-        let arrived = ProcessInput::CallDone(CallResult { replies, error });
-        running.inbox.push_front(Pending { id: self.current, cause: self.cause, arrived });
+        let input = ProcessInput::CallDone(CallResult { replies, error });
+        running.inbox.push_front(Pending { id: self.current, cause: self.cause, input });
         self.wake(node);
     }
 }

@@ -1,4 +1,4 @@
-//! What can be waiting in the event queue.
+//! The events stored in the world's queue.
 
 use crate::network::NodeNo;
 use crate::network::message::Message;
@@ -8,71 +8,69 @@ use sim_node::effect::LinkId;
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// An event and why it happens.
+/// A queued event and its cause.
 #[derive(Debug, Clone)]
 pub(crate) struct QueuedEvent {
-    /// The event during which this one was scheduled.
     pub(crate) cause: EventId,
-    pub(crate) what: Happening,
+    pub(crate) what: WorldEvent,
 }
 
-/// What happens.
 #[derive(Debug, Clone)]
-pub(crate) enum Happening {
-    /// A node of a formed cluster is started.
+pub(crate) enum WorldEvent {
+    /// Starts a member of a preformed cluster.
     Start(NodeNo),
-    /// A cluster is there that has been up for some time.
+    /// Brings up a preformed cluster in its converged state.
     Settled(Box<Formation>),
-    /// Something is due in a process, if it is still the same process.
-    Due(NodeNo, Incarnation, ProcessTimer),
-    /// The kernel has closed all sockets of a process that was killed.
+    /// A process timer, which is ignored if the node has restarted since it was set.
+    Timer(NodeNo, Incarnation, ProcessTimer),
+    /// The kernel finishes closing the sockets of a killed process.
     PortsClose(NodeNo, Incarnation),
-    /// What is left to chance is drawn from another seed from now on.
+    /// Reseeds all random streams.
     Reseed(Seed),
-    /// Something happens to a connection, which is not forgotten before.
-    At(LinkId, LinkEvent),
+    /// An event on a connection. It holds a reference that keeps the connection alive.
+    Link(LinkId, LinkEvent),
 }
 
-/// What happens to an end of a connection.
+/// An event on one end of a connection.
 #[derive(Debug, Clone)]
 pub(crate) enum LinkEvent {
-    /// A SYN reaches the host that is dialled.
+    /// A SYN reaches the destination host.
     Syn,
-    /// The answer to a SYN reaches the opener: the connection is established.
+    /// The SYN-ACK reaches the connecting side, establishing the connection.
     SynAck,
-    /// The opener gets the RST for a SYN that was sent when no process listened. The SYN arrived in between, perhaps
-    /// when one did.
-    Unheard,
-    /// The RST for a SYN reaches the opener, or its last attempt has timed out.
+    /// The response to a SYN sent to a port with no listener. The connection can still succeed if a
+    /// process started listening while the SYN was in flight.
+    NoListener,
+    /// The connection attempt fails, either with an RST or because the last SYN timed out.
     Refused,
-    /// The opener sends its SYN again, for the given time.
+    /// The SYN is retransmitted. The field is the attempt number.
     Retry(u32),
-    /// A message reaches an end.
     Arrival(Message),
-    /// A kernel sends again what an end holds, unless it does not hold it since this time any more.
+    /// A retransmission timer. It is ignored if the oldest buffered message no longer has the given
+    /// send time.
     Resend(Time),
-    /// A kernel gives up what a closed end holds.
+    /// The kernel discards the unsent data of a closed socket.
     Orphan,
 }
 
-/// How many processes were started for a node before this one.
+/// A node's restart count, which identifies its current process.
 pub(crate) type Incarnation = u32;
 
-/// What can be due in a process.
+/// A timer belonging to a process.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum ProcessTimer {
-    /// The next stage of starting up.
+    /// The next startup phase begins.
     BootStep,
-    /// The end of a child with this process id.
+    /// The child process with this PID exits.
     ChildExit(u32),
-    /// The end of writing the part of a data set of this number.
+    /// The given chunk of a dataset transfer has been written.
     TransferDone(u32),
-    /// The end of its sleep.
+    /// A sleep or other blocking operation ends.
     Awake,
-    /// The time limit of its reading, unless something has come since.
+    /// The timeout for a blocking read. It is ignored if a newer timeout has been set.
     ReadTimeout(u32),
-    /// The end of its crash report.
+    /// The crash report is complete and the process exits.
     Death,
-    /// The time limit of its call, unless the call has come further since.
+    /// The timeout for a blocking call. It is ignored if a newer timeout has been set.
     CallTimeout(u32),
 }

@@ -1,82 +1,83 @@
-//! Everything that can be done to nodes, disks, clocks and the network, as data.
+//! Fault definitions.
 //!
-//! A [`Fault`] is owned and says all there is to say, so that it can be made before a run, printed, saved
-//! and taken out of a [`Schedule`](crate::world::schedule::Schedule). [`World::apply`] is the one place that
-//! brings it about.
+//! A [`Fault`] is self-contained, so it can be generated ahead of a run, printed, saved and stored
+//! in a [`Schedule`](crate::world::schedule::Schedule). [`World::apply`] executes it.
+
+#![warn(missing_docs)]
 
 use std::net::SocketAddr;
 
 use crate::network::graph::Delay;
 use crate::network::{NodeNo, Site};
-use crate::world::fingerprint::OutsideTag;
+use crate::world::fingerprint::ExternalTag;
+use crate::world::interception::{Interception, MessageFilter};
 use crate::world::points::Armed;
-use crate::world::schedule::Ground;
-use crate::world::traps::{MessageFilter, Trap};
+use crate::world::schedule::NetworkBaseline;
 use crate::world::{FaultError, Program, World};
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
-/// Something that is done to nodes or to the network.
+/// A fault or repair applied to a process, disk, clock or network path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
-    /// The process is started.
+    /// Starts the node's process.
     Start(NodeNo),
-    /// SIGKILL.
+    /// Sends SIGKILL.
     Kill(NodeNo),
-    /// SIGSEGV.
+    /// Sends SIGSEGV.
     Crash(NodeNo),
-    /// SIGTERM.
+    /// Sends SIGTERM.
     Terminate(NodeNo),
-    /// SIGSTOP.
+    /// Sends SIGSTOP.
     Pause(NodeNo),
-    /// SIGCONT.
+    /// Sends SIGCONT.
     Resume(NodeNo),
-    /// The machine loses its power.
+    /// Cuts the power to the node's machine.
     PowerOff(NodeNo),
-    /// The node is to die at some point.
+    /// Arms a crash point. The node dies when it reaches that point.
     Arm(NodeNo, Armed),
-    /// It is not to die there any more.
+    /// Removes the node's crash point.
     Disarm(NodeNo),
-    /// The clock is so many microseconds ahead of the right time from now on.
+    /// Sets the clock's offset from true time, in microseconds.
     Clock(NodeNo, i64),
-    /// The clock is set forward by so many microseconds, or back.
+    /// Moves the clock forwards or backwards by the given number of microseconds.
     ClockJump(NodeNo, i64),
-    /// The clock gains so many microseconds in a second from now on.
+    /// Sets the clock's drift, in microseconds per second.
     Drift(NodeNo, i32),
-    /// Nodes of different groups cannot reach each other. Those in no group are one more.
+    /// Partitions the nodes into groups. Unlisted nodes form one extra group.
     Partition(Vec<Vec<NodeNo>>),
-    /// These directions are cut, all at once.
+    /// Cuts the given one-way paths simultaneously.
     Cut(Vec<(Site, Site)>),
-    /// These directions are mended, all at once.
+    /// Restores the given one-way paths simultaneously.
     Mend(Vec<(Site, Site)>),
-    /// Everything that was cut is mended.
+    /// Restores all cut paths.
     Heal,
-    /// One direction becomes slower, or normal again.
+    /// Sets the extra latency of a one-way path.
     Delay(Site, Site, Delay),
-    /// One direction loses so many of a thousand segments.
+    /// Sets the packet loss of a one-way path, in parts per thousand.
     Loss(Site, Site, u16),
-    /// A trap is set for packets.
-    Trap(MessageFilter, Trap),
-    /// What is held on the way from one node to another goes on.
+    /// Intercepts the messages that match a filter.
+    Trap(MessageFilter, Interception),
+    /// Releases the messages held between two nodes.
     Release(NodeNo, NodeNo),
-    /// Syncing takes so long; with zero, as long as usual.
+    /// Sets the duration of `fsync`. Zero restores the default.
     SlowDisk(NodeNo, Span),
-    /// nodes.conf is removed.
+    /// Deletes the node's nodes.conf.
     LoseConfig(NodeNo),
-    /// Only the beginning of nodes.conf is left.
+    /// Truncates the node's nodes.conf.
     TearConfig(NodeNo),
-    /// What is on the node's disk is copied.
+    /// Takes a snapshot of the node's disk.
     Snapshot(NodeNo),
-    /// The node's disk holds again what it held when it was copied.
+    /// Restores the node's disk from its snapshot.
     Restore(NodeNo),
-    /// Everything on the node's disk is lost.
+    /// Erases the node's disk.
     LoseDisk(NodeNo),
-    /// The node gets another address.
+    /// Changes the node's address.
     Move(NodeNo, SocketAddr),
 }
 
 impl Fault {
-    /// The nodes that it is about. None, if it is about the whole network.
+    /// Returns the nodes that the fault refers to. The list is empty for `Heal`.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeNo> {
         let ends = |pairs: &[(Site, Site)]| {
@@ -111,12 +112,15 @@ impl Fault {
         }
     }
 
-    /// What ends it, if anything does. `ground` is how the network was before it. A trap that no message has run into yet
-    /// stays: [`World::remove_trap`] takes it away.
+    /// Returns the inverse of this fault, if there is one. `baseline` is the state of the network
+    /// before this fault was applied.
+    ///
+    /// Interceptors that have not fired yet stay installed. Use [`World::remove_interception`] to
+    /// remove them.
     #[must_use]
-    pub fn undone(&self, ground: &Ground) -> Option<Fault> {
-        let was_open = |way: &&(Site, Site)| match (way.0.node(), way.1.node()) {
-            (Some(from), Some(to)) => !ground.cut.contains(&(from, to)),
+    pub fn undone(&self, baseline: &NetworkBaseline) -> Option<Fault> {
+        let was_open = |path: &&(Site, Site)| match (path.0.node(), path.1.node()) {
+            (Some(from), Some(to)) => !baseline.cut.contains(&(from, to)),
             _ => true,
         };
         Some(match *self {
@@ -129,13 +133,13 @@ impl Fault {
             Fault::ClockJump(node, by) => Fault::ClockJump(node, by.saturating_neg()),
             Fault::Drift(node, _) => Fault::Drift(node, 0),
             Fault::Partition(ref groups) => {
-                let ways = ground.between(groups).into_iter();
-                Fault::Mend(ways.map(|(from, to)| (from.into(), to.into())).collect())
+                let paths = baseline.between(groups).into_iter();
+                Fault::Mend(paths.map(|(from, to)| (from.into(), to.into())).collect())
             }
-            Fault::Cut(ref ways) => Fault::Mend(ways.iter().filter(was_open).copied().collect()),
+            Fault::Cut(ref paths) => Fault::Mend(paths.iter().filter(was_open).copied().collect()),
             Fault::Delay(from, to, _) => Fault::Delay(from, to, Delay::NONE),
             Fault::Loss(from, to, _) => Fault::Loss(from, to, 0),
-            Fault::Trap((from, to, _), Trap::Hold) => Fault::Release(from, to),
+            Fault::Trap((from, to, _), Interception::Hold) => Fault::Release(from, to),
             Fault::SlowDisk(node, _) => Fault::SlowDisk(node, Span::ZERO),
             Fault::Start(_)
             | Fault::Resume(_)
@@ -143,7 +147,7 @@ impl Fault {
             | Fault::Clock(..)
             | Fault::Mend(_)
             | Fault::Heal
-            | Fault::Trap(_, Trap::Lose(_))
+            | Fault::Trap(_, Interception::Lose(_))
             | Fault::Release(..)
             | Fault::LoseConfig(_)
             | Fault::TearConfig(_)
@@ -154,55 +158,56 @@ impl Fault {
         })
     }
 
-    /// What stands for it in the fingerprint: its kind, and the node that it hits first.
-    pub(super) fn in_fingerprint(&self) -> (OutsideTag, u32) {
+    /// Returns the tag and ID that represent this fault in the run's fingerprint.
+    pub(super) fn fingerprint_key(&self) -> (ExternalTag, u32) {
         let (tag, node) = match *self {
-            Fault::Start(node) => (OutsideTag::Start, node),
-            Fault::Kill(node) => (OutsideTag::Kill, node),
-            Fault::Crash(node) => (OutsideTag::Crash, node),
-            Fault::Terminate(node) => (OutsideTag::Terminate, node),
-            Fault::Pause(node) => (OutsideTag::Pause, node),
-            Fault::Resume(node) => (OutsideTag::Resume, node),
-            Fault::PowerOff(node) => (OutsideTag::PowerOff, node),
-            Fault::Clock(node, _) | Fault::ClockJump(node, _) => (OutsideTag::Clock, node),
-            Fault::Drift(node, _) => (OutsideTag::Drift, node),
-            Fault::Cut(_) => return (OutsideTag::Cuts, 1),
-            Fault::Mend(_) => return (OutsideTag::Cuts, 0),
+            Fault::Start(node) => (ExternalTag::Start, node),
+            Fault::Kill(node) => (ExternalTag::Kill, node),
+            Fault::Crash(node) => (ExternalTag::Crash, node),
+            Fault::Terminate(node) => (ExternalTag::Terminate, node),
+            Fault::Pause(node) => (ExternalTag::Pause, node),
+            Fault::Resume(node) => (ExternalTag::Resume, node),
+            Fault::PowerOff(node) => (ExternalTag::PowerOff, node),
+            Fault::Clock(node, _) | Fault::ClockJump(node, _) => (ExternalTag::Clock, node),
+            Fault::Drift(node, _) => (ExternalTag::Drift, node),
+            Fault::Cut(_) => return (ExternalTag::Cuts, 1),
+            Fault::Mend(_) => return (ExternalTag::Cuts, 0),
             Fault::Partition(_) | Fault::Heal | Fault::Delay(..) | Fault::Loss(..) => {
-                return (OutsideTag::Paths, 0);
+                return (ExternalTag::Paths, 0);
             }
-            Fault::Trap((from, ..), _) => (OutsideTag::Trap, from),
-            Fault::Release(from, _) => (OutsideTag::Release, from),
-            Fault::Arm(node, _) => (OutsideTag::Arm, node),
-            Fault::Disarm(node) => (OutsideTag::Disarm, node),
-            Fault::SlowDisk(node, _) => (OutsideTag::SlowDisk, node),
-            Fault::LoseConfig(node) => (OutsideTag::LoseConfig, node),
-            Fault::TearConfig(node) => (OutsideTag::TearConfig, node),
-            Fault::Snapshot(node) => (OutsideTag::Snapshot, node),
-            Fault::Restore(node) => (OutsideTag::Restore, node),
-            Fault::LoseDisk(node) => (OutsideTag::LoseDisk, node),
-            Fault::Move(node, _) => (OutsideTag::Move, node),
+            Fault::Trap((from, ..), _) => (ExternalTag::Trap, from),
+            Fault::Release(from, _) => (ExternalTag::Release, from),
+            Fault::Arm(node, _) => (ExternalTag::Arm, node),
+            Fault::Disarm(node) => (ExternalTag::Disarm, node),
+            Fault::SlowDisk(node, _) => (ExternalTag::SlowDisk, node),
+            Fault::LoseConfig(node) => (ExternalTag::LoseConfig, node),
+            Fault::TearConfig(node) => (ExternalTag::TearConfig, node),
+            Fault::Snapshot(node) => (ExternalTag::Snapshot, node),
+            Fault::Restore(node) => (ExternalTag::Restore, node),
+            Fault::LoseDisk(node) => (ExternalTag::LoseDisk, node),
+            Fault::Move(node, _) => (ExternalTag::Move, node),
         };
         (tag, node.0)
     }
 }
 
 impl<P: Program> World<P> {
-    /// Puts another program on a node's disk. It is executed when the node is started again.
+    /// Installs a different server version on a node. It takes effect at the next start.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn upgrade(&mut self, node: NodeNo, version: Version) -> Result<(), FaultError> {
         self.check_node(node)?;
-        self.begin_outside(OutsideTag::Upgrade, node.0);
+        self.begin_external(ExternalTag::Upgrade, node.0);
         self.machines[node.index()].setup.config.upgrade(version);
         Ok(())
     }
 
-    /// Brings a fault about.
+    /// Applies a fault.
     ///
     /// # Errors
-    /// If it is about a node that does not exist, or is not possible now. Nothing has happened then.
+    /// Returns an error, leaving the world unchanged, if the fault names an unknown node or is not
+    /// applicable in the current state.
     pub fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
         let missing = fault.nodes().into_iter().find(|node| node.index() >= self.node_count());
         if let Some(node) = missing {
@@ -227,7 +232,7 @@ impl<P: Program> World<P> {
             Fault::Heal => self.heal(),
             Fault::Delay(from, to, delay) => self.set_delay(*from, *to, *delay),
             Fault::Loss(from, to, per_mille) => self.set_loss(*from, *to, *per_mille),
-            Fault::Trap(filter, trap) => return self.set_trap(*filter, *trap),
+            Fault::Trap(filter, trap) => return self.intercept(*filter, *trap),
             Fault::Release(from, to) => {
                 self.release(*from, *to);
             }

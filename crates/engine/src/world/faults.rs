@@ -1,12 +1,12 @@
-//! What can be done to nodes and to the network from outside.
+//! Process, clock and network faults.
 
 use crate::network::graph::{Delay, Paths};
 use crate::network::{NodeNo, Site};
 use crate::world::event::LinkEvent;
-use crate::world::fingerprint::OutsideTag;
+use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::{Busy, ProcessInput, RunningProcess};
 use crate::world::observe::Fault;
-use crate::world::{FaultError, Program, What, World};
+use crate::world::{FaultError, Program, RecordPayload, World};
 use sim_store::rules::Rule;
 use sim_store::time::Time;
 
@@ -14,7 +14,7 @@ impl<P: Program> World<P> {
     /// Starts a node's process.
     ///
     /// # Errors
-    /// If it runs already, or another node that runs has its address: then it cannot listen, and ends at once.
+    /// Returns an error if the node is already running or its address is in use.
     pub fn start(&mut self, node: NodeNo) -> Result<(), FaultError> {
         let machine = self.machines.get(node.index()).ok_or(FaultError::NoSuchNode(node))?;
         if machine.running.is_some() {
@@ -24,69 +24,70 @@ impl<P: Program> World<P> {
             return Err(FaultError::Real);
         }
         self.check_address(node, self.address(node))?;
-        self.begin_outside(OutsideTag::Start, node.0);
-        self.execute(node);
+        self.begin_external(ExternalTag::Start, node.0);
+        self.spawn(node);
         Ok(())
     }
 
-    /// Kills a node's process (SIGKILL).
+    /// Kills a node's process with SIGKILL.
     ///
     /// # Errors
-    /// If it does not run.
+    /// Returns an error if the node is not running.
     pub fn kill(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running(node)?;
-        self.interfere(&Fault::Kill(node));
+        self.begin_fault(&Fault::Kill(node));
         self.end_process(node, None);
         Ok(())
     }
 
-    /// Makes a node's process crash (SIGSEGV): it writes its report, answers nothing meanwhile, and dies.
+    /// Crashes a node's process with SIGSEGV. The process is unresponsive while it writes its crash
+    /// report, and then exits.
     ///
     /// # Errors
-    /// If it does not run or crashes already.
+    /// Returns an error if the node is not running or is already crashing.
     pub fn crash(&mut self, node: NodeNo) -> Result<(), FaultError> {
         if matches!(self.running(node)?.busy, Busy::Crashing) {
             return Err(FaultError::AlreadyCrashing);
         }
-        self.interfere(&Fault::Crash(node));
+        self.begin_fault(&Fault::Crash(node));
         self.begin_crash(node);
         Ok(())
     }
 
-    /// Asks a node's process to shut down (SIGTERM).
+    /// Sends SIGTERM to a node's process.
     ///
     /// # Errors
-    /// If it does not run.
+    /// Returns an error if the node is not running.
     pub fn terminate(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running(node)?;
-        self.interfere(&Fault::Terminate(node));
-        self.take_in(node, ProcessInput::Terminate);
+        self.begin_fault(&Fault::Terminate(node));
+        self.deliver_input(node, ProcessInput::Terminate);
         Ok(())
     }
 
-    /// Stops a node's process (SIGSTOP). Its kernel still accepts connections and keeps what comes
-    /// in.
+    /// Pauses a node's process with SIGSTOP. The kernel still accepts connections and buffers
+    /// incoming data.
     ///
     /// # Errors
-    /// If it does not run or is stopped already.
+    /// Returns an error if the node is not running or is already paused.
     pub fn pause(&mut self, node: NodeNo) -> Result<(), FaultError> {
         if self.running(node)?.paused {
             return Err(FaultError::AlreadyPaused);
         }
-        self.interfere(&Fault::Pause(node));
+        self.begin_fault(&Fault::Pause(node));
         self.running(node)?.paused = true;
         Ok(())
     }
 
-    /// Lets a stopped process go on (SIGCONT).
+    /// Resumes a paused process with SIGCONT.
     ///
     /// # Errors
-    /// If it does not run or is not stopped.
+    /// Returns an error if the node is not running or is not paused.
     pub fn resume(&mut self, node: NodeNo) -> Result<(), FaultError> {
         if !self.running(node)?.paused {
             return Err(FaultError::NotPaused(self.status(node)));
         }
-        self.interfere(&Fault::Resume(node));
+        self.begin_fault(&Fault::Resume(node));
         let running = self.running(node)?;
         running.paused = false;
         running.sort_by_connection();
@@ -94,23 +95,23 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Cuts the power of a node's machine: its process is gone without a word to its peers, and so is what it had
-    /// written and not synced. Starting it again gives the machine its power back.
+    /// Cuts the power to a node's machine. Peers are not notified and unsynced writes are lost.
+    /// Starting the node restores power.
     ///
     /// # Errors
-    /// If it does not run.
+    /// Returns an error if the node is not running.
     pub fn power_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.running(node)?;
-        self.interfere(&Fault::PowerOff(node));
+        self.begin_fault(&Fault::PowerOff(node));
         self.lose_power(node);
         Ok(())
     }
 
-    /// Switches a node's machine off, in order: no process runs on it any more, and all that was written is on
-    /// its disk. Starting a process switches it on again.
+    /// Powers off a machine cleanly after its process has exited, syncing its disk first. Starting
+    /// the node restores power.
     ///
     /// # Errors
-    /// If a process runs, or the machine has no power.
+    /// Returns an error if the node is running or the machine is already off.
     pub fn switch_off(&mut self, node: NodeNo) -> Result<(), FaultError> {
         let machine = self.machines.get_mut(node.index()).ok_or(FaultError::NoSuchNode(node))?;
         if machine.running.is_some() {
@@ -120,19 +121,19 @@ impl<P: Program> World<P> {
             return Err(FaultError::NoPower);
         }
         machine.disk.sync();
-        self.interfere(&Fault::PowerOff(node));
+        self.begin_fault(&Fault::PowerOff(node));
         self.close_ports(node);
         self.go_silent(node);
         Ok(())
     }
 
-    /// Whether a node's machine has power.
+    /// Returns true if a node's machine is powered on.
     #[must_use]
     pub fn has_power(&self, node: NodeNo) -> bool {
         self.network.has_power(node)
     }
 
-    /// Nothing answers at a machine any more, and nothing that it still had to send is sent.
+    /// Drops all of a machine's connections and unsent data without notifying its peers.
     fn go_silent(&mut self, node: NodeNo) {
         for link in self.network.ends_at(Site::Node(node)) {
             self.vanish(link);
@@ -144,18 +145,18 @@ impl<P: Program> World<P> {
         self.go_silent(node);
         let clock = self.clock(node);
         let death = self.machines[node.index()].disk.lose_power(self.now, clock);
-        self.bury(node, None, death);
+        self.reap(node, None, death);
     }
 
-    /// Sets a node's clock: how far it is ahead of the right time, in microseconds.
+    /// Sets the offset of a node's clock from true time, in microseconds.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn set_clock(&mut self, node: NodeNo, offset: i64) -> Result<(), FaultError> {
         if self.machines.get(node.index()).is_none() {
             return Err(FaultError::NoSuchNode(node));
         }
-        self.interfere(&Fault::Clock(node, offset));
+        self.begin_fault(&Fault::Clock(node, offset));
         if self.machines[node.index()].setup.config.version.has(Rule::ClocksAreSteady) {
             return Ok(());
         }
@@ -163,83 +164,85 @@ impl<P: Program> World<P> {
         Ok(())
     }
 
-    /// Sets a node's clock forward or back by so many microseconds.
+    /// Moves a node's clock forwards or backwards by `by` microseconds.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn jump_clock(&mut self, node: NodeNo, by: i64) -> Result<(), FaultError> {
         let machine = self.machines.get(node.index()).ok_or(FaultError::NoSuchNode(node))?;
         self.set_clock(node, machine.clock_offset.saturating_add(by))
     }
 
-    /// Lets a node's clock gain so many microseconds in a second from now on, or lose them.
+    /// Sets the drift of a node's clock, in microseconds per second.
     ///
     /// # Errors
-    /// If there is no such node.
+    /// Returns an error if the node does not exist.
     pub fn drift_clock(&mut self, node: NodeNo, drift: i32) -> Result<(), FaultError> {
         if self.machines.get(node.index()).is_none() {
             return Err(FaultError::NoSuchNode(node));
         }
-        self.interfere(&Fault::Drift(node, drift));
+        self.begin_fault(&Fault::Drift(node, drift));
         let now = self.now;
         self.machines[node.index()].set_drift(drift, now);
         Ok(())
     }
 
-    /// How many microseconds a node's clock gains in a second.
+    /// Returns the drift of a node's clock, in microseconds per second.
     #[must_use]
     pub fn drift(&self, node: NodeNo) -> i32 {
         self.machines.get(node.index()).map_or(0, |machine| machine.drift)
     }
 
-    /// Cuts all paths between nodes of different groups, in both directions. Nodes that are in no group are one more
-    /// group. Clients reach all nodes still.
+    /// Cuts all paths between nodes in different groups. Nodes that are not listed form one extra
+    /// group. Clients can still reach every node.
     pub fn partition(&mut self, groups: &[Vec<NodeNo>]) {
-        self.disturb(&Fault::Partition(groups.to_vec()), |paths| paths.partition(groups));
+        self.apply_network_fault(&Fault::Partition(groups.to_vec()), |paths| {
+            paths.partition(groups)
+        });
     }
 
-    /// Cuts the path in one direction.
+    /// Cuts a path in one direction.
     pub fn cut(&mut self, from: impl Into<Site>, to: impl Into<Site>) {
         self.change_cuts(&[(from.into(), to.into())], true);
     }
 
-    /// Mends a path that was cut.
-    pub fn mend(&mut self, from: impl Into<Site>, to: impl Into<Site>) {
+    /// Restores a path in one direction.
+    pub fn restore_path(&mut self, from: impl Into<Site>, to: impl Into<Site>) {
         self.change_cuts(&[(from.into(), to.into())], false);
     }
 
-    /// Cuts these paths, all at once, or mends them.
+    /// Cuts or restores several one-way paths simultaneously.
     pub fn change_cuts(&mut self, paths: &[(Site, Site)], cut: bool) {
         let fault = if cut { Fault::Cut(paths.to_vec()) } else { Fault::Mend(paths.to_vec()) };
-        self.disturb(&fault, |graph| {
+        self.apply_network_fault(&fault, |graph| {
             for &(from, to) in paths {
                 graph.change(from, to, |path| path.cut = cut);
             }
         });
     }
 
-    /// All paths that anything met with something wrong on, and a time at which it did, not before the
-    /// paths last changed if it still does.
+    /// Returns the impaired paths that have carried traffic, each with a timestamp. The timestamp
+    /// is refreshed the first time a connection uses the path after any network change.
     pub fn hits(&self) -> impl Iterator<Item = (Site, Site, Time)> {
         self.network.hits()
     }
 
-    /// Mends everything that was cut. Delays and losses stay.
+    /// Restores all cut paths, keeping any delay and packet loss.
     pub fn heal(&mut self) {
-        self.disturb(&Fault::Heal, Paths::heal);
+        self.apply_network_fault(&Fault::Heal, Paths::heal);
     }
 
-    /// Whether no fault is in force, but for processes that do not run.
+    /// Returns true if no fault is active. The state of the processes is not considered.
     #[must_use]
-    pub fn is_undisturbed(&self) -> bool {
-        self.network.is_undisturbed(self.now)
-            && self.traps.is_empty()
+    pub fn has_no_active_faults(&self) -> bool {
+        self.network.is_healthy(self.now)
+            && self.interceptors.is_empty()
             && self.armed.is_empty()
             && self.slow_disks.is_empty()
             && self.machines.iter().all(|machine| machine.drift == 0)
     }
 
-    /// Makes one direction slower than usual by this much, from now on; zero makes it normal again.
+    /// Sets the extra latency of a one-way path. Zero removes it.
     pub fn set_delay(
         &mut self,
         from: impl Into<Site>,
@@ -247,15 +250,15 @@ impl<P: Program> World<P> {
         delay: impl Into<Delay>,
     ) {
         let (from, to, delay) = (from.into(), to.into(), delay.into());
-        self.disturb(&Fault::Delay(from, to, delay), |paths| {
+        self.apply_network_fault(&Fault::Delay(from, to, delay), |paths| {
             paths.change(from, to, |path| path.delay = delay);
         });
     }
 
-    /// Makes one direction lose this many of a thousand segments, from now on.
+    /// Sets the packet loss of a one-way path, in parts per thousand.
     pub fn set_loss(&mut self, from: impl Into<Site>, to: impl Into<Site>, per_mille: u16) {
         let (from, to) = (from.into(), to.into());
-        self.disturb(&Fault::Loss(from, to, per_mille), |paths| {
+        self.apply_network_fault(&Fault::Loss(from, to, per_mille), |paths| {
             paths.change(from, to, |path| path.loss_per_mille = per_mille);
         });
     }
@@ -266,18 +269,18 @@ impl<P: Program> World<P> {
         machine.running.as_deref_mut().ok_or(none)
     }
 
-    /// Begins a fault, and tells observers of it.
-    pub(super) fn interfere(&mut self, fault: &Fault) {
-        let (tag, subject) = fault.in_fingerprint();
-        self.begin_outside(tag, subject);
+    /// Begins a new event for a fault and notifies the observers.
+    pub(super) fn begin_fault(&mut self, fault: &Fault) {
+        let (tag, subject) = fault.fingerprint_key();
+        self.begin_external(tag, subject);
         if self.observers.wants.faults {
-            self.record(What::Fault(fault));
+            self.record(RecordPayload::Fault(fault));
         }
     }
 
-    /// Changes the network. Kernels that can send again what they hold will do so.
-    fn disturb(&mut self, fault: &Fault, change: impl FnOnce(&mut Paths)) {
-        self.interfere(fault);
+    /// Applies a network fault and schedules retransmissions on any paths that it reopens.
+    fn apply_network_fault(&mut self, fault: &Fault, change: impl FnOnce(&mut Paths)) {
+        self.begin_fault(fault);
         self.change_paths(change);
     }
 

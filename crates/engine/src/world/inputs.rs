@@ -1,4 +1,4 @@
-//! Handing to a process what comes in, or keeping it until the process can take it.
+//! Delivers inputs to processes. Inputs are queued while a process is blocked or paused.
 
 use crate::network::NodeNo;
 use crate::network::message::{Kind, Message};
@@ -6,54 +6,60 @@ use crate::world::event::{Incarnation, ProcessTimer};
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::{Busy, Pending, ProcessInput};
 use crate::world::queue::EventKey;
-use crate::world::{NextTick, Program, What, World};
+use crate::world::{NextTick, Program, RecordPayload, World};
 use sim_node::effect::{Ctx, Input, LinkId, LinkLoss};
 use sim_node::wire::packet::{MessageType, Packet};
 use sim_node::wire::replication::ReplMessage;
 use sim_store::rules::Rule;
 use sim_store::time::Span;
 
-/// How much longer than its period a pass of the event loop takes (§0.1.3).
+/// The bounds of the jitter added to each cron period (§0.1.3).
 const TICK_EXTRA_LOW: Span = Span::micros(300);
 const TICK_EXTRA_HIGH: Span = Span::micros(800);
 
-/// Whether it says that a node has failed.
-fn is_fail(arrived: &ProcessInput) -> bool {
-    matches!(arrived, ProcessInput::Message(_, Message::Packet(packet)) if packet.kind == MessageType::Fail)
+/// Returns true if the input is a FAIL packet.
+fn is_fail(input: &ProcessInput) -> bool {
+    matches!(input, ProcessInput::Message(_, Message::Packet(packet)) if packet.kind == MessageType::Fail)
 }
 
 impl<P: Program> World<P> {
-    /// Something comes in to a node. A process that is busy or stopped finds it later.
+    /// Delivers an input to a node, or queues it if the process is blocked or paused.
     #[inline]
-    pub(super) fn take_in(&mut self, node: NodeNo, arrived: ProcessInput) {
+    pub(super) fn deliver_input(&mut self, node: NodeNo, input: ProcessInput) {
         let machine = &mut self.machines[node.index()];
-        let Some(running) = &mut machine.running else { return self.reach_remote(node, arrived) };
-        // Where a process acts on a failure before it sleeps, it counts that others have come in the same pass.
+        let Some(running) = &mut machine.running else {
+            return self.forward_to_remote(node, input);
+        };
+        // Some versions act on FAIL messages in `beforeSleep`, after reading all the messages that
+        // arrived in the same event loop iteration. Wait briefly so that these messages are handled
+        // as one batch.
         let waits_for_more = !running.is_blocked()
-            && is_fail(&arrived)
+            && is_fail(&input)
             && machine.setup.config.version.has(Rule::FailureActsAtOnce);
         if waits_for_more {
             running.busy = Busy::Working;
-            self.due_in(node, self.input_takes, ProcessTimer::Awake);
+            self.set_timer(node, self.input_cost, ProcessTimer::Awake);
         }
         let Some(running) = &mut self.machines[node.index()].running else { return };
         if running.is_blocked() {
-            if running.takes(&arrived) {
-                return self.take_at_once(node, arrived);
+            if running.accepts_while_blocked(&input) {
+                return self.deliver_immediately(node, input);
             }
-            let link = arrived.link();
-            running.inbox.push_back(Pending { id: self.current, cause: self.cause, arrived });
+            let link = input.link();
+            running.inbox.push_back(Pending { id: self.current, cause: self.cause, input });
             if let Some(link) = link {
                 self.network.connection_mut(link).references += 1;
             }
             return;
         }
-        self.hand_over(node, arrived);
+        self.dispatch_input(node, input);
     }
 
-    /// Lets a process go on that may have been blocked: it finishes what it was doing, then runs a
-    /// cron that is overdue, and what has come in meanwhile it reads in its next pass (§0.1.1). A
-    /// stopped process does the same: the signal ends its poll without an event.
+    /// Resumes a process that may have been blocked or paused.
+    ///
+    /// The process finishes its deferred effects, runs any overdue cron tick, and only then reads
+    /// queued input (§0.1.1). The same order applies after SIGCONT, which interrupts the poll
+    /// without returning any events.
     pub(super) fn wake(&mut self, node: NodeNo) {
         loop {
             let Some(running) = &mut self.machines[node.index()].running else { return };
@@ -63,15 +69,15 @@ impl<P: Program> World<P> {
             }
             if !running.is_blocked() && !running.deferred.is_empty() {
                 self.out.effects = std::mem::take(&mut running.deferred);
-                self.carry_out(node);
-            } else if running.runs_overdue_cron() {
+                self.execute_effects(node);
+            } else if running.take_overdue_cron() {
                 self.tick(node);
             } else if let Some(pending) = next.and_then(|at| running.inbox.remove(at)) {
                 running.stop_reading();
                 self.current = pending.id;
                 self.cause = pending.cause;
-                self.read_waiting(node, pending.arrived);
-            } else if std::mem::take(&mut running.owes_rest) {
+                self.deliver_queued(node, pending.input);
+            } else if std::mem::take(&mut running.before_sleep_pending) {
                 self.handle(node, Input::PassEnds);
             } else if std::mem::take(&mut running.load_step_due) {
                 self.fingerprint.absorb_event(EventTag::LoadStep, node.0);
@@ -82,31 +88,31 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// A process reads something that has waited. If more has, it needs some time for it; elsewhere that could not be
-    /// told from the time that the message took.
-    fn read_waiting(&mut self, node: NodeNo, arrived: ProcessInput) {
+    /// Delivers a queued input. Processing time is only simulated if more input is waiting, because
+    /// otherwise it is indistinguishable from network latency.
+    fn deliver_queued(&mut self, node: NodeNo, input: ProcessInput) {
         let Some(running) = &self.machines[node.index()].running else { return };
         self.out.reads_on = !running.inbox.is_empty();
         self.out.owes_rest = false;
-        // A replication stream is read in large pieces.
-        let is_long = !matches!(arrived, ProcessInput::Message(_, Message::Replication(_)));
-        let link = arrived.link();
-        self.hand_over(node, arrived);
+        // The replication stream is read in large chunks, so it has no per-message cost.
+        let has_cost = !matches!(input, ProcessInput::Message(_, Message::Replication(_)));
+        let link = input.link();
+        self.dispatch_input(node, input);
         if let Some(link) = link {
             self.drop_reference(link);
         }
-        let reads_on = std::mem::take(&mut self.out.reads_on);
+        let has_more_input = std::mem::take(&mut self.out.reads_on);
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        running.owes_rest = self.out.owes_rest;
-        if reads_on && is_long && self.input_takes > Span::ZERO && !running.is_blocked() {
+        running.before_sleep_pending = self.out.owes_rest;
+        if has_more_input && has_cost && self.input_cost > Span::ZERO && !running.is_blocked() {
             running.busy = Busy::Working;
-            self.due_in(node, self.input_takes, ProcessTimer::Awake);
+            self.set_timer(node, self.input_cost, ProcessTimer::Awake);
         }
     }
 
     #[inline]
-    pub(super) fn hand_over(&mut self, node: NodeNo, arrived: ProcessInput) {
-        match arrived {
+    pub(super) fn dispatch_input(&mut self, node: NodeNo, input: ProcessInput) {
+        match input {
             ProcessInput::Message(link, message) => self.read(node, link, message),
             ProcessInput::Connected(link) => self.connected(node, link),
             ProcessInput::Lost(link, loss) => self.lost(node, link, loss),
@@ -149,7 +155,7 @@ impl<P: Program> World<P> {
         }
         if self.observers.wants.links {
             let to = self.network.connection(link).end(link.other()).site();
-            self.record(What::LinkUp { link, from: node, to });
+            self.record(RecordPayload::LinkUp { link, from: node, to });
         }
         self.send_held(link);
         self.handle(node, Input::LinkUp(end));
@@ -168,12 +174,12 @@ impl<P: Program> World<P> {
             Kind::Client(_) | Kind::Call => return self.handle(node, Input::ClientGone(link)),
         }
         if self.observers.wants.links {
-            self.record(What::LinkDown { link, node, loss: Some(loss) });
+            self.record(RecordPayload::LinkDown { link, node, loss: Some(loss) });
         }
         self.handle(node, Input::LinkLost(self.network.link_end(link), loss));
     }
 
-    /// A process reads a message.
+    /// Delivers a network message to a process.
     #[inline]
     fn read(&mut self, node: NodeNo, link: LinkId, message: Message) {
         if !self.network.is_open(link) {
@@ -186,7 +192,7 @@ impl<P: Program> World<P> {
                 self.stats.delivered += 1;
                 if self.observers.wants.packets {
                     let from = self.network.connection(link).end(link.other()).site();
-                    self.record(What::Delivered { link, from, to: node, packet: &packet });
+                    self.record(RecordPayload::Delivered { link, from, to: node, packet: &packet });
                 }
                 self.handle(node, Input::Packet(self.network.link_end(link), &packet));
                 self.out.packets.give(packet);
@@ -221,7 +227,7 @@ impl<P: Program> World<P> {
                 self.stats.commands += 1;
                 if self.observers.wants.commands {
                     let kind = self.network.connection(link).kind;
-                    self.record(What::Command { node, client: link, kind, args: &args });
+                    self.record(RecordPayload::Command { node, client: link, kind, args: &args });
                 }
                 self.review_memory();
                 self.handle(node, Input::Command(link, args));
@@ -247,7 +253,7 @@ impl<P: Program> World<P> {
         self.fingerprint.absorb(epochs ^ u64::from(packet.flags.0) << 48);
     }
 
-    /// The cron of a process is due.
+    /// Runs a cron tick, or marks it as overdue if the process is blocked.
     #[inline]
     pub(super) fn tick_due(&mut self, tick: NextTick) {
         let Some(running) = &mut self.machines[tick.node.index()].running else { return };
@@ -272,7 +278,7 @@ impl<P: Program> World<P> {
             self.handle(node, Input::Tick);
         }
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        let extra = running.loop_draws.span(TICK_EXTRA_LOW, TICK_EXTRA_HIGH);
+        let extra = running.loop_rng.span(TICK_EXTRA_LOW, TICK_EXTRA_HIGH);
         let (period, incarnation) = (running.program.tick_period() + extra, running.incarnation);
         self.next_tick(node, incarnation, period);
     }
@@ -284,17 +290,22 @@ impl<P: Program> World<P> {
         self.ticks.push(key, tick);
     }
 
-    /// Something is due in a process.
-    pub(super) fn due(&mut self, node: NodeNo, incarnation: Incarnation, due: ProcessTimer) {
+    /// Handles a process timer. Timers that were set before the node last restarted are ignored.
+    pub(super) fn fire_timer(
+        &mut self,
+        node: NodeNo,
+        incarnation: Incarnation,
+        fire_timer: ProcessTimer,
+    ) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         if running.incarnation != incarnation {
             return;
         }
-        match due {
-            ProcessTimer::BootStep => self.take_in(node, ProcessInput::BootStep),
-            ProcessTimer::ChildExit(pid) => self.take_in(node, ProcessInput::ChildExit(pid)),
+        match fire_timer {
+            ProcessTimer::BootStep => self.deliver_input(node, ProcessInput::BootStep),
+            ProcessTimer::ChildExit(pid) => self.deliver_input(node, ProcessInput::ChildExit(pid)),
             ProcessTimer::TransferDone(number) => {
-                self.take_in(node, ProcessInput::TransferDone(number))
+                self.deliver_input(node, ProcessInput::TransferDone(number))
             }
             ProcessTimer::Awake => {
                 self.fingerprint.absorb_event(EventTag::Awake, node.0);
@@ -307,7 +318,7 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// Gives an input to a process and carries out what it does.
+    /// Passes an input to a process and executes the resulting effects.
     #[inline]
     pub(super) fn handle(&mut self, node: NodeNo, input: Input<'_>) {
         let machine = &mut self.machines[node.index()];
@@ -316,7 +327,7 @@ impl<P: Program> World<P> {
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
         running.program.handle(input, &mut ctx);
         if !self.out.effects.is_empty() {
-            self.carry_out(node);
+            self.execute_effects(node);
         }
     }
 }

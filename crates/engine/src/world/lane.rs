@@ -1,20 +1,22 @@
-//! A second lane beside the event queue, for the cron of each process.
+//! A separate queue for cron ticks.
 //!
-//! Crons are most of what happens in an idle cluster, and they are regular: a process that has just ticked ticks
-//! again about 100 ms later, after nearly all others. Inserting from the back of a sorted ring moves only those few
-//! that are due within the jitter of the cron's period.
+//! Most events in an idle cluster are cron ticks, and they are very regular: a process that has
+//! just ticked is not due again until nearly every other process has ticked. A new tick therefore
+//! belongs near the back of a sorted ring buffer, and inserting it only moves the few entries
+//! within the jitter window.
 //!
-//! Entries carry the same keys as the queue's, so that the order of both lanes together is total.
+//! Entries use the same keys as the main queue, so events from both queues can be merged into a
+//! single total order.
 
 use std::collections::VecDeque;
 
 use crate::world::queue::EventKey;
 
-/// A sorted ring of what is due soon and regularly.
+/// A sorted ring buffer for periodic events.
 #[derive(Debug, Clone)]
 pub struct Lane<T> {
     ring: VecDeque<(EventKey, T)>,
-    /// When the earliest item is due: it is asked for all the time.
+    /// The key of the first item, cached because it is read on every step.
     earliest: EventKey,
 }
 
@@ -25,7 +27,7 @@ impl<T> Default for Lane<T> {
 }
 
 impl<T> Lane<T> {
-    /// Puts an item in, in constant time if it is due after nearly all others.
+    /// Inserts an item. This takes constant time if the item belongs near the back.
     #[inline]
     pub fn push(&mut self, key: EventKey, item: T) {
         self.earliest = self.earliest.min(key);
@@ -37,7 +39,7 @@ impl<T> Lane<T> {
         }
     }
 
-    /// Takes the earliest item out.
+    /// Removes and returns the earliest item.
     #[inline]
     pub fn pop(&mut self) -> Option<(EventKey, T)> {
         let first = self.ring.pop_front();
@@ -45,7 +47,7 @@ impl<T> Lane<T> {
         first
     }
 
-    /// When the earliest item is due; [`EventKey::NEVER`] if there is none.
+    /// Returns the earliest key, or [`EventKey::NEVER`] if the lane is empty.
     #[must_use]
     #[inline]
     pub fn peek(&self) -> EventKey {
@@ -62,7 +64,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_lane_gives_what_a_queue_gives(
+        fn lane_matches_queue_order(
             steps in prop::collection::vec(prop::option::weighted(0.6, 0_u64..50), 1..300)
         ) {
             let (mut lane, mut queue) = (Lane::default(), Queue::default());

@@ -1,4 +1,4 @@
-//! Starting and ending processes.
+//! Process startup and exit.
 
 use std::collections::BTreeSet;
 
@@ -6,12 +6,12 @@ use crate::network::message::Message;
 use crate::network::ports::PortService;
 use crate::network::{NodeNo, Site};
 use crate::world::LinkEvent;
-use crate::world::disk::{DiskConfig, Takes, VirtualDisk};
-use crate::world::event::{Happening, Incarnation, ProcessTimer};
+use crate::world::disk::{DiskConfig, DurationModel, VirtualDisk};
+use crate::world::event::{Incarnation, ProcessTimer, WorldEvent};
 use crate::world::fingerprint::EventTag;
 use crate::world::machine::{Busy, Machine, ProcessInput, RunningProcess};
 use crate::world::setup::NodeSetup;
-use crate::world::{Program, What, World};
+use crate::world::{Program, RecordPayload, World};
 use sim_node::config::Mode;
 use sim_node::effect::{Ctx, Exit};
 use sim_node::process::{Boot, Death};
@@ -19,11 +19,11 @@ use sim_store::id::Endpoint;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time};
 
-/// Sets the stream that ticks are drawn from apart from the one of starting up.
+/// A tag that gives tick jitter its own random stream, separate from the one used at startup.
 const TICKS: u64 = 1 << 32;
 
-/// How long a kernel needs to close a socket of a process that was killed.
-const CLOSING_TAKES: Span = Span::micros(3);
+/// How long the kernel takes to close each socket of a killed process.
+const SOCKET_CLOSE_TIME: Span = Span::micros(3);
 
 impl<P: Program> Machine<P> {
     pub(super) fn new(
@@ -38,22 +38,24 @@ impl<P: Program> Machine<P> {
             drift: 0,
             drifts_since: Time::ZERO,
             incarnations: 0,
-            pid_draws: Box::new(seed.stream(Purpose::Pid, u64::from(node), 0)),
+            pid_rng: Box::new(seed.stream(Purpose::Pid, u64::from(node), 0)),
             running: None,
-            ports_outlive_it: false,
+            ports_linger: false,
             setup: Box::new(setup),
         }
     }
 }
 
 impl<P: Program> World<P> {
-    /// Executes a program on a machine that runs none.
-    pub(super) fn execute(&mut self, node: NodeNo) {
+    /// Starts a process on a machine that is not running one, and executes the process's initial
+    /// effects.
+    pub(super) fn spawn(&mut self, node: NodeNo) {
         self.boot(node);
-        self.carry_out(node);
+        self.execute_effects(node);
     }
 
-    /// Makes a process on a machine that has none. What it does first is in the outbox.
+    /// Creates a process on a machine that is not running one. The process's initial effects are
+    /// left in the outbox.
     pub(super) fn boot(&mut self, node: NodeNo) {
         let subject = u64::from(node.0);
         self.close_ports(node);
@@ -88,22 +90,22 @@ impl<P: Program> World<P> {
             busy: Busy::No,
             deferred: Vec::new(),
             inbox: Default::default(),
-            owes_rest: false,
+            before_sleep_pending: false,
             tick_overdue: false,
-            loop_draws: self.seed.stream(Purpose::Loop, subject | TICKS, u64::from(incarnation)),
+            loop_rng: self.seed.stream(Purpose::Loop, subject | TICKS, u64::from(incarnation)),
             call_timeouts: 0,
             load_step_due: false,
             read_timeouts: 0,
         }));
         if self.observers.wants.faults {
             let mode = self.machines[node.index()].setup.config.mode;
-            self.record(What::Started { node, mode, pid, incarnation });
+            self.record(RecordPayload::Started { node, mode, pid, incarnation });
         }
     }
 
-    /// Lets the run take another course from this time on: processes then draw from this seed.
+    /// Schedules a switch to a new seed, so that the run diverges from that time on.
     pub fn reseed_at(&mut self, at: Time, seed: Seed) {
-        self.schedule(at, Happening::Reseed(seed));
+        self.schedule(at, WorldEvent::Reseed(seed));
     }
 
     pub(super) fn reseed(&mut self, seed: Seed) {
@@ -111,16 +113,16 @@ impl<P: Program> World<P> {
         for (subject, machine) in (0..).zip(&mut self.machines) {
             let Some(running) = &mut machine.running else { continue };
             let incarnation = u64::from(running.incarnation);
-            running.loop_draws = seed.stream(Purpose::Loop, subject | TICKS, incarnation);
+            running.loop_rng = seed.stream(Purpose::Loop, subject | TICKS, incarnation);
             running.program.reseed(&|purpose| seed.stream(purpose, subject, incarnation));
         }
     }
 
-    /// A node of a formed cluster starts by itself, unless it was started before.
+    /// Starts a member of a preformed cluster unless it is already running.
     pub(super) fn start_formed(&mut self, node: NodeNo) {
         self.fingerprint.absorb_event(EventTag::FormedStart, node.0);
         if self.machines[node.index()].running.is_none() {
-            self.execute(node);
+            self.spawn(node);
         }
     }
 
@@ -141,13 +143,13 @@ impl<P: Program> World<P> {
         }
     }
 
-    /// The process begins to write its crash report. It does nothing else any more.
+    /// Starts a crash. The process handles no input while it writes its crash report.
     pub(super) fn begin_crash(&mut self, node: NodeNo) {
         if self.observers.wants.faults {
-            self.record(What::Crashed { node });
+            self.record(RecordPayload::Crashed { node });
         }
         self.make_busy(node, Busy::Crashing);
-        self.due_in(node, self.crash_report, ProcessTimer::Death);
+        self.set_timer(node, self.crash_report, ProcessTimer::Death);
     }
 
     pub(super) fn end_crash(&mut self, node: NodeNo) {
@@ -155,17 +157,17 @@ impl<P: Program> World<P> {
         self.end_process(node, Some(Exit::Crash));
     }
 
-    /// A process is gone: its kernel closes its sockets, and what it had not read is lost.
+    /// Ends a process, closing its sockets and discarding unread input.
     pub(super) fn end_process(&mut self, node: NodeNo, exit: Option<Exit>) {
         let death = match exit {
             Some(Exit::Shutdown) => Death::Shutdown,
             Some(Exit::Crash | Exit::Fatal) | None => Death::Killed,
         };
-        self.bury(node, exit, death);
+        self.reap(node, exit, death);
     }
 
-    /// A process is gone; what is on its disk now depends on how it died.
-    pub(super) fn bury(&mut self, node: NodeNo, exit: Option<Exit>, death: Death) {
+    /// Removes a process and cleans up after it. `death` determines what survives on disk.
+    pub(super) fn reap(&mut self, node: NodeNo, exit: Option<Exit>, death: Death) {
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
         if let Some(config) = running.program.config_file() {
@@ -178,8 +180,8 @@ impl<P: Program> World<P> {
         machine.disk.write_keys(running.program.surviving_keys(death));
         let mut unread = BTreeSet::new();
         for pending in running.inbox {
-            if let Some(link) = pending.arrived.link() {
-                if let ProcessInput::Message(link, message) = pending.arrived {
+            if let Some(link) = pending.input.link() {
+                if let ProcessInput::Message(link, message) = pending.input {
                     if !matches!(message, Message::Close | Message::Reset) {
                         unread.insert(link);
                     }
@@ -190,11 +192,11 @@ impl<P: Program> World<P> {
         }
         let ends = self.network.ends_at(Site::Node(node));
         if death == Death::Killed {
-            self.machines[node.index()].ports_outlive_it = true;
-            let takes = Takes::About(Span(CLOSING_TAKES.0 * ends.len() as u64));
-            let draws = self.seed.small_stream(Purpose::Loop, u64::from(node.0), self.now.0);
-            let at = self.now + takes.draw(draws);
-            self.schedule(at, Happening::PortsClose(node, running.incarnation));
+            self.machines[node.index()].ports_linger = true;
+            let takes = DurationModel::About(Span(SOCKET_CLOSE_TIME.0 * ends.len() as u64));
+            let rng = self.seed.small_stream(Purpose::Loop, u64::from(node.0), self.now.0);
+            let at = self.now + takes.sample(rng);
+            self.schedule(at, WorldEvent::PortsClose(node, running.incarnation));
         } else {
             self.network.ports_mut().stop_listening(node);
         }
@@ -203,15 +205,15 @@ impl<P: Program> World<P> {
             self.close_with(link, last);
         }
         if self.observers.wants.faults {
-            self.record(What::Ended { node, pid: running.pid, exit });
+            self.record(RecordPayload::Ended { node, pid: running.pid, exit });
         }
         self.review_bulk_change();
     }
 
-    /// A kernel closes the sockets of a process that was killed in the opposite order of their opening: those on
-    /// which it listened last. A peer that connects in between is reset.
+    /// Closes the listening sockets of a killed process. The kernel closes these after the
+    /// process's other sockets, so a connection that arrives in between is accepted and then reset.
     pub(super) fn close_ports(&mut self, node: NodeNo) {
-        if !std::mem::take(&mut self.machines[node.index()].ports_outlive_it) {
+        if !std::mem::take(&mut self.machines[node.index()].ports_linger) {
             return;
         }
         self.network.ports_mut().stop_listening(node);

@@ -1,5 +1,5 @@
-//! A process that loads a data set: blocked, but for short looks at what has come in, or for what it
-//! reads from one connection (15.37).
+//! Input handling while a process loads a dataset. The process is blocked during loading, but it
+//! occasionally polls for input and may do a blocking read on one connection (15.37).
 
 use crate::network::message::Kind;
 use crate::network::{Network, NodeNo};
@@ -10,22 +10,25 @@ use sim_node::effect::LinkId;
 use sim_store::time::Span;
 
 impl<P: Program> RunningProcess<P> {
-    /// Where in the inbox stands what the process can take in now, if anything does.
+    /// Returns the inbox index of the next input that the process can accept now.
     pub(super) fn next_to_read(&self, network: &Network) -> Option<usize> {
         if self.inbox.is_empty() {
             return None;
         }
         if self.is_blocked() {
-            return self.inbox.iter().position(|pending| self.takes(&pending.arrived));
+            return self
+                .inbox
+                .iter()
+                .position(|pending| self.accepts_while_blocked(&pending.input));
         }
         if self.program.takes_in_peers() {
             return Some(0);
         }
         let is_bus = |link| matches!(network.connection(link).kind, Kind::Bus(_));
-        self.inbox.iter().position(|pending| !pending.arrived.link().is_some_and(is_bus))
+        self.inbox.iter().position(|pending| !pending.input.link().is_some_and(is_bus))
     }
 
-    /// What it has waited for has come, if it reads from one connection.
+    /// Ends a blocking read, if one is in progress.
     pub(super) fn stop_reading(&mut self) {
         if matches!(self.busy, Busy::Reading(..)) {
             self.busy = Busy::No;
@@ -34,37 +37,38 @@ impl<P: Program> RunningProcess<P> {
 }
 
 impl<P: Program> World<P> {
-    /// A process loads for some time; then it looks at what has come in, and goes on.
+    /// Blocks a process while it loads one chunk of a dataset. The process then polls for input and
+    /// continues loading.
     pub(super) fn load_for(&mut self, node: NodeNo, span: Span) {
         self.make_busy(node, Busy::Sleeping);
         if let Some(running) = &mut self.machines[node.index()].running {
             running.load_step_due = true;
         }
-        self.due_in(node, span, ProcessTimer::Awake);
+        self.set_timer(node, span, ProcessTimer::Awake);
     }
 
-    /// A process waits for what comes in on one connection.
+    /// Blocks a process until data arrives on one connection or the timeout expires.
     pub(super) fn read_from(&mut self, node: NodeNo, link: LinkId, limit: Span) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
         running.read_timeouts += 1;
         let number = running.read_timeouts;
         running.busy = Busy::Reading(link, number);
-        self.due_in(node, limit, ProcessTimer::ReadTimeout(number));
+        self.set_timer(node, limit, ProcessTimer::ReadTimeout(number));
     }
 
     pub(super) fn read_timeout(&mut self, node: NodeNo, number: u32) {
         let Some(running) = &self.machines[node.index()].running else { return };
         if matches!(running.busy, Busy::Reading(_, current) if current == number) {
-            self.take_in(node, ProcessInput::ReadTimeout(number));
+            self.deliver_input(node, ProcessInput::ReadTimeout(number));
         }
     }
 
-    /// Something comes that a process takes in although it is loading.
-    pub(super) fn take_at_once(&mut self, node: NodeNo, arrived: ProcessInput) {
+    /// Delivers an input that interrupts loading.
+    pub(super) fn deliver_immediately(&mut self, node: NodeNo, input: ProcessInput) {
         if let Some(running) = &mut self.machines[node.index()].running {
             running.stop_reading();
         }
-        self.hand_over(node, arrived);
+        self.dispatch_input(node, input);
         self.wake(node);
     }
 }

@@ -1,4 +1,4 @@
-//! A node's machine: the process that runs on it, if any, and what outlives processes.
+//! A node's machine, which holds its process and the state that survives restarts.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,42 +12,41 @@ use sim_store::resp::Reply;
 use sim_store::rng::Stream;
 use sim_store::time::{Span, Time, Wall};
 
-/// Where a process stands.
+/// The state of a node's process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ProcessStatus {
-    /// There is no process.
+    /// No process is running.
     Down,
-    /// It is starting up and does not listen yet.
+    /// The process is starting and is not listening yet.
     Starting,
-    /// It runs.
     Running,
-    /// It is stopped by SIGSTOP.
+    /// The process is stopped by SIGSTOP.
     Paused,
-    /// It is busy with one thing and does nothing else: it sleeps, or waits for a call to end.
+    /// The process is sleeping or waiting on a blocking call or read.
     Blocked,
-    /// It writes its crash report and will die.
+    /// The process is writing its crash report and is about to exit.
     Crashing,
 }
 
-/// One node's machine.
 #[derive(Debug, Clone)]
 pub(crate) struct Machine<P> {
-    // What is rarely looked at is elsewhere: the engine walks over these records at random.
+    // Rarely used fields are boxed to keep this struct small, because machines are accessed in
+    // random order.
     pub(crate) setup: Box<NodeSetup>,
     pub(crate) disk: VirtualDisk,
     pub(crate) clock_offset: i64,
-    /// How many microseconds its clock gains in a second.
+    /// The clock drift in microseconds per second.
     pub(crate) drift: i32,
-    /// Since when it has gained them.
+    /// The time at which the drift was last set.
     pub(crate) drifts_since: Time,
     pub(crate) incarnations: Incarnation,
-    pub(crate) pid_draws: Box<Stream>,
+    pub(crate) pid_rng: Box<Stream>,
     pub(crate) running: Option<Box<RunningProcess<P>>>,
-    /// Whether the ports of its last process, which was killed, are still open.
-    pub(crate) ports_outlive_it: bool,
+    /// Whether the listening sockets of a killed process are still open.
+    pub(crate) ports_linger: bool,
 }
 
-/// A process and what the kernel keeps for it.
+/// A running process and its kernel-side state.
 #[derive(Debug, Clone)]
 pub(crate) struct RunningProcess<P> {
     pub(crate) program: P,
@@ -56,63 +55,59 @@ pub(crate) struct RunningProcess<P> {
     pub(crate) listening: bool,
     pub(crate) paused: bool,
     pub(crate) busy: Busy,
-    /// What it will do when it is no longer busy with what it does now.
+    /// The effects to execute once the process is no longer busy.
     pub(crate) deferred: Vec<Effect>,
-    /// What has come in and waits to be read.
+    /// The inputs waiting to be read.
     pub(crate) inbox: VecDeque<Pending>,
-    /// It has put off what it does before it sleeps, because it had more to read.
-    pub(crate) owes_rest: bool,
-    /// A cron was due while it could not run.
+    /// Whether the process has postponed its `beforeSleep` work because more input was waiting.
+    pub(crate) before_sleep_pending: bool,
+    /// Whether a cron tick came due while the process was blocked.
     pub(crate) tick_overdue: bool,
-    pub(crate) loop_draws: Stream,
-    /// How many time limits of calls were set so far.
+    pub(crate) loop_rng: Stream,
+    /// A counter that gives each call timeout a unique ID.
     pub(crate) call_timeouts: u32,
-    /// It is loading: before anything but its input it goes on with that.
+    /// Whether the process resumes loading once it has read its pending input.
     pub(crate) load_step_due: bool,
-    /// How many time limits of reading from one connection were set so far.
+    /// A counter that gives each read timeout a unique ID.
     pub(crate) read_timeouts: u32,
 }
 
-/// What keeps a process from doing anything else.
+/// What a process is busy with, if anything. A busy process cannot handle input.
 #[derive(Debug, Clone)]
 pub(crate) enum Busy {
-    /// Nothing.
     No,
-    /// It sleeps.
     Sleeping,
-    /// It works, or waits for its disk, as it always does: that does not count as busy.
+    /// Ordinary CPU work or disk I/O, which is not reported as `ProcessStatus::Blocked`.
     Working,
-    /// It waits for another server.
+    /// A blocking call to another server.
     Calling(SyncCall),
-    /// It reads from this connection, until the time limit of this number.
+    /// A blocking read. Holds the link and the timeout ID.
     Reading(LinkId, u32),
-    /// It crashes.
     Crashing,
 }
 
-/// A synchronous call to another server.
+/// The state of a blocking call to another server.
 #[derive(Debug, Clone)]
 pub(crate) struct SyncCall {
     pub(crate) link: LinkId,
     pub(crate) connected: bool,
-    /// The time for opening the connection is over: it is written to all the same.
-    pub(crate) written_blindly: bool,
+    /// Whether the connection attempt has timed out and the process has started writing anyway.
+    pub(crate) connect_timed_out: bool,
     pub(crate) timeout: Span,
-    /// The number of the time limit that counts.
-    pub(crate) limit: u32,
+    /// The ID of the current timeout, used to ignore stale timers.
+    pub(crate) timeout_id: u32,
     pub(crate) expected: usize,
     pub(crate) replies: Vec<Reply>,
 }
 
-/// Something that waits until the process can take it.
+/// An input waiting in a process's inbox.
 #[derive(Debug, Clone)]
 pub(crate) struct Pending {
     pub(crate) id: EventId,
     pub(crate) cause: EventId,
-    pub(crate) arrived: ProcessInput,
+    pub(crate) input: ProcessInput,
 }
 
-/// What comes in to a process.
 #[derive(Debug, Clone)]
 pub(crate) enum ProcessInput {
     BootStep,
@@ -143,7 +138,7 @@ impl ProcessInput {
 }
 
 impl<P> Machine<P> {
-    /// What its clock shows.
+    /// Returns the machine's local wall-clock time.
     #[inline]
     pub(crate) fn clock(&self, start: Wall, now: Time) -> Wall {
         let offset = match self.drift {
@@ -153,14 +148,14 @@ impl<P> Machine<P> {
         Wall((start.0 + now.0).saturating_add_signed(offset))
     }
 
-    /// How far its clock has drifted since it last changed its pace, in microseconds.
+    /// Returns the microseconds of drift accumulated since the rate was last set.
     fn drifted(&self, now: Time) -> i64 {
         let drifted =
             i128::from(now.since(self.drifts_since).0) * i128::from(self.drift) / 1_000_000;
         i64::try_from(drifted).unwrap_or(i64::MAX)
     }
 
-    /// Sets the pace of its clock, which goes on from what it shows now.
+    /// Changes the drift rate without making the clock jump.
     pub(crate) fn set_drift(&mut self, drift: i32, now: Time) {
         self.clock_offset = self.clock_offset.saturating_add(self.drifted(now));
         self.drift = drift;
@@ -174,48 +169,49 @@ impl<P> Machine<P> {
         }
     }
 
-    /// The process id of the next process.
+    /// Returns the PID for the next process.
     pub(crate) fn next_pid(&mut self) -> u32 {
         match self.setup.pids.get(self.incarnations as usize) {
             Some(pid) => *pid,
-            None => self.setup.host.first_pid.saturating_add(self.pid_draws.below(30_000)),
+            None => self.setup.host.first_pid.saturating_add(self.pid_rng.below(30_000)),
         }
     }
 }
 
 impl<P> RunningProcess<P> {
-    /// Whether it takes no input now.
+    /// Returns true if the process is paused or busy.
     #[inline]
     pub(crate) fn is_blocked(&self) -> bool {
         self.paused || !matches!(self.busy, Busy::No)
     }
 
-    /// Whether a cron is overdue and can run now; it is not overdue any more then.
-    pub(crate) fn runs_overdue_cron(&mut self) -> bool {
+    /// Returns true and clears the overdue flag if an overdue cron can run now.
+    pub(crate) fn take_overdue_cron(&mut self) -> bool {
         !self.is_blocked() && !self.load_step_due && std::mem::take(&mut self.tick_overdue)
     }
 
-    /// Whether it takes this all the same: what it reads, and a signal that ends its loading.
-    pub(crate) fn takes(&self, arrived: &ProcessInput) -> bool {
+    /// Returns true if the process accepts this input even while it is blocked. This applies to the
+    /// input that a blocking read is waiting for, and to SIGTERM during loading.
+    pub(crate) fn accepts_while_blocked(&self, input: &ProcessInput) -> bool {
         let loads = self.load_step_due || matches!(self.busy, Busy::Reading(..));
         !self.paused
-            && match arrived {
+            && match input {
                 ProcessInput::Terminate => loads,
                 ProcessInput::ReadTimeout(number) => {
                     matches!(self.busy, Busy::Reading(_, current) if current == *number)
                 }
-                _ => matches!(self.busy, Busy::Reading(link, _) if arrived.link() == Some(link)),
+                _ => matches!(self.busy, Busy::Reading(link, _) if input.link() == Some(link)),
             }
     }
 
-    /// Puts what has waited into the order in which a process that was stopped reads it: one connection after the other, each
-    /// until nothing is left of it, and the one that was written to first in front.
+    /// Sorts the inbox the way a resumed process would read it: one connection at a time, starting
+    /// with the one that received data first.
     pub(crate) fn sort_by_connection(&mut self) {
         let mut firsts = BTreeMap::new();
         let inbox = std::mem::take(&mut self.inbox).into_iter().enumerate();
         let mut inbox: Vec<(usize, Pending)> = inbox
             .map(|(at, pending)| {
-                let link = pending.arrived.link();
+                let link = pending.input.link();
                 (link.map_or(at, |link| *firsts.entry(link).or_insert(at)), pending)
             })
             .collect();

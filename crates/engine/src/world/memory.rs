@@ -1,7 +1,7 @@
-//! The census for the [memory budget](sim_node::effect::memory), and stopping a run that exceeds it.
+//! Measurement and enforcement of the [memory budget](sim_node::effect::memory).
 
 use crate::network::message::Message;
-use crate::world::event::{Happening, LinkEvent};
+use crate::world::event::{LinkEvent, WorldEvent};
 use crate::world::machine::ProcessInput;
 use crate::world::{ClientOwner, Program, World};
 use sim_node::effect::LinkId;
@@ -9,20 +9,23 @@ use sim_node::effect::memory::MemoryExceeded;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp3::Reply;
 
-/// The response to an exceeded memory budget. Nodes always refuse the allocation.
+/// What to do when the memory budget is exceeded. The allocation fails under every policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OverrunPolicy {
-    /// The run continues.
     Continue,
-    /// The run stops as soon as the ledger has recorded more refusals than these.
-    Stop { refusals: u64 },
-    /// The run has stopped. It had this event budget before.
-    Stopped { event_budget: u64 },
+    /// Stop the run once the number of refused allocations exceeds `refusals`.
+    Stop {
+        refusals: u64,
+    },
+    /// The run has stopped. `event_budget` is the budget to restore if the run resumes.
+    Stopped {
+        event_budget: u64,
+    },
 }
 
 impl<P: Program> World<P> {
-    /// Chooses whether exceeding the memory budget stops the run, or only fails the command. A stopped world processes
-    /// no more events, as if its event budget were spent.
+    /// Sets whether exceeding the memory budget stops the run or only fails the command. A stopped
+    /// world behaves as if its event budget were exhausted.
     pub fn stop_at_memory_overrun(&mut self, stops: bool) {
         if let OverrunPolicy::Stopped { event_budget } = self.overrun {
             self.event_budget = event_budget;
@@ -33,40 +36,44 @@ impl<P: Program> World<P> {
         };
     }
 
-    /// Returns the error if the run has stopped because of its memory budget.
+    /// Returns an error value if the run was stopped for exceeding its memory budget.
     #[inline(always)]
     pub fn memory_overrun(&self) -> Option<MemoryExceeded> {
         matches!(self.overrun, OverrunPolicy::Stopped { .. }).then(|| self.out.memory.exceeded())
     }
 
-    /// Takes a census before a command if memory may have been freed since the last one.
+    /// Recomputes memory usage before a command runs, but only if memory may have been freed since
+    /// the last count.
     #[inline]
     pub(super) fn review_memory(&mut self) {
         if self.out.memory.begin_command() {
-            self.take_census();
+            self.recount_memory();
         }
     }
 
-    /// Takes a census if the estimates are too coarse, and stops the run if a node was refused memory.
+    /// Recomputes memory usage if the running estimate has become too inaccurate, and stops the run
+    /// if an allocation was refused.
     #[inline]
     pub(super) fn enforce_memory_budget(&mut self) {
         if self.out.memory.is_census_due() {
-            self.take_census();
+            self.recount_memory();
         }
         self.stop_if_refused();
     }
 
-    /// Takes a census after whole data sets were copied or freed, unless they are too small to matter.
+    /// Recomputes memory usage after a dataset is copied or freed, unless usage is negligible.
     pub(super) fn review_bulk_change(&mut self) {
         if self.out.memory.used() > self.out.memory.slack() {
-            self.take_census();
+            self.recount_memory();
         }
     }
 
-    /// Charges a reply that a node sends. Replaces it with an error if its client could not print it.
+    /// Charges a reply to the memory budget. Replaces the reply with an error if redis-cli would
+    /// need too much memory to print it.
     #[inline]
     pub(super) fn admit_reply(&mut self, link: LinkId, reply: &mut Reply) {
-        /// A byte can take four characters, and the text is copied on its way to the transcript.
+        /// Escaping can expand each byte to four characters, and the text is copied again when it
+        /// is added to the transcript.
         const PRINTED_FACTOR: u64 = 12;
         let bytes = reply.footprint();
         if bytes > self.out.memory.slack()
@@ -77,7 +84,7 @@ impl<P: Program> World<P> {
         } else {
             self.out.memory.charge(bytes);
         }
-        // Commands that were blocked run outside of any request.
+        // Check here too, because unblocked commands run outside request handling.
         self.stop_if_refused();
     }
 
@@ -92,12 +99,13 @@ impl<P: Program> World<P> {
     }
 
     #[cold]
-    fn take_census(&mut self) {
+    fn recount_memory(&mut self) {
         let mut tally = MemoryTally::default();
         for machine in &mut self.machines {
             tally.objects += 1;
             let Some(running) = &mut machine.running else {
-                // A running process counts its own files.
+                // Only count the disk if the node is stopped. The total for a running process
+                // already includes its files.
                 tally.all(&machine.disk.files().keys);
                 continue;
             };
@@ -106,7 +114,7 @@ impl<P: Program> World<P> {
             tally.objects += own.objects;
             tally.all(&running.deferred);
             for pending in &running.inbox {
-                if let ProcessInput::Message(_, message) = &pending.arrived {
+                if let ProcessInput::Message(_, message) = &pending.input {
                     message.tally(&mut tally);
                 }
             }
@@ -114,7 +122,7 @@ impl<P: Program> World<P> {
         tally.all(self.snapshots.values().filter_map(|snapshot| snapshot.keys()));
         for event in self.queue.items() {
             tally.objects += 1;
-            if let Happening::At(_, LinkEvent::Arrival(message)) = &event.what {
+            if let WorldEvent::Link(_, LinkEvent::Arrival(message)) = &event.what {
                 message.tally(&mut tally);
             }
         }

@@ -1,14 +1,15 @@
-//! The engine: nodes, their disks and clocks, the network between them, clients, and time.
+//! The simulated world: nodes with their disks and clocks, the network, client connections and
+//! virtual time.
 //!
-//! This is the only place where time advances. [`World::step_until`] takes the earliest event, hands it to
-//! the process that it concerns, and carries out what that process does: mostly by putting further
-//! events into the queue. Nothing else happens, so a run is decided by its [`Setup`] and by what is
-//! done to the world from outside, and by nothing else.
+//! [`World::step_until`] pops the earliest event, delivers it to a process and executes the
+//! resulting effects, most of which schedule further events. A run is therefore fully determined by
+//! its [`Setup`] and the external actions applied to it.
 //!
-//! *Architecture invariant:* the world never formats anything and knows nothing of scenarios. What it
-//! did can be seen through [`observe`], [`stats`] and the [`fingerprint`] only.
+//! *Architecture invariant:* the world does no formatting and does not depend on scenarios. Its
+//! activity is only visible through [`observe`], [`stats`] and the [`fingerprint`].
 
 mod addresses;
+mod box_pool;
 mod calls;
 pub mod clients;
 pub mod disk;
@@ -20,6 +21,7 @@ mod faults;
 pub mod fingerprint;
 pub mod formation;
 mod inputs;
+pub mod interception;
 pub mod lane;
 mod lifecycle;
 mod links;
@@ -35,10 +37,8 @@ pub mod schedule;
 pub mod served;
 mod settled;
 pub mod setup;
-mod spare;
 pub mod stats;
 mod storage;
-pub mod traps;
 pub mod view;
 
 #[cfg(test)]
@@ -48,12 +48,14 @@ use std::collections::BTreeMap;
 
 pub use crate::network::graph;
 pub use crate::network::{NodeNo, Site};
-pub use crate::world::clients::{ClientEvent, ClientNo, ClientOwner, News, ToolNo, WorkloadClient};
+pub use crate::world::clients::{
+    ClientEvent, ClientNo, ClientNotification, ClientOwner, ToolNo, WorkloadClient,
+};
 pub use crate::world::error::{BudgetSpent, FaultError};
 pub use crate::world::fault::Fault;
 pub use crate::world::formation::{Formation, FormedMaster, Start};
 pub use crate::world::machine::ProcessStatus;
-pub use crate::world::observe::{Observer, Record, Wants, What};
+pub use crate::world::observe::{Observer, Record, RecordPayload, Wants};
 pub use crate::world::program::Program;
 pub use crate::world::setup::{NodeSetup, Setup};
 pub use crate::world::stats::Stats;
@@ -61,10 +63,12 @@ pub use crate::world::view::View;
 
 use crate::network::Network;
 use crate::network::graph::Paths;
+use crate::world::box_pool::BoxPool;
 use crate::world::clients::OpenClients;
 use crate::world::disk::DiskConfig;
-use crate::world::event::{Happening, Incarnation, LinkEvent, QueuedEvent};
-use crate::world::fingerprint::{Fingerprint, OutsideTag};
+use crate::world::event::{Incarnation, LinkEvent, QueuedEvent, WorldEvent};
+use crate::world::fingerprint::{ExternalTag, Fingerprint};
+use crate::world::interception::Interceptors;
 use crate::world::lane::Lane;
 use crate::world::machine::Machine;
 use crate::world::memory::OverrunPolicy;
@@ -72,9 +76,7 @@ use crate::world::observe::Observers;
 use crate::world::points::Armed;
 use crate::world::queue::{EventId, EventKey, Queue};
 use crate::world::remote::RemoteServers;
-use crate::world::spare::Spare;
 use crate::world::storage::{SlowDisk, Snapshot};
-use crate::world::traps::Traps;
 use sim_node::Node;
 use sim_node::effect::memory::MemoryLedger;
 use sim_node::effect::{LinkId, Outbox};
@@ -85,18 +87,18 @@ use sim_store::resp::Reply;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time, Wall};
 
-/// A running simulation.
+/// The complete state of a simulation.
 #[derive(Debug, Clone)]
 pub struct World<P: Program = Node> {
     seed: Seed,
     start: Wall,
     crash_report: Span,
-    input_takes: Span,
+    input_cost: Span,
     event_budget: u64,
     overrun: OverrunPolicy,
     now: Time,
     last_id: EventId,
-    /// The event that is being processed, and its cause.
+    /// The ID of the event being processed.
     current: EventId,
     cause: EventId,
     queue: Queue<QueuedEvent>,
@@ -107,25 +109,26 @@ pub struct World<P: Program = Node> {
     remote: RemoteServers,
     ids: Ids,
     out: Outbox,
-    spare_messages: Spare<ReplMessage>,
-    spare_replies: Spare<Reply>,
-    traps: Traps,
-    /// Where nodes are to die.
+    spare_messages: BoxPool<ReplMessage>,
+    spare_replies: BoxPool<Reply>,
+    interceptors: Interceptors,
+    /// The crash point armed on each node.
     armed: BTreeMap<NodeNo, Armed>,
     disk_config: DiskConfig,
     slow_disks: BTreeMap<NodeNo, SlowDisk>,
-    /// Which of the passes of a process that come at once is carried out.
+    /// The index of the current event loop iteration. A process can run several iterations at the
+    /// same instant.
     pass: u8,
-    /// What disks held when snapshots were made.
+    /// The saved disk snapshot of each node.
     snapshots: BTreeMap<NodeNo, Snapshot>,
     observers: Observers,
     stats: Stats,
     fingerprint: Fingerprint,
-    /// How many notices nodes have given.
+    /// The number of notices emitted so far, excluding view changes.
     notices: u64,
 }
 
-/// The next tick of a process.
+/// The next cron tick of a process.
 #[derive(Debug, Clone, Copy)]
 struct NextTick {
     node: NodeNo,
@@ -134,7 +137,8 @@ struct NextTick {
 }
 
 impl<P: Program> World<P> {
-    /// A world at time zero. No process runs yet; those of a formed cluster start by themselves.
+    /// Creates a world at time zero. No process is running yet, but the members of a preformed
+    /// cluster are scheduled to start.
     #[must_use]
     pub fn new(mut setup: Setup) -> World<P> {
         let seed = setup.seed;
@@ -144,22 +148,25 @@ impl<P: Program> World<P> {
             formation.write_disks(seed, &mut ids, &mut setup.nodes);
         }
         let count = u32::try_from(setup.nodes.len()).unwrap_or(u32::MAX);
-        let ips = setup.nodes.iter().map(|its| its.ip);
+        let ips = setup.nodes.iter().map(|node_setup| node_setup.ip);
         let mut network = Network::new(setup.network, seed, ips);
-        for (node, its) in (0..count).map(NodeNo).zip(&setup.nodes) {
-            for port in [its.config.port, its.config.port.saturating_add(Endpoint::BUS_PORT_OFFSET)]
-            {
-                network.ports_mut().claim(its.ip, port, node);
+        for (node, node_setup) in (0..count).map(NodeNo).zip(&setup.nodes) {
+            for port in [
+                node_setup.config.port,
+                node_setup.config.port.saturating_add(Endpoint::BUS_PORT_OFFSET),
+            ] {
+                network.ports_mut().claim(node_setup.ip, port, node);
             }
         }
         let disk_config = setup.disks;
         let machines = (0..).zip(setup.nodes);
-        let machines = machines.map(|(node, its)| Machine::new(seed, node, its, disk_config));
+        let machines =
+            machines.map(|(node, node_setup)| Machine::new(seed, node, node_setup, disk_config));
         let mut world = World {
             seed,
             start: setup.start,
             crash_report: setup.crash_report,
-            input_takes: setup.input_takes,
+            input_cost: setup.input_takes,
             event_budget: setup.event_budget,
             overrun: OverrunPolicy::Continue,
             now: Time::ZERO,
@@ -178,9 +185,9 @@ impl<P: Program> World<P> {
                 frames: true,
                 ..Outbox::default()
             },
-            spare_messages: Spare::default(),
-            spare_replies: Spare::default(),
-            traps: Traps::new(),
+            spare_messages: BoxPool::default(),
+            spare_replies: BoxPool::default(),
+            interceptors: Interceptors::new(),
             armed: BTreeMap::new(),
             disk_config,
             slow_disks: BTreeMap::new(),
@@ -199,79 +206,78 @@ impl<P: Program> World<P> {
 
     fn schedule_start(&mut self, formation: Formation) {
         if formation.start == Start::Settled {
-            return self.schedule(self.now, Happening::Settled(Box::new(formation)));
+            return self.schedule(self.now, WorldEvent::Settled(Box::new(formation)));
         }
         for node in formation.members().filter(|&node| formation.is_present(node)) {
-            let mut draws = self.seed.stream(Purpose::Loop, u64::from(node.0), u64::MAX);
-            let at = self.now + draws.span(Span::ZERO, formation.spread);
-            self.schedule(at, Happening::Start(node));
+            let mut rng = self.seed.stream(Purpose::Loop, u64::from(node.0), u64::MAX);
+            let at = self.now + rng.span(Span::ZERO, formation.spread);
+            self.schedule(at, WorldEvent::Start(node));
         }
     }
 
-    /// The virtual time.
     #[must_use]
     pub fn now(&self) -> Time {
         self.now
     }
 
-    /// What a clock shows that is right.
+    /// Returns the wall-clock time, without any clock skew.
     #[must_use]
     pub fn wall(&self) -> Wall {
         self.start + Span(self.now.0)
     }
 
-    /// What the clock of a node shows.
+    /// Returns a node's local wall-clock time, including offset and drift.
     #[must_use]
     pub fn clock(&self, node: NodeNo) -> Wall {
         self.machines[node.index()].clock(self.start, self.now)
     }
 
-    /// How many nodes there are, running or not.
+    /// Returns the number of nodes, including those that are down.
     #[must_use]
     pub fn node_count(&self) -> usize {
         self.machines.len()
     }
 
-    /// The program of a node's process, if one runs.
+    /// Returns a node's program state, or `None` if the node is down.
     #[must_use]
     pub fn node(&self, node: NodeNo) -> Option<&P> {
         let running = self.machines.get(node.index())?.running.as_ref()?;
         Some(&running.program)
     }
 
-    /// Where a node's process stands.
     #[must_use]
     pub fn status(&self, node: NodeNo) -> ProcessStatus {
         self.machines.get(node.index()).map_or(ProcessStatus::Down, Machine::status)
     }
 
-    /// The process id of a node's process, if one runs.
+    /// Returns a node's process ID, or `None` if the node is down.
     #[must_use]
     pub fn pid(&self, node: NodeNo) -> Option<u32> {
         Some(self.machines.get(node.index())?.running.as_ref()?.pid)
     }
 
-    /// What a node was set up with.
+    /// Returns the setup of a node.
     #[must_use]
     pub fn node_setup(&self, node: NodeNo) -> Option<&NodeSetup> {
         self.machines.get(node.index()).map(|machine| &*machine.setup)
     }
 
-    /// What the next process of a node would find on its disk.
+    /// Returns the files that a node would find if it started now.
     #[must_use]
     pub fn disk(&self, node: NodeNo) -> Option<&Disk> {
         self.machines.get(node.index()).map(|machine| machine.disk.files())
     }
 
-    /// The text of a node's nodes.conf, if it exists. Members of a formed cluster begin with one.
+    /// Returns the contents of a node's nodes.conf, if it has one. Members of a preformed cluster
+    /// start with one.
     #[must_use]
     pub fn nodes_conf(&self, node: NodeNo) -> Option<String> {
         let Disk { nodes_conf, formed, .. } = self.disk(node)?;
-        let begun = || formed.as_ref()?.config_text(self.first_id(node)?, self.start.millis());
-        nodes_conf.as_deref().map(str::to_owned).or_else(begun)
+        let initial = || formed.as_ref()?.config_text(self.first_id(node)?, self.start.millis());
+        nodes_conf.as_deref().map(str::to_owned).or_else(initial)
     }
 
-    /// The lines of a node's configuration file.
+    /// Returns the lines of a node's redis.conf.
     #[must_use]
     pub fn config_lines(&self, node: NodeNo) -> &[String] {
         let Some(machine) = self.machines.get(node.index()) else { return &[] };
@@ -280,37 +286,36 @@ impl<P: Program> World<P> {
         &written.unwrap_or(&machine.setup.config).lines
     }
 
-    /// The id with which a node began, if that was not left to its first process.
+    /// Returns a node's preassigned ID, or `None` if its first process generates one.
     #[must_use]
     pub fn first_id(&self, node: NodeNo) -> Option<NodeId> {
         self.machines.get(node.index()).and_then(|machine| machine.setup.id)
     }
 
-    /// The table of ids and addresses.
+    /// Returns the table of interned node IDs and addresses.
     #[must_use]
     pub fn ids(&self) -> &Ids {
         &self.ids
     }
 
-    /// The graph of the network: which sites can reach which, and what is wrong with the paths.
+    /// Returns the network paths and their impairments.
     #[must_use]
     pub fn graph(&self) -> &Paths {
         self.network.paths()
     }
 
-    /// Counters.
     #[must_use]
     pub fn stats(&self) -> Stats {
         Stats { time: self.now, ..self.stats }
     }
 
-    /// The fingerprint of everything that has happened so far.
+    /// Returns the fingerprint of all events processed so far.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.fingerprint.value()
     }
 
-    /// Adds an observer, which watches from now on.
+    /// Registers an observer for all subsequent events.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
         self.out.audience += u32::from(observer.wants().beliefs);
         self.observers.add(observer);
@@ -319,7 +324,7 @@ impl<P: Program> World<P> {
         self.out.beliefs = self.observers.wants.beliefs;
     }
 
-    /// When the next event is due.
+    /// Returns the time of the next event.
     #[must_use]
     #[inline]
     pub fn next_event(&self) -> Option<Time> {
@@ -327,10 +332,11 @@ impl<P: Program> World<P> {
         (next != EventKey::NEVER).then_some(next.at)
     }
 
-    /// Processes the next event, if it happens at this time at the latest. Says whether there was one.
+    /// Processes the next event if it is due at or before `limit`. Returns false if no event is
+    /// due.
     ///
     /// # Errors
-    /// When the budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     #[inline]
     pub fn step_until(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let (event, tick) = (self.queue.peek(), self.ticks.peek());
@@ -349,14 +355,14 @@ impl<P: Program> World<P> {
             }
         } else if let Some((key, event)) = self.queue.pop() {
             self.begin(key, event.cause);
-            self.happen(event.what);
+            self.dispatch(event.what);
         }
         Ok(true)
     }
 
-    /// Processes the next event until `limit`. If there is none, it is `limit` afterwards. Says whether there was one.
+    /// Like `step_until`, but advances the clock to `limit` if no event is due.
     #[inline]
-    pub(crate) fn step_or_pass(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
+    pub(crate) fn step_or_advance(&mut self, limit: Time) -> Result<bool, BudgetSpent> {
         let happened = self.step_until(limit)?;
         if !happened {
             self.now = self.now.max(limit);
@@ -364,18 +370,18 @@ impl<P: Program> World<P> {
         Ok(happened)
     }
 
-    /// Processes everything that happens until `time`, which it is afterwards.
+    /// Processes every event up to `time` and advances the clock to it.
     ///
     /// # Errors
-    /// When the budget of events is used up.
+    /// Returns an error if the event budget is exhausted.
     pub fn run_until(&mut self, time: Time) -> Result<(), BudgetSpent> {
-        while self.step_or_pass(time)? {}
+        while self.step_or_advance(time)? {}
         Ok(())
     }
 
     #[inline]
     fn begin(&mut self, key: EventKey, cause: EventId) {
-        assert!(key.at >= self.now, "time never goes back");
+        assert!(key.at >= self.now, "virtual time must not go backwards");
         self.now = key.at;
         self.current = key.id;
         self.cause = cause;
@@ -383,13 +389,12 @@ impl<P: Program> World<P> {
         self.fingerprint.absorb(key.at.0);
     }
 
-    /// Begins something that comes from outside, and that nothing in the run has caused as far as the
-    /// world knows.
-    fn begin_outside(&mut self, tag: OutsideTag, subject: u32) {
+    /// Starts an event for an external action, which has no cause inside the simulation.
+    fn begin_external(&mut self, tag: ExternalTag, subject: u32) {
         self.current = self.fresh_id();
         self.cause = EventId::OUTSIDE;
         self.fingerprint.absorb(self.now.0);
-        self.fingerprint.absorb_outside(tag, subject);
+        self.fingerprint.absorb_external(tag, subject);
     }
 
     #[inline]
@@ -398,51 +403,51 @@ impl<P: Program> World<P> {
         self.last_id
     }
 
-    /// Schedules what happens to an end of a connection because of the present event.
+    /// Schedules a link event caused by the current event.
     #[inline]
     fn schedule_at(&mut self, link: LinkId, at: Time, what: LinkEvent) {
         self.schedule_for(self.current, link, at, what);
     }
 
-    /// Schedules what happens to an end of a connection because of some event. What kernels do on
-    /// the way is no cause: that is what the process did whose wish they carry out.
+    /// Schedules a link event with an explicit cause. Kernel activity is attributed to the process
+    /// action that started it.
     #[inline]
     fn schedule_for(&mut self, cause: EventId, link: LinkId, at: Time, what: LinkEvent) {
         self.network.connection_mut(link).references += 1;
-        self.put(cause, at, Happening::At(link, what));
+        self.enqueue(cause, at, WorldEvent::Link(link, what));
     }
 
-    fn schedule(&mut self, at: Time, what: Happening) {
-        self.put(self.current, at, what);
+    fn schedule(&mut self, at: Time, what: WorldEvent) {
+        self.enqueue(self.current, at, what);
     }
 
     #[inline]
-    fn put(&mut self, cause: EventId, at: Time, what: Happening) {
-        assert!(at >= self.now, "what is scheduled lies in the future");
+    fn enqueue(&mut self, cause: EventId, at: Time, what: WorldEvent) {
+        assert!(at >= self.now, "cannot schedule an event in the past");
         let id = self.fresh_id();
         self.queue.push(EventKey { at, id }, QueuedEvent { cause, what });
     }
 
-    fn happen(&mut self, what: Happening) {
+    fn dispatch(&mut self, what: WorldEvent) {
         match what {
-            Happening::At(link, what) => {
-                self.happen_at(link, what);
+            WorldEvent::Link(link, what) => {
+                self.dispatch_link_event(link, what);
                 self.drop_reference(link);
             }
-            Happening::Start(node) => self.start_formed(node),
-            Happening::Settled(formation) => self.begin_settled(&formation),
-            Happening::Reseed(seed) => self.reseed(seed),
-            Happening::PortsClose(node, incarnation) => self.ports_close(node, incarnation),
-            Happening::Due(node, incarnation, due) => self.due(node, incarnation, due),
+            WorldEvent::Start(node) => self.start_formed(node),
+            WorldEvent::Settled(formation) => self.begin_settled(&formation),
+            WorldEvent::Reseed(seed) => self.reseed(seed),
+            WorldEvent::PortsClose(node, incarnation) => self.ports_close(node, incarnation),
+            WorldEvent::Timer(node, incarnation, due) => self.fire_timer(node, incarnation, due),
         }
     }
 
     #[inline]
-    fn happen_at(&mut self, link: LinkId, what: LinkEvent) {
+    fn dispatch_link_event(&mut self, link: LinkId, what: LinkEvent) {
         match what {
             LinkEvent::Syn => self.syn(link),
             LinkEvent::SynAck => self.syn_ack(link),
-            LinkEvent::Unheard => self.unheard(link),
+            LinkEvent::NoListener => self.syn_without_listener(link),
             LinkEvent::Refused => self.refused(link),
             LinkEvent::Retry(attempt) => self.retry(link, attempt),
             LinkEvent::Arrival(message) => self.arrival(link, message),
@@ -454,12 +459,12 @@ impl<P: Program> World<P> {
     #[inline]
     fn drop_reference(&mut self, link: LinkId) {
         self.network.connection_mut(link).references -= 1;
-        self.reuse_if_over(link);
+        self.release_if_finished(link);
     }
 
-    /// Tells the observers, if any of them might want to know.
+    /// Sends a record to the observers.
     #[inline]
-    fn record(&mut self, what: What<'_>) {
+    fn record(&mut self, what: RecordPayload<'_>) {
         let record = Record {
             at: self.now,
             wall: self.wall(),

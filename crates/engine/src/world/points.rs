@@ -1,55 +1,55 @@
-//! Crash points: a process dies between two things that one pass of its event loop does.
+//! Crash points, which kill a process partway through one event loop iteration.
 //!
-//! A pass decides and logs, writes nodes.conf, syncs it, and only then sends (§0.1.2). Where a process
-//! dies within it decides what its next process finds and what others have heard. A point is armed and
-//! comes when the process gets there the next time.
+//! In each iteration, a process makes its decisions and logs them, writes nodes.conf, syncs the
+//! file, and only then sends its messages (§0.1.2). The position of the crash determines what
+//! survives on disk and what peers have received. An armed crash point fires the next time the
+//! process reaches it.
 
 use std::slice;
 
 use crate::network::NodeNo;
 use crate::world::observe::Fault;
-use crate::world::{FaultError, Program, What, World};
+use crate::world::{FaultError, Program, RecordPayload, World};
 use sim_node::Milestone;
 use sim_node::effect::Effect;
 use sim_node::wire::packet::MessageType;
 
-/// A point within a pass of the event loop.
+/// A position within an event loop iteration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Point {
-    /// It has decided to vote: nothing is written, nothing is sent.
+    /// After granting a vote, but before saving or sending it.
     AfterVote,
-    /// It is about to write nodes.conf.
+    /// Just before writing nodes.conf.
     BeforeSave,
-    /// It has written nodes.conf and is about to sync it.
+    /// After writing nodes.conf, but before syncing it.
     BeforeFsync,
-    /// It has written nodes.conf, and synced it if it was to.
+    /// After writing nodes.conf and completing any requested sync.
     AfterSave,
-    /// It is about to send a packet of this type, or of any.
+    /// Just before sending a packet of the given type, or of any type if `None`.
     BeforeSend(Option<MessageType>),
-    /// An atomic migration of slots has got into this state. What follows from it is written, and not sent.
+    /// When an atomic slot migration reaches the given state. Disk writes have completed, but no
+    /// messages have been sent.
     At(Milestone),
 }
 
-/// How a process dies.
+/// How a process dies at a crash point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeathKind {
-    /// It is killed; what it wrote is there, synced or not.
+    /// Only the process dies, so unsynced writes survive.
     Kill,
-    /// Its machine loses its power; what it wrote and did not sync is gone.
+    /// The machine loses power, so unsynced writes are lost.
     PowerOff,
 }
 
-/// A point that is armed.
+/// An armed crash point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Armed {
-    /// Where.
     pub point: Point,
-    /// What happens there.
     pub blow: DeathKind,
 }
 
 impl Point {
-    /// Whether a pass that does this gets there.
+    /// Returns true if this crash point occurs anywhere in `effects`.
     fn is_reached(self, effects: &[Effect]) -> bool {
         effects.iter().any(|effect| match (self, effect) {
             (Point::AfterVote, Effect::Send(_, packet)) => packet.kind == MessageType::AuthAck,
@@ -63,7 +63,8 @@ impl Point {
         })
     }
 
-    /// Whether something is done before a pass gets there.
+    /// Returns true if the effect happens before this crash point. For `BeforeFsync`, this also
+    /// clears the `fsync` flag of a `SaveConfig` effect.
     fn comes_after(self, effect: &mut Effect) -> bool {
         match effect {
             Effect::Log { .. } | Effect::Notice(_) | Effect::SyncKeys => true,
@@ -76,8 +77,9 @@ impl Point {
     }
 }
 
-/// Leaves of a pass whose output waits for nothing what it does before it gets to a point.
-fn cut_as_it_comes(point: Point, effects: &mut Vec<Effect>) {
+/// Drops the effects that come after a crash point. This is used when `save_first` is off, so
+/// effects run in the order in which they were emitted.
+fn truncate_in_emission_order(point: Point, effects: &mut Vec<Effect>) {
     let Some(at) = effects.iter().position(|effect| point.is_reached(slice::from_ref(effect)))
     else {
         return;
@@ -89,8 +91,8 @@ fn cut_as_it_comes(point: Point, effects: &mut Vec<Effect>) {
     effects.truncate(at + usize::from(keeps));
 }
 
-/// Puts what is logged and written in front of what is sent by the same pass (§0.1.2). Not so if `save_first` is off; but the append-only file is
-/// always synced before a reply leaves.
+/// Moves logging and disk writes ahead of the sends in each iteration (§0.1.2). If `save_first` is
+/// off, only the AOF sync is moved.
 pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
     let is_end = |effect: &Effect| {
         matches!(
@@ -112,45 +114,46 @@ pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
     };
     let end = effects.iter().position(is_end).unwrap_or(effects.len());
     for pass in effects[..end].split_mut(|effect| matches!(effect, Effect::PassEnds)) {
-        if let Some(first) = pass.iter().position(Effect::leaves_the_process) {
+        if let Some(first) = pass.iter().position(Effect::is_output) {
             pass[first..].sort_by_key(|effect| !comes_first(effect));
         }
     }
 }
 
 impl<P: Program> World<P> {
-    /// Lets a node die when it gets to a point the next time.
+    /// Arms a crash point. The node is killed the next time it reaches that point.
     ///
     /// # Errors
-    /// If it does not run, or is to die already.
+    /// Returns an error if the node is not running or already has a point armed.
     pub fn arm(&mut self, node: NodeNo, armed: Armed) -> Result<(), FaultError> {
         self.running(node)?;
         if self.armed.contains_key(&node) {
             return Err(FaultError::IsArmed);
         }
-        self.interfere(&Fault::Arm(node, armed));
+        self.begin_fault(&Fault::Arm(node, armed));
         self.armed.insert(node, armed);
         Ok(())
     }
 
-    /// Lets a node live that was to die at some point.
+    /// Removes a node's crash point.
     ///
     /// # Errors
-    /// If it was not, or has got there.
+    /// Returns an error if no point is armed, including when it has already fired.
     pub fn disarm(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.armed.remove(&node).ok_or(FaultError::NotArmed)?;
-        self.interfere(&Fault::Disarm(node));
+        self.begin_fault(&Fault::Disarm(node));
         Ok(())
     }
 
-    /// The point at which a node is to die, if it has not got there yet.
+    /// Returns a node's crash point if it has not fired yet.
     #[must_use]
     pub fn armed(&self, node: NodeNo) -> Option<Armed> {
         self.armed.get(&node).copied()
     }
 
-    /// Takes what a pass does no more because the process dies before. Says how it dies.
-    pub(super) fn cut_short(
+    /// Checks whether the effects reach the node's crash point. If so, drops the effects that come
+    /// after the crash point and returns how the process dies.
+    pub(super) fn apply_crash_point(
         &mut self,
         node: NodeNo,
         effects: &mut Vec<Effect>,
@@ -162,21 +165,21 @@ impl<P: Program> World<P> {
         self.armed.remove(&node);
         match self.disk_config.save_first {
             true => effects.retain_mut(|effect| point.comes_after(effect)),
-            false => cut_as_it_comes(point, effects),
+            false => truncate_in_emission_order(point, effects),
         }
         Some(blow)
     }
 
-    /// A process dies within a pass.
-    pub(super) fn strike(&mut self, node: NodeNo, blow: DeathKind) {
-        let fault = match blow {
+    /// Kills a process that has reached its crash point.
+    pub(super) fn kill_at_crash_point(&mut self, node: NodeNo, death: DeathKind) {
+        let fault = match death {
             DeathKind::Kill => Fault::Kill(node),
             DeathKind::PowerOff => Fault::PowerOff(node),
         };
         if self.observers.wants.faults {
-            self.record(What::Fault(&fault));
+            self.record(RecordPayload::Fault(&fault));
         }
-        match blow {
+        match death {
             DeathKind::Kill => self.end_process(node, None),
             DeathKind::PowerOff => self.lose_power(node),
         }
@@ -213,7 +216,8 @@ mod tests {
         }
     }
 
-    /// What of a vote is done before a point: `l`ogged, `s`ent, `w`ritten, written and s`y`nced.
+    /// Simulates a crash while granting a vote and returns the effects that still run, one letter
+    /// each: `l` for a log line, `s` for a send, `w` for a write and `y` for a synced write.
     fn done(point: Point) -> String {
         let mut effects = vec![send(MessageType::AuthAck), log(), save(true)];
         write_before_sending(&mut effects, true);
@@ -224,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pass_decides_writes_syncs_and_then_sends_0_1_2() {
+    fn iteration_logs_writes_syncs_then_sends_0_1_2() {
         assert_eq!(done(Point::AfterVote), "l");
         assert_eq!(done(Point::BeforeSave), "l");
         assert_eq!(done(Point::BeforeFsync), "lw");
@@ -232,11 +236,11 @@ mod tests {
         assert_eq!(done(Point::BeforeSend(None)), "ly");
         assert_eq!(done(Point::BeforeSend(Some(MessageType::AuthAck))), "ly");
         let other = done(Point::BeforeSend(Some(MessageType::Ping)));
-        assert_eq!(other, "lys", "it does not get there");
+        assert_eq!(other, "lys", "an unreached point should drop nothing");
     }
 
     #[test]
-    fn what_the_next_pass_writes_does_not_come_before_what_this_one_sends_0_4() {
+    fn writes_are_not_moved_across_iterations_0_4() {
         let mut effects = vec![
             send(MessageType::Ping),
             save(false),
@@ -249,10 +253,10 @@ mod tests {
     }
 
     #[test]
-    fn output_that_waits_for_nothing_has_left_before_the_vote_is_written() {
+    fn vote_is_sent_before_save_without_save_first() {
         let done = |point| {
             let mut effects = vec![send(MessageType::Ping), send(MessageType::AuthAck), save(true)];
-            cut_as_it_comes(point, &mut effects);
+            truncate_in_emission_order(point, &mut effects);
             effects.iter().map(letter).collect::<String>()
         };
         assert_eq!(done(Point::AfterVote), "s");
@@ -263,14 +267,14 @@ mod tests {
     }
 
     #[test]
-    fn a_save_without_a_sync_is_not_the_point_before_a_sync() {
+    fn before_fsync_requires_a_sync() {
         assert!(!Point::BeforeFsync.is_reached(&[save(false)]));
         assert!(Point::BeforeFsync.is_reached(&[save(false), save(true)]));
         assert!(Point::BeforeSave.is_reached(&[save(false)]));
     }
 
     #[test]
-    fn what_is_behind_a_sleep_is_not_written_before_it() {
+    fn writes_are_not_moved_before_a_sleep() {
         let mut effects =
             vec![send(MessageType::Ping), Effect::Sleep(sim_store::time::Span(1)), save(true)];
         write_before_sending(&mut effects, true);
@@ -278,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_are_synced_before_a_reply_also_if_the_configuration_is_not() {
+    fn aof_is_synced_before_sending_without_save_first() {
         let mut effects = vec![send(MessageType::Ping), save(true), Effect::SyncKeys];
         write_before_sending(&mut effects, false);
         assert!(matches!(effects[0], Effect::SyncKeys));

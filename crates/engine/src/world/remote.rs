@@ -1,8 +1,9 @@
-//! Nodes whose processes run outside of the simulation: real servers.
+//! Real servers that take part in a simulation as nodes.
 //!
-//! Such a node has its place in the network, so that it can be cut off like any other. What reaches it there is told to
-//! the program that has the real connections, as [`RemoteEvent`]; what the real server does comes back as
-//! [`RemoteAct`]. Both carry the bytes of the real wire.
+//! A remote node has a site in the simulated network, so it can be partitioned like any other node.
+//! Traffic that reaches the node is passed to the caller as a [`RemoteEvent`]. The server's output
+//! is injected into the simulation as a [`RemoteAction`]. Both types carry data in the real wire
+//! format.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -13,55 +14,56 @@ use crate::network::message::{Kind, Message};
 use crate::network::ports::PortService;
 use crate::network::{Dial, NodeNo, Site};
 use crate::world::event::LinkEvent;
-use crate::world::fingerprint::OutsideTag;
+use crate::world::fingerprint::ExternalTag;
 use crate::world::machine::ProcessInput;
-use crate::world::{Program, What, World};
+use crate::world::{Program, RecordPayload, World};
 use sim_node::effect::LinkId;
 use sim_node::table::PeerIx;
 use sim_store::id::{Endpoint, NodeIx};
 
-/// The number of a connection that a real server has opened or accepted.
+/// The ID of a connection to or from a real server.
 pub type RemoteLink = u32;
 
-/// Something that a real server does.
+/// An action performed by a real server.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RemoteAct {
-    /// The server at the first address opens a connection to the bus port at the second one.
+pub enum RemoteAction {
+    /// The server opens a bus connection. The fields are the server's own address and the address
+    /// of the destination bus port.
     Connect(SocketAddr, SocketAddr),
-    /// It accepts a connection.
+    /// The server accepts a connection.
     Accept,
-    /// It sends a whole message: a packet of the bus, or a reply to a command.
+    /// The server sends one complete bus packet or reply.
     Say(Vec<u8>),
-    /// It closes a connection, or refuses one.
+    /// The server closes or refuses a connection.
     Close,
 }
 
-/// Something that reaches a real server.
+/// An event to forward to a real server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RemoteEvent {
-    /// A node wants to connect to this address of it.
+    /// A node or client is connecting to this address.
     Dialled(SocketAddr),
-    /// A whole message.
+    /// One complete bus packet or command.
     Said(Vec<u8>),
-    /// The connection is over.
+    /// The connection was closed.
     Closed,
 }
 
-/// The real servers among the nodes, and their connections.
+/// The remote nodes and their connections.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct RemoteServers {
     nodes: BTreeSet<NodeNo>,
-    /// Those whose packets say that they take extensions.
+    /// The remote nodes that have advertised support for ping extensions.
     extended: BTreeSet<NodeNo>,
-    /// The name that each has given itself.
+    /// The node ID that each server has announced.
     names: BTreeMap<NodeNo, NodeIx>,
-    /// The servers' ends of the connections that are not over.
+    /// The server's end of each open connection.
     open: BTreeMap<RemoteLink, LinkId>,
     numbers: BTreeMap<LinkId, RemoteLink>,
-    /// The number of the next connection.
+    /// The next connection ID to allocate.
     next: RemoteLink,
-    news: VecDeque<(RemoteLink, RemoteEvent)>,
-    is_heard: bool,
+    events: VecDeque<(RemoteLink, RemoteEvent)>,
+    collects_events: bool,
 }
 
 impl RemoteServers {
@@ -69,15 +71,16 @@ impl RemoteServers {
         !self.nodes.is_empty() && self.nodes.contains(&node)
     }
 
-    fn tell(&mut self, link: RemoteLink, event: RemoteEvent) {
-        if self.is_heard {
-            self.news.push_back((link, event));
+    fn push_event(&mut self, link: RemoteLink, event: RemoteEvent) {
+        if self.collects_events {
+            self.events.push_back((link, event));
         }
     }
 }
 
 impl<P: Program> World<P> {
-    /// From now on the process of a node that was never started is a real server, which listens at the node's address.
+    /// Marks a node as a real server that listens on the node's address. The node must never have
+    /// been started.
     pub fn make_remote(&mut self, node: NodeNo) {
         let Some(machine) = self.machines.get(node.index()) else { return };
         let (ip, port) = (machine.setup.ip, machine.setup.config.port);
@@ -88,54 +91,54 @@ impl<P: Program> World<P> {
         self.remote.nodes.insert(node);
     }
 
-    /// Whether the process of a node is a real server.
+    /// Returns true if a node is a real server.
     #[must_use]
     pub fn is_remote(&self, node: NodeNo) -> bool {
         self.remote.has(node)
     }
 
-    /// The name that a real server has in the cluster, if it has said anything there.
+    /// Returns a real server's node ID, once it has sent a bus packet.
     #[must_use]
     pub fn remote_name(&self, node: NodeNo) -> Option<NodeIx> {
         self.remote.names.get(&node).copied()
     }
 
-    /// From now on it is kept what reaches real servers, until it is [taken](World::remote_news).
-    pub fn hear_for_remote(&mut self) {
-        self.remote.is_heard = true;
+    /// Starts queueing events for real servers, to be read with [`World::take_remote_event`].
+    pub fn collect_remote_events(&mut self) {
+        self.remote.collects_events = true;
     }
 
-    /// The next thing that has reached a real server.
-    pub fn remote_news(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
-        self.remote.news.pop_front()
+    /// Removes and returns the next event for a real server.
+    pub fn take_remote_event(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
+        self.remote.events.pop_front()
     }
 
-    /// The number of the next connection that a real server opens.
+    /// Returns the ID that the next remote connection will get.
     #[must_use]
     pub fn next_remote_link(&self) -> RemoteLink {
         self.remote.next
     }
 
-    /// A real server does something. It is nothing if the connection is over.
-    pub fn remote_act(&mut self, link: RemoteLink, act: RemoteAct) {
-        self.begin_outside(OutsideTag::Remote, link);
-        if let RemoteAct::Connect(from, to) = act {
+    /// Applies an action from a real server. Actions on closed connections are ignored.
+    pub fn remote_act(&mut self, link: RemoteLink, act: RemoteAction) {
+        self.begin_external(ExternalTag::Remote, link);
+        if let RemoteAction::Connect(from, to) = act {
             return self.remote_connects(from, to);
         }
         let Some(&end) = self.remote.open.get(&link) else { return };
-        let its = *self.network.connection(end).end(end);
-        let Some(node) = its.site().and_then(Site::node) else { return };
-        if matches!(its.state, EndState::Closed | EndState::Vanished) {
+        let socket = *self.network.connection(end).end(end);
+        let Some(node) = socket.site().and_then(Site::node) else { return };
+        if matches!(socket.state, EndState::Closed | EndState::Vanished) {
             return self.end_remote(end);
         }
         match act {
-            RemoteAct::Connect(..) => {}
-            RemoteAct::Accept => self.remote_accepts(node, end),
-            RemoteAct::Say(bytes) => self.remote_says(node, end, &bytes),
-            RemoteAct::Close => {
+            RemoteAction::Connect(..) => {}
+            RemoteAction::Accept => self.remote_accepts(node, end),
+            RemoteAction::Say(bytes) => self.remote_sends(node, end, &bytes),
+            RemoteAction::Close => {
                 let opener = end.other();
-                if its.state == EndState::Absent {
-                    let at = self.network.answer_arrives(self.now, opener);
+                if socket.state == EndState::Absent {
+                    let at = self.network.syn_reply_arrival(self.now, opener);
                     self.schedule_at(opener, at, LinkEvent::Refused);
                 } else {
                     self.close(end);
@@ -146,10 +149,10 @@ impl<P: Program> World<P> {
     }
 
     fn remote_connects(&mut self, from: SocketAddr, to: SocketAddr) {
-        let is_there = |node: &&NodeNo| self.address(**node) == from;
-        let Some(node) = self.remote.nodes.iter().find(is_there).copied() else { return };
+        let has_address = |node: &&NodeNo| self.address(**node) == from;
+        let Some(node) = self.remote.nodes.iter().find(has_address).copied() else { return };
         let link = self.out.new_link();
-        // No table of a virtual node has the opener's peer.
+        // The peer index is a placeholder, because a real server has no simulated node table.
         let (kind, from) = (Kind::Bus(PeerIx(0)), Site::Node(node));
         self.dial(Dial { link, kind, from, to_ip: to.ip(), to_port: to.port() });
         self.number_remote(link);
@@ -164,17 +167,18 @@ impl<P: Program> World<P> {
         number
     }
 
-    /// The SYN of a node or client reaches the machine of a real server, which will answer.
+    /// Forwards a SYN to a real server, which decides whether to accept. Replication links are
+    /// always refused.
     pub(super) fn dial_remote(&mut self, opener: LinkId) {
         let connection = self.network.connection(opener);
         if connection.kind == Kind::Replication {
-            let at = self.network.answer_arrives(self.now, opener);
+            let at = self.network.syn_reply_arrival(self.now, opener);
             return self.schedule_for(self.cause, opener, at, LinkEvent::Refused);
         }
         let dialled = self.network.link_end(opener);
         let number = self.number_remote(opener.other());
         let address = SocketAddr::new(dialled.remote_ip, dialled.remote_port);
-        self.remote.tell(number, RemoteEvent::Dialled(address));
+        self.remote.push_event(number, RemoteEvent::Dialled(address));
     }
 
     fn remote_accepts(&mut self, node: NodeNo, end: LinkId) {
@@ -183,11 +187,11 @@ impl<P: Program> World<P> {
             return self.end_remote(end);
         }
         self.network.accept(opener, Site::Node(node));
-        let at = self.network.answer_arrives(self.now, opener);
+        let at = self.network.syn_reply_arrival(self.now, opener);
         self.schedule_at(opener, at, LinkEvent::SynAck);
     }
 
-    fn remote_says(&mut self, node: NodeNo, end: LinkId, bytes: &[u8]) {
+    fn remote_sends(&mut self, node: NodeNo, end: LinkId, bytes: &[u8]) {
         if !matches!(self.network.connection(end).kind, Kind::Bus(_)) {
             let mut replies = Replies::default();
             replies.push(bytes);
@@ -196,22 +200,23 @@ impl<P: Program> World<P> {
             }
             return;
         }
-        // A node passes over what it does not know.
+        // Like Redis, ignore packets that cannot be decoded.
         let Ok(packet) = bus::decode(bytes, &mut self.ids) else { return };
-        if bus::takes_extensions(bytes) {
+        if bus::supports_extensions(bytes) {
             self.remote.extended.insert(node);
         }
         self.remote.names.insert(node, packet.sender);
         self.send_packet(node, end, Box::new(packet));
     }
 
-    /// Something arrives at a machine on which no virtual process runs.
+    /// Handles an input for a machine that has no simulated process. If the node is a real server,
+    /// the input is forwarded to it.
     #[cold]
-    pub(super) fn reach_remote(&mut self, node: NodeNo, arrived: ProcessInput) {
+    pub(super) fn forward_to_remote(&mut self, node: NodeNo, input: ProcessInput) {
         if !self.remote.has(node) {
             return;
         }
-        match arrived {
+        match input {
             ProcessInput::Connected(link) => self.send_held(link),
             ProcessInput::Lost(link, _)
             | ProcessInput::Message(link, Message::Close | Message::Reset) => {
@@ -223,33 +228,34 @@ impl<P: Program> World<P> {
                 self.stats.delivered += 1;
                 if self.observers.wants.packets {
                     let from = self.network.connection(link).end(link.other()).site();
-                    self.record(What::Delivered { link, from, to: node, packet: &packet });
+                    self.record(RecordPayload::Delivered { link, from, to: node, packet: &packet });
                 }
                 let bytes = match self.remote.extended.contains(&node) {
                     true => bus::encode_extended(&packet, &self.ids),
                     false => bus::encode(&packet, &self.ids),
                 };
                 self.out.packets.give(packet);
-                self.tell_remote(link, RemoteEvent::Said(bytes));
+                self.notify_remote(link, RemoteEvent::Said(bytes));
             }
             ProcessInput::Message(link, Message::Request(command)) => {
                 let mut bytes = Vec::new();
                 write_command(&command, &mut bytes);
-                self.tell_remote(link, RemoteEvent::Said(bytes));
+                self.notify_remote(link, RemoteEvent::Said(bytes));
             }
             _ => {}
         }
     }
 
-    fn tell_remote(&mut self, end: LinkId, event: RemoteEvent) {
+    fn notify_remote(&mut self, end: LinkId, event: RemoteEvent) {
         if let Some(&number) = self.remote.numbers.get(&end) {
-            self.remote.tell(number, event);
+            self.remote.push_event(number, event);
         }
     }
 
-    /// A real server is told that its connection is over, if it is one.
+    /// Notifies a real server that one of its connections has closed. Does nothing if the
+    /// connection does not belong to a real server.
     pub(super) fn end_remote(&mut self, end: LinkId) {
-        self.tell_remote(end, RemoteEvent::Closed);
+        self.notify_remote(end, RemoteEvent::Closed);
         self.forget_remote(end);
     }
 

@@ -1,30 +1,36 @@
-//! Which slots are served, as the nodes themselves see it.
+//! Slot availability, computed from each master's own view.
 
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
-use crate::world::{Fault, View, What};
+use crate::world::{Fault, RecordPayload, View};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 use sim_store::slot::{SLOTS, SlotSet};
 use sim_store::time::Time;
 
-/// Masters that hold back writes for a manual failover, and since when.
-pub type Holding = BTreeMap<NodeNo, Time>;
+/// The masters that have paused writes for a manual failover, with the start time of each pause.
+pub type PausedMasters = BTreeMap<NodeNo, Time>;
 
-/// The slots whose masters take requests, or would if they did not wait for a replica.
+/// Returns the slots that are being served, ignoring manual failover pauses.
 pub fn served_by(view: &View) -> SlotSet {
-    served(view, &Holding::new(), Time::ZERO)
+    served(view, &PausedMasters::new(), Time::ZERO)
 }
 
-/// The slots whose masters take requests.
-pub fn served(view: &View, holding: &Holding, now: Time) -> SlotSet {
+/// Returns the slots that are being served. A master serves its slots if it is responsive, its
+/// cluster state is OK and it is not paused for a failover.
+pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
     let mut served = SlotSet::default();
-    for (node, its) in view.nodes() {
-        let pause = its.timing().failover_pause().span();
-        let holds = holding.get(&node).is_some_and(|&since| now < since + pause);
-        if its.answers() && its.state_ok() && !holds && its.role() == NodeRole::Master {
-            let own = its.slots().runs().iter().filter(|run| Some(run.owner) == its.name());
+    for (node, node_view) in view.nodes() {
+        let pause = node_view.timing().failover_pause().span();
+        let is_paused = paused.get(&node).is_some_and(|&since| now < since + pause);
+        if node_view.is_responsive()
+            && node_view.state_ok()
+            && !is_paused
+            && node_view.role() == NodeRole::Master
+        {
+            let own =
+                node_view.slots().runs().iter().filter(|run| Some(run.owner) == node_view.name());
             own.for_each(|run| served.insert_run(run.first, run.last));
         }
     }
@@ -32,19 +38,21 @@ pub fn served(view: &View, holding: &Holding, now: Time) -> SlotSet {
 }
 
 impl View {
-    /// Whether each slot has a master that takes requests.
+    /// Returns true if every slot has a master that is serving requests.
     #[must_use]
     pub fn serves_all_slots(&self) -> bool {
         served_by(self).len() == SLOTS
     }
 }
 
-/// Whether other slots may be served after this.
-pub fn may_change(what: &What<'_>) -> bool {
+/// Returns true if a record can change the set of served slots.
+pub fn may_change(what: &RecordPayload<'_>) -> bool {
     match what {
-        What::Fault(fault) => matches!(fault, Fault::Pause(_) | Fault::Resume(_)),
-        What::Started { .. } | What::Crashed { .. } | What::Ended { .. } => true,
-        What::Notice { notice, .. } => matches!(
+        RecordPayload::Fault(fault) => matches!(fault, Fault::Pause(_) | Fault::Resume(_)),
+        RecordPayload::Started { .. }
+        | RecordPayload::Crashed { .. }
+        | RecordPayload::Ended { .. } => true,
+        RecordPayload::Notice { notice, .. } => matches!(
             notice,
             Notice::State { .. }
                 | Notice::Slots { .. }

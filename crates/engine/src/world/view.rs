@@ -1,11 +1,11 @@
-//! What an outsider that sees everything knows of a cluster: which nodes run, and what each believes of the others.
+//! A global view of a cluster: which nodes are running, and how each one sees its peers.
 //!
-//! A [`View`] is an observer's memory. It is kept up to date from [records](crate::world::observe) alone and never
-//! looks at a node, so it can also be kept of a run that is over and of which only the records are left. It knows as
-//! much as it is told: to ask it for roles, slots and epochs, let it want [beliefs](Wants::beliefs); for the rest
-//! [`View::BRIEF`] is enough.
+//! A [`View`] is built from [records](crate::world::observe) alone, so it also works on a recorded
+//! run. Roles, slots and epochs require a subscription to [view changes](Wants::beliefs);
+//! everything else only needs [`View::BRIEF`].
 //!
-//! A node that waits for its disk tells what it has decided when that is done, as it answers nothing until then.
+//! If a node is blocked on a disk write, its changes become visible once the write completes. This
+//! is also when the node starts replying again.
 //!
 //! ```
 //! use std::{cell::RefCell, net::Ipv4Addr, rc::Rc};
@@ -29,9 +29,9 @@
 //! world.run_until(Time::ZERO + Span::secs(60))?;
 //!
 //! let view = view.borrow();
-//! let dead = view.node(NodeNo(0)).name().expect("it had started");
+//! let dead = view.node(NodeNo(0)).name().expect("the node has started");
 //! assert!(view.node(NodeNo(1)).holds_failed(dead));
-//! assert_eq!(view.node(NodeNo(3)).role(), NodeRole::Master, "its replica has taken over");
+//! assert_eq!(view.node(NodeNo(3)).role(), NodeRole::Master, "the replica should be promoted");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
@@ -40,7 +40,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use smallvec::SmallVec;
 
 use crate::network::NodeNo;
-use crate::world::observe::{Fault, Observer, Record, Wants, What};
+use crate::world::observe::{Fault, Observer, Record, RecordPayload, Wants};
 use sim_node::config::Mode;
 use sim_node::effect::notice::{NodeRole, Notice, Settings};
 use sim_node::wire::packet::Epoch;
@@ -49,25 +49,26 @@ use sim_store::rules::Timing;
 use sim_store::slot::owners::Owners;
 use sim_store::time::Millis;
 
-/// All nodes, as what they have said makes them out.
+/// The state of every node, reconstructed from the records of a run.
 #[derive(Debug, Clone, Default)]
+#[warn(missing_docs)]
 pub struct View {
     nodes: Vec<NodeView>,
-    /// By name, the node that has had it last.
+    /// The last node to use each node ID, indexed by `NodeIx`.
     names: Vec<Option<NodeNo>>,
 }
 
-/// A node and what it believes. Other nodes are called by their names there, as it calls them.
+/// One node's view of the cluster. Peers are identified by node ID.
 #[derive(Debug, Clone, Default)]
 pub struct NodeView {
-    runs: bool,
-    mute: bool,
+    is_running: bool,
+    unresponsive: bool,
     name: Option<NodeIx>,
     state_ok: bool,
     suspected: BTreeSet<NodeIx>,
     failed: BTreeSet<NodeIx>,
     known: BTreeSet<NodeIx>,
-    strangers: BTreeSet<NodeIx>,
+    handshakes: BTreeSet<NodeIx>,
     reports: BTreeSet<(NodeIx, NodeIx)>,
     roles: BTreeMap<NodeIx, NodeRole>,
     config_epochs: BTreeMap<NodeIx, Epoch>,
@@ -77,11 +78,12 @@ pub struct NodeView {
     settings: Option<Settings>,
 }
 
-/// What is known of a node that was never heard of.
-static UNHEARD: NodeView = NodeView::new(None);
+/// The view returned for a node that has produced no records.
+static UNKNOWN_NODE: NodeView = NodeView::new(None);
 
+#[warn(missing_docs)]
 impl View {
-    /// What must be recorded for all but roles, slots, epochs and reports.
+    /// The subscription needed to track everything except roles, slots, epochs and failure reports.
     pub const BRIEF: Wants = Wants {
         log: None,
         packets: false,
@@ -93,28 +95,28 @@ impl View {
         disk: false,
     };
 
-    /// What must be recorded for everything.
+    /// The subscription needed to build a complete view.
     pub const FULL: Wants = Wants { beliefs: true, ..View::BRIEF };
 
-    /// Takes note of something that has happened.
-    pub fn absorb(&mut self, what: &What<'_>) {
+    /// Updates the view from a record.
+    pub fn absorb(&mut self, what: &RecordPayload<'_>) {
         match *what {
-            What::Started { node, mode, .. } => {
-                let its = self.node_mut(node);
-                *its = NodeView { runs: mode == Mode::Cluster, ..NodeView::new(its.name) };
+            RecordPayload::Started { node, mode, .. } => {
+                let view = self.node_mut(node);
+                *view = NodeView { is_running: mode == Mode::Cluster, ..NodeView::new(view.name) };
             }
-            What::Crashed { node } | What::Fault(&Fault::Pause(node)) => {
-                self.node_mut(node).mute = true;
+            RecordPayload::Crashed { node } | RecordPayload::Fault(&Fault::Pause(node)) => {
+                self.node_mut(node).unresponsive = true;
             }
-            What::Fault(&Fault::Resume(node)) => self.node_mut(node).mute = false,
-            What::Ended { node, .. } => self.node_mut(node).runs = false,
-            What::Notice { node, notice } => {
+            RecordPayload::Fault(&Fault::Resume(node)) => self.node_mut(node).unresponsive = false,
+            RecordPayload::Ended { node, .. } => self.node_mut(node).is_running = false,
+            RecordPayload::Notice { node, notice } => {
                 if let Notice::Myself(name) = notice {
                     let at = name.0 as usize;
                     self.names.resize(self.names.len().max(at + 1), None);
                     self.names[at] = Some(node);
                 }
-                self.node_mut(node).hear(notice);
+                self.node_mut(node).apply_notice(notice);
             }
             _ => {}
         }
@@ -127,55 +129,54 @@ impl View {
         &mut self.nodes[node.index()]
     }
 
-    /// A node and what it believes.
+    /// Returns one node's view of the cluster.
     #[must_use]
     pub fn node(&self, node: NodeNo) -> &NodeView {
-        self.nodes.get(node.index()).unwrap_or(&UNHEARD)
+        self.nodes.get(node.index()).unwrap_or(&UNKNOWN_NODE)
     }
 
-    /// All nodes up to the last that was heard of.
+    /// Iterates over the views of all nodes, up to the highest node number seen so far.
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = (NodeNo, &NodeView)> {
-        self.nodes.iter().enumerate().map(|(node, its)| (NodeNo(node as u32), its))
+        self.nodes.iter().enumerate().map(|(node, view)| (NodeNo(node as u32), view))
     }
 
-    /// Whether a node runs and is a master in its own view.
+    /// Returns true if a node is running and considers itself a master.
     #[must_use]
     pub fn is_master(&self, node: NodeNo) -> bool {
-        self.node(node).runs() && self.node(node).role() == NodeRole::Master
+        self.node(node).is_running() && self.node(node).role() == NodeRole::Master
     }
 
-    /// Whether any node suspects this one (PFAIL).
+    /// Returns true if any node flags this node as PFAIL.
     #[must_use]
     pub fn is_suspected(&self, node: NodeNo) -> bool {
         let name = self.node(node).name;
         name.is_some_and(|name| self.nodes.iter().any(|other| other.suspects(name)))
     }
 
-    /// Whether this node has failed for any other one: a majority of the masters could not reach it (FAIL).
+    /// Returns true if any node marks this node as FAIL.
     #[must_use]
     pub fn has_failed(&self, node: NodeNo) -> bool {
         let name = self.node(node).name;
-        name.is_some_and(|name| self.nodes.iter().any(|other| other.holds_failed(name)))
+        name.is_some_and(|name| self.nodes.iter().any(|other| other.marks_failed(name)))
     }
 
-    /// The node that others call so.
+    /// Returns the node that currently has the given node ID.
     #[must_use]
     pub fn named(&self, name: NodeIx) -> Option<NodeNo> {
         let node = self.names.get(name.0 as usize).copied().flatten();
         node.filter(|&node| self.node(node).name == Some(name))
     }
 
-    /// Whether a node knows all others that answer, and is in no handshake.
+    /// Returns true if a node knows every responsive node and has no handshake in progress.
     #[must_use]
     pub fn knows_all(&self, node: NodeNo) -> bool {
-        let its = self.node(node);
-        let is_known = |name| its.name == Some(name) || its.knows(name);
-        let mut others = self.nodes.iter().filter(|other| other.answers());
-        its.strangers.is_empty() && others.all(|other| other.name.is_some_and(is_known))
+        let view = self.node(node);
+        let is_known = |name| view.name == Some(name) || view.knows(name);
+        let mut others = self.nodes.iter().filter(|other| other.is_responsive());
+        view.handshakes.is_empty() && others.all(|other| other.name.is_some_and(is_known))
     }
 }
 
-/// Wants everything.
 impl Observer for View {
     fn wants(&self) -> Wants {
         View::FULL
@@ -189,14 +190,14 @@ impl Observer for View {
 impl NodeView {
     const fn new(name: Option<NodeIx>) -> NodeView {
         NodeView {
-            runs: false,
-            mute: false,
+            is_running: false,
+            unresponsive: false,
             name,
             state_ok: false,
             suspected: BTreeSet::new(),
             failed: BTreeSet::new(),
             known: BTreeSet::new(),
-            strangers: BTreeSet::new(),
+            handshakes: BTreeSet::new(),
             reports: BTreeSet::new(),
             roles: BTreeMap::new(),
             config_epochs: BTreeMap::new(),
@@ -207,7 +208,7 @@ impl NodeView {
         }
     }
 
-    fn hear(&mut self, notice: Notice) {
+    fn apply_notice(&mut self, notice: Notice) {
         match notice {
             Notice::Pfail { about, .. } => {
                 self.suspected.insert(about);
@@ -224,14 +225,14 @@ impl NodeView {
             }
             Notice::State { ok, .. } => self.state_ok = ok,
             Notice::Myself(name) => {
-                // Its start may have been before the first record.
-                self.runs = true;
+                // The node may have started before this view began receiving records.
+                self.is_running = true;
                 if let Some(old) = self.name.replace(name).filter(|&old| old != name) {
                     self.forget(old);
                 }
             }
             Notice::Stranger(about) => {
-                self.strangers.insert(about);
+                self.handshakes.insert(about);
             }
             Notice::Known(about) => {
                 self.known.insert(about);
@@ -253,7 +254,7 @@ impl NodeView {
             Notice::CurrentEpoch(epoch) => self.current_epoch = epoch,
             Notice::MasterLink { up } => self.master_link = up,
             Notice::Settings(settings) => self.settings = Some(settings),
-            // What comes of these is told as beliefs.
+            // The effects of these events arrive as separate view change notices.
             Notice::Candidate { .. }
             | Notice::DataTooOld { .. }
             | Notice::Election { .. }
@@ -278,7 +279,7 @@ impl NodeView {
     }
 
     fn forget(&mut self, node: NodeIx) {
-        for set in [&mut self.suspected, &mut self.failed, &mut self.known, &mut self.strangers] {
+        for set in [&mut self.suspected, &mut self.failed, &mut self.known, &mut self.handshakes] {
             set.remove(&node);
         }
         self.reports.retain(|&(about, _)| about != node);
@@ -286,78 +287,78 @@ impl NodeView {
         self.config_epochs.remove(&node);
     }
 
-    /// Whether its process runs, and is a node of a cluster.
+    /// Returns true if the node is running in cluster mode.
     #[must_use]
-    pub fn runs(&self) -> bool {
-        self.runs
+    pub fn is_running(&self) -> bool {
+        self.is_running
     }
 
-    /// Whether its process runs and is not stopped, nor writes its crash report.
+    /// Returns true if the node is running and is neither paused nor crashing.
     #[must_use]
-    pub fn answers(&self) -> bool {
-        self.runs && !self.mute
+    pub fn is_responsive(&self) -> bool {
+        self.is_running && !self.unresponsive
     }
 
-    /// Its own name, as soon as it has one. It is kept while the node is down.
+    /// Returns the node's own ID, once it has one. The ID is retained while the node is down.
     #[must_use]
     pub fn name(&self) -> Option<NodeIx> {
         self.name
     }
 
-    /// Whether the cluster is ok for it.
+    /// Returns true if the node's cluster state is OK.
     #[must_use]
     pub fn state_ok(&self) -> bool {
         self.state_ok
     }
 
-    /// Whether it suspects a node (PFAIL).
+    /// Returns true if this node flags the peer as PFAIL.
     #[must_use]
     pub fn suspects(&self, node: NodeIx) -> bool {
         self.suspected.contains(&node)
     }
 
-    /// Whether a node is in FAIL for it.
+    /// Returns true if this node marks the peer as FAIL.
     #[must_use]
-    pub fn holds_failed(&self, node: NodeIx) -> bool {
+    pub fn marks_failed(&self, node: NodeIx) -> bool {
         self.failed.contains(&node)
     }
 
-    /// The masters that have told it that a node fails, as far as their word counts.
+    /// Returns the masters that have reported the peer as failing to this node.
     pub fn reporters(&self, about: NodeIx) -> impl Iterator<Item = NodeIx> {
         let reports = self.reports.range((about, NodeIx(0))..=(about, NodeIx(u32::MAX)));
         reports.map(|&(_, by)| by)
     }
 
-    /// Whether it knows another node by its real name.
+    /// Returns true if this node has completed a handshake with the peer.
     #[must_use]
     pub fn knows(&self, node: NodeIx) -> bool {
         self.known.contains(&node)
     }
 
-    /// All other nodes that it knows by their real names.
+    /// Returns the peers with which this node has completed a handshake.
     pub fn known(&self) -> impl ExactSizeIterator<Item = NodeIx> {
         self.known.iter().copied()
     }
 
-    /// What a node does in the cluster, as far as it knows; it may be itself.
+    /// Returns the role of `node` as seen by this node. `node` may be this node's own ID.
     #[must_use]
     pub fn role_of(&self, node: NodeIx) -> NodeRole {
         self.roles.get(&node).copied().unwrap_or_default()
     }
 
-    /// Its own role.
     #[must_use]
     pub fn role(&self) -> NodeRole {
         self.name.map_or(NodeRole::Unknown, |name| self.role_of(name))
     }
 
-    /// Whether a node owns any slots, as far as it knows.
+    /// Returns true if this node's slot map assigns any slot to the given node.
     #[must_use]
     pub fn owns_slots(&self, node: NodeIx) -> bool {
         self.slots.runs().iter().any(|run| run.owner == node)
     }
 
-    /// The masters that own slots, as far as it knows, itself among them if it is one: those that vote.
+    /// Returns the masters that own slots in this node's view. Only these masters can vote in a
+    /// failover election.
     #[must_use]
     pub fn voters(&self) -> SmallVec<[NodeIx; 8]> {
         let mut voters = SmallVec::new();
@@ -369,49 +370,48 @@ impl NodeView {
         voters
     }
 
-    /// The configEpoch of a node, as far as it knows; it may be itself.
+    /// Returns the config epoch of `node` as seen by this node. `node` may be this node's own ID.
     #[must_use]
     pub fn config_epoch_of(&self, node: NodeIx) -> Epoch {
         self.config_epochs.get(&node).copied().unwrap_or_default()
     }
 
-    /// Its own configEpoch.
     #[must_use]
     pub fn config_epoch(&self) -> Epoch {
         self.name.map_or(Epoch(0), |name| self.config_epoch_of(name))
     }
 
-    /// The greatest epoch that it has heard of.
+    /// Returns the node's current epoch.
     #[must_use]
     pub fn current_epoch(&self) -> Epoch {
         self.current_epoch
     }
 
-    /// Whether its master's stream reaches it.
+    /// Returns true if the node's replication link to its master is up.
     #[must_use]
     pub fn master_link(&self) -> bool {
         self.master_link
     }
 
-    /// For how long others may be silent before it suspects them.
+    /// Returns the node's `cluster-node-timeout`.
     #[must_use]
     pub fn node_timeout(&self) -> Millis {
         self.settings().node_timeout
     }
 
-    /// How long things take for it by the protocol.
+    /// Returns the protocol timeouts derived from the node's version and node timeout.
     #[must_use]
     pub fn timing(&self) -> Timing {
         Timing::new(self.settings().version, self.node_timeout())
     }
 
-    /// What its configuration says.
+    /// Returns the node's cluster settings.
     #[must_use]
     pub fn settings(&self) -> Settings {
         self.settings.unwrap_or_default()
     }
 
-    /// The owners of slots, as far as it knows.
+    /// Returns the node's slot map.
     #[must_use]
     pub fn slots(&self) -> &Owners<NodeIx> {
         &self.slots

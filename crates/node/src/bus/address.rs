@@ -1,4 +1,5 @@
-//! Addresses: what I announce, what I think mine is, and where others are (§1.2.1, §5.3.1, §5.4).
+//! Node addresses: announcing and detecting the local address, and tracking address changes of
+//! peers (§1.2.1, §5.3.1, §5.4).
 
 use std::net::IpAddr;
 
@@ -10,11 +11,12 @@ use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
 use sim_store::id::{Endpoint, EndpointIx, Ids};
 
-/// What I announce, and its index, so that a header costs no look-up (§1.2.2).
+/// The announced endpoint and its interned index, cached to avoid a lookup for every header
+/// (§1.2.2).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Announced(Option<(Endpoint, EndpointIx)>);
 
-/// What a node of this configuration announces (§1.2.1).
+/// Derives the announced address and ports from the configuration (§1.2.1).
 pub(super) fn announced_endpoint(config: &Config) -> Endpoint {
     let or = |announced: u16, real: u16| if announced == 0 { real } else { announced };
     Endpoint {
@@ -26,7 +28,7 @@ pub(super) fn announced_endpoint(config: &Config) -> Endpoint {
 }
 
 impl Bus {
-    /// The endpoint that my headers carry (§1.2.2).
+    /// Returns the endpoint to put in outgoing headers (§1.2.2).
     pub(super) fn announced(&mut self, ids: &mut Ids, config: &Config) -> EndpointIx {
         let wanted = announced_endpoint(config);
         match self.announced.0 {
@@ -49,14 +51,14 @@ impl Bus {
         self.table.set_endpoint(self.myself, endpoint);
     }
 
-    /// The address of a packet's sender: the announced one, else where the connection comes from.
+    /// Returns the sender's announced address, falling back to the peer address of the connection.
     pub(super) fn sender_endpoint(ids: &Ids, end: &LinkEnd, packet: &Packet) -> Endpoint {
         let header = ids.endpoint(packet.endpoint);
         Endpoint { ip: header.ip.or(Some(end.remote_ip)), ..header }
     }
 
-    /// Learns my own address from the connection that a MEET, or the first PING, came in on
-    /// (§5.3.1).
+    /// Sets this node's IP to the local address of the connection. A MEET always updates the IP,
+    /// while a PING sets it only if it is still unknown (§5.3.1).
     pub(super) fn learn_my_address(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -66,8 +68,8 @@ impl Bus {
         if ctx.config.announce_ip.is_some() {
             return;
         }
-        let mine = self.my_endpoint(ctx.ids).ip;
-        if mine == Some(end.local_ip) || (kind != MessageType::Meet && mine.is_some()) {
+        let my_ip = self.my_endpoint(ctx.ids).ip;
+        if my_ip == Some(end.local_ip) || (kind != MessageType::Meet && my_ip.is_some()) {
             return;
         }
         self.set_my_ip(ctx.ids, Some(end.local_ip));
@@ -75,7 +77,7 @@ impl Bus {
         self.log(ctx, BusLine::MyAddress { ip: end.local_ip });
     }
 
-    /// Follows a change of `cluster-announce-ip` (§7.1).
+    /// Applies a change to `cluster-announce-ip` (§7.1).
     pub(super) fn sync_announced_ip(&mut self, ctx: &mut BusCtx<'_>) {
         if self.announced_ip_seen != ctx.config.announce_ip {
             self.announced_ip_seen = ctx.config.announce_ip;
@@ -83,7 +85,7 @@ impl Bus {
         }
     }
 
-    /// Stores a known sender's address if it changed (§5.4).
+    /// Updates a known sender's address if it has changed, like `nodeUpdateAddressIfNeeded` (§5.4).
     pub(super) fn update_address(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -129,16 +131,19 @@ mod tests {
     }
 
     #[test]
-    fn headers_follow_a_change_of_the_configuration_at_once_1_2_2() {
+    fn headers_reflect_config_changes_immediately_1_2_2() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.node(0).config.announce_port = 9_000;
         let ping = lab.message(0, MessageType::Ping);
         assert_eq!(lab.ids.endpoint(ping.endpoint).port, 9_000);
-        assert!(lab.line(0, 0).contains(":7000@17000"), "my own line does not");
+        assert!(
+            lab.line(0, 0).contains(":7000@17000"),
+            "the node's own listing entry should not change"
+        );
     }
 
     #[test]
-    fn a_ping_tells_me_my_address_only_if_i_have_none_5_3_1() {
+    fn ping_sets_own_ip_only_if_unknown_5_3_1() {
         let mut lab = Lab::alone(1);
         let end = LinkEnd {
             id: crate::effect::LinkId(1),
@@ -152,52 +157,58 @@ mod tests {
         let elsewhere = LinkEnd { local_ip: ip(8), ..end };
         lab.on_bus(0, |bus, ctx| bus.learn_my_address(ctx, &elsewhere, MessageType::Ping));
         assert!(lab.line(0, 0).contains(" 10.0.0.4:"));
-        lab.forget_records();
+        lab.clear_records();
         lab.on_bus(0, |bus, ctx| bus.learn_my_address(ctx, &elsewhere, MessageType::Meet));
-        assert!(lab.line(0, 0).contains(" 10.0.0.9:"), "a MEET always does");
+        assert!(lab.line(0, 0).contains(" 10.0.0.9:"), "MEET should always update the address");
         assert_eq!(lab.saves, [(0, false)]);
     }
 
     #[test]
-    fn who_announces_an_address_does_not_learn_it_5_3_1() {
+    fn announced_ip_disables_detection_5_3_1() {
         let mut lab = Lab::alone(2);
         lab.node(1).config.announce_ip = Some(ip(9));
         lab.run(100);
-        assert!(lab.line(1, 1).contains(" 10.0.0.10:7000@17000 "), "from the first cron on (§7.1)");
+        assert!(
+            lab.line(1, 1).contains(" 10.0.0.10:7000@17000 "),
+            "the first cron run should apply it (§7.1)"
+        );
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, endpoint(1)));
         lab.run(100);
         assert!(lab.line(1, 1).contains(" 10.0.0.10:7000@17000 "));
         lab.node(1).config.announce_ip = None;
         lab.run(100);
-        assert!(lab.line(1, 1).contains(" :7000@17000 "), "to be detected again (§7.1)");
+        assert!(
+            lab.line(1, 1).contains(" :7000@17000 "),
+            "the address should be unknown again (§7.1)"
+        );
     }
 
     #[test]
-    fn a_peer_that_moved_is_found_at_its_new_address_5_4() {
+    fn ping_updates_peer_address_5_4() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.run(300);
-        lab.forget_records();
+        lab.clear_records();
         let peer = lab.peer(0, 1);
         let link = lab.node(0).bus.table.link(peer);
         let mut ping = lab.message(1, MessageType::Ping);
         ping.endpoint = lab.ids.intern_endpoint(Endpoint { port: 9_000, ..endpoint(1) });
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert!(link.is_some() && lab.node(0).bus.table.link(peer).is_none());
         assert!(lab.logged(0, &format!("Address updated for node {}, now 10.0.0.2:9000", id(1))));
         assert_eq!(lab.saves, [(0, false)]);
     }
 
     #[test]
-    fn neither_meet_nor_pong_nor_my_own_link_moves_a_peer_5_4_5_6_2() {
+    fn only_inbound_ping_updates_peer_address_5_4_5_6_2() {
         let mut lab = Lab::formed(2, 0, 3_000);
         lab.run(300);
         let mut packet = lab.message(1, MessageType::Meet);
         packet.endpoint = lab.ids.intern_endpoint(Endpoint { port: 9_000, ..endpoint(1) });
-        lab.hear(0, 1, &packet);
+        lab.deliver(0, 1, &packet);
         packet.kind = MessageType::Pong;
-        lab.hear(0, 1, &packet);
+        lab.deliver(0, 1, &packet);
         packet.kind = MessageType::Ping;
-        lab.hear_on_own_link(0, 1, &packet);
+        lab.deliver_as_reply(0, 1, &packet);
         assert!(lab.line(0, 1).contains(" 10.0.0.2:7000@17000 "));
     }
 
@@ -207,7 +218,7 @@ mod tests {
         lab.run(300);
         let mut ping = lab.message(0, MessageType::Ping);
         ping.endpoint = lab.ids.intern_endpoint(Endpoint { port: 9_000, ..endpoint(0) });
-        lab.hear(1, 0, &ping);
+        lab.deliver(1, 0, &ping);
         assert_eq!(lab.node(1).replication.master.map(|master| master.port), Some(9_000));
     }
 }

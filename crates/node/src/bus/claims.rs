@@ -1,4 +1,8 @@
-//! Claims of slots: a greater configEpoch wins (§5.6.5-§5.6.8, §5.8, §5.10, §5.11).
+//! Resolves slot ownership claims, where the higher config epoch wins (§5.6.5-§5.6.8, §5.8, §5.10,
+//! §5.11).
+//!
+//! Every PING, PONG and MEET carries the sender's slots and config epoch. The receiver adopts a
+//! newer claim (`clusterUpdateSlotsConfigWith`) and answers a stale one with an UPDATE message.
 
 use std::sync::Arc;
 
@@ -13,41 +17,45 @@ use sim_store::slot::{Slot, SlotSet};
 const LOGS_MOVED_SLOTS: Since = Since::VALKEY;
 const LOGS_SLOT_RANGES: Since = Since::valkey(9, 0);
 
-/// Where the number of slots stands in the record of a node.
+/// The offset of `numslots` in `clusterNode`. A crash report shows this value as the faulting
+/// address when the field is read through a null pointer.
 const OFFSET_OF_NUMSLOTS: u64 = 0x848;
 
-/// The slots that a claim reassigned.
+/// The result of applying a slot claim.
 #[derive(Debug, Default)]
 struct Rebound {
-    /// How many slots were taken from me, or from my master if I am a replica. If the master is unknown, unassigned
-    /// slots count as its own.
+    /// The number of slots taken from this node's shard. If this node is a replica whose master is
+    /// unknown, previously unassigned slots are counted instead, as in Redis.
     from_my_shard: u16,
-    /// Slots that were mine.
-    mine: SlotSet,
+    /// The slots that this node lost.
+    lost: SlotSet,
 
-    /// Whether I keep a slot that I have just imported from the claimer.
+    /// True if this node kept a slot that it recently imported from the claimer.
     defended: bool,
-    /// Slots that nodes of other shards claimed until now, if my release tells of them.
+    /// The slot ranges that moved between shards, each with its previous owner. They are collected
+    /// only if the simulated release logs them.
     moved: Vec<(Slot, Slot, PeerIx)>,
 }
 
 impl Bus {
-    /// Whether the slots that a sender claims differ from those that I assign to it, or to its master
-    /// (§5.6.5). Equal sets are made one, so that they are equal at a glance next time.
+    /// Returns true if the claimed slots differ from the slots recorded for the sender or its
+    /// master (§5.6.5). If the two sets are equal, they are made to share one `Arc`, so that the
+    /// next check only has to compare pointers.
     fn claim_differs(&mut self, sender: PeerIx, claimed: &Arc<SlotSet>) -> bool {
-        let Some(master) = self.slot_speaker(sender) else { return false };
-        let mine = &mut self.table.peer_mut(master).slots;
-        if Arc::ptr_eq(mine, claimed) {
+        let Some(master) = self.master_of(sender) else { return false };
+        let recorded = &mut self.table.peer_mut(master).slots;
+        if Arc::ptr_eq(recorded, claimed) {
             return false;
         }
-        let equal = **mine == **claimed;
+        let equal = **recorded == **claimed;
         if equal {
-            *mine = Arc::clone(claimed);
+            *recorded = Arc::clone(claimed);
         }
         !equal
     }
 
-    /// The first of some slots whose owner has a greater epoch than this, and its owner (§5.6.7, §8.4).
+    /// Returns the first slot in `slots` whose owner has a config epoch above `epoch`, along with
+    /// that owner (§5.6.7, §8.4).
     pub(super) fn newer_owner(&self, slots: &SlotSet, epoch: Epoch) -> Option<(Slot, PeerIx)> {
         let parts = slots.runs().flat_map(|run| self.slots.parts(run));
         let is_claimed = |slot: &Slot| !self.unclaimed.contains(slot);
@@ -56,10 +64,16 @@ impl Bus {
         newer.find_map(|(first, last, owner)| Some((first.up_to(last).find(is_claimed)?, owner)))
     }
 
-    /// The failed owner of some slots that a master claims with the same epoch (`dead-owners-are-told-of`).
-    fn dead_rival(&self, sender: PeerIx, packet: &Packet, slots: &SlotSet) -> Option<PeerIx> {
-        let tells = self.rules.version.has(Rule::DeadOwnersAreToldOf);
-        if !tells || !self.table.flags(sender).is_master() {
+    /// Finds a failed master that owns one of the claimed slots and has the same config epoch as
+    /// the sender (`dead-owners-are-told-of`).
+    fn failed_owner_at_same_epoch(
+        &self,
+        sender: PeerIx,
+        packet: &Packet,
+        slots: &SlotSet,
+    ) -> Option<PeerIx> {
+        let enabled = self.rules.version.has(Rule::DeadOwnersAreToldOf);
+        if !enabled || !self.table.flags(sender).is_master() {
             return None;
         }
         let mut owners = slots.runs().flat_map(|run| self.slots.parts(run)).filter_map(|it| it.1);
@@ -69,7 +83,7 @@ impl Bus {
         })
     }
 
-    /// The slots of a node, as far as it claims them itself.
+    /// Returns a node's slots, excluding those it no longer claims.
     pub(super) fn claimed_slots(&self, of: PeerIx) -> Arc<SlotSet> {
         let slots = &self.table.peer(of).slots;
         if self.unclaimed.is_empty() {
@@ -80,7 +94,7 @@ impl Bus {
         Arc::new(claimed)
     }
 
-    /// Notes which slots a node owns and does not claim any more (since Redis 7.0).
+    /// Records the slots that a node owns but no longer claims (since Redis 7.0).
     fn note_unclaimed(&mut self, claimer: PeerIx, claimed: &SlotSet) {
         if self.rules.version.has(Rule::UnclaimedSlotsAreFree) {
             self.claimed_again(|slot| claimed.contains(slot));
@@ -89,19 +103,20 @@ impl Bus {
         }
     }
 
-    /// Binds every claimed slot to the claimer, unless its owner has the same or a greater epoch (§5.8.3).
+    /// Assigns each claimed slot to the claimer, unless the current owner has an equal or higher
+    /// config epoch (§5.8.3).
     fn rebind(&mut self, claimer: PeerIx, epoch: Epoch, claimed: &SlotSet) -> Rebound {
-        let my_shard = self.slot_speaker(self.myself);
+        let my_shard = self.master_of(self.myself);
         let epochs_count = !self.rules.defects.has(Defect::ClaimsIgnoreEpochs);
         let keeps = |owner| epochs_count && self.table.peer(owner).config_epoch >= epoch;
         let mut rebound = Rebound::default();
         let mut taken = SlotSet::default();
         let wanted = claimed.without(&self.table.peer(claimer).slots);
         let imports_stay = !self.rules.version.has(Rule::ImportsFollowFailovers);
-        let tells = LOGS_MOVED_SLOTS.is_in(self.rules.version.release());
+        let logs_moves = LOGS_MOVED_SLOTS.is_in(self.rules.version.release());
         for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.parts(run)) {
             let is_kept = owner.is_some_and(keeps);
-            if let Some(owner) = owner.filter(|_| tells && !is_kept)
+            if let Some(owner) = owner.filter(|_| logs_moves && !is_kept)
                 && !self.same_shard(owner, claimer)
                 && !self.unclaimed.contains(&first)
             {
@@ -110,15 +125,16 @@ impl Bus {
             if is_kept && self.unclaimed.is_empty() {
                 continue;
             }
-            let mine = owner == Some(self.myself);
+            let is_mine = owner == Some(self.myself);
             let from_my_shard = owner == my_shard;
-            let are_alike = self.slots.importing.is_empty() && (!mine || self.imported.is_empty());
-            if !is_kept && are_alike {
+            let can_move_range =
+                self.slots.importing.is_empty() && (!is_mine || self.imported.is_empty());
+            if !is_kept && can_move_range {
                 let slots = first.up_to(last).len() as u16;
                 rebound.from_my_shard += if from_my_shard { slots } else { 0 };
                 taken.insert_run(first, last);
-                if mine {
-                    rebound.mine.insert_run(first, last);
+                if is_mine {
+                    rebound.lost.insert_run(first, last);
                 }
                 continue;
             }
@@ -127,12 +143,12 @@ impl Bus {
                 if is_imported || is_kept && !self.unclaimed.contains(&slot) {
                     continue;
                 }
-                if mine && self.imported.get(&slot).is_some_and(|(from, _)| *from == claimer) {
+                if is_mine && self.imported.get(&slot).is_some_and(|(from, _)| *from == claimer) {
                     rebound.defended = true;
                     continue;
                 }
-                if mine {
-                    rebound.mine.insert(slot);
+                if is_mine {
+                    rebound.lost.insert(slot);
                 }
                 rebound.from_my_shard += u16::from(from_my_shard);
                 taken.insert(slot);
@@ -167,7 +183,7 @@ impl Bus {
             });
         }
         self.then(ctx, move |bus, ctx| {
-            // An old packet may carry an epoch that its sender has left behind.
+            // If the packet was delayed, the sender's epoch may have changed since.
             let has_epoch = |ix| bus.table.peer(ix).config_epoch == epoch;
             if is_master && has_epoch(bus.myself) && has_epoch(sender) && bus.is_master() {
                 bus.resolve_epoch_collision(ctx, sender);
@@ -175,11 +191,13 @@ impl Bus {
         });
     }
 
-    /// Sends an UPDATE if the sender claims a slot that has a newer owner (§5.6.7).
+    /// Sends an UPDATE if the sender claims a slot whose owner has a higher config epoch (§5.6.7).
     fn correct_claim(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         let foreign = packet.slots.without(&self.table.peer(sender).slots);
         let newer = self.newer_owner(&foreign, packet.config_epoch).map(|(_, owner)| owner);
-        let Some(owner) = newer.or_else(|| self.dead_rival(sender, packet, &foreign)) else {
+        let Some(owner) =
+            newer.or_else(|| self.failed_owner_at_same_epoch(sender, packet, &foreign))
+        else {
             return;
         };
         let by = self.id_of(ctx.ids, sender);
@@ -187,29 +205,30 @@ impl Bus {
         self.send_update(ctx, sender, owner);
     }
 
-    /// Adopts a claim, and follows the claimer if it took the last slot of this node's shard (§5.8).
+    /// Applies a slot claim. If this node's shard loses its last slot as a result, this node
+    /// becomes a replica of the claimer (`clusterUpdateSlotsConfigWith`, §5.8).
     fn update_slots(&mut self, ctx: &mut BusCtx<'_>, by: PeerIx, epoch: Epoch, claimed: &SlotSet) {
         if by == self.myself {
             return self.log(ctx, BusLine::UpdateAboutMe);
         }
-        let my_shard = self.slot_speaker(self.myself);
+        let my_shard = self.master_of(self.myself);
         self.imported.retain(|_, (_, until)| ctx.now.millis() < *until);
         let rebound = self.rebind(by, epoch, claimed);
         if rebound.defended {
             self.bump_epoch_without_consensus(ctx);
         }
-        self.tell_of_moved(ctx, by, &rebound.moved);
+        self.log_moved_slots(ctx, by, &rebound.moved);
         let loses = rebound.from_my_shard > 0;
-        // Redis reads the slot count of a master that it does not know.
+        // Redis dereferences a null master pointer in this case.
         let crashes = loses && my_shard.is_none();
         let follows = loses
             && my_shard.is_some_and(|ix| self.table.peer(ix).slot_count == 0)
             && (ctx.config.allow_replica_migration || claimed.len() == rebound.from_my_shard)
             && !(self.is_master() && self.rules.defects.has(Defect::OldMastersStayMasters));
         let grandmaster = self.grandmaster(Rule::ReplicasFollowMasters);
-        if !rebound.mine.is_empty() {
+        if !rebound.lost.is_empty() {
             let keeps_keys = crashes || follows || grandmaster.is_some();
-            ctx.decide(Decision::ReleaseSlots { slots: Box::new(rebound.mine), keeps_keys });
+            ctx.decide(Decision::ReleaseSlots { slots: Box::new(rebound.lost), keeps_keys });
         }
         self.then(ctx, move |bus, ctx| {
             if crashes {
@@ -226,8 +245,13 @@ impl Bus {
         });
     }
 
-    /// Slots have gone to another shard, so an operator has moved them. I do not give them away any more.
-    fn tell_of_moved(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, moved: &[(Slot, Slot, PeerIx)]) {
+    /// Logs slots that moved to another shard and clears their migrating state.
+    fn log_moved_slots(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        to: PeerIx,
+        moved: &[(Slot, Slot, PeerIx)],
+    ) {
         let in_ranges = LOGS_SLOT_RANGES.is_in(self.rules.version.release());
         let (id, shard) = self.id_and_shard(ctx.ids, to);
         for &(first, last, owner) in moved {
@@ -235,13 +259,13 @@ impl Bus {
                 self.end_migrations(ctx, first, last);
             }
             let (from, from_shard) = self.id_and_shard(ctx.ids, owner);
-            let mut tell = |first, last| {
+            let mut log_range = |first, last| {
                 let line = BusLine::SlotsMoved { first, last, from, from_shard, to: id, shard };
                 self.log(ctx, line);
             };
             match in_ranges {
-                true => tell(first, last),
-                false => first.up_to(last).for_each(|slot| tell(slot, slot)),
+                true => log_range(first, last),
+                false => first.up_to(last).for_each(|slot| log_range(slot, slot)),
             }
         }
     }
@@ -256,23 +280,23 @@ impl Bus {
         }
     }
 
-    /// The master of my master, if that has become a replica, and I go over to it by this rule.
-    pub(super) fn grandmaster(&self, by: Rule) -> Option<PeerIx> {
+    /// Returns the top-level master if this node is a sub-replica and `rule` is enabled.
+    pub(super) fn grandmaster(&self, rule: Rule) -> Option<PeerIx> {
         let top = self.table.peer(self.my_master()?).replica_of()?;
-        (self.rules.version.has(by) && top != self.myself).then_some(top)
+        (self.rules.version.has(rule) && top != self.myself).then_some(top)
     }
 
-    /// UPDATE: the sender tells me what another node owns (§5.10).
+    /// Handles an UPDATE message, which carries the slots and config epoch of a third node (§5.10).
     pub(super) fn receive_update(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
         let Body::Update { node, config_epoch, slots } = &packet.body else { return };
         let Some(about) = self.table.find(*node) else { return };
         let old = self.table.peer(about).config_epoch;
-        let mine = self.table.peer(self.myself).config_epoch;
-        let is_dead_rival = self.rules.version.has(Rule::DeadOwnersAreToldOf)
+        let my_epoch = self.table.peer(self.myself).config_epoch;
+        let collides_with_failed_owner = self.rules.version.has(Rule::DeadOwnersAreToldOf)
             && self.is_master()
             && about != self.myself
-            && mine == *config_epoch;
-        if old >= *config_epoch && !is_dead_rival {
+            && my_epoch == *config_epoch;
+        if old >= *config_epoch && !collides_with_failed_owner {
             return;
         }
         if let Some(sender) = self.table.find(packet.sender) {
@@ -289,8 +313,8 @@ impl Bus {
         self.todo.add(Todo::SAVE | Todo::FSYNC);
         self.update_slots(ctx, about, *config_epoch, slots);
         self.then(ctx, move |bus, ctx| {
-            if is_dead_rival && bus.is_master() {
-                bus.leave_epoch(ctx, about);
+            if collides_with_failed_owner && bus.is_master() {
+                bus.bump_colliding_epoch(ctx, about);
             }
         });
     }

@@ -1,8 +1,11 @@
-//! The boundary between the bus and the rest of the node: read-only facts in, [`Decision`]s out.
+//! The interface between the bus and the rest of the node. The bus gets read-only state and returns
+//! [`Decision`]s.
 //!
-//! The node applies decisions after the bus has returned. Redis applies them in mid-function, and the order shows: once
-//! a node follows a master, its log lines have another role letter and its packets another offset. So whatever comes
-//! after a call that may decide something goes through [`Bus::then`], which postpones it if a decision is pending.
+//! The node applies decisions after the bus has returned, whereas Redis applies them mid-function.
+//! The order is observable: once a node becomes a replica, its log lines show a different role and
+//! its packets carry a different offset. After any call that may make a decision, the remaining
+//! code must therefore be wrapped in [`Bus::then`], which defers it until the decision has been
+//! applied.
 
 use std::borrow::Borrow;
 use std::ops::{Deref, DerefMut};
@@ -16,24 +19,26 @@ use sim_store::slot::SlotSet;
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-/// A change that the bus needs outside its own state.
+/// A change that the bus asks the node to make.
 #[derive(Debug)]
 pub(crate) enum Decision {
-    /// Replicate the current master at this address.
+    /// Keep the same master, but connect to it at this address.
     Follow(Endpoint),
-    /// Replicate another master. Without `keeps_history`, the cached replication state is discarded.
+    /// Replicate a different master. The cached replication state is discarded unless
+    /// `keeps_history` is true.
     SwitchMaster { master: Endpoint, keeps_history: bool },
     /// Stop replicating and start a new replication history.
     BecomeMaster,
-    /// The dataset belongs to another shard and no longer counts as synced.
+    /// Stop treating the dataset as synced, because it belongs to another shard.
     InvalidateData,
-    /// The dataset of this demoted master counts as synced.
+    /// Treat the dataset of this demoted master as synced.
     KeepData,
     /// Delete all keys.
     FlushKeys,
-    /// Another node took these slots. A node that becomes a replica keeps their keys until it resyncs.
+    /// Release slots that another node has taken over. If this node is becoming a replica, it keeps
+    /// the keys in those slots until it resyncs.
     ReleaseSlots { slots: Box<SlotSet>, keeps_keys: bool },
-    /// Cancel the running atomic slot migration for this reason.
+    /// Cancel the running atomic slot migration with the given reason.
     CancelMigration(&'static str),
     /// Clean up the atomic slot migrations that the replaced master left unfinished.
     AbortInheritedMigrations,
@@ -43,46 +48,46 @@ pub(crate) enum Decision {
     ExpirePause,
     /// Lift the pause now.
     EndPause,
-    /// Crash as the real server does.
+    /// Crash in the same way as the real server.
     Crash(Bug),
 }
 
-/// The state of replication, as far as the bus depends on it.
+/// The parts of the replication state that the bus depends on.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ReplicationStatus {
     /// Whether a master is configured. This can lag behind the role on the bus (§7.5).
     pub(crate) has_master: bool,
     pub(crate) is_connected: bool,
-    /// Whether the dataset came from this shard, however long ago.
+    /// True if this node has ever synced with its current shard.
     pub(crate) has_synced: bool,
     /// The Unix time of the last contact with the master (§8.2.2).
     pub(crate) last_contact: i64,
-    /// The offset of this node's own stream.
+    /// The offset of this node's own replication stream.
     pub(crate) offset: u64,
-    /// The offset processed of the master's stream.
+    /// The offset up to which the master's stream has been applied.
     pub(crate) processed_offset: u64,
-    /// The offset that a replica announces and is ranked by (§8.3).
+    /// The replication offset that a replica announces, which determines its election rank (§8.3).
     pub(crate) rank_offset: u64,
 }
 
-/// The remainder of a bus function that waits for a decision to be applied.
+/// The remainder of a bus function, postponed until a decision has been applied.
 pub(crate) type Continuation = Box<dyn FnOnce(&mut Bus, &mut BusCtx<'_>)>;
 
-/// Work that the bus returns to the node, to be done in order.
+/// A step that the bus returns for the node to execute. Steps are executed in order.
 pub(crate) enum BusStep {
     Apply(Decision),
     Resume(Continuation),
 }
 
-/// The context of one call into the bus. It allocates only when something is decided.
+/// The context for one call into the bus. It allocates only when a decision is made.
 pub(crate) struct BusCtx<'a> {
     base: Ctx<'a>,
     pub(super) config: &'a Config,
-    /// `server.mstime` (§0.3.2).
+    /// The cached clock, equivalent to `server.mstime` (§0.3.2).
     pub(super) cached_time: Millis,
     replication: ReplicationStatus,
     steps: Vec<BusStep>,
-    /// The number of effects at the first decision.
+    /// The length of the effect list when the first decision was made.
     effects_at_decision: usize,
 }
 
@@ -114,7 +119,8 @@ impl<'a> BusCtx<'a> {
         &self.replication
     }
 
-    /// Returns true if a line of this level passes `loglevel` and has a reader.
+    /// Returns true if `loglevel` allows messages at `level` and an observer has subscribed to
+    /// them.
     #[inline]
     pub(super) fn logs(&self, level: Level) -> bool {
         level >= self.config.loglevel && self.out.logs(level)
@@ -152,7 +158,8 @@ impl DerefMut for BusCtx<'_> {
 }
 
 impl Bus {
-    /// Runs `rest` after the node has applied all pending decisions. Usually there are none, and this is a plain call.
+    /// Runs `rest` after the node has applied all pending decisions. If no decision is pending,
+    /// which is the usual case, `rest` is called immediately.
     #[inline(always)]
     pub(super) fn then(
         &mut self,
@@ -166,7 +173,8 @@ impl Bus {
         }
     }
 
-    /// Like [`then`](Bus::then), with borrowed `input` that is copied only if `rest` has to wait.
+    /// Like [`then`](Bus::then), but also passes `input` to `rest`. The input is cloned only if the
+    /// call has to be postponed.
     #[inline(always)]
     pub(super) fn then_with<T: ToOwned<Owned: 'static> + ?Sized + 'static>(
         &mut self,
@@ -189,9 +197,9 @@ mod tests {
     use crate::lab::{Lab, endpoint};
 
     #[test]
-    fn work_after_a_decision_sees_its_result_and_keeps_its_order() {
+    fn continuations_run_in_order_after_decisions() {
         let mut lab = Lab::formed(3, 0, 3_000);
-        lab.forget_records();
+        lab.clear_records();
         lab.on_bus(0, |bus, ctx| {
             ctx.decide(Decision::Follow(endpoint(1)));
             bus.then(ctx, |bus, ctx| {

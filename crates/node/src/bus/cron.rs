@@ -1,4 +1,9 @@
-//! The cluster cron, ten times a second (§7).
+//! `clusterCron`, which runs every 100 ms (§7).
+//!
+//! Each run expires handshakes, reconnects missing links, sends pings, flags unresponsive peers as
+//! PFAIL and, on a replica, advances any failover. Redis scans every peer on every run. This module
+//! visits only the peers that may need attention, and a property test checks that the result is the
+//! same.
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::config::Config;
@@ -8,43 +13,45 @@ use crate::wire::packet::MessageType;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// Every so many crons a random node is pinged (§1.1).
+/// The number of cron runs between pings to a random peer (§1.1).
 const RANDOM_PING_CRONS: u64 = 10;
-/// Of so many draws the one that was silent for longest is pinged (§1.1).
-const RANDOM_PING_DRAWS: u32 = 5;
+/// The number of peers sampled for a random ping. The one with the oldest pong is chosen (§1.1).
+const RANDOM_PING_SAMPLES: u32 = 5;
 
 impl Bus {
-    /// One run of the cluster cron (§7).
+    /// Runs `clusterCron` once (§7).
     pub(crate) fn cluster_cron(&mut self, ctx: &mut BusCtx<'_>) {
         self.cron_iteration += 1;
         self.sync_announced_ip(ctx);
         self.sync_names(ctx.config);
         self.sync_nofailover(ctx.config);
-        self.pfail_nodes = self.table.census().pfail;
+        self.pfail_nodes = self.table.counts().pfail;
         self.expire_handshakes(ctx);
         self.connect_missing(ctx);
         if self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
             self.ping_at_random(ctx);
-            self.introduce_again(ctx);
+            self.resend_meets(ctx);
         }
-        let suspects = self.check_peers(ctx);
-        self.end_cluster_cron(ctx, suspects);
+        let new_pfail = self.check_peers(ctx);
+        self.end_cluster_cron(ctx, new_pfail);
     }
 
-    /// The part of the cluster cron that is about peers, when nothing else has to be done (§7.1-§7.4).
-    pub(crate) fn look_after_peers(&mut self, ctx: &mut BusCtx<'_>) {
+    /// A fast path for `cluster_cron` that only checks peers, used when no other work is due
+    /// (§7.1-§7.4).
+    pub(crate) fn peers_only_cron(&mut self, ctx: &mut BusCtx<'_>) {
         self.cron_iteration += 1;
         let topology = self.table.topology();
-        self.pfail_nodes = self.table.census().pfail;
+        self.pfail_nodes = self.table.counts().pfail;
         self.connect_missing(ctx);
-        let suspects = self.check_peers(ctx);
-        if suspects || self.table.topology() != topology {
-            self.end_cluster_cron(ctx, suspects);
+        let new_pfail = self.check_peers(ctx);
+        if new_pfail || self.table.topology() != topology {
+            self.end_cluster_cron(ctx, new_pfail);
         }
     }
 
-    /// The part of the cron after the peer checks (§7.5-§7.8).
-    fn end_cluster_cron(&mut self, ctx: &mut BusCtx<'_>, suspects: bool) {
+    /// Runs the replication, failover and state update steps that follow the peer checks
+    /// (§7.5-§7.8).
+    fn end_cluster_cron(&mut self, ctx: &mut BusCtx<'_>, new_pfail: bool) {
         self.follow_known_master(ctx);
         self.then(ctx, Bus::time_out_manual_failover);
         self.then(ctx, |bus, ctx| {
@@ -55,7 +62,7 @@ impl Bus {
             }
         });
         self.then(ctx, move |bus, ctx| {
-            if suspects || !bus.state_ok {
+            if new_pfail || !bus.state_ok {
                 bus.update_state(ctx);
             }
         });
@@ -68,17 +75,18 @@ impl Bus {
         }
     }
 
-    /// Pings the node that was silent for longest among a few drawn ones (§7.3).
+    /// Samples a few peers and pings the one with the oldest pong (§7.3).
     fn ping_at_random(&mut self, ctx: &mut BusCtx<'_>) {
-        let Some(ix) = self.draw_silent() else { return };
+        let Some(ix) = self.pick_ping_target() else { return };
         let Some(link) = self.table.link(ix) else { return };
         let node = self.id_of(ctx.ids, ix);
         self.log(ctx, BusLine::Pinging { node });
         self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
     }
 
-    /// Looks at every peer that may need a ping, a new link, or PFAIL, in table order (§7.4): peers that were silent
-    /// for half a timeout, have a ping pending or are anything else than well. Returns whether PFAIL was set.
+    /// Checks each peer that may need a ping, a new link or the PFAIL flag, in table order (§7.4).
+    /// Skips healthy peers that have a recent pong and no pending ping. Returns true if any peer
+    /// was newly flagged as PFAIL.
     fn check_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         #[cfg(test)]
         if self.naive {
@@ -87,7 +95,7 @@ impl Bus {
         let now = ctx.now.millis();
         let mut silent = std::mem::take(&mut ctx.out.silent);
         self.table.silent_since(now - Bus::ping_interval(ctx.config), &mut silent);
-        if let Some(successor) = self.successor() {
+        if let Some(successor) = self.manual_failover_replica() {
             let rank = self.table.rank(successor);
             let at = silent.partition_point(|&ix| self.table.rank(ix) < rank);
             let known = self.table.order().get(rank) == Some(&successor);
@@ -95,21 +103,21 @@ impl Bus {
                 silent.insert(at, successor);
             }
         }
-        let mut suspects = false;
+        let mut new_pfail = false;
         for &ix in &silent {
-            suspects |= self.check_peer(ctx, ix, now);
+            new_pfail |= self.check_peer(ctx, ix, now);
         }
         ctx.out.silent = silent;
-        self.table.look_ahead(now - Bus::ping_interval(ctx.config));
-        suspects
+        self.table.refresh_earliest_pong(now - Bus::ping_interval(ctx.config));
+        new_pfail
     }
 
-    /// The silence after which a peer may need a ping (§7.4.3).
+    /// Returns how long to wait after a peer's last pong before pinging it again (§7.4.3).
     pub(crate) fn ping_interval(config: &Config) -> Millis {
         config.node_timeout.half() + Millis(1)
     }
 
-    /// Counts a cron run in which nothing was due.
+    /// Increments the iteration counter for a cron run that had no work to do.
     #[inline]
     pub(crate) fn skip_cron(&mut self) {
         self.cron_iteration += 1;
@@ -122,10 +130,11 @@ impl Bus {
 
     /// Returns true if this replica has no reason to start an election or to migrate.
     pub(crate) fn is_idle_replica(&mut self, config: &Config) -> bool {
-        self.master_to_replace(config).is_none() && !self.is_needed_elsewhere(config)
+        self.master_to_replace(config).is_none() && !self.is_migration_candidate(config)
     }
 
-    /// Looks at one peer (§7.4.2-§7.4.6). Returns whether PFAIL was set.
+    /// Checks one peer and, if necessary, pings it, closes its link or flags it as PFAIL
+    /// (§7.4.2-§7.4.6). Returns true if PFAIL was set.
     fn check_peer(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, now: Millis) -> bool {
         let timeout = ctx.config.node_timeout;
         let table = &self.table;
@@ -134,7 +143,7 @@ impl Bus {
             return false;
         }
         let ping_sent = table.ping_sent(ix);
-        let is_successor = self.successor() == Some(ix);
+        let is_successor = self.manual_failover_replica() == Some(ix);
         if ping_sent.is_never() {
             if is_successor || now - table.pong_received(ix) > timeout.half() {
                 self.ping(ctx, ix);
@@ -154,15 +163,15 @@ impl Bus {
         silence > timeout && !flags.is_failing() && self.set_pfail(ctx, ix, silence)
     }
 
-    /// Pings a peer if I have a link to it. Says whether I have.
+    /// Pings a peer. Returns false if there is no link to it.
     fn ping(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) -> bool {
         let Some(link) = self.table.link(ix) else { return false };
         self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
         true
     }
 
-    /// A replica that does not replicate yet begins as soon as it knows its master's address: this is
-    /// how replication starts after a restart (§7.5).
+    /// Starts replication if this node is a replica with no master configured and the master's
+    /// address is known. This is how replication resumes after a restart (§7.5).
     fn follow_known_master(&mut self, ctx: &mut BusCtx<'_>) {
         if self.is_master() || ctx.replication().has_master {
             return;
@@ -174,11 +183,12 @@ impl Bus {
         }
     }
 
-    /// Draws a few nodes; of those that could be pinged, the one whose last pong is oldest (§7.3).
-    fn draw_silent(&mut self) -> Option<PeerIx> {
-        let mut lottery = self.table.lottery(&mut self.gossip_draws);
+    /// Samples a few nodes and returns the one with the oldest pong. Skips nodes that have no link
+    /// or already have a ping pending (§7.3).
+    fn pick_ping_target(&mut self) -> Option<PeerIx> {
+        let mut lottery = self.table.sampler(&mut self.gossip_draws);
         let mut silent: Option<(Millis, PeerIx)> = None;
-        for _ in 0..RANDOM_PING_DRAWS {
+        for _ in 0..RANDOM_PING_SAMPLES {
             let ix = lottery.draw();
             let idle = self.table.link(ix).is_some() && self.table.ping_sent(ix).is_never();
             if !idle || self.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE) {
@@ -201,14 +211,14 @@ mod tests {
     use sim_store::rules::Version;
 
     #[test]
-    fn a_ping_without_an_answer_may_end_a_connection_to_a_node_that_talks() {
+    fn unanswered_ping_closes_link_to_active_peer() {
         let version = Version::default();
         for (version, is_open) in
             [(version, true), (version.with(Rule::LostPingsAreGivenUp), false)]
         {
             let mut lab = Lab::formed(2, 0, 1_000);
             lab.run(4_000);
-            lab.follow_version(version);
+            lab.set_version(version);
             let (peer, now) = (lab.peer(0, 1), lab.now.millis());
             let table = &mut lab.node(0).bus.table;
             table.set_ping_sent(peer, now - Millis(1_500));
@@ -218,7 +228,7 @@ mod tests {
         }
     }
 
-    /// §7.4 to the letter: every peer, every time.
+    /// A literal implementation of §7.4 that scans every peer on every run.
     pub(super) fn check_peers_naively(bus: &mut Bus, ctx: &mut BusCtx<'_>) -> bool {
         let mut suspects = false;
         for ix in bus.table.order().to_vec() {
@@ -245,7 +255,7 @@ mod tests {
                 bus.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
                 continue;
             }
-            if bus.manual_failover.runs()
+            if bus.manual_failover.in_progress()
                 && bus.is_master()
                 && bus.manual_failover.replica == Some(ix)
                 && let Some(link) = bus.table.link(ix)
@@ -265,13 +275,13 @@ mod tests {
         suspects
     }
 
-    /// A run of a small cluster through faults; everything that left a process, and when.
-    fn story(naive: bool, timeout: i64, faults: &[(usize, u8, u64)]) -> Vec<String> {
+    /// Runs a small cluster through `faults` and returns a trace of all packets and log lines.
+    fn trace(naive: bool, timeout: i64, faults: &[(usize, u8, u64)]) -> Vec<String> {
         let mut lab = Lab::formed(4, 1, timeout);
         for node in 0..5 {
             lab.node(node).bus.naive = naive;
         }
-        let mut told = Vec::new();
+        let mut events = Vec::new();
         for &(node, fault, then) in faults {
             match fault {
                 0 => lab.kill(node),
@@ -303,23 +313,23 @@ mod tests {
                 let gossip: Vec<_> = s.packet.gossip.iter().map(|g| (g.node, g.flags)).collect();
                 format!("{} -> {}: {:?} {gossip:?}", s.from, s.to, s.packet.kind)
             });
-            told.extend(sent);
-            told.extend(lab.lines.iter().map(|line| format!("{line:?}")));
-            lab.forget_records();
+            events.extend(sent);
+            events.extend(lab.lines.iter().map(|line| format!("{line:?}")));
+            lab.clear_records();
         }
-        told
+        events
     }
 
     proptest! {
         #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
         #[test]
-        fn looking_only_at_who_is_due_changes_nothing_7_4(
+        fn lazy_peer_scan_matches_full_scan_7_4(
             timeout in prop::sample::select(vec![300_i64, 1_000, 2_001, 5_000]),
             faults in prop::collection::vec((0..5_usize, 0..8_u8, 100..6_000_u64), 1..6),
         ) {
-            let lazy = story(false, timeout, &faults);
+            let lazy = trace(false, timeout, &faults);
             prop_assert!(!lazy.is_empty());
-            prop_assert_eq!(lazy, story(true, timeout, &faults));
+            prop_assert_eq!(lazy, trace(true, timeout, &faults));
         }
     }
 
@@ -332,11 +342,17 @@ mod tests {
         let link = lab.node(0).bus.table.link(peer);
         let waited = lab.run_until(5_000, |lab| lab.node(0).bus.table.link(peer).is_none());
         let age = lab.now.millis() - lab.node(0).bus.table.ping_sent(peer);
-        assert!((501..=601).contains(&age.0), "{age} ms after the ping, {waited} after the cut");
+        assert!(
+            (501..=601).contains(&age.0),
+            "closed {age} ms after the ping, {waited} ms after the partition"
+        );
         lab.run(100);
         assert!(lab.node(0).bus.table.link(peer).is_some_and(|new| Some(new) != link));
         let waited = lab.run_until(5_000, |lab| lab.node(0).bus.table.link(peer).is_none());
-        assert!((1_000..1_102).contains(&waited), "once per timeout at most, {waited}");
+        assert!(
+            (1_000..1_102).contains(&waited),
+            "the link should be recycled at most once per timeout, but took {waited} ms"
+        );
     }
 
     #[test]
@@ -357,21 +373,21 @@ mod tests {
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, endpoint(1)));
         lab.act(1, |node, ctx| node.bus.start_handshake(ctx, endpoint(2)));
         let met = lab.run_until(5_000, |lab| lab.find(0, 2).is_some());
-        lab.forget_records();
+        lab.clear_records();
         lab.run(101);
         assert_eq!(lab.count(0, 2, MessageType::Ping), 2, "met after {met} ms");
     }
 
     #[test]
-    fn the_successor_is_pinged_at_every_cron_7_4_4() {
+    fn manual_failover_replica_is_pinged_every_cron_7_4_4() {
         let mut lab = Lab::formed(3, 1, 4_000);
         lab.run(6_000);
         lab.cut.insert((0, 3));
         lab.ask(3, "CLUSTER FAILOVER");
-        assert!(lab.node(0).bus.manual_failover.runs());
+        assert!(lab.node(0).bus.manual_failover.in_progress());
         let successor = lab.peer(0, 3);
         for pinged_just_now in [false, true, false] {
-            lab.forget_records();
+            lab.clear_records();
             lab.now = lab.now + sim_store::time::Span::millis(100);
             let now = lab.now.millis();
             lab.act(0, |node, ctx| {
@@ -386,16 +402,16 @@ mod tests {
     }
 
     #[test]
-    fn the_state_is_looked_at_after_a_new_pfail_and_while_it_is_fail_7_8() {
+    fn state_updates_on_new_pfail_and_while_down_7_8() {
         let mut lab = Lab::formed(3, 0, 1_000);
         lab.run(4_000);
         lab.isolate(0);
-        // A node that no other one hears has lost the majority as soon as it suspects the others.
+        // An isolated node finds itself in a minority as soon as it flags the others as PFAIL.
         lab.run_until(3_000, |lab| !lab.node(0).bus.state_ok);
         let (one, other) = (lab.peer(0, 1), lab.peer(0, 2));
         let table = &lab.node(0).bus.table;
         assert!([one, other].iter().all(|&ix| table.flags(ix).any(Flags::PFAIL)));
-        // Nothing new happens but that time goes by: only the cron can find the state ok again.
+        // No packets arrive from here on, so only the cron can restore the `ok` state.
         lab.act(0, |node, _| {
             node.bus.table.clear_flags(one, Flags::PFAIL);
             node.bus.table.clear_flags(other, Flags::PFAIL);
@@ -409,10 +425,10 @@ mod tests {
     }
 
     #[test]
-    fn somebody_is_pinged_every_tenth_cron_7_3() {
+    fn random_ping_every_tenth_cron_7_3() {
         let mut lab = Lab::formed(6, 0, 1_000_000);
         lab.run(901);
-        lab.forget_records();
+        lab.clear_records();
         lab.run(10_000);
         let pings = lab.sent.iter().filter(|s| s.from == 0 && s.packet.kind == MessageType::Ping);
         assert_eq!(pings.count(), 10);
@@ -421,24 +437,27 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_silent_of_five_draws_is_pinged_7_3() {
+    fn random_ping_prefers_oldest_pong_7_3() {
         let mut lab = Lab::formed(3, 0, 1_000_000);
         lab.run(300);
         let (old, young) = (lab.peer(0, 1), lab.peer(0, 2));
         let bus = &mut lab.node(0).bus;
         bus.table.set_pong_received(old, Millis(1_000));
         bus.table.set_pong_received(young, Millis(2_000));
-        let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.draw_silent()).collect();
-        let count = |who| picks.iter().filter(|&&pick| pick == who).count();
-        assert!(count(Some(old)) > 3 * count(Some(young)), "it is usually among the five");
+        let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.pick_ping_target()).collect();
+        let count = |peer| picks.iter().filter(|&&pick| pick == peer).count();
+        assert!(
+            count(Some(old)) > 3 * count(Some(young)),
+            "the oldest peer should usually be among the five samples"
+        );
         bus.table.set_ping_sent(old, Millis(5));
-        let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.draw_silent()).collect();
-        assert!(!picks.contains(&Some(old)), "who is being pinged is left out");
-        assert!(picks.contains(&None), "five draws may all be useless (15.35)");
+        let picks: Vec<Option<PeerIx>> = (0..500).map(|_| bus.pick_ping_target()).collect();
+        assert!(!picks.contains(&Some(old)), "a peer with a pending ping should be skipped");
+        assert!(picks.contains(&None), "all five samples can be unusable (15.35)");
     }
 
     #[test]
-    fn who_is_suspected_is_counted_by_the_next_cron_7_2() {
+    fn pfail_count_updates_at_next_cron_7_2() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(3_000);
         let peer = lab.peer(0, 1);
@@ -450,33 +469,36 @@ mod tests {
     }
 
     #[test]
-    fn the_flag_against_failovers_follows_the_configuration_7_1() {
+    fn nofailover_flag_follows_config_7_1() {
         let mut lab = Lab::formed(1, 1, 15_000);
         lab.run(300);
-        lab.forget_records();
+        lab.clear_records();
         lab.node(1).config.replica_no_failover = true;
         lab.run(100);
         assert!(lab.line(1, 1).contains(" myself,slave,nofailover "));
         assert!(lab.saves.contains(&(1, false)));
         let ping = lab.message(1, MessageType::Ping);
-        lab.hear(0, 1, &ping);
-        assert!(lab.line(0, 1).contains(" slave,nofailover "), "and others copy it (§5.6.1)");
+        lab.deliver(0, 1, &ping);
+        assert!(
+            lab.line(0, 1).contains(" slave,nofailover "),
+            "peers should copy the flag (§5.6.1)"
+        );
         lab.node(1).config.replica_no_failover = false;
         lab.run(100);
         let ping = lab.message(1, MessageType::Ping);
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         assert!(lab.line(0, 1).contains(" slave "));
     }
 
     #[test]
-    fn a_changed_announced_address_is_taken_over_7_1() {
+    fn announced_ip_change_is_applied_7_1() {
         let mut lab = Lab::formed(2, 0, 15_000);
         lab.run(300);
         lab.node(0).config.announce_ip = Some(ip(30));
         lab.run(100);
         assert!(lab.line(0, 0).contains(" 10.0.0.31:7000@17000 "));
         let ping = lab.message(0, MessageType::Ping);
-        lab.hear(1, 0, &ping);
+        lab.deliver(1, 0, &ping);
         let text = format!("Address updated for node {}, now 10.0.0.31:7000", id(0));
         assert!(lab.logged(1, &text));
     }

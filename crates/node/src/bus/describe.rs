@@ -1,4 +1,4 @@
-//! The bus in words: CLUSTER NODES and CLUSTER INFO (§10.1, §10.2).
+//! Formats the replies to `CLUSTER NODES` and `CLUSTER INFO` (§10.1, §10.2).
 
 use std::fmt::{self, Write};
 
@@ -15,7 +15,7 @@ const SHOWS_FAILED_NODES: Since = Since::valkey(9, 0);
 const SHOWS_BUFFER_LIMIT: Since = Since::redis(7, 0);
 const SHOWS_SLOT_MIGRATIONS: Since = Since::redis(8, 4);
 
-/// How many slots are in which condition (§10.1).
+/// Slot counts grouped by the failure state of the owner (§10.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct SlotCounts {
     ok: u32,
@@ -24,30 +24,29 @@ struct SlotCounts {
 }
 
 impl Bus {
-    /// A node's id.
     #[must_use]
     pub fn id_of(&self, ids: &Ids, ix: PeerIx) -> NodeId {
         ids.id(self.table.node(ix))
     }
 
-    /// One node's line of CLUSTER NODES, without the newline (§10.2).
+    /// Returns one node's `CLUSTER NODES` line, without the newline (§10.2).
     #[must_use]
     pub fn node_line(&self, ids: &Ids, ix: PeerIx) -> String {
         written(|out| self.listing(ids).write_line_of(out, ix))
     }
 
-    /// The lines of CLUSTER NODES, each with its newline (§10.2).
+    /// Returns the full `CLUSTER NODES` output (§10.2).
     #[must_use]
     pub fn nodes_text(&self, ids: &Ids) -> String {
         written(|out| self.listing(ids).write_to(out, false))
     }
 
-    /// A replica shows its master's epoch (§10.2).
+    /// Returns the config epoch to display. For a replica, this is its master's epoch (§10.2).
     fn shown_epoch(&self, ix: PeerIx) -> Epoch {
-        self.table.peer(self.slot_speaker(ix).unwrap_or(ix)).config_epoch
+        self.table.peer(self.master_of(ix).unwrap_or(ix)).config_epoch
     }
 
-    /// The text of CLUSTER INFO (§10.1).
+    /// Returns the `CLUSTER INFO` output (§10.1).
     #[must_use]
     pub fn info_text(&self) -> String {
         written(|out| self.write_info(out))
@@ -78,7 +77,7 @@ impl Bus {
             out.write_str("total_cluster_links_buffer_limit_exceeded:0\r\n")?;
         }
         if SHOWS_SLOT_MIGRATIONS.is_in(release) {
-            // Slots are not moved atomically here.
+            // These counters are not modelled and are always zero.
             for counter in [
                 "active_tasks",
                 "active_trim_running",
@@ -94,15 +93,15 @@ impl Bus {
         Ok(())
     }
 
-    /// How many nodes are suspected and have failed, and how many of them are masters with slots.
+    /// Writes the PFAIL and FAIL counts, first for all nodes and then for masters that own slots.
     fn write_failed_nodes(&self, out: &mut String) -> fmt::Result {
         for (kind, votes) in [("nodes", false), ("voting_nodes", true)] {
-            let count = |flag, but| {
-                let is_meant = |&&ix: &&PeerIx| {
+            let count = |flag, excluded| {
+                let is_counted = |&&ix: &&PeerIx| {
                     let flags = self.table.flags(ix);
-                    flags.any(flag) && !flags.any(but) && (!votes || self.owns_slots(ix))
+                    flags.any(flag) && !flags.any(excluded) && (!votes || self.owns_slots(ix))
                 };
-                self.table.order().iter().filter(is_meant).count()
+                self.table.order().iter().filter(is_counted).count()
             };
             let suspected = count(Flags::PFAIL, Flags::FAIL);
             write!(out, "cluster_{kind}_pfail:{suspected}\r\n")?;
@@ -128,15 +127,19 @@ impl Bus {
     }
 }
 
-/// The counters of one direction: types that were never used are left out, the total never is
+/// Writes the message counters for one direction. Zero counters are omitted, except for the total
 /// (§10.1).
-fn write_counters(out: &mut String, way: &str, counters: &[u64; COUNTERS.len()]) -> fmt::Result {
+fn write_counters(
+    out: &mut String,
+    direction: &str,
+    counters: &[u64; COUNTERS.len()],
+) -> fmt::Result {
     for (name, &count) in COUNTERS.iter().zip(counters) {
         if count > 0 {
-            write!(out, "cluster_stats_messages_{name}_{way}:{count}\r\n")?;
+            write!(out, "cluster_stats_messages_{name}_{direction}:{count}\r\n")?;
         }
     }
-    write!(out, "cluster_stats_messages_{way}:{}\r\n", counters.iter().sum::<u64>())
+    write!(out, "cluster_stats_messages_{direction}:{}\r\n", counters.iter().sum::<u64>())
 }
 
 #[cfg(test)]
@@ -146,7 +149,7 @@ mod tests {
     use sim_store::time::Millis;
 
     #[test]
-    fn a_line_says_everything_10_2() {
+    fn node_line_has_all_fields_10_2() {
         let mut lab = Lab::formed(3, 1, 15_000);
         let peer = lab.peer(0, 1);
         lab.node(0).bus.table.set_ping_sent(peer, Millis(1_622_092_214_001));
@@ -156,9 +159,9 @@ mod tests {
             id(1)
         );
         assert_eq!(lab.line(0, 1), expected);
-        let mine = lab.line(0, 0);
-        assert!(mine.contains(" myself,master - 0 "), "{mine}");
-        assert!(mine.ends_with(" 1 connected 0-5460"), "{mine}");
+        let own_line = lab.line(0, 0);
+        assert!(own_line.contains(" myself,master - 0 "), "{own_line}");
+        assert!(own_line.ends_with(" 1 connected 0-5460"), "{own_line}");
     }
 
     #[test]
@@ -173,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_are_told_in_runs_and_open_ones_last_10_2() {
+    fn slots_are_listed_as_ranges_then_open_slots_10_2() {
         let mut lab = Lab::alone(2);
         let me = lab.peer(0, 0);
         let other = lab.peer(1, 1);
@@ -187,11 +190,11 @@ mod tests {
         let line = lab.line(0, 0);
         let open = format!(" 1-3 7 9-10 [5-<-{0}] [7->-{0}]", id(0));
         assert!(line.ends_with(&open), "{line}");
-        assert_eq!(other, me, "each is the first in its own table");
+        assert_eq!(other, me, "each node should be first in its own table");
     }
 
     #[test]
-    fn strangers_are_listed_but_not_saved_10_2() {
+    fn handshake_nodes_are_listed_but_not_saved_10_2() {
         let mut lab = Lab::alone(1);
         lab.act(0, |node, ctx| node.bus.start_handshake(ctx, crate::lab::endpoint(1)));
         let node = lab.nodes[0].as_ref().unwrap();
@@ -201,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn info_counts_slots_by_their_owners_condition_10_1() {
+    fn info_counts_slots_by_owner_state_10_1() {
         let mut lab = Lab::formed(3, 1, 15_000);
         lab.run(3_000);
         let (failing, suspected) = (lab.peer(0, 1), lab.peer(0, 2));
@@ -231,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replicas_own_epoch_is_its_masters_10_1() {
+    fn replica_info_shows_master_epoch_10_1() {
         let mut lab = Lab::formed(3, 1, 15_000);
         let master = lab.peer(3, 0);
         lab.node(3).bus.table.peer_mut(master).config_epoch = Epoch(12);

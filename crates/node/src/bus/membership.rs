@@ -1,4 +1,4 @@
-//! Nodes that go and are kept out (§2.5, §2.9).
+//! Node removal and the blacklist, which prevents forgotten nodes from being re-added (§2.5, §2.9).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::notice::{FailEvidence, Suspicion};
@@ -10,15 +10,15 @@ use sim_store::id::NodeIx;
 use sim_store::rules::{Defect, Rule};
 
 impl Bus {
-    /// Forgets everything about a node (§2.5).
+    /// Removes a node and every reference to it (`clusterDelNode`, §2.5).
     pub fn remove_node(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         self.slots.migrating.retain(|_, to| *to != ix);
         self.slots.importing.retain(|_, from| *from != ix);
         self.imported.retain(|_, (from, _)| *from != ix);
-        self.taken_from = self.taken_from.filter(|from| *from != ix);
+        self.takeover_target = self.takeover_target.filter(|from| *from != ix);
         self.del_node_slots(ix);
-        for place in 0..self.table.len() {
-            let other = self.table.at(place);
+        for index in 0..self.table.len() {
+            let other = self.table.at(index);
             self.remove_report(ctx, other, ix);
         }
         for replica in self.table.take_replicas(ix) {
@@ -28,11 +28,11 @@ impl Bus {
             self.remove_replica(master, ix);
         }
         self.set_shard(ix, None);
-        self.met.retain(|met| *met != ix);
+        self.meet_targets.retain(|met| *met != ix);
         self.introductions.forget(ix);
         self.forget_sibling(ix);
         self.close_link(ctx, ix);
-        // Its place may soon be that of another node.
+        // The index may be reused for another node.
         if self.manual_failover.replica == Some(ix) {
             self.manual_failover.replica = None;
         }
@@ -40,7 +40,7 @@ impl Bus {
         self.table.remove(ix);
     }
 
-    /// Reports my name, the nodes that I know, and whether the cluster is ok for me.
+    /// Emits notices for this node's ID, every known peer and the cluster state.
     pub(crate) fn announce_all(&self, ctx: &mut Ctx<'_>) {
         if ctx.out.notices {
             ctx.out.notice(Notice::Myself(self.table.node(self.myself)));
@@ -53,7 +53,7 @@ impl Bus {
         }
     }
 
-    /// Reports a node that has just come into my table, and what I think of it.
+    /// Emits notices for a newly added node and its failure flags.
     pub(super) fn announce(&self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         let (node, flags) = (self.table.node(ix), self.table.flags(ix));
         ctx.out.notice(match flags.any(Flags::HANDSHAKE) {
@@ -68,13 +68,14 @@ impl Bus {
         }
     }
 
-    /// Keeps an id out until then, in Unix seconds (§2.9).
+    /// Blacklists an ID until the Unix time `until`, in seconds (§2.9).
     fn blacklist_add(&mut self, node: NodeIx, until: i64, cached_now: i64) {
         self.blacklist_clean(cached_now);
         self.blacklist.insert(node, until);
     }
 
-    /// Whether an id is kept out (§2.9). `cached_now` are the cached Unix seconds (§0.3.2).
+    /// Returns true if an ID is blacklisted (§2.9). `cached_now` is the cached Unix time in seconds
+    /// (§0.3.2).
     pub(super) fn blacklisted(&mut self, node: NodeIx, cached_now: i64) -> bool {
         if self.blacklist.is_empty() {
             return false;
@@ -87,22 +88,23 @@ impl Bus {
         self.blacklist.retain(|_, expiry| *expiry >= cached_now);
     }
 
-    /// Forgets what the sender has forgotten, but for myself and my master.
-    pub(super) fn forget_as_told(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
-        for &(node, rest) in &packet.gossip.extensions.forgotten {
+    /// Forgets the nodes listed in a packet's forgotten-node extensions, except for this node and
+    /// its master.
+    pub(super) fn apply_forgotten_nodes(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
+        for &(node, ttl) in &packet.gossip.extensions.forgotten {
             let Some(ix) = self.table.find(node) else { continue };
             let stays = self.rules.version.has(Rule::OwnersAreNotForgotten)
                 && (self.owns_slots(ix) || self.may_win(ctx, ix));
             if ix == self.myself || self.my_master() == Some(ix) || stays {
                 continue;
             }
-            self.blacklist_add(node, ctx.now.secs() + rest, ctx.cached_time.secs());
+            self.blacklist_add(node, ctx.now.secs() + ttl, ctx.cached_time.secs());
             self.remove_node(ctx, ix);
             self.todo.add(Todo::UPDATE | Todo::SAVE);
         }
     }
 
-    /// Whether I have just voted for a replica, or for another one of its master.
+    /// Returns true if this node recently voted for `ix` or one of its sibling replicas.
     fn may_win(&self, ctx: &BusCtx<'_>, ix: PeerIx) -> bool {
         let table = &self.table;
         table.peer(ix).replica_of().is_some_and(|master| {
@@ -110,7 +112,8 @@ impl Bus {
         })
     }
 
-    /// CLUSTER FORGET, after its checks: removes a node and keeps it out for a while (§9.17).
+    /// Applies an already validated `CLUSTER FORGET`: removes the node and blacklists its ID
+    /// (§9.17).
     pub(crate) fn forget(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, client: &str) {
         self.log(ctx, BusLine::Forgets { node: self.id_of(ctx.ids, ix), client });
         if !self.rules.defects.has(Defect::ForgottenNodesReturn) {
@@ -121,7 +124,7 @@ impl Bus {
         self.remove_node(ctx, ix);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
         if self.rules.version.has(Rule::RestartedNodesAddNone) {
-            // After a failure of the power the node would stand in nodes.conf still.
+            // Without an fsync, the node could reappear in `nodes.conf` after a power failure.
             self.todo.add(Todo::FSYNC);
         }
     }
@@ -139,13 +142,13 @@ mod tests {
     fn nothing_points_to_a_deleted_node_2_5() {
         let mut lab = Lab::formed(3, 3, 3_000);
         lab.run(500);
-        let (gone, replica, other) = (lab.peer(0, 1), lab.peer(0, 4), lab.peer(0, 2));
-        let link = lab.node(0).bus.table.link(gone).unwrap();
+        let (forgotten, replica, other) = (lab.peer(0, 1), lab.peer(0, 4), lab.peer(0, 2));
+        let link = lab.node(0).bus.table.link(forgotten).unwrap();
         lab.act(0, |node, ctx| {
-            node.bus.slots.migrating.insert(slot(3), gone);
-            node.bus.slots.importing.insert(slot(4), gone);
-            node.with_bus(ctx, |bus, ctx| bus.update_failure_report(ctx, gone, other, true));
-            node.bus.remove_node(ctx, gone);
+            node.bus.slots.migrating.insert(slot(3), forgotten);
+            node.bus.slots.importing.insert(slot(4), forgotten);
+            node.with_bus(ctx, |bus, ctx| bus.update_failure_report(ctx, forgotten, other, true));
+            node.bus.remove_node(ctx, forgotten);
             let closes =
                 |effect: &Effect| matches!(effect, Effect::Close(closed) if *closed == link);
             assert!(ctx.out.effects.iter().any(closes));
@@ -157,7 +160,7 @@ mod tests {
         assert_eq!(bus.slots.owner(slot(8_000)), None);
         assert!(bus.table.fail_reports(other).is_empty());
         assert_eq!(bus.table.peer(replica).replica_of(), None);
-        assert!(bus.table.flags(replica).is_replica(), "a replica without a master");
+        assert!(bus.table.flags(replica).is_replica(), "the node should remain a replica");
     }
 
     #[test]
@@ -170,34 +173,34 @@ mod tests {
     }
 
     #[test]
-    fn a_deleted_node_no_longer_wants_my_place_2_5() {
+    fn deleting_replica_clears_manual_failover_2_5() {
         let mut lab = Lab::formed(2, 1, 3_000);
         lab.run(4_000);
         lab.cut.insert((0, 2));
         lab.ask(2, "CLUSTER FAILOVER");
         let replica = lab.peer(0, 2);
-        assert_eq!(lab.node(0).bus.successor(), Some(replica));
+        assert_eq!(lab.node(0).bus.manual_failover_replica(), Some(replica));
         lab.act(0, |node, ctx| node.bus.remove_node(ctx, replica));
-        assert_eq!(lab.node(0).bus.successor(), None);
+        assert_eq!(lab.node(0).bus.manual_failover_replica(), None);
     }
 
     #[test]
     fn a_forgotten_node_stays_away_for_a_minute_2_9() {
         let mut lab = Lab::formed(4, 0, 3_000);
         lab.run(1_000);
-        let gone = lab.peer(0, 1);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
+        let forgotten = lab.peer(0, 1);
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
         let back = lab.run_until(70_000, |lab| lab.find(0, 1).is_some());
         assert!((60_000..64_000).contains(&back), "{back} ms");
     }
 
     #[test]
-    fn a_forgotten_node_that_is_not_kept_out_is_back_soon_2_9() {
+    fn defect_lets_forgotten_node_return_2_9() {
         let mut lab = Lab::formed(4, 0, 3_000);
         lab.run(1_000);
-        lab.mislead([Defect::ForgottenNodesReturn]);
-        let gone = lab.peer(0, 1);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
+        lab.inject_defects([Defect::ForgottenNodesReturn]);
+        let forgotten = lab.peer(0, 1);
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
         assert_eq!(lab.find(0, 1), None);
         lab.run_until(4_000, |lab| lab.find(0, 1).is_some());
     }
@@ -206,9 +209,9 @@ mod tests {
     fn forgetting_is_saved_9_17() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
-        lab.forget_records();
-        let gone = lab.peer(0, 1);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
+        lab.clear_records();
+        let forgotten = lab.peer(0, 1);
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
         assert_eq!(lab.saves, [(0, false)]);
         assert_eq!(lab.saved[0].as_ref().unwrap().lines().count(), 3);
     }
@@ -217,10 +220,10 @@ mod tests {
     fn forgetting_is_synced_if_restarted_nodes_add_none() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
-        lab.forget_records();
-        let (gone, version) = (lab.peer(0, 1), Version::default());
+        lab.clear_records();
+        let (forgotten, version) = (lab.peer(0, 1), Version::default());
         lab.node(0).bus.rules.version = version.with(Rule::RestartedNodesAddNone);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, gone, ""));
+        lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
         assert_eq!(lab.saves, [(0, true)]);
     }
 }

@@ -1,4 +1,4 @@
-//! Replica migration: a replica that can be spared goes to a master that has none left (§8.7).
+//! Replica migration: a spare replica moves to a master that has no working replicas left (§8.7).
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision};
 use crate::config::Config;
@@ -8,22 +8,22 @@ use crate::wire::flags::Flags;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// What a replica sees of the replicas of all masters (§7.4.1).
+/// A summary of the replica counts of all masters (§7.4.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Spares {
-    /// Masters with slots that have lost all their replicas.
+struct ReplicaCounts {
+    /// The number of masters with slots that have lost all their replicas.
     orphaned: u32,
-    /// The greatest number of working replicas that a master has.
-    most: usize,
-    /// How many my own master has.
-    mine: usize,
+    /// The highest number of working replicas of any master (`max_slaves`).
+    max_replicas: usize,
+    /// The number of working replicas of this node's master (`this_slaves`).
+    own_master_replicas: usize,
 }
 
-/// What was last seen of them, and which topology and which master of mine that was.
+/// Cached replica counts, keyed by the table's topology counter and this node's master.
 #[derive(Debug, Clone, Default)]
-pub struct Survey {
-    of: Option<(u64, Option<PeerIx>)>,
-    spares: Spares,
+pub struct ReplicaCountCache {
+    key: Option<(u64, Option<PeerIx>)>,
+    counts: ReplicaCounts,
 }
 
 impl Bus {
@@ -32,18 +32,18 @@ impl Bus {
         replicas.iter().filter(|&&ix| !self.table.flags(ix).any(without)).count()
     }
 
-    /// What I see of the replicas of all masters; looked at again only after something has changed.
-    fn spares(&mut self) -> Spares {
+    /// Returns the replica counts, recomputing them only after a topology change.
+    fn replica_counts(&mut self) -> ReplicaCounts {
         let of = Some((self.table.topology(), self.my_master()));
-        if self.survey.of != of {
-            self.survey = Survey { of, spares: self.count_spares() };
+        if self.survey.key != of {
+            self.survey = ReplicaCountCache { key: of, counts: self.count_replicas() };
         }
-        debug_assert_eq!(self.survey.spares, self.count_spares());
-        self.survey.spares
+        debug_assert_eq!(self.survey.counts, self.count_replicas());
+        self.survey.counts
     }
 
-    fn count_spares(&self) -> Spares {
-        let mut spares = Spares::default();
+    fn count_replicas(&self) -> ReplicaCounts {
+        let mut spares = ReplicaCounts::default();
         let ignored = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE;
         for &ix in self.table.order() {
             let flags = self.table.flags(ix);
@@ -55,36 +55,39 @@ impl Bus {
             if working == 0 && serves && flags.any(Flags::MIGRATE_TO) {
                 spares.orphaned += 1;
             }
-            spares.most = spares.most.max(working);
+            spares.max_replicas = spares.max_replicas.max(working);
             if self.my_master() == Some(ix) {
-                spares.mine = working;
+                spares.own_master_replicas = working;
             }
         }
         spares
     }
 
-    /// Looks whether some master needs me more than mine does (§7.7).
+    /// Attempts a replica migration if this replica is a candidate (§7.7).
     pub(super) fn consider_migration(&mut self, ctx: &mut BusCtx<'_>) {
-        if self.is_needed_elsewhere(ctx.config) {
-            let most = self.spares().most;
+        if self.is_migration_candidate(ctx.config) {
+            let most = self.replica_counts().max_replicas;
             self.migration_step(ctx, most);
         }
     }
 
-    /// Whether a master has no replicas and mine has most.
-    pub(super) fn is_needed_elsewhere(&mut self, config: &Config) -> bool {
-        // A master with fewer than two working replicas cannot be among those that have most of at least two; most
-        // clusters need no look at all masters.
+    /// Returns true if some master is orphaned and this node's master has the most replicas.
+    pub(super) fn is_migration_candidate(&mut self, config: &Config) -> bool {
+        // A replica can migrate only if its master has at least two working replicas. Check this
+        // first, because in most clusters it avoids a scan of all masters.
         let working = |master| self.working_replicas(master, Flags::FAIL);
         let can_be_spared = self.my_master().is_some_and(|master| working(master) >= 2);
         if !config.allow_replica_migration || !can_be_spared {
             return false;
         }
-        let spares = self.spares();
-        spares.orphaned > 0 && spares.most >= 2 && spares.mine == spares.most
+        let spares = self.replica_counts();
+        spares.orphaned > 0
+            && spares.max_replicas >= 2
+            && spares.own_master_replicas == spares.max_replicas
     }
 
-    /// Goes to an orphaned master, if it is my turn (§8.7).
+    /// Migrates this replica to an orphaned master if it is the first candidate
+    /// (`clusterHandleSlaveMigration`, §8.7).
     fn migration_step(&mut self, ctx: &mut BusCtx<'_>, most: usize) {
         let Some(master) = self.my_master().filter(|_| self.state_ok) else { return };
         let left = self.working_replicas(master, Flags::FAIL | Flags::PFAIL);
@@ -94,16 +97,19 @@ impl Bus {
             return;
         }
         let (target, before) = self.find_target(ctx, most);
-        let turns_pass = self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
-        let Some(target) = target.filter(|_| before == 0 || turns_pass) else { return };
-        // A connection outlasts the beginning of a partition. So a cautious replica goes when it has just heard its master.
-        let heard = self.table.peer(master).data_received;
-        let now = if is_cautious { heard } else { ctx.now.millis() };
+        let skips_dead_replicas = self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
+        let Some(target) = target.filter(|_| before == 0 || skips_dead_replicas) else { return };
+        // When a partition starts, the link to the master still appears to be up. With
+        // `disconnected-replicas-stay`, the migration delay is therefore measured up to the
+        // master's last packet instead of the current time.
+        let last_packet = self.table.peer(master).data_received;
+        let now = if is_cautious { last_packet } else { ctx.now.millis() };
         let orphaned_for = now - self.table.history(target).orphaned_time;
-        // One that is alive may not know that the master has lost its replicas. The next one has its turn when all would
-        // have heard that it went (§7.4.3).
-        let patience = ctx.config.timing().migration_patience();
-        if orphaned_for > patience + ctx.config.node_timeout.times(before) {
+        // A higher-ranked candidate may be alive but unaware of the orphaned master. Each candidate
+        // therefore waits one extra node timeout per rank, which is long enough to learn whether
+        // another one has migrated (§7.4.3).
+        let delay = ctx.config.timing().replica_migration_delay();
+        if orphaned_for > delay + ctx.config.node_timeout.times(before) {
             self.log(ctx, BusLine::Migrating { to: self.id_of(ctx.ids, target) });
             let (from, to) = (self.table.node(master), self.table.node(target));
             ctx.out.notice(Notice::Migrated { from, to });
@@ -112,15 +118,17 @@ impl Bus {
         }
     }
 
-    /// The first orphaned master, and how many replicas have their turn before me: those of the masters that have most,
-    /// dead ones included (15.24), go by their ids.
+    /// Returns the first orphaned master and this replica's rank among the migration candidates.
+    ///
+    /// A replica is a candidate if its master has the highest number of replicas, even if the
+    /// replica has failed (15.24). Candidates are ordered by node ID.
     fn find_target(&mut self, ctx: &BusCtx<'_>, most: usize) -> (Option<PeerIx>, i64) {
         let now = ctx.now.millis();
         let mut target = None;
         let mut before = 0;
-        let mine = ctx.ids.id(self.table.node(self.myself));
-        for place in 0..self.table.len() {
-            let ix = self.table.at(place);
+        let my_id = ctx.ids.id(self.table.node(self.myself));
+        for index in 0..self.table.len() {
+            let ix = self.table.at(index);
             let flags = self.table.flags(ix);
             let mut orphan =
                 !flags.any(Flags::REPLICA | Flags::FAIL) && flags.any(Flags::MIGRATE_TO);
@@ -138,7 +146,7 @@ impl Bus {
                 let may_be_dead = !self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
                 let may_go = |ix: &PeerIx| may_be_dead || !self.table.flags(*ix).is_failing();
                 let replicas = self.table.replicas(ix).iter().copied().filter(may_go);
-                let is_first = |&ix: &PeerIx| ctx.ids.id(self.table.node(ix)) < mine;
+                let is_first = |&ix: &PeerIx| ctx.ids.id(self.table.node(ix)) < my_id;
                 before += replicas.filter(is_first).count() as i64;
             }
         }
@@ -152,8 +160,9 @@ mod tests {
     use crate::lab::{Lab, id};
     use sim_store::rules::Version;
 
-    /// Masters 0, 1 and 2 with replicas 3 and 6, 4 and 7, and 5.
-    fn calm() -> Lab {
+    /// Returns a converged cluster with three masters. Nodes 3 and 6 replicate node 0, nodes 4 and
+    /// 7 replicate node 1, and node 5 replicates node 2.
+    fn converged() -> Lab {
         let mut lab = Lab::formed(3, 5, 1_000);
         lab.run(4_000);
         lab
@@ -165,12 +174,12 @@ mod tests {
     }
 
     #[test]
-    fn the_smallest_id_of_the_richest_masters_goes_to_the_orphan_after_5_s_8_7() {
-        let mut lab = calm();
+    fn smallest_id_migrates_to_orphan_after_5_s_8_7() {
+        let mut lab = converged();
         lab.kill(5);
         lab.run_until(4_000, |lab| {
-            let gone = lab.peer(3, 5);
-            lab.node(3).bus.table.flags(gone).any(Flags::FAIL)
+            let dead = lab.peer(3, 5);
+            lab.node(3).bus.table.flags(dead).any(Flags::FAIL)
         });
         let failed = lab.now.millis();
         lab.run_until(6_000, |lab| !migrated(lab).is_empty());
@@ -179,15 +188,15 @@ mod tests {
         assert_eq!(migrated(&lab), [3]);
         assert_eq!(lab.node(3).bus.my_master(), lab.find(3, 2));
         lab.run(20_000);
-        assert_eq!(migrated(&lab), [3], "one is enough");
+        assert_eq!(migrated(&lab), [3], "only one replica should migrate");
         let orphan = lab.peer(2, 2);
         let moved = lab.peer(2, 3);
         assert!(lab.node(2).bus.table.replicas(orphan).contains(&moved));
     }
 
     #[test]
-    fn nobody_goes_if_too_few_would_stay_8_7_1() {
-        let mut lab = calm();
+    fn migration_barrier_prevents_migration_8_7_1() {
+        let mut lab = converged();
         for node in [3, 4, 6, 7] {
             lab.node(node).config.migration_barrier = 2;
         }
@@ -197,8 +206,8 @@ mod tests {
     }
 
     #[test]
-    fn nobody_goes_if_it_is_not_allowed_7_7() {
-        let mut lab = calm();
+    fn config_disables_migration_7_7() {
+        let mut lab = converged();
         for node in [3, 4, 6, 7] {
             lab.node(node).config.allow_replica_migration = false;
         }
@@ -209,14 +218,14 @@ mod tests {
 
     #[test]
     fn a_dead_replica_with_a_smaller_id_blocks_the_migration_15_24() {
-        let mut lab = calm();
+        let mut lab = converged();
         lab.kill(5);
         lab.kill(3);
         lab.run(12_000);
-        assert_eq!(migrated(&lab), [4], "master 1 has most");
+        assert_eq!(migrated(&lab), [4], "master 1 has the most replicas");
 
-        // The same, but the dead 3 was a replica of master 1, too.
-        let mut lab = calm();
+        // Repeat, but with the dead node 3 also listed as a replica of master 1.
+        let mut lab = converged();
         lab.kill(5);
         lab.kill(3);
         lab.run(3_000);
@@ -229,13 +238,13 @@ mod tests {
     }
 
     #[test]
-    fn the_next_replica_goes_if_the_first_one_does_not_know_that_it_is_needed() {
+    fn next_replica_migrates_if_first_is_unaware() {
         for (rules, expected) in [
             (Version::default(), &[][..]),
             (Version::default().with(Rule::DeadReplicasDoNotMigrate), &[4]),
         ] {
-            let mut lab = calm();
-            lab.follow_version(rules);
+            let mut lab = converged();
+            lab.set_version(rules);
             let orphan = lab.peer(3, 2);
             lab.kill(5);
             for _ in 0..150 {
@@ -247,23 +256,23 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_of_an_orphan_may_be_left_over_from_an_earlier_time_15_24() {
-        let mut lab = calm();
+    fn stale_orphaned_time_skips_delay_15_24() {
+        let mut lab = converged();
         let orphan = lab.peer(3, 2);
         let long_ago = lab.now.millis() - Millis(60_000);
         lab.node(3).bus.table.history_mut(orphan).orphaned_time = long_ago;
         lab.kill(5);
         lab.run_until(4_000, |lab| {
-            let gone = lab.peer(3, 5);
-            lab.node(3).bus.table.flags(gone).any(Flags::FAIL)
+            let dead = lab.peer(3, 5);
+            lab.node(3).bus.table.flags(dead).any(Flags::FAIL)
         });
         lab.run(110);
-        assert_eq!(migrated(&lab), [3], "it does not wait");
+        assert_eq!(migrated(&lab), [3], "the replica should not wait");
     }
 
     #[test]
-    fn nobody_goes_to_a_master_that_never_had_a_replica_8_7_2() {
-        let mut lab = calm();
+    fn master_that_never_had_replicas_is_not_orphaned_8_7_2() {
+        let mut lab = converged();
         for node in 0..8 {
             let never = lab.peer(node, 2);
             lab.node(node).bus.table.clear_flags(never, Flags::MIGRATE_TO);

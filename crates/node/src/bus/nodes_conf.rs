@@ -1,6 +1,6 @@
-//! nodes.conf: what a process knew of the cluster when it last saved (§12).
+//! The `nodes.conf` file format and its parser (§12).
 //!
-//! A [`NodesConf`] is what such a file says, whichever node reads it.
+//! Parsing is independent of any node. The `persist` module applies the resulting [`NodesConf`].
 
 use std::fmt::Write as _;
 use std::str::FromStr;
@@ -15,57 +15,50 @@ pub use sim_store::text::file::FileText;
 use sim_store::text::written as text_of;
 use sim_store::time::Millis;
 
-/// What a nodes.conf says.
+/// A parsed `nodes.conf`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct NodesConf {
-    /// One entry for each line of a node, in order.
+    /// One entry per node line, in file order.
     pub entries: Vec<NodesConfEntry>,
-    /// `vars currentEpoch`
     pub current_epoch: Epoch,
-    /// `vars lastVoteEpoch`
     pub last_vote_epoch: Epoch,
-    /// Names of variables that Redis does not know.
+    /// The names of unrecognised `vars` entries.
     pub unknown_vars: Vec<String>,
 }
 
-/// What a nodes.conf says of one node.
+/// One node's line in `nodes.conf`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodesConfEntry {
-    /// Its id.
     pub id: NodeId,
-    /// Its address.
     pub endpoint: Endpoint,
-    /// Its flags, as printed.
     pub flags: Flags,
-    /// Its master.
     pub master: Option<NodeId>,
-    /// Whether a ping was pending.
+    /// True if a ping was pending when the file was saved.
     pub ping_pending: bool,
-    /// Whether it had ever answered.
+    /// True if a PONG had been received from the node when the file was saved.
     pub answered: bool,
-    /// Its configEpoch.
     pub config_epoch: Epoch,
-    /// Its slots.
     pub slots: Arc<SlotSet>,
-    /// Slots that are given away, and the nodes that get them.
+    /// Migrating slots and their target nodes.
     pub migrating: Vec<(Slot, NodeId)>,
-    /// Slots that are taken over, and the nodes that give them.
+    /// Importing slots and their source nodes.
     pub importing: Vec<(Slot, NodeId)>,
 }
 
-/// Why a nodes.conf cannot be used (§12.3).
+/// An error that occurs while loading `nodes.conf` (§12.3).
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NodesConfError {
-    /// It is not in the format.
+    /// The file is malformed.
     #[error("Unrecoverable error: corrupted cluster config file.")]
     Corrupted,
-    /// The server crashes when it reads it.
+    /// The real server crashes while loading this file.
     #[error("{0}")]
     Crash(Bug),
 }
 
 impl NodesConfEntry {
-    /// A member of a formed cluster: a master, or a replica of one (then with the master's epoch).
+    /// Creates an entry for a member of a pre-formed cluster. For a replica, `config_epoch` is its
+    /// master's epoch.
     #[must_use]
     pub fn member(
         id: NodeId,
@@ -88,8 +81,8 @@ impl NodesConfEntry {
         }
     }
 
-    /// The line of a node that was connected when the file was written, at this time (§12.1). Open slots are
-    /// left out.
+    /// Formats the entry as a line of `nodes.conf` (§12.1). The node is shown as connected, with
+    /// `written` as the time of its last pong. Migrating and importing slots are omitted.
     #[must_use]
     pub fn line(&self, is_myself: bool, written: Millis) -> String {
         let flags = if is_myself { self.flags | Flags::MYSELF } else { self.flags };
@@ -116,8 +109,8 @@ impl NodesConfEntry {
         })
     }
 
-    /// Reads a line. `knows_me` says whether an earlier one was mine.
-    fn parse(line: &str, knows_me: bool) -> Result<NodesConfEntry, NodesConfError> {
+    /// Parses one node line. `seen_myself` is true if an earlier line had the `myself` flag.
+    fn parse(line: &str, seen_myself: bool) -> Result<NodesConfEntry, NodesConfError> {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
         let [id, endpoint, flags, master, pinged, answered, epoch, _link_state, words @ ..] =
             &words[..]
@@ -127,7 +120,7 @@ impl NodesConfEntry {
         let endpoint = parse_endpoint(endpoint)?;
         let mut entry =
             NodesConfEntry::member(parse_word(id)?, endpoint, None, Epoch(0), Arc::default());
-        entry.flags = parse_flags(flags, knows_me)?;
+        entry.flags = parse_flags(flags, seen_myself)?;
         entry.master = (!master.starts_with('-')).then(|| parse_word(master)).transpose()?;
         entry.ping_pending = leading_number(pinged) != 0;
         entry.answered = leading_number(answered) != 0;
@@ -140,7 +133,7 @@ impl NodesConfEntry {
         Ok(entry)
     }
 
-    /// A run of slots, a single one, or an open one in brackets.
+    /// Parses a slot range, a single slot, or an open slot in brackets.
     fn parse_slots(&mut self, word: &str, slots: &mut SlotSet) -> Result<(), NodesConfError> {
         if let Some(open) = word.strip_prefix('[') {
             let (number, rest) = open
@@ -161,10 +154,10 @@ impl NodesConfEntry {
 }
 
 impl NodesConf {
-    /// Reads the text of a nodes.conf (§12.3). Text after a line that breaks the format is not read.
+    /// Parses a `nodes.conf` (§12.3).
     ///
     /// # Errors
-    /// If the file cannot be used.
+    /// Returns an error for the first line that Redis would reject or crash on.
     pub fn parse(text: &str) -> Result<NodesConf, NodesConfError> {
         let mut conf = NodesConf::default();
         for line in text.lines().filter(|line| !line.is_empty()) {
@@ -172,8 +165,9 @@ impl NodesConf {
                 None => return Err(NodesConfError::Corrupted),
                 Some(word) if word.eq_ignore_ascii_case("vars") => conf.parse_vars(line)?,
                 Some(_) => {
-                    let knows_me = conf.entries.iter().any(|entry| entry.flags.any(Flags::MYSELF));
-                    conf.entries.push(NodesConfEntry::parse(line, knows_me)?);
+                    let seen_myself =
+                        conf.entries.iter().any(|entry| entry.flags.any(Flags::MYSELF));
+                    conf.entries.push(NodesConfEntry::parse(line, seen_myself)?);
                 }
             }
         }
@@ -200,7 +194,7 @@ fn parse_word<T: FromStr>(word: &str) -> Result<T, NodesConfError> {
     word.parse().map_err(|_| NodesConfError::Corrupted)
 }
 
-/// `<ip>:<port>[@<cport>]`; the address may be empty, or hold colons itself.
+/// Parses `<ip>:<port>[@<cport>]`. The IP may be empty or contain colons.
 fn parse_endpoint(word: &str) -> Result<Endpoint, NodesConfError> {
     let (ip, ports) = word.rsplit_once(':').ok_or(NodesConfError::Corrupted)?;
     let ip = if ip.is_empty() { None } else { Some(parse_word(ip)?) };
@@ -214,12 +208,12 @@ fn parse_endpoint(word: &str) -> Result<Endpoint, NodesConfError> {
     Ok(Endpoint { ip, port: port as u16, cport: cport as u16, pport: 0 })
 }
 
-fn parse_flags(word: &str, knows_me: bool) -> Result<Flags, NodesConfError> {
+fn parse_flags(word: &str, seen_myself: bool) -> Result<Flags, NodesConfError> {
     let mut flags = Flags::NONE;
     for name in word.split(',') {
         let known = Flags::NAMES.iter().find(|(_, known)| known.eq_ignore_ascii_case(name));
         match known {
-            Some((Flags::MYSELF, _)) if knows_me || flags.any(Flags::MYSELF) => {
+            Some((Flags::MYSELF, _)) if seen_myself || flags.any(Flags::MYSELF) => {
                 let condition = "server.cluster->myself == NULL";
                 return Err(NodesConfError::Crash(Bug::Assertion(condition, "cluster.c:202")));
             }
@@ -240,7 +234,7 @@ fn parse_slot(word: &str) -> Result<Slot, NodesConfError> {
     slot.ok_or(NodesConfError::Corrupted)
 }
 
-/// The number that a word begins with, or 0: numbers are read without complaint.
+/// Parses the leading digits of `word`, or returns 0 if there are none, like `atoi`.
 fn leading_number(word: &str) -> u64 {
     let digits = word.bytes().take_while(u8::is_ascii_digit);
     digits.fold(0, |number: u64, digit| {
@@ -274,18 +268,18 @@ mod tests {
     }
 
     #[test]
-    fn a_line_that_is_written_is_read_as_what_it_was_12_1() {
+    fn line_round_trips_12_1() {
         let line = format!("127.0.0.1:7000@17000 myself,slave {OTHER} 0 9 3 connected 5 7-9");
         let member = entry(&line).unwrap();
         assert_eq!(member.line(true, Millis(9)), format!("{ID} {line}\n"));
     }
 
     #[test]
-    fn a_line_without_a_bus_port_means_the_usual_one_12_3_3() {
+    fn bus_port_defaults_to_port_plus_10000_12_3_3() {
         let read = entry("127.0.0.1:7000 master - 0 0 1 connected").unwrap();
         assert_eq!((read.endpoint.port, read.endpoint.cport), (7_000, 17_000));
         let read = entry("::1:7000@1 master - 0 0 1 connected").unwrap();
-        assert_eq!(read.endpoint.ip, "::1".parse().ok(), "the last colon counts");
+        assert_eq!(read.endpoint.ip, "::1".parse().ok(), "the port should follow the last colon");
     }
 
     #[test]
@@ -307,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn what_breaks_the_format_is_refused_12_3_9() {
+    fn malformed_lines_are_rejected_12_3_9() {
         for line in [
             "",
             ":0@0 master - 0 0 0",
@@ -323,23 +317,23 @@ mod tests {
     }
 
     #[test]
-    fn what_the_server_does_not_believe_makes_it_crash_12_3_4() {
-        for (line, place) in [
+    fn invalid_flags_and_slots_crash_the_server_12_3_4() {
+        for (line, location) in [
             (":0@0 boss - 0 0 0 connected", "cluster.c:223"),
             (":0@0 myself,myself - 0 0 0 connected", "cluster.c:202"),
             (":0@0 master - 0 0 0 connected [5]", "cluster.c:258"),
         ] {
             let Some(NodesConfError::Crash(fault)) = entry(line).err() else { panic!("{line}") };
-            assert!(fault.to_string().contains(place), "{line}: {fault}");
+            assert!(fault.to_string().contains(location), "{line}: {fault}");
         }
-        let mine = format!("{ID} :0@0 myself,master - 0 0 0 connected\n");
-        let twice = NodesConf::parse(&mine.repeat(2)).err();
+        let own_line = format!("{ID} :0@0 myself,master - 0 0 0 connected\n");
+        let twice = NodesConf::parse(&own_line.repeat(2)).err();
         assert!(matches!(twice, Some(NodesConfError::Crash(Bug::Assertion(..)))), "{twice:?}");
     }
 
     proptest! {
         #[test]
-        fn no_text_makes_the_reader_fall_over(text in "(\\PC{0,40}\n|[0-9a-f]{40} :0@0 master - 0 0 0 x [\\[\\]<>0-9a-f -]{0,60}\n){0,4}") {
+        fn parser_never_panics(text in "(\\PC{0,40}\n|[0-9a-f]{40} :0@0 master - 0 0 0 x [\\[\\]<>0-9a-f -]{0,60}\n){0,4}") {
             let _ = NodesConf::parse(&text);
         }
     }

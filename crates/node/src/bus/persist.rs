@@ -1,4 +1,4 @@
-//! Writing nodes.conf, and taking over the identity that it states (§12).
+//! Saving `nodes.conf`, and restoring the cluster state from it at startup (§12).
 
 use std::fmt::Write as _;
 
@@ -17,11 +17,11 @@ use sim_store::time::Millis;
 
 const FIRST_CONFIG_HAS_PORTS: Since = Since::VALKEY;
 
-/// For how long a forgotten node is not added again (§2.9).
+/// How long a forgotten node stays blacklisted (§2.9).
 const FORGOTTEN_FOR: Millis = Millis(60_000);
 
 impl Bus {
-    /// The text of nodes.conf as it is now (§12.1).
+    /// Returns the current contents of `nodes.conf` (§12.1).
     #[must_use]
     pub fn config_text(&self, ids: &Ids) -> FileText {
         let (current, vote) = (self.current_epoch, self.last_vote_epoch);
@@ -29,7 +29,7 @@ impl Bus {
         if self.rules.version.has(Rule::NodesHaveShards) {
             listing = listing.with_shards(self, ids);
         }
-        FileText::later(move || {
+        FileText::lazy(move || {
             written(|out| {
                 listing.write_to(out, true)?;
                 writeln!(out, "vars currentEpoch {current} lastVoteEpoch {vote}")
@@ -37,12 +37,13 @@ impl Bus {
         })
     }
 
-    /// Starts without a nodes.conf, as a master that knows only itself, and writes the first one (§12.3.1, §12.1).
+    /// Starts this node as a lone master when no `nodes.conf` exists, and creates the file
+    /// (§12.3.1, §12.1).
     pub(crate) fn begin_alone(&mut self, ctx: &mut BusCtx<'_>, given_id: Option<NodeId>) {
         let me = given_id.unwrap_or_else(|| NodeId::random(&mut self.identity_draws));
         let (node, flags) = (ctx.ids.intern(me), Flags::MYSELF | Flags::MASTER);
         self.myself = self.table.insert(ctx.ids, node, flags, Ids::NOWHERE, ctx.now.millis());
-        self.found_shards();
+        self.init_shards();
         self.log(ctx, BusLine::NoConfig { me });
         if FIRST_CONFIG_HAS_PORTS.is_in(ctx.config.version.release()) {
             self.take_configured_ports(ctx);
@@ -58,10 +59,10 @@ impl Bus {
         self.log(ctx, BusLine::ConfigLoaded { me: self.id_of(ctx.ids, self.myself) });
     }
 
-    /// Takes over what a nodes.conf says (§12.3).
+    /// Restores the cluster state from a parsed `nodes.conf` (`clusterLoadConfig`, §12.3).
     ///
     /// # Errors
-    /// If no entry is mine.
+    /// Returns an error if no entry has the `myself` flag.
     pub(crate) fn load(
         &mut self,
         ids: &mut Ids,
@@ -79,14 +80,15 @@ impl Bus {
         }
         self.myself = myself.ok_or(NodesConfError::Corrupted)?;
         self.current_epoch = self.max_epoch();
-        self.found_shards();
+        self.init_shards();
         Ok(())
     }
 
-    /// I have been started again and know my cluster (`restarted-nodes-add-none`).
-    pub(crate) fn is_back(&mut self, now: Millis) {
+    /// Ignores unknown nodes in gossip for one minute after a restart, because the blacklist is not
+    /// persisted (`restarted-nodes-add-none`).
+    pub(crate) fn note_restart(&mut self, now: Millis) {
         if self.rules.version.has(Rule::RestartedNodesAddNone) {
-            self.hearsay_ignored_until = now + FORGOTTEN_FOR;
+            self.gossip_adds_ignored_until = now + FORGOTTEN_FOR;
         }
     }
 
@@ -122,7 +124,8 @@ impl Bus {
         ix
     }
 
-    /// The epoch of a node whose line is read. In 6.2.3 a replica gets that of its master, which its line shows.
+    /// Returns the config epoch to load for an entry. In Redis 6.2.3, a replica loads its master's
+    /// epoch, because `nodes.conf` stores the master's epoch on the replica's line.
     pub(super) fn loaded_epoch(&self, entry: &NodesConfEntry) -> Epoch {
         match entry.flags.is_replica() && self.rules.version.has(Rule::ReplicasLoadNoEpoch) {
             true => Epoch(0),
@@ -130,7 +133,8 @@ impl Bus {
         }
     }
 
-    /// A node that is named before its own line is known without flags until then (§12.3.3).
+    /// Looks up a node by ID. If `nodes.conf` refers to the node before defining it, the node is
+    /// added with no flags (§12.3.3).
     fn known_or_new(&mut self, ids: &mut Ids, id: NodeId, now: Millis) -> PeerIx {
         let node = ids.intern(id);
         match self.table.find(node) {
@@ -139,15 +143,15 @@ impl Bus {
         }
     }
 
-    /// Writes nodes.conf now (§12.2).
+    /// Saves `nodes.conf` immediately (§12.2).
     pub(crate) fn save_config(&mut self, ctx: &mut Ctx<'_>, fsync: bool) {
         self.todo.clear(if fsync { Todo::SAVE | Todo::FSYNC } else { Todo::SAVE });
         let text = self.config_text(ctx.ids);
         ctx.out.effects.push(Effect::SaveConfig { text, fsync });
     }
 
-    /// After loading, my own ports are those of the running configuration; the address is kept
-    /// (§12.3.11).
+    /// Overrides this node's ports from `nodes.conf` with the configured ports. The IP is left
+    /// unchanged (§12.3.11).
     pub(crate) fn take_configured_ports(&mut self, ctx: &mut BusCtx<'_>) {
         let me = self.myself;
         let ip = ctx.ids.endpoint(self.table.endpoint(me)).ip;
@@ -157,8 +161,8 @@ impl Bus {
         self.sync_nofailover(ctx.config);
     }
 
-    /// Reconciles slot ownership with the slots for which keys were loaded from disk. Returns the slots whose keys must be
-    /// deleted (§12.4).
+    /// Checks the keys loaded from disk against the slot assignments, and reconciles any
+    /// differences. Returns the slots whose keys must be deleted (§12.4).
     pub(crate) fn verify_slots(&mut self, ctx: &mut BusCtx<'_>, with_keys: &[Slot]) -> Vec<Slot> {
         let me = self.myself;
         let claims_none =
@@ -206,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_version_names_shards_and_an_older_one_reads_over_them_12_3_3() {
+    fn older_version_ignores_shard_ids_12_3_3() {
         let version = Version::named("redis-8.2").unwrap();
         let lab = Lab::start(1, |_| Disk::default(), Config::of(version));
         let text = lab.saved[0].as_deref().unwrap();
@@ -217,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_saved_is_what_was_known_12_1() {
+    fn saved_config_round_trips_12_1() {
         let mut lab = Lab::formed(3, 2, 15_000);
         lab.run(3_000);
         let failing = lab.peer(0, 2);
@@ -245,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn pending_pings_and_old_pongs_are_as_of_now_12_3_6() {
+    fn load_resets_ping_and_pong_times_12_3_6() {
         let text = format!(
             "{} :0@0 myself,master - 0 0 0 connected\n\
              {} 10.0.0.2:7000@17000 master - 1622092214001 0 1 connected\n\
@@ -261,12 +265,19 @@ mod tests {
         let recent = |time: Millis| !time.is_never() && now - time < Millis(10);
         assert!(recent(table.ping_sent(pinged)) && table.pong_received(pinged).is_never());
         assert!(recent(table.pong_received(answered)) && table.ping_sent(answered).is_never());
-        assert!(recent(table.history(answered).fail_time), "FAIL begins anew (§12.3.4)");
-        assert_eq!(lab.node(0).bus.current_epoch.0, 2, "the greatest epoch counts (§12.3.10)");
+        assert!(
+            recent(table.history(answered).fail_time),
+            "the FAIL time should restart (§12.3.4)"
+        );
+        assert_eq!(
+            lab.node(0).bus.current_epoch.0,
+            2,
+            "currentEpoch should be the highest epoch (§12.3.10)"
+        );
     }
 
     #[test]
-    fn a_node_named_before_its_line_is_one_node_12_3_3() {
+    fn forward_reference_creates_one_node_12_3_3() {
         let text = format!(
             "{} 10.0.0.2:7000@17000 slave {} 0 0 7 connected\n\
              {} :0@0 myself,master - 0 0 7 connected 0-5 [6->-{}]\n",
@@ -287,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_says_what_was_known_when_it_was_written_12_2() {
+    fn saved_config_is_a_snapshot_12_2() {
         let mut lab = Lab::formed(3, 1, 15_000);
         lab.act(0, |node, ctx| node.bus.save_config(ctx, true));
         lab.node(0).bus.del_slot(slot(0));
@@ -319,9 +330,9 @@ mod tests {
     }
 
     #[test]
-    fn keys_without_an_owner_make_me_one_12_4() {
+    fn unassigned_slot_with_keys_is_claimed_12_4() {
         let mut lab = Lab::formed(3, 0, 15_000);
-        lab.forget_records();
+        lab.clear_records();
         lab.node(0).bus.del_slot(slot(12_182));
         for key in ["foo", "{06S}"] {
             lab.node(0).keys.insert_string(key.as_bytes(), b"");
@@ -336,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_of_somebody_else_are_imported_12_4() {
+    fn foreign_slot_with_keys_is_set_importing_12_4() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.node(0).keys.insert_string(b"foo", b"");
         lab.act(0, |node, ctx| node.verify_keys(ctx));
@@ -350,9 +361,9 @@ mod tests {
     }
 
     #[test]
-    fn replicas_do_not_look_at_their_keys_12_4() {
+    fn replicas_skip_key_verification_12_4() {
         let mut lab = Lab::formed(3, 1, 15_000);
-        lab.forget_records();
+        lab.clear_records();
         lab.node(3).keys.insert_string(b"foo", b"");
         lab.act(3, |node, ctx| node.verify_keys(ctx));
         assert!(lab.lines.is_empty() && lab.saves.is_empty());
@@ -362,7 +373,7 @@ mod tests {
     fn link_and_pong_changes_are_not_saved_12_2() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(3_000);
-        lab.forget_records();
+        lab.clear_records();
         lab.run(5_000);
         assert!(lab.saves.is_empty());
         lab.kill(2);
@@ -370,6 +381,6 @@ mod tests {
         let peer = lab.peer(0, 2);
         let saved = lab.saves.iter().filter(|(node, _)| *node == 0).count();
         let flags = lab.node(0).bus.table.flags(peer);
-        assert!(saved == 0 || flags.any(Flags::FAIL), "suspicion is not saved either");
+        assert!(saved == 0 || flags.any(Flags::FAIL), "PFAIL should not trigger a save");
     }
 }

@@ -1,5 +1,5 @@
-//! Masters and replicas: which node replicates which, and which master may take in migrating replicas (§2.3, §2.4,
-//! §5.6.4, §5.7, §5.12).
+//! Master and replica roles, replica lists and the MIGRATE_TO flag (§2.3, §2.4, §5.6.4, §5.7,
+//! §5.12).
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::end::Bug;
@@ -9,14 +9,14 @@ use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
 
 impl Bus {
-    /// Appends to a master's list of replicas, once (§2.4).
+    /// Appends a replica to a master's list unless it is already there (§2.4).
     pub(super) fn add_replica(&mut self, master: PeerIx, replica: PeerIx) {
         if self.table.add_replica(master, replica) {
             self.table.set_flags(master, Flags::MIGRATE_TO);
         }
     }
 
-    /// Takes a replica from its master's list (§2.4).
+    /// Removes a replica from a master's list (§2.4).
     pub(super) fn remove_replica(&mut self, master: PeerIx, replica: PeerIx) {
         let removed = self.table.remove_replica(master, replica);
         if removed && self.table.replicas(master).is_empty() {
@@ -36,7 +36,7 @@ impl Bus {
         changes
     }
 
-    /// Makes a node a master in my view (§5.7).
+    /// Marks a node as a master (`clusterSetNodeAsMaster`, §5.7).
     #[inline]
     pub fn set_as_master(&mut self, ix: PeerIx) {
         if !self.table.flags(ix).is_master() {
@@ -58,7 +58,7 @@ impl Bus {
         self.todo.add(Todo::SAVE | Todo::UPDATE);
     }
 
-    /// What a sender says of its own role (§5.6.4).
+    /// Updates the sender's role and master from a packet header (§5.6.4).
     pub(super) fn update_role(&mut self, sender: PeerIx, packet: &Packet) {
         let Some(named) = packet.replica_of else {
             self.set_as_master(sender);
@@ -66,7 +66,7 @@ impl Bus {
         };
         if self.table.flags(sender).is_master() {
             self.del_node_slots(sender);
-            self.becomes_replica(sender);
+            self.demote(sender);
         }
         let old = self.table.peer(sender).replica_of();
         let Some(master) = self.table.find(named) else { return };
@@ -80,7 +80,7 @@ impl Bus {
         }
     }
 
-    /// Makes a node a master in my view (§5.7), and says so if my release does.
+    /// Marks a node as a master. Some releases also log the role change (§5.7).
     pub(super) fn make_master(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         if !self.table.flags(ix).is_master() {
             let (node, shard) = self.id_and_shard(ctx.ids, ix);
@@ -89,8 +89,10 @@ impl Bus {
         self.set_as_master(ix);
     }
 
-    /// Makes myself a replica of another node (§5.12). A node that owns slots, as a replica can by ADDSLOTS, dies of
-    /// it.
+    /// Makes this node a replica of `master` (`clusterSetMaster`, §5.12).
+    ///
+    /// As in Redis, the node crashes with a failed assertion if it owns slots. Even a replica can
+    /// own slots after `CLUSTER ADDSLOTS`.
     pub(crate) fn set_my_master(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         let me = self.myself;
         if master == me {
@@ -110,7 +112,8 @@ impl Bus {
         self.table.peer_mut(me).set_replica_of(Some(master));
         self.add_replica(master, me);
         let is_other_shard = self.rules.version.has_shards() && !self.same_shard(master, me);
-        // A replica that knows the open slots of its shard keeps them for as long as it stays there.
+        // In versions that replicate open slots, a node keeps its open slots unless it changes
+        // shards.
         if is_other_shard || !self.rules.version.has(Rule::ReplicasKnowOpenSlots) && was_master {
             self.slots.close_all();
         }
@@ -129,17 +132,17 @@ impl Bus {
             !(is_other_shard && self.rules.version.has(Rule::OtherShardsStartEmpty));
         ctx.decide(Decision::SwitchMaster { master, keeps_history });
         self.reset_manual_failover(ctx);
-        self.forget_election();
+        self.reset_election();
     }
 
-    /// CLUSTER REPLICATE, after its checks (§9.18).
+    /// Applies an already validated `CLUSTER REPLICATE` (§9.18).
     pub(crate) fn replicate(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
         self.set_my_master(ctx, master);
         ctx.decide(Decision::InvalidateData);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }
 
-    /// Follows the node that took the last slot of this shard.
+    /// Becomes a replica of the node that took this shard's last slot.
     pub(super) fn follow_new_owner(&mut self, ctx: &mut BusCtx<'_>, owner: PeerIx) {
         let (of, shard) = self.id_and_shard(ctx.ids, owner);
         self.log(ctx, BusLine::NowReplica { of, shard });
@@ -147,7 +150,7 @@ impl Bus {
         self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
     }
 
-    /// Follows the master of this node's master, which has become a replica.
+    /// Replicates the top-level master directly, because this node has become a sub-replica.
     pub(super) fn follow_grandmaster(&mut self, ctx: &mut BusCtx<'_>, top: PeerIx) {
         self.log(ctx, BusLine::SubReplica { of: self.id_of(ctx.ids, top) });
         self.set_my_master(ctx, top);
@@ -165,20 +168,20 @@ mod tests {
     use sim_store::text::log::Role;
 
     #[test]
-    fn replicas_are_listed_in_the_order_in_which_they_came_2_4() {
+    fn replicas_keep_insertion_order_2_4() {
         let mut lab = Lab::formed(1, 3, 3_000);
         let [master, a, b, c] = [0, 1, 2, 3].map(|node| lab.peer(1, node));
         let bus = &mut lab.node(1).bus;
         assert_eq!(bus.table.replicas(master), [a, b, c]);
         bus.add_replica(master, a);
-        assert_eq!(bus.table.replicas(master), [a, b, c], "once is enough");
+        assert_eq!(bus.table.replicas(master), [a, b, c], "a replica should be listed only once");
         bus.remove_replica(master, b);
         bus.add_replica(master, b);
         assert_eq!(bus.table.replicas(master), [a, c, b]);
     }
 
     #[test]
-    fn a_master_invites_replicas_as_long_as_it_has_some_2_3() {
+    fn migrate_to_is_set_while_master_has_replicas_2_3() {
         let mut lab = Lab::formed(1, 1, 3_000);
         let (master, replica) = (lab.peer(1, 0), lab.peer(1, 1));
         let bus = &mut lab.node(1).bus;
@@ -188,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_becomes_a_master_invites_replicas_unless_it_is_me_5_7() {
+    fn promoted_peer_gets_migrate_to_5_7() {
         let mut lab = Lab::formed(1, 2, 3_000);
         let (me, other, master) = (lab.peer(1, 1), lab.peer(1, 2), lab.peer(1, 0));
         let bus = &mut lab.node(1).bus;
@@ -202,11 +205,11 @@ mod tests {
         assert_eq!(bus.my_master(), None);
         bus.todo = Todo::NOTHING;
         bus.set_as_master(me);
-        assert_eq!(bus.todo, Todo::NOTHING, "a master stays what it is");
+        assert_eq!(bus.todo, Todo::NOTHING, "promoting a master should do nothing");
     }
 
     #[test]
-    fn a_master_that_says_it_is_a_replica_loses_its_slots_5_6_4() {
+    fn demoted_master_loses_its_slots_5_6_4() {
         let mut lab = Lab::formed(3, 0, 3_000);
         lab.run(300);
         let (demoted, master) = (lab.peer(0, 1), lab.peer(0, 2));
@@ -214,7 +217,7 @@ mod tests {
         ping.replica_of = Some(lab.node(0).bus.table.node(master));
         ping.flags = Flags::REPLICA;
         ping.slots = crate::lab::share(2, 3);
-        lab.hear(0, 1, &ping);
+        lab.deliver(0, 1, &ping);
         let bus = &lab.node(0).bus;
         assert_eq!(bus.slots.owner(slot(8_000)), None);
         assert_eq!(bus.table.flags(demoted), Flags::REPLICA);
@@ -224,13 +227,13 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_of_somebody_unknown_keeps_its_old_master_5_6_4() {
+    fn unknown_master_in_header_is_ignored_5_6_4() {
         let mut lab = Lab::formed(2, 1, 3_000);
         lab.run(300);
         let (replica, master) = (lab.peer(1, 2), lab.peer(1, 0));
         let mut ping = lab.message(2, MessageType::Ping);
         ping.replica_of = Some(lab.ids.intern(crate::lab::id(77)));
-        lab.hear(1, 2, &ping);
+        lab.deliver(1, 2, &ping);
         assert_eq!(lab.node(1).bus.table.peer(replica).replica_of(), Some(master));
     }
 
@@ -241,7 +244,7 @@ mod tests {
         let (replica, old, new) = (lab.peer(1, 2), lab.peer(1, 0), lab.peer(1, 1));
         let mut ping = lab.message(2, MessageType::Ping);
         ping.replica_of = Some(lab.node(1).bus.table.node(new));
-        lab.hear(1, 2, &ping);
+        lab.deliver(1, 2, &ping);
         let table = &lab.node(1).bus.table;
         assert!(table.replicas(old).is_empty());
         assert_eq!(table.replicas(new), [replica]);
@@ -269,12 +272,12 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_was_given_a_slot_dies_when_it_is_to_change_its_master_5_12() {
+    fn replica_with_slots_crashes_on_replicate_5_12() {
         let mut lab = Lab::formed(2, 1, 3_000);
         lab.run(300);
         assert_eq!(lab.ask(2, "CLUSTER DELSLOTS 0"), Reply::ok());
         assert_eq!(lab.ask(2, "CLUSTER ADDSLOTS 0"), Reply::ok());
-        lab.forget_records();
+        lab.clear_records();
         lab.replies.clear();
         let words = format!("CLUSTER REPLICATE {}", id(1));
         lab.input(2, Input::Command(CLIENT, args(words.split(' ')).into()));

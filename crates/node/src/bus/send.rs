@@ -1,7 +1,8 @@
-//! Building and sending messages (§4). Which nodes a PING speaks of is decided in
+//! Building and sending bus messages (§4). Gossip entries are selected in
 //! [`gossip`](super::gossip).
 //!
-//! A message that is "sent" is queued on a link and counted, whether or not it ever arrives (§4.3).
+//! As in Redis, a message counts as sent once it is queued on a link, even if it never arrives
+//! (§4.3).
 
 use std::sync::Arc;
 
@@ -14,22 +15,21 @@ use crate::wire::packet::{Body, MessageType, Packet};
 use sim_store::id::NodeIx;
 use sim_store::rules::Rule;
 
-/// The receivers of a PONG that answers no PING (§4.5).
+/// The recipients of a PONG broadcast (§4.5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PongTo {
-    /// All nodes.
     All,
-    /// My replicas, or my master's other replicas.
+    /// The replicas of this node or of its master.
     LocalReplicas,
 }
 
 impl Bus {
-    /// A message with its header filled in (§4.2).
+    /// Creates a message and fills in its header (`clusterBuildMessageHdr`, §4.2).
     pub(crate) fn message(&mut self, ctx: &mut BusCtx<'_>, kind: MessageType) -> Box<Packet> {
         let mut packet = ctx.out.packets.take(kind, self.table.node(self.myself));
         let me = self.table.peer(self.myself);
         let flags = self.table.flags(self.myself);
-        let owner = self.slot_speaker(self.myself).unwrap_or(self.myself);
+        let owner = self.master_of(self.myself).unwrap_or(self.myself);
         packet.replica_of = me.replica_of().map(|master| self.table.node(master));
         packet.flags = flags;
         packet.current_epoch = self.current_epoch;
@@ -50,10 +50,10 @@ impl Bus {
         packet.gossip.extensions.shard = self.shard(self.myself);
         packet.gossip.extensions.names = self.names_of(self.myself).cloned();
         packet.state_ok = self.state_ok;
-        packet.paused = flags.is_master() && self.manual_failover.runs();
+        packet.paused = flags.is_master() && self.manual_failover.in_progress();
         packet.force_ack = kind == MessageType::AuthRequest
-            && (self.manual_failover.runs() || self.election.forces);
-        if self.siblings.i_know {
+            && (self.manual_failover.in_progress() || self.election.forces);
+        if self.siblings.my_master_failed {
             packet.flags.set(Flags::MASTER_FAILED);
         }
         let config = ctx.config;
@@ -71,7 +71,8 @@ impl Bus {
         ctx.out.effects.push(Effect::Send(link, packet));
     }
 
-    /// Sends a PING, PONG or MEET with gossip. `to` is whose link it is, if it is one of mine (§4.4).
+    /// Sends a PING, PONG or MEET with a gossip section (`clusterSendPing`, §4.4). `to` is the peer
+    /// for an outbound link, and `None` for an inbound link.
     pub(super) fn send_heartbeat(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -84,22 +85,22 @@ impl Bus {
         }
         let mut packet = self.message(ctx, kind);
         self.select_gossip(&mut ctx.out.drawn, &mut packet.gossip);
-        if self.was_cut_off(ctx, Rule::MinoritiesDecideNothing) {
-            packet.gossip.hide_suspicions();
+        if self.was_recently_isolated(ctx, Rule::MinoritiesDecideNothing) {
+            packet.gossip.remove_pfail_entries();
         }
         if !self.blacklist.is_empty() && self.rules.version.has(Rule::ForgetTravels) {
             let now = ctx.now.secs();
-            let rest =
+            let with_ttl =
                 |(&node, &until): (&NodeIx, &i64)| (until > now).then_some((node, until - now));
-            packet.gossip.extensions.forgotten.extend(self.blacklist.iter().filter_map(rest));
+            packet.gossip.extensions.forgotten.extend(self.blacklist.iter().filter_map(with_ttl));
         }
         self.queue(ctx, link, packet);
     }
 
-    /// Sends a PONG to all nodes concerned, each with gossip of its own (§4.5).
+    /// Broadcasts a PONG, with a separate gossip sample for each recipient (§4.5).
     pub(super) fn broadcast_pong(&mut self, ctx: &mut BusCtx<'_>, to: PongTo) {
-        for place in 0..self.table.len() {
-            let ix = self.table.at(place);
+        for index in 0..self.table.len() {
+            let ix = self.table.at(index);
             let Some(link) = self.broadcast_link(ix) else { continue };
             if to == PongTo::LocalReplicas && !self.is_local_replica(ix) {
                 continue;
@@ -108,7 +109,7 @@ impl Bus {
         }
     }
 
-    /// Whether a node replicates me or my master (§4.5).
+    /// Returns true if `ix` is a replica of this node or of its master (§4.5).
     fn is_local_replica(&self, ix: PeerIx) -> bool {
         let master = self.table.peer(ix).replica_of();
         self.table.flags(ix).is_replica()
@@ -116,7 +117,8 @@ impl Bus {
             && (master == Some(self.myself) || master == self.my_master())
     }
 
-    /// My link to a node, if broadcasts reach it (§4.5, §4.6).
+    /// Returns the link to use when broadcasting to a node, or `None` if the node should be skipped
+    /// (§4.5, §4.6).
     fn broadcast_link(&self, ix: PeerIx) -> Option<LinkId> {
         let left_out = self.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE);
         self.table.link(ix).filter(|_| !left_out)
@@ -127,7 +129,7 @@ impl Bus {
         self.multicast(ctx, kind, body, |_, _| true);
     }
 
-    /// Sends the same message to the nodes that `is_receiver` selects.
+    /// Sends the same message to every node that matches `is_receiver`.
     pub(super) fn multicast(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -135,8 +137,8 @@ impl Bus {
         body: &Body,
         is_receiver: impl Fn(&Bus, PeerIx) -> bool,
     ) {
-        for place in 0..self.table.len() {
-            let ix = self.table.at(place);
+        for index in 0..self.table.len() {
+            let ix = self.table.at(index);
             if let Some(link) = self.broadcast_link(ix).filter(|_| is_receiver(self, ix)) {
                 let mut packet = self.message(ctx, kind);
                 packet.body = body.clone();
@@ -145,7 +147,7 @@ impl Bus {
         }
     }
 
-    /// Sends a published message to all nodes (§4.7).
+    /// Broadcasts a pub/sub message to all nodes (§4.7).
     pub(crate) fn broadcast_publish(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -168,7 +170,8 @@ impl Bus {
         self.multicast(ctx, MessageType::Module, &body, in_shard);
     }
 
-    /// Tells a node what another one owns, if I have a link to it (§5.6.7).
+    /// Sends an UPDATE message with the slots and config epoch of `about` to the node `to`. Does
+    /// nothing if there is no link to that node (§5.6.7).
     pub(super) fn send_update(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, about: PeerIx) {
         let Some(link) = self.table.link(to) else { return };
         let mut packet = self.message(ctx, MessageType::Update);
@@ -191,7 +194,7 @@ mod tests {
     use crate::wire::packet::Epoch;
 
     #[test]
-    fn a_replica_speaks_for_its_master_4_2() {
+    fn replica_header_has_master_slots_and_epoch_4_2() {
         let mut lab = Lab::formed(2, 2, 15_000);
         lab.run(300);
         let ping = lab.message(3, MessageType::Ping);
@@ -218,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_into_a_link_that_nobody_answers_counts_4_3() {
+    fn lost_message_counts_as_sent_4_3() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         lab.isolate(2);
@@ -230,11 +233,11 @@ mod tests {
     }
 
     #[test]
-    fn local_replicas_are_mine_or_my_masters_4_5() {
+    fn local_broadcast_reaches_shard_replicas_4_5() {
         let mut lab = Lab::formed(2, 4, 15_000);
         lab.run(500);
         for (from, to) in [(0, vec![2, 4]), (2, vec![4]), (1, vec![3, 5])] {
-            lab.forget_records();
+            lab.clear_records();
             lab.on_bus(from, |bus, ctx| bus.broadcast_pong(ctx, PongTo::LocalReplicas));
             let pongs = lab.sent.iter().filter(|sent| sent.from == from);
             let mut reached: Vec<usize> = pongs.map(|sent| sent.to).collect();
@@ -244,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_ping_on_my_link_is_noted_and_a_pong_is_not_4_4() {
+    fn only_ping_sets_ping_sent_4_4() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         lab.isolate(0);
@@ -256,11 +259,15 @@ mod tests {
         assert_eq!(lab.node(0).bus.table.ping_sent(peer), lab.now.millis());
         lab.run(5);
         lab.on_bus(0, |bus, ctx| bus.send_heartbeat(ctx, link, Some(peer), MessageType::Ping));
-        assert_eq!(lab.node(0).bus.table.ping_sent(peer), lab.now.millis(), "written over");
+        assert_eq!(
+            lab.node(0).bus.table.ping_sent(peer),
+            lab.now.millis(),
+            "a new ping should overwrite the time"
+        );
     }
 
     #[test]
-    fn an_update_to_who_has_no_link_is_not_sent_3_5() {
+    fn update_needs_a_link_3_5() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         let (to, about) = (lab.peer(0, 1), lab.peer(0, 2));
@@ -279,43 +286,47 @@ mod tests {
         assert_eq!(ping.flags, Flags::MYSELF | Flags::MASTER | Flags::MIGRATE_TO);
         let peer = lab.peer(0, 1);
         lab.node(0).bus.table.set_flags(peer, Flags::MEET);
-        let told = lab.node(0).bus.table.describe(peer).flags;
-        assert_eq!(told, Flags::MASTER | Flags::MIGRATE_TO | Flags::MEET, "and not MYSELF");
+        let gossiped = lab.node(0).bus.table.gossip_entry(peer).flags;
+        assert_eq!(
+            gossiped,
+            Flags::MASTER | Flags::MIGRATE_TO | Flags::MEET,
+            "gossip should not have the MYSELF flag"
+        );
     }
 
     #[test]
-    fn an_answer_goes_back_on_the_link_of_the_question_and_the_rest_on_my_own_3_4() {
+    fn only_replies_use_inbound_link_3_4() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(300);
         let (peer, me) = (lab.peer(0, 1), lab.peer(1, 0));
-        let theirs = lab.outbound(1, me, 0);
-        let question = LinkEnd {
-            id: theirs.id.other(),
+        let peer_end = lab.outbound(1, me, 0);
+        let inbound = LinkEnd {
+            id: peer_end.id.other(),
             peer: None,
-            local_ip: theirs.remote_ip,
-            remote_ip: theirs.local_ip,
+            local_ip: peer_end.remote_ip,
+            remote_ip: peer_end.local_ip,
             remote_port: 40_000,
         };
-        let mine = lab.outbound(0, peer, 1).id;
+        let outbound = lab.outbound(0, peer, 1).id;
         let ping = lab.message(1, MessageType::Ping);
         let Lab { ids, out, nodes, now, .. } = &mut lab;
         let node = nodes[0].as_mut().unwrap();
         let mut ctx = Ctx { now: *now, ids, out };
-        node.handle(Input::Packet(question, &ping), &mut ctx);
-        assert_eq!(links(ctx.out, MessageType::Pong), [question.id]);
+        node.handle(Input::Packet(inbound, &ping), &mut ctx);
+        assert_eq!(links(ctx.out, MessageType::Pong), [inbound.id]);
         node.with_bus(&mut ctx, |bus, ctx| bus.broadcast_pong(ctx, PongTo::All));
         node.with_bus(&mut ctx, |bus, ctx| bus.broadcast_publish(ctx, b"channel", b"message"));
         for kind in [MessageType::Pong, MessageType::Publish] {
             let all = links(ctx.out, kind);
             let own = all.iter().filter(|link| link.is_opener()).count();
-            assert!(all.contains(&mine), "{kind:?}");
-            assert_eq!(own, 2, "{kind:?}: to each of the others");
+            assert!(all.contains(&outbound), "{kind:?}");
+            assert_eq!(own, 2, "{kind:?} should go to both peers");
         }
         node.with_bus(&mut ctx, |bus, ctx| bus.send_update(ctx, peer, peer));
-        assert_eq!(links(ctx.out, MessageType::Update), [mine]);
+        assert_eq!(links(ctx.out, MessageType::Update), [outbound]);
     }
 
-    /// On which links messages of a type were sent.
+    /// Returns the links on which messages of type `kind` were sent.
     fn links(out: &Outbox, kind: MessageType) -> Vec<LinkId> {
         let sent = |effect: &Effect| match effect {
             Effect::Send(link, packet) if packet.kind == kind => Some(*link),
@@ -325,20 +336,20 @@ mod tests {
     }
 
     #[test]
-    fn what_everybody_must_know_goes_to_all_with_a_link_but_not_to_strangers_4_6() {
+    fn broadcast_skips_unlinked_and_handshake_nodes_4_6() {
         let mut lab = Lab::formed(3, 2, 15_000);
         lab.run(300);
         let unlinked = lab.peer(0, 2);
-        // No node answers there, so the link stays as it is: dialled.
+        // Nothing answers at the handshake address, so the link stays in the connecting state.
         lab.cut.insert((0, 0));
         lab.act(0, |node, ctx| {
             node.bus.start_handshake(ctx, endpoint(9));
             node.with_bus(ctx, |bus, ctx| bus.connect_missing(ctx));
             node.bus.close_link(ctx, unlinked);
         });
-        let stranger = lab.handshakes(0)[0];
-        assert!(lab.node(0).bus.table.link(stranger).is_some());
-        lab.forget_records();
+        let pending = lab.handshakes(0)[0];
+        assert!(lab.node(0).bus.table.link(pending).is_some());
+        lab.clear_records();
         lab.act(0, |node, ctx| {
             let failed = Body::Fail(node.bus.table.node(unlinked));
             node.with_bus(ctx, |bus, ctx| bus.broadcast(ctx, MessageType::Fail, &failed));

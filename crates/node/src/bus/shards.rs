@@ -1,7 +1,7 @@
-//! Shards: nodes that belong together, whichever of them is their master (since Redis 7.2).
+//! Shard IDs, which group a master with its replicas and survive failovers (since Redis 7.2).
 //!
-//! A shard is known by the node that founded it. Each node says in its messages to which one it belongs, and takes over
-//! the shard of its master. Versions before 7.2 know no shards, and remember nothing here.
+//! Internally, a shard is identified by the node that created it. Each node announces its shard in
+//! its packets, and a replica adopts its master's. Versions before 7.2 store nothing here.
 
 use crate::bus::{Bus, BusCtx, BusLine, ShardId, Todo};
 use crate::table::PeerIx;
@@ -13,20 +13,20 @@ use sim_store::slot::Slot;
 
 const LOGS_EMPTY_HANDOVERS: Since = Since::REDIS;
 
-/// The shard of each node, by its place in the table.
+/// The shard of each node, indexed by `PeerIx`.
 #[derive(Debug, Clone, Default)]
 pub struct Shards(Vec<Option<NodeIx>>);
 
 impl Bus {
-    /// The shard of a node, if it has told.
+    /// Returns a node's shard, or `None` if it has not been announced.
     #[must_use]
     pub fn shard(&self, ix: PeerIx) -> Option<NodeIx> {
         self.shards.0.get(usize::from(ix.0)).copied().flatten()
     }
 
-    /// What log lines call the shard of a node.
+    /// Returns the shard ID that log lines show for a node.
     pub(crate) fn shard_id(&self, ids: &Ids, ix: PeerIx) -> ShardId {
-        // A node that has not told counts as the only one of its shard.
+        // A node with no announced shard is treated as a shard of its own.
         ShardId(ids.id(self.shard(ix).unwrap_or(self.table.node(ix))))
     }
 
@@ -34,44 +34,44 @@ impl Bus {
         (self.id_of(ids, ix), self.shard_id(ids, ix))
     }
 
-    /// A node belongs to this shard.
     pub(super) fn set_shard(&mut self, ix: PeerIx, shard: Option<NodeIx>) {
-        let place = usize::from(ix.0);
-        if self.shards.0.len() <= place {
+        let index = usize::from(ix.0);
+        if self.shards.0.len() <= index {
             if shard.is_none() {
                 return;
             }
-            self.shards.0.resize(place + 1, None);
+            self.shards.0.resize(index + 1, None);
         }
-        self.shards.0[place] = shard;
+        self.shards.0[index] = shard;
     }
 
-    /// Whether two nodes belong to one shard.
+    /// Returns true if both nodes are known to be in the same shard.
     #[must_use]
     pub(super) fn same_shard(&self, one: PeerIx, other: PeerIx) -> bool {
         self.shard(one).is_some() && self.shard(one) == self.shard(other)
     }
 
-    /// What I begin with: each master has founded the shard that it is in.
-    pub(crate) fn found_shards(&mut self) {
+    /// Creates one shard for each master and assigns the master and its replicas to it.
+    pub(crate) fn init_shards(&mut self) {
         if !self.rules.version.has_shards() {
             return;
         }
-        for place in 0..self.table.len() {
-            let ix = self.table.at(place);
-            let founder = self.slot_speaker(ix).unwrap_or(ix);
+        for index in 0..self.table.len() {
+            let ix = self.table.at(index);
+            let founder = self.master_of(ix).unwrap_or(ix);
             self.set_shard(ix, Some(self.table.node(founder)));
         }
     }
 
-    /// The slots that their owners do not claim any more change hands, or come back.
+    /// Removes the slots that match `is_claimed` from the unclaimed set.
     pub(super) fn claimed_again(&mut self, is_claimed: impl Fn(Slot) -> bool) {
         if !self.unclaimed.is_empty() {
             self.unclaimed.retain(|&slot| !is_claimed(slot));
         }
     }
 
-    /// What a sender says of its role (§5.6.4). Returns whether the rest of the message counts.
+    /// Applies the role in the sender's header (§5.6.4). Returns false if the packet is stale and
+    /// must not be processed further.
     pub(super) fn change_role(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -100,14 +100,15 @@ impl Bus {
         {
             self.follow_grandmaster(ctx, top);
         }
-        // Not before I have compared my own shard with that of the new master.
+        // This must come after `follow_grandmaster`, which compares the old and new shards.
         if let Some(master) = changed.filter(|_| self.rules.version.has_shards()) {
             self.set_shard(sender, self.shard(master));
         }
         true
     }
 
-    /// A master says that it is a replica now. Returns whether the rest of the message counts.
+    /// Handles a master that now announces itself as a replica. Returns false if the packet is
+    /// stale and must not be processed further.
     fn step_down(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -118,7 +119,7 @@ impl Bus {
         let version = self.rules.version;
         let (node, left) = self.id_and_shard(ctx.ids, sender);
         let stays = |successor: &PeerIx| self.same_shard(*successor, sender);
-        let Some(heir) = successor.filter(|_| version.has_shards()).filter(stays) else {
+        let Some(new_master) = successor.filter(|_| version.has_shards()).filter(stays) else {
             let count = self.table.peer(sender).slot_count;
             self.log(ctx, BusLine::LeavesShard { node, shard: left, count });
             if let Some(successor) = successor {
@@ -126,47 +127,51 @@ impl Bus {
                 self.log(ctx, BusLine::JoinsShard { node, shard });
             }
             if version.has(Rule::LeftSlotsWait) {
-                self.becomes_replica(sender);
+                self.demote(sender);
             }
             return true;
         };
-        let (known, said) = (&self.table, packet.config_epoch);
+        let (known, claimed_epoch) = (&self.table, packet.config_epoch);
         let drops_old = version.has(Rule::OldRolesAreDropped);
         let newest = known.peer(sender).config_epoch;
-        let newest = if drops_old { newest.max(known.peer(heir).config_epoch) } else { newest };
-        let is_old = newest > said;
+        let newest =
+            if drops_old { newest.max(known.peer(new_master).config_epoch) } else { newest };
+        let is_old = newest > claimed_epoch;
         if is_old {
-            let line = BusLine::OldRole { by: node, shard: left, epoch: said, newer: newest };
+            let line =
+                BusLine::OldRole { by: node, shard: left, epoch: claimed_epoch, newer: newest };
             self.log(ctx, line);
         }
         if is_old && drops_old {
             return false;
         }
         let is_replaced = version.has(Rule::ReplacedHeirsGetNothing) && {
-            let followed = known.peer(heir).replica_of();
-            // A replica tells the epoch of its master, and the sender may take that for the epoch of the replica (§4.2).
+            let followed = known.peer(new_master).replica_of();
+            // A replica advertises its master's config epoch, so the sender may have mistaken that
+            // for the replica's own epoch (§4.2).
             followed.is_some_and(|master| {
                 let epoch = known.peer(master).config_epoch;
-                epoch > said || epoch == said && master != sender
+                epoch > claimed_epoch || epoch == claimed_epoch && master != sender
             })
         };
         if version.has(Rule::SlotsAreHandedOver) && !is_old && !is_replaced {
-            self.hand_over(ctx, sender, heir, packet);
+            self.hand_over(ctx, sender, new_master, packet);
         }
         if version.has(Rule::SlotsWaitForTheirOwner) || version.has(Rule::SlotsAreHandedOver) {
-            self.becomes_replica(sender);
+            self.demote(sender);
         }
         true
     }
 
-    /// A node is no master any more, and keeps the slots that it has in my view.
-    pub(super) fn becomes_replica(&mut self, node: PeerIx) {
+    /// Flags a master as a replica without unassigning its slots.
+    pub(super) fn demote(&mut self, node: PeerIx) {
         self.table.clear_flags(node, Flags::MASTER | Flags::MIGRATE_TO);
         self.table.set_flags(node, Flags::REPLICA);
         self.todo.add(Todo::SAVE | Todo::UPDATE);
     }
 
-    /// A sender tells to which shard it belongs. Its replicas go with it, as far as I am one.
+    /// Records the shard ID that the sender announces. If the sender is this node's master, this
+    /// node joins the same shard.
     pub(super) fn learn_shard(&mut self, sender: PeerIx, packet: &Packet) {
         let shard = packet.gossip.extensions.shard;
         if shard.is_some() && self.rules.version.has_shards() {
@@ -177,7 +182,7 @@ impl Bus {
         }
     }
 
-    /// A master replicates another node of its shard now: that one has its slots.
+    /// Transfers the slots of a demoted master to its successor in the same shard.
     fn hand_over(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -187,7 +192,7 @@ impl Bus {
     ) {
         let mut slots = std::sync::Arc::clone(&self.table.peer(sender).slots);
         if self.rules.version.has(Rule::ClaimedSlotsAreHandedOver) {
-            // The others have moved to a master that I have not heard from yet.
+            // Slots missing from the header have moved to a master whose claim has not arrived yet.
             let moved = slots.without(&packet.slots);
             slots = slots.without(&moved).into();
             for slot in moved.iter() {

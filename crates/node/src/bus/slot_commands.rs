@@ -1,4 +1,5 @@
-//! Slot changes that an operator or an atomic migration requests, after the command's checks (§9.7-§9.9).
+//! Applies already validated slot changes from `CLUSTER` commands and atomic migrations
+//! (§9.7-§9.9).
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,10 @@ use sim_store::rules::{Defect, Rule, Since};
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
-/// A command that waited for a pause to end runs after nodes.conf was saved. Valkey saves again before it broadcasts.
+/// The releases that save `nodes.conf` before announcing an imported slot.
+///
+/// A paused command runs after the regular save, so Valkey saves the file again before
+/// broadcasting.
 const SAVES_BEFORE_ANNOUNCING_IMPORT: Since = Since::VALKEY;
 
 /// The actions of CLUSTER SETSLOT.
@@ -21,13 +25,13 @@ pub(crate) enum SlotAction {
 }
 
 impl Bus {
-    /// CLUSTER FLUSHSLOTS (§9.7)
+    /// Applies `CLUSTER FLUSHSLOTS` (§9.7).
     pub(crate) fn flush_slots(&mut self) {
         self.del_node_slots(self.myself);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }
 
-    /// CLUSTER ADDSLOTS with an owner, DELSLOTS without (§9.8).
+    /// Applies `CLUSTER ADDSLOTS`, or `CLUSTER DELSLOTS` if `owner` is `None` (§9.8).
     pub(crate) fn set_owner(&mut self, slots: &BTreeSet<Slot>, owner: Option<PeerIx>) {
         for &slot in slots {
             self.slots.importing.remove(&slot);
@@ -39,7 +43,7 @@ impl Bus {
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }
 
-    /// CLUSTER SETSLOT (§9.9). `has_keys` is true if this node holds keys of the slot.
+    /// Applies `CLUSTER SETSLOT` (§9.9). `has_keys` is true if this node has keys in the slot.
     pub(crate) fn set_slot(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -93,7 +97,7 @@ impl Bus {
         } else if self.slots.importing.contains_key(&slot) {
             self.close_import(ctx, slot);
         } else if version.has(Rule::NewOwnersTakeAnEpoch) {
-            self.leap(ctx, &[Rule::NewOwnersTakeAnEpoch]);
+            self.skip_epochs(ctx, &[Rule::NewOwnersTakeAnEpoch]);
             self.close_import(ctx, slot);
         }
     }
@@ -117,12 +121,12 @@ impl Bus {
     }
 
     /// Returns true if this node owns the slot and imported it within the last node timeout (`imports-are-defended`).
-    pub(crate) fn defends(&self, slot: Slot, now: Millis) -> bool {
+    pub(crate) fn is_recent_import(&self, slot: Slot, now: Millis) -> bool {
         self.imported.get(&slot).is_some_and(|&(_, until)| now < until)
             && self.slots.owner(slot) == Some(self.myself)
     }
 
-    /// Logs that the keys of a slot are deleted after an atomic migration.
+    /// Logs the deletion of a slot's keys after an atomic migration.
     pub(crate) fn log_dirty_slot(&self, ctx: &mut BusCtx<'_>, slot: Slot) {
         let (me, shard) = self.id_and_shard(ctx.ids, self.myself);
         self.log(ctx, BusLine::DirtySlot { slot, me, shard });

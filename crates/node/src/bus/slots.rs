@@ -1,7 +1,7 @@
-//! The owner of each slot in one process's view (§2.7).
+//! The slot ownership map in one node's view (§2.7).
 //!
-//! The map from slot to owner and the set of slots of each owner are kept in step here and nowhere else. Both are
-//! shared between nodes as long as none changes them; a change makes a copy.
+//! Only this module modifies the slot-to-owner map and the per-node slot sets, which keeps the two
+//! consistent. Both are shared copy-on-write between simulated nodes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -14,38 +14,39 @@ use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
-/// The owner of each slot in one process's view, and the slots that are being moved.
+/// The owner of each slot, plus the migrating and importing slots.
 #[derive(Debug, Clone)]
 pub struct SlotMap {
-    /// By slot; `NOBODY` = unassigned. In parts, so that a change copies little of what is shared.
-    owner: [Arc<OwnerRow>; PARTS],
-    /// The slots that have another owner than the slot before them: a run of slots ends before the next of these.
-    borders: Arc<SlotSet>,
+    /// The owner of each slot, or `NO_OWNER` if the slot is unassigned. The array is split into
+    /// chunks so that a write only has to copy one chunk.
+    owner: [Arc<OwnerChunk>; PARTS],
+    /// The slots at which a new range starts, because the previous slot has a different owner.
+    boundaries: Arc<SlotSet>,
     assigned: u16,
-    /// Counts the changes of owners.
+    /// Incremented on every ownership change.
     changes: u64,
-    /// Slots that I give away, and the nodes that get them (§9.9).
+    /// Migrating slots and their target nodes (§9.9).
     pub migrating: BTreeMap<Slot, PeerIx>,
-    /// Slots that I take over, and the nodes that give them (§9.9).
+    /// Importing slots and their source nodes (§9.9).
     pub importing: BTreeMap<Slot, PeerIx>,
 }
 
-/// The owners of so many slots in a row.
-type OwnerRow = [u16; PART_LEN];
+/// The owners of one chunk of consecutive slots.
+type OwnerChunk = [u16; PART_LEN];
 const PARTS: usize = 8;
 const PART_LEN: usize = SLOTS as usize / PARTS;
 
-const NOBODY: u16 = u16::MAX;
+const NO_OWNER: u16 = u16::MAX;
 
-/// What all nodes share that know of no owner yet.
-static UNASSIGNED: LazyLock<Arc<OwnerRow>> = LazyLock::new(|| Arc::new([NOBODY; PART_LEN]));
+/// A chunk in which every slot is unassigned. All new maps share it.
+static UNASSIGNED: LazyLock<Arc<OwnerChunk>> = LazyLock::new(|| Arc::new([NO_OWNER; PART_LEN]));
 static NO_BORDERS: LazyLock<Arc<SlotSet>> = LazyLock::new(Arc::default);
 
 impl Default for SlotMap {
     fn default() -> SlotMap {
         SlotMap {
             owner: std::array::from_fn(|_| Arc::clone(&UNASSIGNED)),
-            borders: Arc::clone(&NO_BORDERS),
+            boundaries: Arc::clone(&NO_BORDERS),
             assigned: 0,
             changes: 0,
             migrating: BTreeMap::new(),
@@ -55,12 +56,11 @@ impl Default for SlotMap {
 }
 
 impl SlotMap {
-    /// The owner of a slot.
     #[must_use]
     #[inline]
     pub fn owner(&self, slot: Slot) -> Option<PeerIx> {
         let owner = self.owner_at(slot.index());
-        (owner != NOBODY).then_some(PeerIx(owner))
+        (owner != NO_OWNER).then_some(PeerIx(owner))
     }
 
     #[inline]
@@ -68,7 +68,7 @@ impl SlotMap {
         self.owner[at / PART_LEN][at % PART_LEN]
     }
 
-    /// The maximal runs of slots with the same owner, ascending.
+    /// Iterates over the maximal ranges of slots with the same owner, in ascending order.
     pub fn runs(&self) -> impl Iterator<Item = (Slot, Slot, PeerIx)> {
         self.parts_of(0..usize::from(SLOTS))
             .filter_map(|((first, last), owner)| Some((first, last, owner?)))
@@ -84,36 +84,35 @@ impl SlotMap {
                 return None;
             }
             let (owner, first) = (self.owner_at(from), from);
-            let border = self.borders.first_from(first + 1).map_or(slots.end, Slot::index);
+            let border = self.boundaries.first_from(first + 1).map_or(slots.end, Slot::index);
             from = border.min(slots.end);
             let part = (Slot::new(first as u16)?, Slot::new((from - 1) as u16)?);
-            Some((part, (owner != NOBODY).then_some(PeerIx(owner))))
+            Some((part, (owner != NO_OWNER).then_some(PeerIx(owner))))
         })
     }
 
-    /// Notes whether the owner of this slot is another one than that of the slot before.
-    fn note_border(&mut self, at: usize) {
+    /// Recomputes whether the slot at index `at` starts a new range.
+    fn update_boundary(&mut self, at: usize) {
         let Some(slot) = Slot::new(at as u16).filter(|_| at > 0) else { return };
         let is_border = self.owner_at(at) != self.owner_at(at - 1);
-        if is_border != self.borders.contains(slot) {
-            let borders = Arc::make_mut(&mut self.borders);
+        if is_border != self.boundaries.contains(slot) {
+            let borders = Arc::make_mut(&mut self.boundaries);
             if is_border { borders.insert(slot) } else { borders.remove(slot) }
         }
     }
 
-    /// How many slots have an owner.
     #[must_use]
     pub fn assigned(&self) -> u16 {
         self.assigned
     }
 
-    /// Counts the changes of owners: these are the same for as long as this is.
+    /// Returns a counter that is incremented on every ownership change.
     #[must_use]
     pub fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// Forgets that any slot is being moved.
+    /// Clears all migrating and importing states.
     pub fn close_all(&mut self) {
         self.migrating.clear();
         self.importing.clear();
@@ -121,15 +120,15 @@ impl SlotMap {
 
     pub(super) fn assign(&mut self, slot: Slot, owner: Option<PeerIx>) {
         self.changes += 1;
-        let new = owner.map_or(NOBODY, |ix| ix.0);
+        let new = owner.map_or(NO_OWNER, |ix| ix.0);
         let part = Arc::make_mut(&mut self.owner[slot.index() / PART_LEN]);
         let old = std::mem::replace(&mut part[slot.index() % PART_LEN], new);
-        self.assigned = self.assigned - u16::from(old != NOBODY) + u16::from(new != NOBODY);
-        self.note_border(slot.index());
-        self.note_border(slot.index() + 1);
+        self.assigned = self.assigned - u16::from(old != NO_OWNER) + u16::from(new != NO_OWNER);
+        self.update_boundary(slot.index());
+        self.update_boundary(slot.index() + 1);
     }
 
-    /// The parts of a run of slots that belong to one owner each.
+    /// Splits a slot range into subranges that each have a single owner.
     pub(crate) fn parts(
         &self,
         (first, last): (Slot, Slot),
@@ -137,7 +136,7 @@ impl SlotMap {
         self.parts_of(first.index()..last.index() + 1)
     }
 
-    /// Gives a run of slots to a node, or takes away its owner.
+    /// Assigns a range of slots to a node, or unassigns it if `to` is `None`.
     pub(super) fn assign_run(&mut self, run: (Slot, Slot), to: Option<PeerIx>) {
         self.changes += 1;
         let (first, last) = run;
@@ -150,21 +149,22 @@ impl SlotMap {
             let part = Arc::make_mut(&mut self.owner[at / PART_LEN]);
             let part = &mut part[at % PART_LEN..];
             let len = part.len().min(end - at);
-            part[..len].fill(to.map_or(NOBODY, |ix| ix.0));
+            part[..len].fill(to.map_or(NO_OWNER, |ix| ix.0));
             at += len;
         }
-        self.note_border(first.index());
-        self.note_border(end);
-        while let Some(border) = self.borders.first_from(first.index() + 1)
+        self.update_boundary(first.index());
+        self.update_boundary(end);
+        while let Some(border) = self.boundaries.first_from(first.index() + 1)
             && border <= last
         {
-            Arc::make_mut(&mut self.borders).remove(border);
+            Arc::make_mut(&mut self.boundaries).remove(border);
         }
     }
 }
 
 impl Bus {
-    /// Assigns a slot that has no owner. Returns whether it was free (§2.7).
+    /// Assigns an unassigned slot. Returns false if it already has an owner (`clusterAddSlot`,
+    /// §2.7).
     pub fn add_slot(&mut self, slot: Slot, to: PeerIx) -> bool {
         if self.slots.owner(slot).is_some() {
             return false;
@@ -181,7 +181,7 @@ impl Bus {
         true
     }
 
-    /// Takes a slot's owner away. Returns whether it had one (§2.7).
+    /// Unassigns a slot. Returns false if it had no owner (`clusterDelSlot`, §2.7).
     pub fn del_slot(&mut self, slot: Slot) -> bool {
         let Some(owner) = self.slots.owner(slot) else { return false };
         let peer = self.table.peer_mut(owner);
@@ -193,8 +193,8 @@ impl Bus {
         true
     }
 
-    /// Assigns many slots at once, whatever their owners are now: what deleting and adding each of them would come to
-    /// (§2.7).
+    /// Reassigns many slots at once. This is equivalent to calling `del_slot` and `add_slot` for
+    /// each of them (§2.7).
     pub(crate) fn take_slots(&mut self, taken: &SlotSet, to: PeerIx) {
         self.claimed_again(|slot| taken.contains(slot));
         let mut losers: SmallVec<[PeerIx; 4]> = SmallVec::new();
@@ -212,7 +212,7 @@ impl Bus {
         }
         let peer = self.table.peer_mut(to);
         let before = peer.slot_count;
-        Arc::make_mut(&mut peer.slots).unite(taken);
+        Arc::make_mut(&mut peer.slots).union_with(taken);
         let count = before + taken.len();
         self.table.set_slot_count(to, count);
         if before == 0 && count > 0 && self.table.masters_have_replicas() {
@@ -220,7 +220,8 @@ impl Bus {
         }
     }
 
-    /// Assigns those of many slots that have no owner: what adding each of them would come to (§2.7).
+    /// Assigns the unassigned slots in `wanted`. This is equivalent to calling `add_slot` for each
+    /// slot (§2.7).
     pub(super) fn take_free_slots(&mut self, wanted: &SlotSet, to: PeerIx) {
         let mut free = SlotSet::default();
         for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.parts(run)) {
@@ -233,7 +234,7 @@ impl Bus {
         }
     }
 
-    /// Unassigns all slots of a node; returns how many they were (§2.7).
+    /// Unassigns all of a node's slots and returns how many there were (§2.7).
     pub fn del_node_slots(&mut self, of: PeerIx) -> u16 {
         let peer = self.table.peer(of);
         let count = peer.slot_count;
@@ -253,12 +254,12 @@ mod tests {
     use crate::lab::{Lab, share, slot};
 
     #[test]
-    fn a_slot_that_has_an_owner_is_not_assigned_again_2_7() {
+    fn add_slot_fails_if_assigned_2_7() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let (me, other) = (lab.peer(0, 0), lab.peer(0, 1));
         let bus = &mut lab.node(0).bus;
         assert!(!bus.add_slot(slot(0), other));
-        assert!(bus.del_slot(slot(0)), "whoever owns it");
+        assert!(bus.del_slot(slot(0)), "del_slot should work for any owner");
         assert!(!bus.del_slot(slot(0)));
         assert!(bus.add_slot(slot(0), other));
         assert_eq!(bus.slots.owner(slot(0)), Some(other));
@@ -270,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn taking_many_slots_is_taking_each_of_them_2_7() {
+    fn take_slots_matches_slot_by_slot_2_7() {
         let taken: SlotSet = (4_000..9_000).map(slot).collect();
         let take = |at_once: bool| {
             let mut lab = Lab::formed(4, 0, 3_000);
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sets_of_owners_follow_the_map_2_7() {
+    fn slot_sets_match_the_map_2_7() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let other = lab.peer(0, 1);
         let bus = &mut lab.node(0).bus;
@@ -313,9 +314,9 @@ mod tests {
         let mut lab = Lab::formed(2, 0, 3_000);
         let here = lab.peer(0, 1);
         lab.node(0).bus.del_slot(slot(16_000));
-        let there = lab.peer(1, 1);
+        let remote = lab.peer(1, 1);
         assert_eq!(lab.node(0).bus.table.peer(here).slots.len(), 8_191);
-        assert_eq!(lab.node(1).bus.table.peer(there).slots, share(1, 2));
+        assert_eq!(lab.node(1).bus.table.peer(remote).slots, share(1, 2));
     }
 
     #[test]
@@ -327,13 +328,13 @@ mod tests {
         };
         assert_eq!(shared(&mut lab), PARTS);
         lab.node(0).bus.del_slot(slot(16_000));
-        assert_eq!(shared(&mut lab), PARTS - 1, "no more is copied than is changed");
+        assert_eq!(shared(&mut lab), PARTS - 1, "only the modified chunk should be copied");
         assert_eq!(lab.node(0).bus.slots.owner(slot(16_000)), None);
         assert!(lab.node(1).bus.slots.owner(slot(16_000)).is_some());
     }
 
     #[test]
-    fn the_first_slot_invites_replicas_if_there_are_any_2_3() {
+    fn first_slot_sets_migrate_to_if_replicas_exist_2_3() {
         for replicas in [0, 1] {
             let mut lab = Lab::formed(2, replicas, 3_000);
             let other = lab.peer(0, 1);

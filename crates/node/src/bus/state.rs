@@ -1,4 +1,9 @@
-//! Whether the cluster is ok for me (§6.6).
+//! Computes `cluster_state`, as in `clusterUpdateState` (§6.6).
+//!
+//! The state is `ok` if a majority of the masters with slots is reachable and, with
+//! `cluster-require-full-coverage`, every slot has an owner that is not marked FAIL. A master
+//! delays the switch to `ok` after a restart and after being in a minority, so that it can learn of
+//! a failover before it accepts writes.
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::config::Config;
@@ -12,24 +17,25 @@ use sim_store::time::Millis;
 
 const LOGS_WHY_DOWN: Since = Since::VALKEY;
 
-/// The masters with slots, as counted for the state (§6.6).
+/// Counts of the masters that own slots (§6.6).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Masters {
+struct MasterCounts {
     all: u32,
     reachable: u32,
-    /// Whether a node in FAIL, of whatever role, owns slots.
+    /// True if any slot owner is marked FAIL, even if it is flagged as a replica.
     slots_failing: bool,
 }
 
-/// What was last seen of the masters, and in which topology.
+/// Cached master counts, keyed by the table's topology counter.
 #[derive(Debug, Clone, Default)]
-pub struct MastersSeen {
+pub struct MasterCountCache {
     topology: Option<u64>,
-    masters: Masters,
+    masters: MasterCounts,
 }
 
 impl Bus {
-    /// The majority of the masters with slots, as of the last evaluation (§6.3).
+    /// Returns `size / 2 + 1`, a majority of the masters with slots as of the last state update
+    /// (§6.3).
     #[must_use]
     pub fn quorum(&self) -> u32 {
         if self.rules.defects.has(Defect::HalfIsAMajority) {
@@ -38,25 +44,25 @@ impl Bus {
         majority(self.size)
     }
 
-    /// The masters with slots; counted again only after something has changed.
-    fn masters(&mut self) -> Masters {
+    /// Returns the master counts, recomputing them only after a topology change.
+    fn masters(&mut self) -> MasterCounts {
         let topology = Some(self.table.topology());
         if self.masters.topology != topology {
-            self.masters = MastersSeen { topology, masters: self.count_masters() };
+            self.masters = MasterCountCache { topology, masters: self.count_masters() };
         }
         debug_assert_eq!(self.masters.masters, self.count_masters());
         self.masters.masters
     }
 
-    /// Whether I do not know yet which masters there are.
-    pub(super) fn is_new_here(&self) -> bool {
+    /// Returns true if this node does not have a complete view of the masters yet.
+    pub(super) fn has_incomplete_view(&self) -> bool {
         self.masters.topology.is_none()
             || self.slots.assigned() < SLOTS
             || self.size < self.count_masters().all
     }
 
-    fn count_masters(&self) -> Masters {
-        let mut masters = Masters::default();
+    fn count_masters(&self) -> MasterCounts {
+        let mut masters = MasterCounts::default();
         for &ix in self.table.order() {
             let flags = self.table.flags(ix);
             if self.table.peer(ix).slot_count > 0 {
@@ -68,24 +74,25 @@ impl Bus {
         masters
     }
 
-    /// Whether most masters with slots have answered me lately (`owners-are-not-forgotten`, `moves-need-a-majority`).
-    pub(crate) fn hears_most_masters(&self, now: Millis, node_timeout: Millis) -> bool {
+    /// Returns true if a majority of the masters with slots has responded recently
+    /// (`owners-are-not-forgotten`, `moves-need-a-majority`).
+    pub(crate) fn reaches_majority(&self, now: Millis, node_timeout: Millis) -> bool {
         let table = &self.table;
         let masters = || {
             let owners = table.order().iter().filter(|&&ix| table.peer(ix).slot_count > 0);
             owners.filter(|&&ix| table.flags(ix).is_master())
         };
         let answers = |&&ix: &&PeerIx| {
-            let asked = table.ping_sent(ix);
+            let ping_sent = table.ping_sent(ix);
             !table.flags(ix).is_failing()
-                && (asked.is_never() || (now - asked).times(2) < node_timeout)
+                && (ping_sent.is_never() || (now - ping_sent).times(2) < node_timeout)
         };
         masters().filter(answers).count() >= majority(masters().count())
     }
 
-    /// Why the state is what it should be, as of its last evaluation.
+    /// Returns why the cluster was up or down at the last state update.
     pub(super) fn coverage(&self) -> Coverage {
-        let Masters { all, reachable, .. } = self.masters.masters;
+        let MasterCounts { all, reachable, .. } = self.masters.masters;
         let table = &self.table;
         let mut owners = table.order().iter().filter(|&&ix| table.peer(ix).slot_count > 0);
         let unassigned = SLOTS - self.slots.assigned();
@@ -100,7 +107,8 @@ impl Bus {
         }
     }
 
-    /// What the state should be now; refreshes the size and the memory of minorities (§6.6).
+    /// Returns true if the cluster state should be `ok` (§6.6). Also updates `size` and, if this
+    /// node is in a minority partition, `among_minority`.
     fn wanted_state(&mut self, config: &Config, now: Millis) -> bool {
         let masters = self.masters();
         self.size = masters.all;
@@ -113,7 +121,7 @@ impl Bus {
         may_serve && (covered || !config.require_full_coverage)
     }
 
-    /// Evaluates the cluster's state (§6.6).
+    /// Recomputes the cluster state and logs any change (§6.6).
     pub(super) fn update_state(&mut self, ctx: &mut BusCtx<'_>) {
         let (now, timing) = (ctx.now.millis(), ctx.config.timing());
         self.todo.clear(Todo::UPDATE);
@@ -157,7 +165,7 @@ mod tests {
     use crate::wire::packet::MessageType;
 
     #[test]
-    fn a_restarted_master_is_ok_two_seconds_after_its_first_look_6_6() {
+    fn restarted_master_waits_two_seconds_6_6() {
         let mut lab = Lab::formed(3, 0, 15_000);
         let waited = lab.run_until(3_000, |lab| lab.node(0).bus.state_ok);
         assert!((2_000..2_210).contains(&waited), "{waited} ms");
@@ -167,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn the_size_stays_one_until_then_6_6() {
+    fn size_is_one_during_writable_delay_6_6() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(1_500);
         assert_eq!(lab.node(0).bus.size, 1);
@@ -197,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn an_owner_in_fail_uncovers_its_slots_but_one_in_pfail_does_not_6_6() {
+    fn only_fail_breaks_slot_coverage_6_6() {
         for (flag, ok) in [(Flags::PFAIL, true), (Flags::FAIL, false)] {
             let mut lab = Lab::formed(3, 0, 3_000);
             lab.run(3_000);
@@ -247,14 +255,15 @@ mod tests {
     }
 
     #[test]
-    fn half_of_the_masters_do_not_serve_nor_do_less_6_6() {
-        let wrong = [(4, Defect::HalfIsAMajority), (3, Defect::MinoritiesServe)];
-        let right = wrong.map(|(masters, _)| (masters, None));
-        for (masters, defect) in right.into_iter().chain(wrong.map(|(m, defect)| (m, Some(defect))))
+    fn half_of_the_masters_is_a_minority_6_6() {
+        let with_defect = [(4, Defect::HalfIsAMajority), (3, Defect::MinoritiesServe)];
+        let without_defect = with_defect.map(|(masters, _)| (masters, None));
+        for (masters, defect) in
+            without_defect.into_iter().chain(with_defect.map(|(m, defect)| (m, Some(defect))))
         {
             let mut lab = Lab::formed(masters, 0, 3_000);
             lab.run(3_000);
-            lab.mislead(defect);
+            lab.inject_defects(defect);
             for other in [1, 2] {
                 let peer = lab.peer(0, other);
                 lab.node(0).bus.table.set_flags(peer, Flags::PFAIL);
@@ -265,24 +274,24 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_does_not_wait_after_its_start_serves_at_once_6_6() {
-        for wrong in [false, true] {
+    fn defect_skips_writable_delay_6_6() {
+        for inject in [false, true] {
             let mut lab = Lab::formed(3, 0, 15_000);
             lab.run(3_000);
-            lab.mislead(wrong.then_some(Defect::RestartedMastersServeAtOnce));
+            lab.inject_defects(inject.then_some(Defect::RestartedMastersServeAtOnce));
             lab.kill(0);
             lab.boot(0);
             lab.run(300);
-            assert_eq!(lab.node(0).bus.state_ok, wrong);
+            assert_eq!(lab.node(0).bus.state_ok, inject);
         }
     }
 
     #[test]
-    fn a_master_that_does_not_wait_after_a_minority_serves_at_once_6_6() {
-        for wrong in [false, true] {
+    fn defect_skips_rejoin_delay_6_6() {
+        for inject in [false, true] {
             let mut lab = Lab::formed(3, 0, 15_000);
             lab.run(3_000);
-            lab.mislead(wrong.then_some(Defect::RejoiningMastersServeAtOnce));
+            lab.inject_defects(inject.then_some(Defect::RejoiningMastersServeAtOnce));
             let peers = [1, 2].map(|other| lab.peer(0, other));
             let mut change = |change: fn(&mut Node, PeerIx)| {
                 lab.act(0, |node, ctx| {
@@ -292,7 +301,7 @@ mod tests {
                 lab.node(0).bus.state_ok
             };
             assert!(!change(|node, ix| node.bus.table.set_flags(ix, Flags::PFAIL)));
-            assert_eq!(change(|node, ix| node.bus.table.clear_flags(ix, Flags::PFAIL)), wrong);
+            assert_eq!(change(|node, ix| node.bus.table.clear_flags(ix, Flags::PFAIL)), inject);
         }
     }
 
@@ -307,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn headers_say_whether_the_cluster_is_ok_4_2() {
+    fn header_carries_cluster_state_4_2() {
         let mut lab = Lab::formed(3, 0, 3_000);
         assert!(!lab.message(0, MessageType::Ping).state_ok);
         lab.run(3_000);

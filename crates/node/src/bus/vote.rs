@@ -1,5 +1,26 @@
-//! A master's vote: one in each epoch, and not twice about the same master within two node timeouts
-//! (§8.4, §5.10).
+//! The master's side of an election, as in `clusterSendFailoverAuthIfNeeded` (§8.4, §5.10).
+//!
+//! Only masters that own slots can vote. Other nodes silently ignore the request, as do masters
+//! excluded by the experimental rules `takeovers-have-no-vote` and `minorities-do-not-vote`.
+//! `may_vote` then checks the following conditions in order, and refuses the vote if any of them
+//! holds:
+//!
+//! 1. The request's epoch is lower than the voter's `currentEpoch`, so the election is stale.
+//! 2. The voter has just restarted and its cluster state is not `ok` yet (Valkey 9.1).
+//! 3. The voter has already voted in this epoch. One vote per epoch means that at most one replica
+//!    can reach a majority.
+//! 4. The requester is a master, or the voter does not know its master.
+//! 5. The voter has not marked that master as FAIL, and the request lacks the FORCEACK flag, which
+//!    a manual failover sets.
+//! 6. The voter voted for a replica of the same master less than two node timeouts ago, and that
+//!    replica may still be taking over. Valkey 8.1 and later skip this check, as do forced
+//!    requests under the experimental rule `ordered-elections-are-repeated`.
+//! 7. A requested slot is owned by a node with a higher config epoch than the request's, so the
+//!    replica's view is stale. Valkey 8.1 and later also send the replica an UPDATE.
+//!
+//! There is no refusal message. The voter just logs the reason, and the election times out if it
+//! does not reach a majority. A vote is saved to `nodes.conf` before the ACK is sent, so a
+//! restarted node cannot vote twice in the same epoch.
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::effect::Notice;
@@ -11,26 +32,27 @@ use sim_store::id::NodeId;
 use sim_store::rules::{Defect, Rule};
 
 impl Bus {
-    /// Whether the master whose place I was told to take may still vote itself, in versions in which that matters
-    /// (`takeovers-have-no-vote`).
-    fn may_have_a_double(&self) -> bool {
+    /// Returns true if this node was promoted by a takeover and the old master may still be voting
+    /// for the same shard (`takeovers-have-no-vote`).
+    fn old_master_may_vote(&self) -> bool {
         let follows_me = |old| self.table.peer(old).replica_of() == Some(self.myself);
         self.rules.version.has(Rule::TakeoversHaveNoVote)
-            && self.taken_from.is_some_and(|old| !follows_me(old))
+            && self.takeover_target.is_some_and(|old| !follows_me(old))
     }
 
-    /// Gives a replica my vote, or says why not (§8.4). A node without a vote says nothing.
+    /// Handles FAILOVER_AUTH_REQUEST by granting the vote or logging the reason for refusing it
+    /// (§8.4).
     pub(super) fn vote(&mut self, ctx: &mut BusCtx<'_>, from: PeerIx, request: &Packet) {
         let to = self.table.node(from);
         let replica = ctx.ids.id(to);
         if self.table.peer(from).replica_of() == Some(self.myself) {
-            self.heir_asked = Some((to, ctx.now.millis()));
+            self.replica_vote_request = Some((to, ctx.now.millis()));
         }
         let has_slots = self.table.peer(self.myself).slot_count > 0;
         if !self.is_master()
             || !has_slots
-            || self.may_have_a_double()
-            || self.was_cut_off(ctx, Rule::MinoritiesDoNotVote)
+            || self.old_master_may_vote()
+            || self.was_recently_isolated(ctx, Rule::MinoritiesDoNotVote)
         {
             return;
         }
@@ -61,8 +83,8 @@ impl Bus {
         ctx.out.notice(Notice::Vote { to, epoch });
     }
 
-    /// The master that the requester would replace, if it may have my vote. The order of the tests
-    /// shows in the log (§8.4).
+    /// Checks a vote request and returns the master that the requester would replace. The checks
+    /// run in the same order as in Redis, because only the first failure is logged (§8.4).
     fn may_vote(&self, ctx: &BusCtx<'_>, from: PeerIx, request: &Packet) -> Result<PeerIx, Denial> {
         let table = &self.table;
         if request.current_epoch < self.current_epoch {
@@ -74,8 +96,8 @@ impl Bus {
         {
             return Err(Denial::JustStarted);
         }
-        let is_spent = !self.rules.defects.has(Defect::TwoVotesInAnEpoch);
-        if is_spent && self.last_vote_epoch == self.current_epoch {
+        let limits_votes = !self.rules.defects.has(Defect::TwoVotesInAnEpoch);
+        if limits_votes && self.last_vote_epoch == self.current_epoch {
             return Err(Denial::AlreadyVoted);
         }
         if table.flags(from).is_master() {
@@ -89,7 +111,7 @@ impl Bus {
         let is_repeated =
             request.force_ack && self.rules.version.has(Rule::OrderedElectionsAreRepeated);
         if let Some(spacing) = ctx.config.timing().vote_spacing()
-            && is_spent
+            && limits_votes
             && !is_repeated
             && since < spacing
         {
@@ -107,10 +129,10 @@ impl Bus {
             Denial::OldRequest(epoch) => BusLine::OldRequest { to, epoch, current },
             Denial::AlreadyVoted => BusLine::AlreadyVoted { to, epoch: current },
             Denial::JustStarted => BusLine::NotSafeToVote { to },
-            Denial::IsMaster => BusLine::MasterAsks { to, epoch: request.current_epoch },
+            Denial::IsMaster => BusLine::RequesterIsMaster { to, epoch: request.current_epoch },
             Denial::MasterUnknown => BusLine::MasterUnknown { to, epoch: request.current_epoch },
             Denial::MasterUp => BusLine::MasterUp { to, epoch: request.current_epoch },
-            Denial::TooSoon(rest) => BusLine::VotedLately { to, rest },
+            Denial::TooSoon(remaining) => BusLine::VotedRecently { to, rest: remaining },
             Denial::OldSlot(slot, newer) => {
                 BusLine::OldSlot { to, slot, newer, epoch: request.config_epoch }
             }
@@ -118,7 +140,8 @@ impl Bus {
         self.log(ctx, line);
     }
 
-    /// A master voted for me, or for the replica that I was when I last asked: that is not checked (§5.10, 15.11).
+    /// Handles FAILOVER_AUTH_ACK. As in Redis, there is no check for duplicate votes or for a
+    /// running election (§5.10, 15.11).
     pub(super) fn vote_received(&mut self, ctx: &mut BusCtx<'_>, from: PeerIx, ack: &Packet) {
         let table = &self.table;
         let has_vote = table.flags(from).is_master() && table.peer(from).slot_count > 0;
@@ -143,8 +166,9 @@ mod tests {
     use sim_store::rules::Version;
     use sim_store::time::{Millis, Span};
 
-    /// A cluster in which master 0 is in FAIL for all nodes, and the request that its replica 3 would send.
-    fn ballot() -> (Lab, Packet) {
+    /// Returns a cluster in which all other nodes have marked node 0 as FAIL, along with a vote
+    /// request from node 3, which replicates node 0.
+    fn failed_master_and_request() -> (Lab, Packet) {
         let mut lab = Lab::formed(3, 3, 1_000);
         lab.run(4_000);
         for node in 1..6 {
@@ -173,25 +197,25 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_is_saved_before_it_is_sent_and_noted_8_4_7() {
-        let (mut lab, request) = ballot();
+    fn vote_is_saved_and_recorded_8_4_7() {
+        let (mut lab, request) = failed_master_and_request();
         let (saves, master) = (lab.saves.len(), lab.peer(1, 0));
         assert_eq!(
             ask(&mut lab, &request),
             format!("Failover auth granted to {} for epoch 9", id(3))
         );
         assert_eq!(lab.count(1, 3, MessageType::AuthAck), 1);
-        assert!(lab.saves[saves..].contains(&(1, true)), "with fsync");
+        assert!(lab.saves[saves..].contains(&(1, true)), "the vote should be saved with fsync");
         assert!(lab.saved[1].as_ref().unwrap().ends_with("lastVoteEpoch 9\n"));
         let now = lab.now.millis();
         assert_eq!(lab.node(1).bus.table.history(master).voted_time, now);
     }
 
     #[test]
-    fn a_vote_is_remembered_after_a_crash_only_if_it_was_saved_8_4_7() {
-        for (wrong, remembered) in [(false, Epoch(9)), (true, Epoch(0))] {
-            let (mut lab, request) = ballot();
-            lab.mislead(wrong.then_some(Defect::VotesAreNotSaved));
+    fn only_saved_vote_survives_crash_8_4_7() {
+        for (inject, remembered) in [(false, Epoch(9)), (true, Epoch(0))] {
+            let (mut lab, request) = failed_master_and_request();
+            lab.inject_defects(inject.then_some(Defect::VotesAreNotSaved));
             assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
             assert_eq!(lab.count(1, 3, MessageType::AuthAck), 1);
             lab.kill(1);
@@ -201,11 +225,11 @@ mod tests {
     }
 
     #[test]
-    fn the_tests_before_a_vote_come_in_this_order_8_4() {
-        let (mut lab, request) = ballot();
+    fn vote_checks_run_in_order_8_4() {
+        let (mut lab, request) = failed_master_and_request();
         let (replica, master) = (lab.peer(1, 3), lab.peer(1, 0));
         let now = lab.now.millis();
-        // Everything is wrong at once; each repair brings up the next reason.
+        // Start with every check failing, then fix them one at a time to expose the next reason.
         let node = lab.node(1);
         node.bus.current_epoch = Epoch(10);
         node.bus.last_vote_epoch = Epoch(9);
@@ -235,37 +259,37 @@ mod tests {
     }
 
     #[test]
-    fn who_forgets_its_votes_has_one_for_everybody_8_4() {
-        let (mut lab, request) = ballot();
+    fn defect_allows_two_votes_per_epoch_8_4() {
+        let (mut lab, request) = failed_master_and_request();
         let granted = "Failover auth granted";
         assert!(ask(&mut lab, &request).starts_with(granted));
         assert!(ask(&mut lab, &request).starts_with("Failover auth denied"));
-        lab.mislead([Defect::TwoVotesInAnEpoch]);
+        lab.inject_defects([Defect::TwoVotesInAnEpoch]);
         assert!(ask(&mut lab, &request).starts_with(granted));
     }
 
     #[test]
-    fn who_has_no_vote_keeps_silent_8_4_1() {
-        let (mut lab, request) = ballot();
+    fn non_voters_ignore_requests_silently_8_4_1() {
+        let (mut lab, request) = failed_master_and_request();
         lab.act(1, |node, _| node.bus.del_node_slots(node.bus.myself));
         assert_eq!(ask(&mut lab, &request), "");
         let from = lab.peer(4, 3);
         let lines = lab.lines.len();
         lab.on_bus(4, |bus, ctx| bus.vote(ctx, from, &request));
-        assert_eq!(lab.lines.len(), lines, "replicas have no vote either");
+        assert_eq!(lab.lines.len(), lines, "a replica should not vote either");
         assert_eq!(lab.count(4, 3, MessageType::AuthAck), 0);
     }
 
     #[test]
-    fn who_has_asked_for_votes_has_none_for_a_rival_8_4_3() {
+    fn candidate_does_not_vote_in_its_own_epoch_8_4_3() {
         for (version, votes) in
             [(Version::default(), 1), (Version::default().with(Rule::CandidatesHaveVoted), 0)]
         {
-            let (mut lab, mut request) = ballot();
-            lab.follow_version(version);
+            let (mut lab, mut request) = failed_master_and_request();
+            lab.set_version(version);
             // Node 4 wins an election, and node 3 asks it for a vote in the same epoch.
             lab.act(4, |node, ctx| {
-                node.with_bus(ctx, |bus, ctx| bus.ask_for_votes(ctx));
+                node.with_bus(ctx, |bus, ctx| bus.request_votes(ctx));
                 node.with_bus(ctx, |bus, ctx| bus.replace_my_master(ctx, true));
             });
             request.current_epoch = lab.node(4).bus.current_epoch;
@@ -276,14 +300,14 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_was_in_a_minority_may_have_no_vote_yet() {
+    fn recently_isolated_master_withholds_vote() {
         for (version, since, votes) in [
             (Version::default(), 0, 1),
             (Version::default().with(Rule::MinoritiesDoNotVote), 0, 0),
             (Version::default().with(Rule::MinoritiesDoNotVote), 500, 1),
         ] {
-            let (mut lab, request) = ballot();
-            lab.follow_version(version);
+            let (mut lab, request) = failed_master_and_request();
+            lab.set_version(version);
             lab.node(1).bus.among_minority = lab.now.millis() - Millis(since);
             ask(&mut lab, &request);
             assert_eq!(lab.count(1, 3, MessageType::AuthAck), votes);
@@ -291,22 +315,22 @@ mod tests {
     }
 
     #[test]
-    fn a_master_that_has_not_voted_may_be_asked_again() {
+    fn request_is_resent_only_to_non_voters() {
         for (version, repeats) in [
             (Version::default(), false),
             (Version::default().with(Rule::RequestsAreRepeated), true),
         ] {
-            // Of the other masters only one votes.
-            let (mut lab, _) = ballot();
-            lab.follow_version(version);
-            lab.on_bus(3, |bus, ctx| bus.ask_for_votes(ctx));
+            // Only one of the other masters votes.
+            let (mut lab, _) = failed_master_and_request();
+            lab.set_version(version);
+            lab.on_bus(3, |bus, ctx| bus.request_votes(ctx));
             let voter = lab.peer(3, 1);
             let voter = lab.node(3).bus.table.node(voter);
             for _ in 0..12 {
                 lab.now = lab.now + Span::millis(100);
                 lab.act(3, |node, ctx| {
                     node.bus.election.votes = vec![voter];
-                    node.with_bus(ctx, |bus, ctx| bus.ask_again(ctx));
+                    node.with_bus(ctx, |bus, ctx| bus.resend_vote_request(ctx));
                 });
             }
             assert_eq!(lab.count(3, 1, MessageType::AuthRequest), 1);
@@ -315,26 +339,26 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_was_just_voted_for_is_not_forgotten_by_hearsay() {
+    fn gossip_does_not_forget_recent_candidate() {
         for (version, is_known) in [
             (Version::default(), false),
             (Version::default().with(Rule::OwnersAreNotForgotten), true),
         ] {
-            let (mut lab, request) = ballot();
-            lab.follow_version(version);
+            let (mut lab, request) = failed_master_and_request();
+            lab.set_version(version);
             assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
             let replica = lab.peer(1, 3);
             let replica = lab.node(1).bus.table.node(replica);
             let mut news = *lab.message(5, MessageType::Ping);
             news.gossip.extensions.forgotten = vec![(replica, 60)];
-            lab.on_bus(1, |bus, ctx| bus.forget_as_told(ctx, &news));
+            lab.on_bus(1, |bus, ctx| bus.apply_forgotten_nodes(ctx, &news));
             assert_eq!(lab.find(1, 3).is_some(), is_known);
         }
     }
 
     #[test]
-    fn a_forced_request_gets_a_vote_although_the_master_is_up_8_4_4() {
-        let (mut lab, mut request) = ballot();
+    fn force_ack_gets_vote_while_master_is_up_8_4_4() {
+        let (mut lab, mut request) = failed_master_and_request();
         let master = lab.peer(1, 0);
         lab.node(1).bus.table.clear_flags(master, Flags::FAIL);
         request.force_ack = true;
@@ -342,8 +366,8 @@ mod tests {
     }
 
     #[test]
-    fn two_votes_about_one_master_are_two_timeouts_apart_but_a_restart_forgets_that_15_38() {
-        let (mut lab, mut request) = ballot();
+    fn vote_spacing_is_lost_on_restart_15_38() {
+        let (mut lab, mut request) = failed_master_and_request();
         assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
         request.current_epoch = Epoch(10);
         let wait = "can't vote about this master before 2000 milliseconds";
@@ -351,21 +375,25 @@ mod tests {
         lab.kill(1);
         lab.boot(1);
         let master = lab.peer(1, 0);
-        assert_eq!(lab.node(1).bus.last_vote_epoch, Epoch(9), "this is remembered");
-        assert_eq!(lab.node(1).bus.table.history(master).voted_time, Millis::NEVER, "this is not");
+        assert_eq!(lab.node(1).bus.last_vote_epoch, Epoch(9), "lastVoteEpoch should be persisted");
+        assert_eq!(
+            lab.node(1).bus.table.history(master).voted_time,
+            Millis::NEVER,
+            "voted_time should not be persisted"
+        );
         request.current_epoch = Epoch(9);
         lab.node(1).bus.current_epoch = Epoch(9);
         assert_eq!(ask(&mut lab, &request), denied("already voted for epoch 9"));
     }
 
     #[test]
-    fn valkey_8_has_no_time_between_two_votes_about_one_master_8_4_5() {
+    fn valkey_8_has_no_vote_spacing_8_4_5() {
         let valkeys = Version::default().with(Rule::VotesAreNotSpaced);
         let too_soon = denied("can't vote about this master before 2000 milliseconds");
         let granted = format!("Failover auth granted to {} for epoch 10", id(3));
         for (version, answer) in [(Version::default(), too_soon), (valkeys, granted)] {
-            let (mut lab, mut request) = ballot();
-            lab.follow_version(version);
+            let (mut lab, mut request) = failed_master_and_request();
+            lab.set_version(version);
             assert!(ask(&mut lab, &request).starts_with("Failover auth granted"));
             assert_eq!(ask(&mut lab, &request), denied("already voted for epoch 9"));
             request.current_epoch = Epoch(10);
@@ -374,8 +402,8 @@ mod tests {
     }
 
     #[test]
-    fn votes_are_counted_without_asking_who_gave_one_before_5_10() {
-        let (mut lab, _) = ballot();
+    fn duplicate_votes_are_counted_5_10() {
+        let (mut lab, _) = failed_master_and_request();
         let voter = lab.peer(3, 1);
         let mut ack = *lab.on_bus(1, |bus, ctx| bus.message(ctx, MessageType::AuthAck));
         let replica = lab.peer(3, 4);
@@ -396,11 +424,11 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_that_arrives_before_the_request_may_be_void() {
+    fn rule_ignores_vote_before_request() {
         for (version, expected) in
             [(Version::default(), 1), (Version::default().with(Rule::VotesNeedARequest), 0)]
         {
-            let (mut lab, _) = ballot();
+            let (mut lab, _) = failed_master_and_request();
             let voter = lab.peer(3, 1);
             let ack = *lab.on_bus(1, |bus, ctx| bus.message(ctx, MessageType::AuthAck));
             lab.node(3).bus.rules.version = version;

@@ -1,7 +1,7 @@
-//! Admission of clients and replicas, until there are as many connections as `maxclients` allows (§1.2).
+//! Enforces `maxclients` for new client and replica connections (§1.2).
 //!
-//! The links of the cluster bus count as well, two for each other node that is known, whether they are there or not;
-//! but the bus refuses no link.
+//! Each known peer counts as two connections towards the limit, even if its bus links are down. Bus
+//! links themselves are never rejected.
 
 use crate::Node;
 use crate::clients::command;
@@ -10,14 +10,13 @@ use crate::wire::replication::ReplMessage;
 use sim_store::resp3::Reply;
 use sim_store::text::log::Level;
 
-/// What a client is told for which there is no place.
+/// The error sent to a client that exceeds `maxclients` in cluster mode.
 const FULL: &str = "ERR max number of clients + cluster connections reached";
-/// The same where nothing else counts.
+/// The `maxclients` error in standalone mode.
 const FULL_OF_CLIENTS: &str = "ERR max number of clients reached";
 
 impl Node {
-    /// How many connections of clients there are: replicas count, and so does my master once I follow
-    /// the stream.
+    /// Returns the number of client connections, including replicas and the link to the master.
     fn client_connections(&self) -> usize {
         let replication = &self.replication;
         let replicas = replication.replicas.iter().filter(|replica| !replica.is_client).count();
@@ -25,17 +24,18 @@ impl Node {
         self.clients.len() + replication.callers.len() + replicas + master
     }
 
-    /// How many of them are not those of replicas.
+    /// Returns the number of client connections, excluding replicas.
     pub(crate) fn connected_clients(&self) -> usize {
         self.client_connections() - self.replication.replicas.len()
     }
 
-    /// How many connections of the bus are counted.
+    /// Returns the number of bus links that count towards `maxclients`.
     pub(crate) fn cluster_connections(&self) -> usize {
         2 * self.bus.table.len().saturating_sub(1)
     }
 
-    /// Whether there is a place for one more. If not, that is counted.
+    /// Returns true if `maxclients` allows another connection. Also updates the connection
+    /// statistics.
     fn admits_another(&mut self) -> bool {
         let taken = self.client_connections() + self.cluster_connections();
         let admits = taken < self.config.maxclients as usize;
@@ -48,27 +48,26 @@ impl Node {
         if self.in_cluster_mode() { FULL } else { FULL_OF_CLIENTS }
     }
 
-    /// A client opened a connection.
     pub(crate) fn client_accepted(&mut self, ctx: &mut Ctx<'_>, client: LinkId) {
         if self.logs(ctx, Level::Verbose) {
             let address = command::client_address(self, client);
             self.log(ctx, Level::Verbose, format_args!("Accepted {address}"));
         }
         if self.admits_another() {
-            self.clients.enter(client, ctx.now.secs());
+            self.clients.get_or_insert(client, ctx.now.secs());
         } else {
             self.clients.send(ctx, client, Reply::Error(self.refusal().to_owned()), true);
             ctx.out.effects.push(Effect::CloseClient(client));
         }
     }
 
-    /// A node that may become a replica has opened a connection.
+    /// Accepts or rejects an incoming replication connection.
     pub(crate) fn replica_accepted(&mut self, ctx: &mut Ctx<'_>, end: LinkEnd) {
         let text = format_args!("Accepted {}:{}", end.remote_ip, command::ephemeral_port(end.id));
         self.log(ctx, Level::Verbose, text);
         if self.admits_another() {
             let registration = self.clients.register(ctx.now.secs());
-            self.replication.add_caller(end, registration);
+            self.replication.add_pending_replica(end, registration);
         } else {
             ctx.out.effects.push(Effect::ReplSend(end.id, ReplMessage::Refused(self.refusal())));
             ctx.out.effects.push(Effect::ReplClose(end.id));
@@ -84,7 +83,6 @@ mod tests {
     use sim_store::resp::Reply;
     use sim_store::text::log::Level;
 
-    /// Another client than [`CLIENT`].
     const OTHER: LinkId = LinkId(1_000_011);
 
     fn accept(lab: &mut Lab, client: LinkId) -> Vec<Option<Reply>> {
@@ -94,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_when_there_is_no_place_is_told_and_closed_1_2() {
+    fn client_over_maxclients_is_rejected_1_2() {
         let mut lab = Lab::alone(1);
         assert_eq!(lab.ask(0, "CONFIG SET maxclients 2"), Reply::ok());
         assert_eq!(accept(&mut lab, OTHER), []);
@@ -109,11 +107,15 @@ mod tests {
     }
 
     #[test]
-    fn links_of_the_bus_count_and_are_never_refused() {
+    fn bus_links_count_but_are_never_rejected() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.ask(0, "CONFIG SET maxclients 5");
         assert_eq!(lab.node(0).cluster_connections(), 4);
-        assert_eq!(accept(&mut lab, OTHER).len(), 2, "four links and the one who asks");
+        assert_eq!(
+            accept(&mut lab, OTHER).len(),
+            2,
+            "four bus links and one client reach the limit"
+        );
         lab.ask(0, "CONFIG SET maxclients 1");
         lab.kill(1);
         lab.boot(1);
@@ -123,24 +125,26 @@ mod tests {
     }
 
     #[test]
-    fn comings_and_goings_are_logged_if_loglevel_says_so() {
+    fn connections_are_logged_at_verbose_level() {
         let mut lab = Lab::alone(1);
         lab.ask(0, "CONFIG SET loglevel debug");
         lab.node(0).keys.insert_string(b"{b}1", b"v");
-        lab.forget_records();
+        lab.clear_records();
         accept(&mut lab, OTHER);
         lab.input(0, Input::ClientGone(OTHER));
         lab.run(5_000);
-        let said = |level| {
+        let logged = |level| {
             let own = lab.lines.iter().filter(|line| line.level == level);
             own.map(|line| line.text.clone()).collect::<Vec<_>>()
         };
-        let [accepted, gone, keys] = &said(Level::Verbose)[..] else { panic!("{:?}", lab.lines) };
+        let [accepted, closed, keys] = &logged(Level::Verbose)[..] else {
+            panic!("{:?}", lab.lines)
+        };
         assert!(accepted.starts_with("Accepted 127.0.0.1:"), "{accepted}");
-        assert_eq!(gone, "Client closed connection");
+        assert_eq!(closed, "Client closed connection");
         assert_eq!(keys, "DB 0: 1 keys (0 volatile) in 4 slots HT.");
         let clients = "1 clients connected (0 replicas), 2624000 bytes in use".to_owned();
-        assert!(said(Level::Debug).contains(&clients));
+        assert!(logged(Level::Debug).contains(&clients));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Client side caching: which clients may have which keys in memory, and telling them that these have changed.
+//! Client-side caching: tracks which keys each client has read and sends invalidation messages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,43 +8,44 @@ use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp3::Reply;
 
-/// Which of the keys that a client reads are remembered.
+/// The OPTIN/OPTOUT mode, which selects the reads to track.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum TrackedReads {
     #[default]
     All,
-    /// Those of a command after CLIENT CACHING YES.
+    /// Only track the command that follows CLIENT CACHING YES.
     OptIn,
-    /// All but those of a command after CLIENT CACHING NO.
+    /// Track everything except the command that follows CLIENT CACHING NO.
     OptOut,
 }
 
-/// What a client has said with CLIENT TRACKING.
+/// A client's CLIENT TRACKING options.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct ClientTracking {
-    /// It hears of all keys that begin so, whether it has read them or not.
+    /// The key prefixes in BCAST mode, or `None` in the default mode.
     pub(crate) prefixes: Option<BTreeSet<Vec<u8>>>,
     pub(crate) reads: TrackedReads,
-    /// It does not hear of what it changes itself.
+    /// NOLOOP: skip invalidations caused by this client's own writes.
     pub(crate) no_loop: bool,
-    /// The id of the client that hears of it instead.
+    /// The ID of another client that receives the invalidation messages on this client's behalf.
     pub(crate) redirect: Option<u64>,
-    /// That client was gone when there was something to tell.
+    /// True if an invalidation message could not be sent because the redirect target had
+    /// disconnected.
     pub(crate) is_broken: bool,
-    /// CLIENT CACHING was said: it holds for the next command.
+    /// Set by CLIENT CACHING, and valid for the next command only.
     pub(crate) caching: bool,
 }
 
-/// The keys that clients have read, and what has happened to keys since messages were last sent.
+/// The invalidation table, and the changes that have not been sent to clients yet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TrackedKeys {
-    /// How many clients use it.
+    /// The number of clients with tracking enabled.
     pub(crate) clients: usize,
     readers: BTreeMap<Vec<u8>, BTreeSet<LinkId>>,
-    /// The client whose command is being carried out.
+    /// The client whose command is currently executing.
     pub(crate) writer: Option<LinkId>,
     changed: Vec<(Vec<u8>, Option<LinkId>)>,
-    /// All keys were deleted.
+    /// True if the database was flushed since invalidations were last sent.
     is_flushed: bool,
 }
 
@@ -53,19 +54,19 @@ impl TrackedKeys {
         self.clients > 0
     }
 
-    /// A key was changed.
+    /// Queues an invalidation for a modified key.
     pub(crate) fn note(&mut self, key: &[u8]) {
         self.changed.push((key.to_vec(), self.writer));
     }
 
-    /// All keys were deleted.
+    /// Queues an invalidation of all keys after a flush.
     pub(crate) fn note_flush(&mut self) {
         self.is_flushed = self.is_used();
     }
 }
 
 impl Clients {
-    /// A client has read keys.
+    /// Remembers the keys that a tracking client has read.
     pub(crate) fn note_reads<'k>(&mut self, link: LinkId, keys: impl Iterator<Item = &'k Vec<u8>>) {
         let Some(tracking) = self.get(link).and_then(|client| client.tracking.as_ref()) else {
             return;
@@ -89,13 +90,13 @@ impl Clients {
 }
 
 impl Node {
-    /// Tells clients of the keys that have changed.
+    /// Sends all queued invalidation messages.
     pub(crate) fn invalidate(&mut self, ctx: &mut Ctx<'_>) {
         if std::mem::take(&mut self.clients.tracked.is_flushed) {
             self.clients.tracked.readers.clear();
             self.clients.tracked.changed.clear();
             for link in self.tracking_clients() {
-                self.tell_invalid(ctx, link, Reply::Nil);
+                self.send_invalidation(ctx, link, Reply::Nil);
             }
         }
         if self.clients.tracked.changed.is_empty() {
@@ -104,13 +105,13 @@ impl Node {
         let changed = std::mem::take(&mut self.clients.tracked.changed);
         for (key, writer) in &changed {
             for link in self.clients.tracked.readers.remove(key).unwrap_or_default() {
-                if self.hears_of(link, *writer) {
-                    self.tell_invalid(ctx, link, Reply::Array(vec![Reply::bulk(key)]));
+                if self.wants_invalidation(link, *writer) {
+                    self.send_invalidation(ctx, link, Reply::Array(vec![Reply::bulk(key)]));
                 }
             }
         }
         for link in self.tracking_clients() {
-            self.tell_of_prefixes(ctx, link, &changed);
+            self.send_bcast_invalidations(ctx, link, &changed);
         }
     }
 
@@ -119,14 +120,15 @@ impl Node {
         self.clients.iter().filter(tracks).map(|(link, _)| link).collect()
     }
 
-    /// Whether a client wants to hear of what this one has changed.
-    fn hears_of(&self, link: LinkId, writer: Option<LinkId>) -> bool {
+    /// Returns true if the client should be notified of a change made by `writer`.
+    fn wants_invalidation(&self, link: LinkId, writer: Option<LinkId>) -> bool {
         let tracking = self.clients.get(link).and_then(|client| client.tracking.as_ref());
         tracking.is_some_and(|tracking| !(tracking.no_loop && writer == Some(link)))
     }
 
-    /// One message for each prefix of a client, with all keys that begin so.
-    fn tell_of_prefixes(
+    /// Sends one invalidation message per prefix to a BCAST client. Each message lists the changed
+    /// keys that match the prefix.
+    fn send_bcast_invalidations(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
@@ -138,19 +140,19 @@ impl Node {
         };
         for prefix in prefixes {
             let fits = |(key, writer): &&(Vec<u8>, Option<LinkId>)| {
-                key.starts_with(&prefix) && self.hears_of(link, *writer)
+                key.starts_with(&prefix) && self.wants_invalidation(link, *writer)
             };
             let keys: BTreeSet<&Vec<u8>> =
                 changed.iter().filter(fits).map(|(key, _)| key).collect();
             if !keys.is_empty() {
                 let keys = Reply::Array(keys.into_iter().map(Reply::bulk).collect());
-                self.tell_invalid(ctx, link, keys);
+                self.send_invalidation(ctx, link, keys);
             }
         }
     }
 
-    /// Sends a message about keys to a client, or to the one that listens for it.
-    fn tell_invalid(&mut self, ctx: &mut Ctx<'_>, link: LinkId, keys: Reply) {
+    /// Sends an invalidation message to a client or to its redirect target.
+    fn send_invalidation(&mut self, ctx: &mut Ctx<'_>, link: LinkId, keys: Reply) {
         const CHANNEL: &str = "__redis__:invalidate";
         let Some(client) = self.clients.get(link) else { return };
         let redirect = client.tracking.as_ref().and_then(|tracking| tracking.redirect);
@@ -159,11 +161,11 @@ impl Node {
             Some(id) => self.clients.find(id),
         };
         let Some((to, receiver)) = receiver else {
-            let speaks_resp3 = client.speaks_resp3;
+            let uses_resp3 = client.speaks_resp3;
             if let Some(tracking) = self.clients.get_mut(link).and_then(|it| it.tracking.as_mut()) {
                 tracking.is_broken = true;
             }
-            if speaks_resp3 && let Some(id) = redirect {
+            if uses_resp3 && let Some(id) = redirect {
                 let parts = vec![Reply::bulk("tracking-redir-broken"), Reply::Int(id as i64)];
                 self.clients.push(ctx, link, Reply::Push(parts));
             }
@@ -171,7 +173,7 @@ impl Node {
         };
         let message = match receiver.speaks_resp3 {
             true => vec![Reply::bulk("invalidate"), keys],
-            false if redirect.is_some() && receiver.listens() => {
+            false if redirect.is_some() && receiver.is_subscribed() => {
                 vec![Reply::bulk("message"), Reply::bulk(CHANNEL), keys]
             }
             false => return,

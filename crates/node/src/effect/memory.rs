@@ -1,18 +1,21 @@
-//! The memory budget that all nodes of a run share.
+//! The memory budget shared by all nodes in a run.
 //!
-//! Exact bookkeeping would slow down every write. Instead the ledger keeps an upper bound: the result of the last
-//! census, which walks all data, plus estimates of everything allocated since. Frees are found by the next census. A
-//! census is rare unless the bound approaches the limit.
+//! Exact accounting would slow down every write, so `MemoryLedger` keeps an upper bound instead.
+//! From time to time, a *census* walks all data to count the memory in use. The bound is the result
+//! of the last census plus an estimate of everything allocated since then.
+//!
+//! Freed memory is not subtracted until the next census. Censuses are rare unless the bound is
+//! close to the limit.
 
 use std::fmt;
 
 use crate::effect::Effect;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 
-/// The default budget. It holds two strings of Redis's maximum size.
+/// The default budget, which is enough for two strings of the maximum Redis size.
 pub const DEFAULT_MEMORY_BUDGET: u64 = 1536 << 20;
 
-/// A size in the notation of redis.conf, in the largest unit that divides it.
+/// A byte count, displayed in `redis.conf` notation with the largest unit that divides it evenly.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ByteSize(pub u64);
 
@@ -26,11 +29,10 @@ impl fmt::Display for ByteSize {
     }
 }
 
-/// An allocation does not fit into the memory budget.
+/// The error for an allocation that exceeds the memory budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the simulated nodes need more memory than their budget of {budget}")]
 pub struct MemoryExceeded {
-    /// The budget.
     pub budget: ByteSize,
 }
 
@@ -41,25 +43,25 @@ impl MemoryExceeded {
     }
 }
 
-/// The accounts of the memory budget.
+/// Tracks estimated memory use against the budget.
 #[derive(Debug, Clone)]
 pub struct MemoryLedger {
     limit: u64,
-    /// The result of the last census.
+    /// The result of the last census, which is an exact count of the memory in use.
     counted: MemoryTally,
-    /// The estimated allocations since then.
+    /// The estimated number of bytes allocated since memory use was last counted exactly.
     charged: u64,
     work: u64,
-    /// The number of commands since the last census.
+    /// The number of commands since memory use was last counted exactly.
     commands: u64,
-    /// The next command is preceded by a census.
+    /// True if memory use must be recounted before the next command.
     wants_census: bool,
-    /// An allocation was refused since the last census, or that census exceeded the limit.
+    /// True if the last census exceeded the limit, or if an allocation has been refused since then.
     is_tight: bool,
     refusals: u64,
-    /// The heap of the running script, which no census can see.
+    /// The heap size of the running script, which is not included in `counted`.
     pub(crate) script_heap: u64,
-    /// The replies of the running transaction, which no census can see.
+    /// The size of the running transaction's replies, which is not included in `counted`.
     pub(crate) transaction_replies: u64,
 }
 
@@ -86,7 +88,7 @@ impl MemoryLedger {
         }
     }
 
-    /// Returns an upper bound of the memory in use.
+    /// Returns an upper bound on the memory in use.
     #[inline]
     pub fn used(&self) -> u64 {
         self.counted.bytes + self.charged + self.script_heap + self.transaction_replies
@@ -98,8 +100,8 @@ impl MemoryLedger {
         self.limit.saturating_sub(self.used())
     }
 
-    /// The amount by which small allocations may overshoot the limit. Without it, a nearly full budget would need a
-    /// census for each command.
+    /// Returns how far small allocations may exceed the limit. Without this slack, a nearly
+    /// exhausted budget would force a recount on every command.
     #[inline]
     pub fn slack(&self) -> u64 {
         self.limit / 32
@@ -119,19 +121,20 @@ impl MemoryLedger {
         self.note_work(bytes);
     }
 
-    /// Records work that is equivalent to allocating this many bytes.
+    /// Records work other than allocation. `bytes` is the size of an allocation with the same cost.
     #[inline]
     pub(crate) fn note_work(&mut self, bytes: u64) {
         self.work = self.work.wrapping_add(bytes);
     }
 
-    /// Returns the wrapping sum of all charges and other work. Scripts pay for its growth.
+    /// Returns a wrapping counter of all allocations and other recorded work. A running script is
+    /// charged for any increase.
     #[cfg(feature = "scripts")]
     pub(crate) fn work(&self) -> u64 {
         self.work
     }
 
-    /// Records that an allocation does not fit.
+    /// Records that an allocation was refused, and returns the error.
     #[cold]
     pub fn refuse(&mut self) -> MemoryExceeded {
         self.refusals += 1;
@@ -150,27 +153,29 @@ impl MemoryLedger {
         self.refusals
     }
 
-    /// Records a write, which may have freed memory that refused commands are waiting for.
+    /// Records a write. The write may have freed memory, so a recount is scheduled if the budget is
+    /// tight.
     #[inline]
     pub(crate) fn note_write(&mut self) {
         self.wants_census |= self.is_tight;
     }
 
-    /// Records that a large part of the data may have been copied or freed.
+    /// Records a bulk operation that may have copied or freed a lot of data.
     pub(crate) fn note_bulk_change(&mut self) {
         self.wants_census |= self.used() > self.slack();
     }
 
-    /// Returns true if the estimates have grown so large that a census has to replace them.
+    /// Returns true if enough has been allocated since the last count to require a recount.
     #[inline]
     pub fn is_census_due(&self) -> bool {
         self.charged > self.slack() && (self.charged > self.limit / 8 || self.available() == 0)
     }
 
-    /// Counts a command, and returns true if a census should precede it.
+    /// Records the start of a command. Returns true if memory use should be recounted before the
+    /// command runs.
     #[inline]
     pub fn begin_command(&mut self) -> bool {
-        /// The amortized cost of a census for each command, in objects.
+        /// The average number of objects per command that recounting memory is allowed to visit.
         const OBJECTS_PER_COMMAND: u64 = 4;
         self.commands += 1;
         self.wants_census
@@ -178,16 +183,18 @@ impl MemoryLedger {
                 && self.commands * OBJECTS_PER_COMMAND + 1_000 >= self.counted.objects
     }
 
-    /// Replaces one node's part of the bound with its exact size.
+    /// Replaces the estimated memory use of one node with the exact value.
     pub(crate) fn correct(&mut self, estimate: u64, exact: u64) {
         self.counted.bytes = (self.counted.bytes + self.charged).saturating_sub(estimate) + exact;
         self.charged = 0;
         self.wants_census = true;
     }
 
-    /// Replaces the bound with the result of a census, and records a refusal if that exceeds the limit.
+    /// Replaces the estimate with an exact count of the memory in use. If the count exceeds the
+    /// limit, a refusal is recorded.
     pub fn settle(&mut self, counted: MemoryTally) {
-        // Large charges are often for messages in flight, which are gone by the next command.
+        // Large allocations are often in-flight messages that are freed before the next command, so
+        // count again then.
         self.wants_census = self.charged > self.slack();
         (self.counted, self.charged, self.commands, self.is_tight) = (counted, 0, 0, false);
         if counted.bytes > self.limit {
@@ -204,7 +211,8 @@ impl Footprint for Effect {
             Effect::Frame(_, frame) => frame.reply.tally(tally),
             Effect::Reply(_, reply) => reply.tally(tally),
             Effect::Call { requests, .. } => tally.all(requests),
-            // Log lines and notices exist only for observers, which must not affect the run.
+            // Ignore log lines and notices. They are emitted only when an observer is attached, and
+            // observers must not affect the run.
             _ => {}
         }
     }

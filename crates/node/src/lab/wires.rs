@@ -1,4 +1,4 @@
-//! The laboratory's world: what nodes do is carried out, what they send arrives.
+//! Executes effects and delivers packets for the test harness.
 
 use crate::effect::{Effect, Input, LinkEnd, LinkId, LinkLoss};
 use crate::lab::{Lab, LabLogLine, LabMessage, ip};
@@ -14,11 +14,11 @@ pub(super) struct LabConnection {
     pub(super) peer: PeerIx,
     pub(super) acceptor: usize,
     pub(super) up: bool,
-    /// Whether it is a replication link, not one of the bus.
-    pub(super) replicates: bool,
+    /// True for a replication link, and false for a bus link.
+    pub(super) is_replication: bool,
 }
 
-/// What takes its time beside a process.
+/// A background job that completes after a delay.
 #[derive(Clone, Copy)]
 pub(super) enum LabJob {
     Child(u32),
@@ -74,7 +74,7 @@ impl Lab {
     fn come_up(&mut self, link: LinkId) {
         let Some(connection) = self.connections.get_mut(&link.connection()) else { return };
         connection.up = true;
-        let replicates = connection.replicates;
+        let replicates = connection.is_replication;
         if let Some((node, end)) = self.end(link.other()) {
             self.input(
                 node,
@@ -96,7 +96,7 @@ impl Lab {
     }
 
     fn replicates(&self, link: LinkId) -> bool {
-        self.connections.get(&link.connection()).is_some_and(|connection| connection.replicates)
+        self.connections.get(&link.connection()).is_some_and(|connection| connection.is_replication)
     }
 
     pub(super) fn end(&self, link: LinkId) -> Option<(usize, LinkEnd)> {
@@ -105,7 +105,7 @@ impl Lab {
         let (own, other) = link.own_first(connection.opener, connection.acceptor);
         let end = LinkEnd {
             id: link,
-            peer: (opened && !connection.replicates).then_some(connection.peer),
+            peer: (opened && !connection.is_replication).then_some(connection.peer),
             local_ip: ip(own),
             remote_ip: ip(other),
             remote_port: if opened { 17_000 } else { 40_000 },
@@ -123,7 +123,7 @@ impl Lab {
         }
     }
 
-    pub(super) fn carry_out(&mut self, node: usize) {
+    pub(super) fn execute_effects(&mut self, node: usize) {
         for effect in std::mem::take(&mut self.out.effects) {
             match effect {
                 Effect::BootStepIn(_) => self.queue.push_back(Delivery::Boot(node)),
@@ -132,7 +132,7 @@ impl Lab {
                 Effect::ReplConnect { link, to } => self.dial(node, link, None, to),
                 Effect::ReplSend(link, message) => self.post_replication(node, link, message),
                 Effect::ReplClose(link) => self.close(node, link),
-                // No process is blocked here.
+                // The harness does not model blocking.
                 Effect::Sleep(_)
                 | Effect::SyncKeys
                 | Effect::ReadFrom(..)
@@ -169,14 +169,15 @@ impl Lab {
         }
     }
 
-    /// Opens a bus link to a peer, or else a replication link.
+    /// Opens a bus link to `peer`, or a replication link if `peer` is `None`.
     fn dial(&mut self, opener: usize, link: LinkId, peer: Option<PeerIx>, to: Endpoint) {
         let replicates = peer.is_none();
         let right_port = if replicates { to.port == 7_000 } else { to.cport == 17_000 };
         let found = (0..self.nodes.len()).find(|&node| Some(ip(node)) == to.ip && right_port);
         let peer = peer.unwrap_or(PeerIx(0));
         let acceptor = found.unwrap_or(opener);
-        let connection = LabConnection { opener, peer, acceptor, up: false, replicates };
+        let connection =
+            LabConnection { opener, peer, acceptor, up: false, is_replication: replicates };
         self.connections.insert(link.connection(), connection);
         if self.cut.contains(&(opener, acceptor)) || self.cut.contains(&(acceptor, opener)) {
             return;

@@ -1,39 +1,42 @@
-//! When the append-only file is synced, and so what of it is left when the power fails.
+//! Fsync policy for the append-only file, which determines what survives a power failure.
 //!
-//! A write is in the file before any client or replica hears of it, and the kernel keeps the file whatever happens to
-//! the process. Only what was synced outlives a failure of the power, too: with `appendfsync always` everything, with
-//! `everysec` all but what was written since the present second of the clock began, whose first pass of the event
-//! loop syncs, with `no` what the kernel has written back of its own accord.
+//! A write reaches the file before any client or replica sees it, so it always survives a process
+//! crash. Only synced data survives a power failure:
+//!
+//! - `always`: every write is synced.
+//! - `everysec`: the first event loop iteration in each wall-clock second syncs the file.
+//! - `no`: only what the kernel has written back by itself survives.
 
 mod size;
 
-pub(crate) use size::Size;
+pub(crate) use size::AofSize;
 
 use crate::Node;
 use crate::config::setting::AppendFsync;
 use crate::effect::{Ctx, Effect};
 use sim_store::time::{Span, Wall};
 
-/// What a kernel has held for so long it writes to disk without being asked (Linux's `vm.dirty_expire_centisecs`).
+/// The age at which the kernel writes dirty pages back to disk (`vm.dirty_expire_centisecs` on
+/// Linux).
 pub const WRITE_BACK: Span = Span::secs(30);
 
-/// The syncs of the append-only file.
+/// The fsync state of the append-only file.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Syncs {
-    /// When the file was last synced, in Unix seconds.
+pub(crate) struct AofSyncState {
+    /// The Unix time of the last fsync, in seconds.
     last: i64,
-    /// When the first write came that the disk does not have yet.
+    /// The time of the oldest write that has not reached the disk.
     dirty_since: Option<Wall>,
 }
 
 impl Node {
-    /// The end of a pass: syncs the append-only file if that is due.
+    /// Syncs the append-only file at the end of an event loop iteration, if the policy requires it.
     #[inline]
     pub(crate) fn flush_append_only_file(&mut self, ctx: &mut Ctx<'_>) {
         match (self.config.appendonly, self.keys.has_journal()) {
             (false, false) => {}
             (false, true) => self.keys.end_journal(),
-            (true, false) => self.is_synced(ctx.now),
+            (true, false) => self.mark_synced(ctx.now),
             (true, true) if self.keys.is_changed() => self.sync_if_due(ctx),
             (true, true) => {}
         }
@@ -44,35 +47,35 @@ impl Node {
         let now = ctx.now;
         syncs.dirty_since.get_or_insert(now);
         let policy = self.config.append_fsync;
-        let is_told = match policy {
+        let wants_sync = match policy {
             AppendFsync::Always => self.keys.take_touched(),
             AppendFsync::EverySecond => now.secs() > syncs.last,
             AppendFsync::No => false,
         };
-        if is_told && policy == AppendFsync::Always {
+        if wants_sync && policy == AppendFsync::Always {
             ctx.out.effects.push(Effect::SyncKeys);
         }
-        if syncs.is_written_back(now) || (is_told && self.process.disk_syncs) {
-            self.is_synced(now);
+        if syncs.is_written_back(now) || (wants_sync && self.process.disk_syncs) {
+            self.mark_synced(now);
         }
     }
 
-    /// The disk has the whole file.
-    fn is_synced(&mut self, now: Wall) {
-        self.server.storage.syncs = Syncs { last: now.secs(), dirty_since: None };
+    /// Records that the whole file has reached the disk.
+    fn mark_synced(&mut self, now: Wall) {
+        self.server.storage.syncs = AofSyncState { last: now.secs(), dirty_since: None };
         self.keys.begin_journal();
     }
 
-    /// A child has written the file anew and synced it; it has heard of every write until now.
-    pub(crate) fn append_only_file_is_rewritten(&mut self, now: Wall) {
+    /// Records a completed AOF rewrite. The new file is synced and contains every write so far.
+    pub(crate) fn aof_rewrite_done(&mut self, now: Wall) {
         if self.keys.has_journal() && self.process.disk_syncs {
-            self.is_synced(now);
+            self.mark_synced(now);
         }
     }
 }
 
-impl Syncs {
-    /// Whether the kernel has long written back what it was given.
+impl AofSyncState {
+    /// Returns true if the unsynced writes are old enough for the kernel to have written them back.
     pub(crate) fn is_written_back(&self, now: Wall) -> bool {
         self.dirty_since.is_some_and(|since| now.0.saturating_sub(since.0) >= WRITE_BACK.0)
     }
@@ -99,9 +102,9 @@ mod tests {
         lab
     }
 
-    /// The keys that are left when the power fails so many milliseconds after the last write, which came
-    /// so many after the one before.
-    fn left(mut lab: Lab, between: u64, after: u64) -> Vec<String> {
+    /// Writes two keys with a gap of `between` ms, waits `after` ms and then cuts the power.
+    /// Returns the surviving keys.
+    fn survivors(mut lab: Lab, between: u64, after: u64) -> Vec<String> {
         lab.ask(0, "SET first v");
         lab.run(between);
         lab.ask(0, "SET last v");
@@ -115,25 +118,25 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_outlives_a_failure_of_the_power() {
-        assert_eq!(left(alone("always", true), 10, 0), ["first", "last"]);
-        assert_eq!(left(alone("everysec", true), 10, 0), ["first"]);
-        assert_eq!(left(alone("everysec", true), 10, 1_200), ["first", "last"]);
-        assert_eq!(left(alone("no", true), 10, 20_000), [""; 0]);
-        assert_eq!(left(alone("no", true), 10, 30_200), ["first", "last"]);
-        assert_eq!(left(alone("no", true), 31_000, 5_000), ["first"]);
+    fn synced_writes_survive_power_failure() {
+        assert_eq!(survivors(alone("always", true), 10, 0), ["first", "last"]);
+        assert_eq!(survivors(alone("everysec", true), 10, 0), ["first"]);
+        assert_eq!(survivors(alone("everysec", true), 10, 1_200), ["first", "last"]);
+        assert_eq!(survivors(alone("no", true), 10, 20_000), [""; 0]);
+        assert_eq!(survivors(alone("no", true), 10, 30_200), ["first", "last"]);
+        assert_eq!(survivors(alone("no", true), 31_000, 5_000), ["first"]);
     }
 
     #[test]
-    fn a_disk_that_only_says_that_it_syncs_has_what_the_kernel_wrote_back() {
+    fn disk_that_ignores_fsync_relies_on_writeback() {
         for policy in ["always", "everysec"] {
-            assert_eq!(left(alone(policy, false), 10, 5_000), [""; 0], "{policy}");
-            assert_eq!(left(alone(policy, false), 10, 30_200), ["first", "last"], "{policy}");
+            assert_eq!(survivors(alone(policy, false), 10, 5_000), [""; 0], "{policy}");
+            assert_eq!(survivors(alone(policy, false), 10, 30_200), ["first", "last"], "{policy}");
         }
     }
 
     #[test]
-    fn a_kernel_writes_back_also_if_the_process_does_nothing() {
+    fn writeback_happens_while_process_is_idle() {
         for (seconds, keys) in [(29, 0), (31, 1)] {
             let mut lab = alone("no", true);
             lab.ask(0, "SET k v");
@@ -149,11 +152,11 @@ mod tests {
         lab.ask(0, "SET k v");
         lab.ask(0, "BGREWRITEAOF");
         lab.run(2_000);
-        assert_eq!(left(lab, 10, 10), ["k"]);
+        assert_eq!(survivors(lab, 10, 10), ["k"]);
     }
 
     #[test]
-    fn what_was_written_is_synced_once_also_if_the_disk_ignores_it() {
+    fn each_write_is_synced_once_even_if_ignored() {
         let mut lab = alone("always", false);
         lab.ask(0, "SET k v");
         let is_sync = |effect: &Effect| matches!(effect, Effect::SyncKeys);
@@ -169,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_failure_of_the_power_loses_what_was_written() {
+    fn unsynced_writes_survive_a_kill() {
         let mut lab = alone("no", true);
         lab.ask(0, "SET k v");
         let keys = lab.nodes[0].take().unwrap().surviving_keys(Death::Killed).unwrap();
@@ -177,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_is_killed_before_it_has_read_its_keys_leaves_them() {
+    fn kill_before_loading_keeps_keys_on_disk() {
         let mut found = Keyspace::default();
         found.insert_string(b"k", b"v");
         for appendonly in [false, true] {
@@ -194,16 +197,16 @@ mod tests {
     }
 
     #[test]
-    fn an_append_only_file_that_is_switched_on_later_begins_with_what_is_there() {
+    fn enabling_aof_includes_existing_keys() {
         let mut lab = alone("no", true);
         lab.ask(0, "CONFIG SET appendonly no");
         lab.ask(0, "SET k v");
         lab.ask(0, "CONFIG SET appendonly yes");
-        assert_eq!(left(lab, 10, 10), ["k"]);
+        assert_eq!(survivors(lab, 10, 10), ["k"]);
     }
 
     #[test]
-    fn a_reply_waits_for_the_sync_only_if_every_write_is_synced() {
+    fn only_appendfsync_always_delays_replies() {
         for (policy, waits) in [("always", true), ("everysec", false)] {
             let mut lab = alone(policy, true);
             lab.ask(0, "SET k v");

@@ -1,12 +1,11 @@
-//! Loading a data set: at the start, or to synchronize with a master (A.9, §13.3.11).
+//! Loading a dataset, at startup or during a full resync (A.9, §13.3.11).
 //!
-//! A process that loads does nothing else. Only at the end of each part of a file it looks at what has
-//! come in: it answers INFO and the like, refuses other commands with -LOADING (§9.0.2), and reads what
-//! its peers say; but neither a cron runs nor is anything done before it sleeps (§0.2, 15.37).
+//! Loading blocks the process, but pending events are handled after each part of the file. At those
+//! points the node reads from the bus, answers commands such as `INFO` and rejects other commands
+//! with `-LOADING` (§9.0.2). Neither the cron nor `beforeSleep` runs (§0.2, 15.37).
 //!
-//! What is loaded comes from a file, or straight from the connection to the master
-//! (`repl-diskless-load`). In the second case it may end too soon; then the keys from before come back,
-//! if they were to be kept (`swapdb`).
+//! The data comes from a file or, with `repl-diskless-load`, directly from the master's connection.
+//! A diskless load can be cut short, in which case `swapdb` restores the previous keys.
 
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ use crate::Node;
 use crate::config::DisklessLoad;
 use crate::effect::{Ctx, Effect, Exit, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{Position, ReplMessage};
-use sim_store::keys::dump::{self, Dump, MEMORY_WHEN_CREATED, Mark, NOTICEABLE};
+use sim_store::keys::dump::{self, Dump, DumpOffset, MEMORY_WHEN_CREATED, MIN_SCHEDULED_DURATION};
 use sim_store::keys::footprint::Footprint;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::rules::Since;
@@ -23,52 +22,50 @@ use sim_store::time::{Span, Wall};
 
 const LOGS_LOADED_KEYS: Since = Since::redis(7, 0);
 
-/// A data set that is being loaded.
+/// A dataset load in progress.
 #[derive(Debug, Clone)]
 pub struct Loading {
     dump: Arc<Dump>,
-    /// How many parts are loaded.
+    /// The number of parts loaded so far.
     done: usize,
     source: LoadSource,
     purpose: LoadPurpose,
-    /// Whether only its end tells how long it is.
+    /// True if the transfer ends with an EOF mark, so that its length is not known in advance.
     marked: bool,
-    /// The keys from before.
+    /// The keys that this load replaces.
     before: Keyspace,
-    /// When it began.
     started: Wall,
-    /// When the master was last told that I am still here, in Unix seconds.
+    /// The Unix time, in seconds, of the last keepalive newline sent to the master.
     newline_at: i64,
-    /// What came from the master meanwhile and is read afterwards.
+    /// Events from the master's connection that are deferred until the load completes.
     unread: Vec<Unread>,
 }
 
-/// Where the data set comes from.
+/// The source of the dataset being loaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LoadSource {
-    /// From a file.
     File,
-    /// From the connection to the master.
+    /// The master's connection, for a diskless load.
     Connection {
-        /// How many parts have arrived.
+        /// The number of parts received so far.
         arrived: usize,
-        /// Whether nothing more will arrive.
+        /// True if the connection was lost, so that no more parts will arrive.
         cut: bool,
-        /// Whether the process waits for more.
+        /// True if the process is blocked waiting for the next part.
         reading: bool,
     },
 }
 
-/// What for.
+/// The reason for a load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum LoadPurpose {
-    /// The process is starting.
+    /// The process is starting up.
     Start,
-    /// To be in this position of the master's history.
+    /// A full resync, after which the replica is at replication position `goal`.
     Synchronize { link: LinkId, goal: Position },
 }
 
-/// What came on the connection to the master.
+/// An event on the master's connection that arrived during a load.
 #[derive(Debug, Clone)]
 enum Unread {
     Message(ReplMessage),
@@ -77,24 +74,25 @@ enum Unread {
 
 impl Loading {
     fn is_from(&self, link: LinkId) -> bool {
-        matches!(self.purpose, LoadPurpose::Synchronize { link: mine, .. } if mine == link)
+        matches!(self.purpose, LoadPurpose::Synchronize { link: master_link, .. } if master_link == link)
     }
 
-    /// Whether the process is starting.
+    /// Returns true if this is the load at startup.
     pub(crate) fn is_at_start(&self) -> bool {
         self.purpose == LoadPurpose::Start
     }
 
-    /// How much is loaded.
-    fn progress(&self) -> Mark {
+    /// Returns the number of bytes and keys loaded so far.
+    fn progress(&self) -> DumpOffset {
         self.dump.part_begins(self.done)
     }
 
-    /// What INFO says of it.
+    /// Returns the `loading_*` lines of `INFO persistence`.
     pub(crate) fn info(&self, now: i64) -> String {
         let loaded = self.progress().bytes;
         let total = if self.marked { 0 } else { self.dump.bytes() };
-        // The size of what is streamed is not known; the memory that it needed is a bad estimate.
+        // The size of a streamed RDB is unknown, so Redis estimates it from the master's memory
+        // use.
         let (share, rest) = match total {
             0 if loaded >= MEMORY_WHEN_CREATED => ("99.99".to_owned(), 1),
             0 => (percentage(loaded, MEMORY_WHEN_CREATED), MEMORY_WHEN_CREATED - loaded),
@@ -112,7 +110,8 @@ impl Loading {
         )
     }
 
-    /// What is on disk meanwhile, if all changes are written there: what was there before.
+    /// Returns the keys that are in the append-only file while the load is in progress. The file
+    /// does not change until the load completes.
     pub(crate) fn keys_on_disk(&self) -> &Keyspace {
         match self.purpose {
             LoadPurpose::Start => &self.dump.keys,
@@ -120,7 +119,8 @@ impl Loading {
         }
     }
 
-    /// The same, when no process loads any more.
+    /// Like [`keys_on_disk`](Loading::keys_on_disk), but takes ownership of the keys. Used when the
+    /// process dies.
     pub(crate) fn into_surviving_keys(self) -> Keyspace {
         match self.purpose {
             LoadPurpose::Start => Arc::unwrap_or_clone(self.dump).keys,
@@ -129,7 +129,8 @@ impl Loading {
     }
 }
 
-/// How long it takes to handle keys that each cost so many microseconds. Negative, so many keys cost one.
+/// Returns the artificial delay for processing `keys` keys at `delay` microseconds per key. A delay
+/// of `-n` means one microsecond per `n` keys.
 pub(crate) fn key_delay(keys: usize, delay: i64) -> Span {
     let keys = keys as u64;
     match u64::try_from(delay) {
@@ -139,28 +140,28 @@ pub(crate) fn key_delay(keys: usize, delay: i64) -> Span {
 }
 
 impl Node {
-    /// Whether this process is loading a data set.
     pub fn is_loading(&self) -> bool {
         self.loading.is_some()
     }
 
-    /// Whether it reads from the bus while it loads: not before it has begun to serve (15.37).
-    pub fn takes_in_peers(&self) -> bool {
+    /// Returns true if the node accepts bus connections. Connections are not accepted while the
+    /// dataset is being loaded at startup (15.37).
+    pub fn accepts_bus_links(&self) -> bool {
         self.loading.as_ref().is_none_or(|loading| !loading.is_at_start())
     }
 
-    /// Loads what was found on disk.
+    /// Starts loading the dataset found on disk.
     pub(crate) fn load_at_start(&mut self, ctx: &mut Ctx<'_>, dump: Arc<Dump>) {
         if dump.marks().len() > 1 {
-            // Clients can connect already.
+            // Clients can connect during the load.
             self.process.listens = true;
             ctx.out.effects.push(Effect::Listen);
         }
         self.begin_loading(ctx, dump, LoadSource::File, LoadPurpose::Start);
     }
 
-    /// Puts a data set from the master in the place of my keys (A.9): from a file, or from the
-    /// connection, on which so many parts of it have arrived.
+    /// Starts loading the master's dataset in place of the current keys (A.9). For a diskless load,
+    /// `arrived` is the number of parts received so far. Pass `None` to load from a file.
     pub(crate) fn load_for_master(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -173,7 +174,7 @@ impl Node {
             None => LoadSource::File,
         };
         let saved = dump.keys.saved_at.unwrap_or(ctx.now.secs());
-        self.tell_of_file(ctx, saved);
+        self.log_rdb_metadata(ctx, saved);
         self.begin_loading(ctx, dump, source, LoadPurpose::Synchronize { link, goal });
     }
 
@@ -184,17 +185,18 @@ impl Node {
         source: LoadSource,
         purpose: LoadPurpose,
     ) {
-        // The new keys replace the present ones.
+        // The loaded keys replace the current keys, so only the difference in size needs to be
+        // reserved.
         let growth = dump.keys.footprint().saturating_sub(self.keys.footprint());
         if !self.reserve_or_die(ctx, growth) {
             return;
         }
         self.touch_watched_keys();
         let present = std::mem::take(&mut self.keys);
-        // A load that another one cuts short leaves nothing.
+        // If this interrupts another load, the partially loaded keys are discarded.
         let mut before = self.loading.take().map_or(present, |cut_short| cut_short.before);
         if self.process.disk_syncs {
-            // Nothing is appended meanwhile, so the file was synced and closed.
+            // Redis syncs and closes the append-only file for the duration of the load.
             before.end_journal();
         }
         self.loading = Some(Loading {
@@ -208,11 +210,11 @@ impl Node {
             newline_at: 0,
             unread: Vec::new(),
         });
-        self.load_on(ctx);
+        self.load_next_part(ctx);
     }
 
-    /// Loads the next part, or waits for it.
-    fn load_on(&mut self, ctx: &mut Ctx<'_>) {
+    /// Loads the next part of the dataset, or waits for it to arrive.
+    fn load_next_part(&mut self, ctx: &mut Ctx<'_>) {
         let delay = self.config.key_load_delay;
         let limit = Span::secs(self.config.repl_timeout.unsigned_abs());
         let Some(loading) = &mut self.loading else { return };
@@ -223,7 +225,7 @@ impl Node {
                 takes = takes + dump::handling_time(loading.dump.part(part).bytes);
             }
             LoadSource::Connection { arrived, .. } if *arrived > part => {}
-            LoadSource::Connection { cut: true, .. } => return self.break_off_loading(ctx),
+            LoadSource::Connection { cut: true, .. } => return self.abort_loading(ctx),
             LoadSource::Connection { reading, .. } => {
                 *reading = true;
                 if let LoadPurpose::Synchronize { link, .. } = loading.purpose {
@@ -239,7 +241,7 @@ impl Node {
             ctx.out.effects.push(Effect::LoadFor(takes));
             return;
         }
-        if takes < NOTICEABLE {
+        if takes < MIN_SCHEDULED_DURATION {
             takes = Span::ZERO;
         } else {
             ctx.out.effects.push(Effect::Sleep(takes));
@@ -247,25 +249,25 @@ impl Node {
         self.finish_loading(ctx, takes);
     }
 
-    /// A part is loaded, and what came in meanwhile is served.
+    /// Resumes loading after pending events have been processed.
     pub(crate) fn load_step(&mut self, ctx: &mut Ctx<'_>) {
         self.process.cached_time = ctx.now.millis();
-        self.tell_master_that_i_load(ctx);
-        self.load_on(ctx);
+        self.send_loading_keepalive(ctx);
+        self.load_next_part(ctx);
     }
 
-    /// Nothing came from the master for too long: as if the connection were gone.
+    /// Treats a read timeout during a diskless load as a lost connection.
     pub(crate) fn read_timeout(&mut self, ctx: &mut Ctx<'_>) {
         if let Some(Loading { source: LoadSource::Connection { reading, cut, .. }, .. }) =
             &mut self.loading
             && *reading
         {
             (*reading, *cut) = (false, true);
-            self.load_on(ctx);
+            self.load_next_part(ctx);
         }
     }
 
-    fn tell_master_that_i_load(&mut self, ctx: &mut Ctx<'_>) {
+    fn send_loading_keepalive(&mut self, ctx: &mut Ctx<'_>) {
         let now = self.unix_now();
         let Some(loading) = &mut self.loading else { return };
         if let LoadPurpose::Synchronize { link, .. } = loading.purpose
@@ -277,8 +279,10 @@ impl Node {
         }
     }
 
-    /// A message from the master that comes while I load what it sent before: the next part of that, or
-    /// something to be read afterwards. Gives it back if it has nothing to do with loading.
+    /// Handles a message that the master sends during a load. If the message is the next part of
+    /// the dataset, it is consumed. Any other message is deferred.
+    ///
+    /// Returns the message unchanged if the node is not loading from `link`.
     pub(crate) fn keep_while_loading(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -292,7 +296,7 @@ impl Node {
             (LoadSource::Connection { arrived, reading, .. }, ReplMessage::DumpPart(_, part)) => {
                 *arrived = part + 1;
                 if std::mem::take(reading) {
-                    self.load_on(ctx);
+                    self.load_next_part(ctx);
                 }
             }
             (_, message) => loading.unread.push(Unread::Message(message)),
@@ -300,7 +304,8 @@ impl Node {
         None
     }
 
-    /// The connection to the master is lost while I load what it sent. Says whether that is so.
+    /// Handles the loss of the connection to the master during a load. Returns false if the node is
+    /// not loading from that connection.
     pub(crate) fn cut_while_loading(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -314,7 +319,7 @@ impl Node {
             LoadSource::Connection { cut, reading, .. } => {
                 *cut = true;
                 if std::mem::take(reading) {
-                    self.load_on(ctx);
+                    self.load_next_part(ctx);
                 }
             }
             LoadSource::File => loading.unread.push(Unread::Lost(end, loss)),
@@ -322,7 +327,7 @@ impl Node {
         true
     }
 
-    /// I have closed the connection from which I load.
+    /// Stops a diskless load from waiting for more data after this node closes `link`.
     pub(crate) fn stop_reading_from(&mut self, link: LinkId) {
         if let Some(loading) = self.loading.as_mut().filter(|loading| loading.is_from(link))
             && let LoadSource::Connection { cut, .. } = &mut loading.source
@@ -334,7 +339,7 @@ impl Node {
     fn finish_loading(&mut self, ctx: &mut Ctx<'_>, took: Span) {
         let Some(loading) = self.loading.take() else { return };
         self.keys = match (loading.purpose, self.config.appendonly) {
-            // The changes are made again, one after the other.
+            // An append-only file is loaded by replaying its commands.
             (LoadPurpose::Start, true) => loading.dump.keys.replayed(),
             _ => loading.dump.keys.loaded(),
         };
@@ -353,13 +358,13 @@ impl Node {
                     self.bus.open_slots_of_master(&loading.dump.open_slots);
                 }
                 self.synchronized(ctx, link, goal);
-                self.read_on(ctx, link, loading.unread);
+                self.process_deferred(ctx, link, loading.unread);
             }
         }
     }
 
-    /// The rest of the data set will never come.
-    fn break_off_loading(&mut self, ctx: &mut Ctx<'_>) {
+    /// Aborts a diskless load whose connection was lost.
+    fn abort_loading(&mut self, ctx: &mut Ctx<'_>) {
         let Some(loading) = self.loading.take() else { return };
         let offset = loading.progress().bytes;
         for text in [
@@ -384,7 +389,7 @@ impl Node {
         }
     }
 
-    fn read_on(&mut self, ctx: &mut Ctx<'_>, link: LinkId, unread: Vec<Unread>) {
+    fn process_deferred(&mut self, ctx: &mut Ctx<'_>, link: LinkId, unread: Vec<Unread>) {
         for what in unread {
             match what {
                 Unread::Message(message) => self.upstream_message(ctx, link, message),
@@ -393,15 +398,15 @@ impl Node {
         }
     }
 
-    /// SIGTERM, while nothing is there that could be saved (Appendix B.1).
-    pub(crate) fn give_up_loading(&mut self, ctx: &mut Ctx<'_>) {
+    /// Handles SIGTERM during a load by exiting without saving (Appendix B.1).
+    pub(crate) fn terminate_while_loading(&mut self, ctx: &mut Ctx<'_>) {
         warning!(self, ctx, "Received shutdown signal during loading, exiting now.");
         ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
 }
 
 impl Loading {
-    /// Returns the data set that is being loaded, and the keys that it replaces.
+    /// Returns the dataset being loaded and the keys that it replaces.
     pub(crate) fn data(&self) -> (&Arc<Dump>, &Keyspace) {
         (&self.dump, &self.before)
     }
@@ -416,7 +421,7 @@ mod tests {
     use sim_store::keys::keyspace::Value;
     use sim_store::resp::Reply;
 
-    /// A node that is starting with ten megabytes of keys.
+    /// Starts a node that has 10 MB of keys to load.
     fn starting(appendonly: bool) -> Lab {
         let mut found = Keyspace::default();
         for number in 0..1_000 {
@@ -428,10 +433,10 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_starts_with_much_to_load_refuses_commands_and_peers_meanwhile_15_37() {
+    fn startup_load_rejects_commands_and_peers_15_37() {
         let mut lab = starting(false);
         assert!(lab.node(0).is_loading());
-        assert!(!lab.node(0).takes_in_peers());
+        assert!(!lab.node(0).accepts_bus_links());
         let refusal = Reply::Error("LOADING Redis is loading the dataset in memory".to_owned());
         assert_eq!(lab.ask(0, "CLUSTER INFO"), refusal);
         assert_eq!(lab.ask(0, "PING"), refusal);
@@ -447,7 +452,7 @@ mod tests {
             assert!(info.lines().any(|one| one == line), "{line} {info}");
         }
         lab.run(150);
-        assert!(lab.node(0).takes_in_peers());
+        assert!(lab.node(0).accepts_bus_links());
         let loaded =
             |line: &crate::lab::LabLogLine| line.text.starts_with("DB loaded from disk: 0.10");
         assert!(lab.lines.iter().any(loaded));
@@ -457,7 +462,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_dies_while_it_loads_leaves_its_files_as_they_were() {
+    fn kill_during_load_keeps_files() {
         for appendonly in [false, true] {
             let mut lab = starting(appendonly);
             assert!(lab.node(0).is_loading());
@@ -467,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_is_told_to_end_while_it_loads_saves_nothing_b_1() {
+    fn shutdown_during_load_saves_nothing_b_1() {
         let mut lab = starting(false);
         lab.input(0, crate::effect::Input::Terminate);
         assert!(lab.logged(0, "Received shutdown signal during loading, exiting now."));
@@ -481,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_can_take_their_time() {
+    fn key_delay_handles_all_signs() {
         assert_eq!(key_delay(10, 50), Span::micros(500));
         assert_eq!(key_delay(10, -3), Span::micros(3));
         assert_eq!(key_delay(10, 0), Span::ZERO);

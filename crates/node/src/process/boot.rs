@@ -1,8 +1,8 @@
-//! Starting up, stage by stage, with the lines that the server logs on its way (§13.3).
+//! Process startup and its log lines (§13.3).
 //!
-//! The process does its work at the beginning of a stage and then takes some time until the next, as
-//! long as a real one takes: a few milliseconds in all, most of it for the first nodes.conf to reach
-//! the disk.
+//! Each stage does its work immediately and then waits for as long as the stage would take on a
+//! real server. Startup takes a few milliseconds in total, mostly for the initial fsync of
+//! `nodes.conf`.
 
 use crate::Node;
 use crate::bus::Bus;
@@ -15,7 +15,7 @@ use crate::process::server::Server;
 use crate::process::{Boot, BootStage, Process};
 use crate::replication::Replication;
 use crate::table::PeerIx;
-use crate::wire::section::GivenNames;
+use crate::wire::section::AnnouncedNames;
 use sim_store::rng::{Purpose, Stream};
 use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::text::log::{Level, Role};
@@ -23,14 +23,15 @@ use sim_store::time::{Millis, Span};
 
 const WARNS_OF_MISSING_AUTH: Since = Since::redis(8, 10);
 const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);
-/// The role letter of the first log lines. Redis writes them before it knows its own pid (§13.1).
+/// The role character in the first few log lines. Redis writes these lines before it has recorded
+/// its own PID (§13.1).
 const EARLY_LOG_ROLE: ByRelease<Role> = ByRelease(Role::Child, &[(Since::VALKEY, Role::Master)]);
 
-/// The greatest port for clients that leaves room for the bus port (§1.2.3).
+/// The highest client port that leaves room for the bus port (§1.2.3).
 const MAX_PORT: u16 = 55_535;
-/// The backlog that the server asks for (§13.3).
+/// The default `tcp-backlog` (§13.3).
 const TCP_BACKLOG: u32 = 511;
-/// How many files a server wants open beside those of its clients (§13.3).
+/// The number of file descriptors that Redis reserves in addition to `maxclients` (§13.3).
 const RESERVED_OPEN_FILES: u32 = 32;
 
 const OVERCOMMIT_WARNING: &str = "WARNING overcommit_memory is set to 0! Background save may fail \
@@ -43,8 +44,8 @@ const OPEN_BUS_WARNING: &str = "WARNING: the cluster bus port is not authenticat
     able to reach the cluster bus port can speak the cluster protocol, so make sure the port is \
     reachable by trusted hosts only.";
 
-/// How long the stages take: what recordings of real servers show.
-mod pace {
+/// The duration range of each startup stage, measured on real servers.
+mod stage_durations {
     use sim_store::time::Span;
 
     pub(super) const READING_CONFIG: (Span, Span) = (Span::micros(50), Span::micros(700));
@@ -55,29 +56,30 @@ mod pace {
     pub(super) const LOADING_KEYS: (Span, Span) = (Span::micros(100), Span::micros(900));
 }
 
-/// How long an election takes at most, if it is won at the first try.
-const ELECTION_TAKES: Span = Span::secs(2);
+/// An upper bound on the duration of an election that succeeds at the first attempt.
+const MAX_ELECTION_TIME: Span = Span::secs(2);
 
-/// Why a process cannot start.
+/// An error that prevents a process from starting.
 enum Fatal {
-    /// It is to listen at an address that its machine does not have.
+    /// A `bind` address does not belong to the host.
     Address,
     NodesConf(NodesConfError),
     Port,
 }
 
 impl Node {
-    /// Draws what decides the timing of the protocol from these streams from now on.
+    /// Replaces the random streams that affect protocol timing.
     pub fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {
         self.bus.reseed(stream(Purpose::Gossip), stream(Purpose::Election));
         self.process.loop_draws = stream(Purpose::Loop);
     }
 
-    /// Puts a member of a formed cluster into steady state. `links` are its connections to the members.
+    /// Puts a member of a pre-formed cluster into a steady state. `links` holds its connections to
+    /// the other members.
     pub fn settle(&mut self, ctx: &mut Ctx<'_>, links: &[Option<LinkId>]) {
-        /// Every periodic job runs at least once in this many crons.
+        /// Every periodic task runs at least once in this many cron runs.
         const CRON_CYCLE: u32 = 100;
-        /// With the default `hz`.
+        /// The cron rate at the default `hz`.
         const CRONS_PER_SECOND: u32 = 10;
         // Processes start at different times, so their crons are out of phase.
         let loops = self.process.loop_draws.below(CRON_CYCLE);
@@ -86,8 +88,8 @@ impl Node {
         self.with_bus(ctx, |bus, ctx| bus.settle(ctx, links, loops.into()));
     }
 
-    /// Executes the program: the first log lines are written and the first
-    /// [`BootStep`](crate::effect::Input::BootStep) is asked for. The node answers nothing before it says
+    /// Starts a process, writes its first log lines and schedules the first
+    /// [`BootStep`](crate::effect::Input::BootStep). The node accepts no connections until it emits
     /// [`Listen`](Effect::Listen).
     #[must_use]
     pub fn start(mut boot: Boot, ctx: &mut Ctx<'_>) -> Node {
@@ -118,8 +120,8 @@ impl Node {
             memory: super::memory::MemoryShare::default(),
         };
         let (version, pid) = (node.config.version, node.process.pid);
-        if version.release().names_nodes() {
-            node.warn_before_all(ctx);
+        if version.release().logs_node_names() {
+            node.log_early_warnings(ctx);
         }
         node.log_as_child(ctx, "oO0OoO0OoO0Oo Redis is starting oO0OoO0OoO0Oo".to_owned());
         node.log_as_child(
@@ -128,41 +130,45 @@ impl Node {
                 "Redis version={version}, bits=64, commit=00000000, modified=0, pid={pid}, just started"
             ),
         );
-        node.enter(ctx, BootStage::ReadingConfig, pace::READING_CONFIG);
+        node.enter(ctx, BootStage::ReadingConfig, stage_durations::READING_CONFIG);
         node
     }
 
-    /// Goes on with starting up.
+    /// Runs the next startup stage.
     pub(crate) fn boot_step(&mut self, ctx: &mut Ctx<'_>) {
         match self.process.stage {
             BootStage::ReadingConfig => {
                 self.log_as_child(ctx, "Configuration loaded".to_owned());
-                self.enter(ctx, BootStage::SettingUp, pace::SETTING_UP);
+                self.enter(ctx, BootStage::SettingUp, stage_durations::SETTING_UP);
             }
             BootStage::SettingUp => {
                 self.set_up(ctx);
                 if !self.can_listen(ctx) {
-                    return self.give_up(ctx, &Fatal::Address);
+                    return self.abort_startup(ctx, &Fatal::Address);
                 }
-                if self.config.version.release().names_nodes() {
-                    self.tell_port(ctx);
+                if self.config.version.release().logs_node_names() {
+                    self.log_port(ctx);
                 }
                 match self.config.mode {
                     Mode::Cluster => {
-                        self.enter(ctx, BootStage::ReadingNodesConf, pace::READING_NODES_CONF);
+                        self.enter(
+                            ctx,
+                            BootStage::ReadingNodesConf,
+                            stage_durations::READING_NODES_CONF,
+                        );
                     }
                     Mode::Standalone => {
-                        self.enter(ctx, BootStage::OpeningPorts, pace::OPENING_PORTS)
+                        self.enter(ctx, BootStage::OpeningPorts, stage_durations::OPENING_PORTS)
                     }
                 }
             }
             BootStage::ReadingNodesConf => match self.read_nodes_conf(ctx) {
                 Ok(pace) => self.enter(ctx, BootStage::OpeningPorts, pace),
-                Err(fatal) => self.give_up(ctx, &fatal),
+                Err(fatal) => self.abort_startup(ctx, &fatal),
             },
             BootStage::OpeningPorts => {
                 self.open_ports(ctx);
-                self.enter(ctx, BootStage::LoadingKeys, pace::LOADING_KEYS);
+                self.enter(ctx, BootStage::LoadingKeys, stage_durations::LOADING_KEYS);
             }
             BootStage::LoadingKeys => {
                 self.load_dataset(ctx);
@@ -171,7 +177,7 @@ impl Node {
         }
     }
 
-    /// All keys are there: clients are served.
+    /// Starts serving clients once the dataset has been loaded.
     pub(crate) fn serve(&mut self, ctx: &mut Ctx<'_>) {
         if self.in_cluster_mode() {
             self.verify_keys(ctx);
@@ -207,8 +213,9 @@ impl Node {
         }
     }
 
-    /// What is said of the configuration and the machine before anything else, from Redis 7.2 on.
-    fn warn_before_all(&self, ctx: &mut Ctx<'_>) {
+    /// Logs the configuration and host warnings. Since Redis 7.2, these appear at the top of the
+    /// log.
+    fn log_early_warnings(&self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
         if self.in_cluster_mode() && !CLUSTER_HAS_DATABASES.is_in(release) {
             let text =
@@ -228,7 +235,7 @@ impl Node {
         notice!(self, ctx, "monotonic clock: POSIX clock_gettime");
     }
 
-    /// Raises the limit of open files if it is too low for `maxclients` (§13.3).
+    /// Raises the open file limit if it is too low for `maxclients` (§13.3).
     pub(crate) fn raise_open_files(&mut self, ctx: &mut Ctx<'_>) {
         let wanted = self.config.maxclients.saturating_add(RESERVED_OPEN_FILES);
         let Some(limit) = self.process.host.open_files.filter(|&limit| limit < wanted) else {
@@ -242,7 +249,8 @@ impl Node {
         self.process.host.open_files = Some(wanted);
     }
 
-    /// Finds out my name and what I know (§12.3). Returns how long it takes.
+    /// Loads or creates the cluster configuration (§12.3). Returns the minimum and maximum duration
+    /// of the next stage.
     fn read_nodes_conf(&mut self, ctx: &mut Ctx<'_>) -> Result<(Span, Span), Fatal> {
         let now = ctx.now.millis();
         let text = self.process.disk.nodes_conf.take().filter(|text| !text.is_empty());
@@ -251,59 +259,61 @@ impl Node {
             (Some(text), _) => {
                 let conf = NodesConf::parse(&text).map_err(Fatal::NodesConf)?;
                 self.bus.load(ctx.ids, &conf, now).map_err(Fatal::NodesConf)?;
-                self.bus.know_names(ctx.ids, GivenNames::in_nodes_conf(&text));
+                self.bus.load_names(ctx.ids, AnnouncedNames::in_nodes_conf(&text));
                 self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &conf.unknown_vars));
                 self.return_to_cluster(ctx, now)
             }
             (None, Some(cluster)) => {
                 let me = self.process.given_id;
                 self.bus.join_formed(ctx.ids, &cluster, me, now).map_err(Fatal::NodesConf)?;
-                self.bus.know_names(ctx.ids, cluster.given_names().to_vec());
+                self.bus.load_names(ctx.ids, cluster.given_names().to_vec());
                 self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &[]));
                 self.return_to_cluster(ctx, now)
             }
             (None, None) => {
                 let given_id = self.process.given_id;
                 self.with_bus(ctx, |bus, ctx| bus.begin_alone(ctx, given_id));
-                pace::FIRST_SAVE
+                stage_durations::FIRST_SAVE
             }
         };
         if self.config.port > MAX_PORT {
             return Err(Fatal::Port);
         }
         match ctx.out.beliefs {
-            true => self.tell_beliefs(ctx, true),
+            true => self.publish_view(ctx, true),
             false => self.bus.announce_all(ctx),
         }
         self.with_bus(ctx, Bus::take_configured_ports);
         Ok(pace)
     }
 
-    /// I know my cluster again. Returns how long it takes until my ports are open: in versions in which a restarted
-    /// master gives way (`restarted-masters-give-way`), until a replica of mine has had the time to replace me.
+    /// Finishes loading an existing cluster configuration, and returns the delay before the ports
+    /// are opened. With `restarted-masters-give-way`, a restarted master waits long enough for one
+    /// of its replicas to take over.
     fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>, now: Millis) -> (Span, Span) {
         if self.config.version.has(Rule::MovedSlotsAreSynced) {
-            // The process that wrote the file may have ended before it had synced it.
+            // The previous process may have died before it synced the file.
             self.bus.save_config(ctx, true);
         }
         if self.process.is_restarted {
-            self.bus.is_back(now);
+            self.bus.note_restart(now);
         }
         let (me, table) = (self.bus.myself, &self.bus.table);
-        // A master that has just taken over does not know its old master as a replica yet.
+        // A newly promoted master may still see its old master as a master without slots, rather
+        // than as its replica.
         let may_follow = |&node: &PeerIx| {
             node != me && table.flags(node).is_master() && !self.bus.owns_slots(node)
         };
-        let gives_way = self.process.is_restarted
+        let defers_to_replica = self.process.is_restarted
             && self.bus.owns_slots(me)
             && (!table.replicas(me).is_empty() || table.order().iter().any(may_follow))
             && self.bus.rules.version.has(Rule::RestartedMastersGiveWay);
-        if !gives_way {
-            return pace::OPENING_PORTS;
+        if !defers_to_replica {
+            return stage_durations::OPENING_PORTS;
         }
         let timeout = Span::millis(self.config.node_timeout.0.unsigned_abs());
-        // Even if the replica is cut off itself for some time.
-        let pause = timeout.times(6) + ELECTION_TAKES;
+        // Allow extra time in case the replica is itself partitioned for a while.
+        let pause = timeout.times(6) + MAX_ELECTION_TIME;
         (pause, pause)
     }
 
@@ -318,7 +328,7 @@ impl Node {
         }
     }
 
-    fn give_up(&mut self, ctx: &mut Ctx<'_>, fatal: &Fatal) {
+    fn abort_startup(&mut self, ctx: &mut Ctx<'_>, fatal: &Fatal) {
         match fatal {
             Fatal::Address => {}
             Fatal::Port => {
@@ -340,16 +350,16 @@ impl Node {
         ctx.out.effects.push(Effect::Exit(Exit::Fatal));
     }
 
-    /// Says on which port clients will be served. From Redis 7.2 on that is known before nodes.conf is read.
-    fn tell_port(&self, ctx: &mut Ctx<'_>) {
-        let (mode, port) = (self.config.mode.word(), self.config.port);
+    /// Logs the mode and port. Since Redis 7.2, this happens before `nodes.conf` is read.
+    fn log_port(&self, ctx: &mut Ctx<'_>) {
+        let (mode, port) = (self.config.mode.as_str(), self.config.port);
         notice!(self, ctx, "Running mode={mode}, port={port}.");
     }
 
     fn open_ports(&mut self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
-        if !release.names_nodes() {
-            self.tell_port(ctx);
+        if !release.logs_node_names() {
+            self.log_port(ctx);
         }
         let somaxconn = self.process.host.somaxconn;
         if somaxconn < TCP_BACKLOG {
@@ -364,7 +374,7 @@ impl Node {
             notice!(self, ctx, "Static Module 'lua' successfully loaded");
         }
         warning!(self, ctx, "Server initialized");
-        if self.process.host.overcommit_warning && !release.names_nodes() {
+        if self.process.host.overcommit_warning && !release.logs_node_names() {
             warning!(self, ctx, "{OVERCOMMIT_WARNING}");
         }
     }
@@ -392,9 +402,9 @@ mod tests {
     }
 
     #[test]
-    fn a_new_node_logs_what_the_server_logs_13_3() {
+    fn startup_log_matches_redis_13_3() {
         let lab = Lab::alone(1);
-        let mine = format!("No cluster configuration found, I'm {}", id(0));
+        let identity_line = format!("No cluster configuration found, I'm {}", id(0));
         assert_eq!(
             texts(&lab),
             [
@@ -402,7 +412,7 @@ mod tests {
                 "Redis version=6.2.3, bits=64, commit=00000000, modified=0, pid=1000, just started",
                 "Configuration loaded",
                 "monotonic clock: POSIX clock_gettime",
-                mine.as_str(),
+                identity_line.as_str(),
                 "Running mode=cluster, port=7000.",
                 "Server initialized",
                 super::OVERCOMMIT_WARNING,
@@ -415,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn a_plain_server_has_no_nodes_conf_and_says_what_it_is_13_3() {
+    fn standalone_startup_has_no_nodes_conf_13_3() {
         let config = Config { mode: Mode::Standalone, ..Config::default() };
         let mut lab = Lab::start(1, |_| Disk::default(), config);
         assert_eq!(
@@ -431,11 +441,15 @@ mod tests {
         );
         lab.run(5_000);
         assert!(lab.saves.is_empty() && lab.node(0).cluster().is_none());
-        assert_eq!(lab.notices, [(0, Notice::Serving)], "it has no name and no state");
+        assert_eq!(
+            lab.notices,
+            [(0, Notice::Serving)],
+            "a standalone server has no node ID or cluster state"
+        );
     }
 
     #[test]
-    fn a_plain_server_may_have_a_port_without_room_for_a_bus_port_1_2_3() {
+    fn standalone_server_may_use_high_port_1_2_3() {
         let config = Config { mode: Mode::Standalone, ..Config::default() };
         let mut lab = Lab::start(1, |_| Disk::default(), config.clone());
         lab.kill(0);
@@ -445,7 +459,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_machine_is_complained_about_13_3() {
+    fn low_host_limits_are_logged_13_3() {
         let mut lab = Lab::alone(1);
         lab.lines.clear();
         lab.act(0, |node, ctx| {
@@ -477,7 +491,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ports_are_those_of_the_running_configuration_12_3_11() {
+    fn configured_ports_override_nodes_conf_12_3_11() {
         let mut lab = with_nodes_conf(&format!(
             "{} 10.9.9.9:1234@5678 myself,master - 0 0 0 connected\n",
             id(0)
@@ -536,7 +550,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_forgets_what_is_not_in_nodes_conf_b_5() {
+    fn restart_loses_unpersisted_state_b_5() {
         let mut lab = Lab::formed(4, 1, 15_000);
         lab.run(3_000);
         lab.ask(0, &format!("CLUSTER FORGET {}", id(3)));
@@ -545,9 +559,9 @@ mod tests {
         assert!(node.bus.sent[0] > 0 && node.bus.blacklist.len() == 1);
         node.bus.table.peer_mut(replica).repl_offset = 77;
         node.bus.table.history_mut(peer).voted_time = sim_store::time::Millis(1);
-        let mut accusation = lab.message(2, MessageType::Ping);
-        accusation.gossip.push(lab.gossip(1, Flags::MASTER | Flags::PFAIL));
-        lab.hear(0, 2, &accusation);
+        let mut ping = lab.message(2, MessageType::Ping);
+        ping.gossip.push(lab.gossip(1, Flags::MASTER | Flags::PFAIL));
+        lab.deliver(0, 2, &ping);
         assert_eq!(lab.node(0).bus.table.fail_reports(peer).len(), 1);
         lab.act(0, |node, ctx| {
             node.bus.start_handshake(ctx, crate::lab::endpoint(9));
@@ -560,7 +574,7 @@ mod tests {
         let bus = &lab.node(0).bus;
         assert_eq!((bus.sent, bus.received), ([0; 11], [0; 11]));
         assert!(bus.blacklist.is_empty());
-        assert_eq!(bus.table.order().len(), before - 1, "without the handshake");
+        assert_eq!(bus.table.order().len(), before - 1, "the handshake node should be gone");
         assert!(bus.table.fail_reports(peer).is_empty());
         assert!(bus.table.history(peer).voted_time.is_never());
         assert_eq!(bus.table.peer(replica).repl_offset, 0);

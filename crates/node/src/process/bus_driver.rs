@@ -1,4 +1,5 @@
-//! Calls into the cluster bus and applies its decisions to replication, clients, keys and slot migrations.
+//! Drives the cluster bus and applies its decisions to replication, clients, keys and slot
+//! migrations.
 
 use crate::Node;
 use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
@@ -7,7 +8,7 @@ use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
 
 impl Node {
-    /// Runs `action` on the bus, then applies everything that it decided.
+    /// Runs `action` on the bus, then applies any `Decision`s that the bus made.
     #[inline(always)]
     pub(crate) fn with_bus<T>(
         &mut self,
@@ -19,7 +20,8 @@ impl Node {
         let result = action(&mut self.bus, &mut bus_ctx);
         let steps = bus_ctx.finish();
         match steps.is_empty() {
-            // Nothing was allocated, and this saves a call to the destructor for every input.
+            // The vector is empty and has not allocated, so it is safe to forget. This saves a
+            // destructor call on every input.
             true => std::mem::forget(steps),
             false => self.run_bus_steps(ctx, steps),
         }
@@ -38,8 +40,10 @@ impl Node {
         };
     }
 
-    /// Runs the deferred work of the bus (§0.4). Queued messages wake the event loop for another pass, which runs
-    /// whatever this one deferred. Without them, that work waits for the next input.
+    /// Runs the work that the bus has deferred (§0.4).
+    ///
+    /// Queuing a message wakes the event loop, so newly deferred work runs immediately if any
+    /// messages are queued. Otherwise it waits for the next input.
     #[inline(always)]
     pub(crate) fn before_sleep(&mut self, ctx: &mut Ctx<'_>) {
         if self.bus.has_deferred_work() {

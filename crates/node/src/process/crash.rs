@@ -1,8 +1,8 @@
-//! Crashes: what a server dies of by its own fault, and what it says then (Appendix B.3).
+//! Simulated server crashes and their bug reports (Appendix B.3).
 //!
-//! Redis checks at many places what it believes to be true, and at others it does not and follows a
-//! null pointer. Where an administrator's command, a file or a message can bring that about, the rule
-//! calls `Node::crash` and returns: this one process dies, the others go on.
+//! Some commands, files and packets make Redis fail an assertion or dereference a null pointer. In
+//! those places the simulator calls `Node::crash` and returns, so that only the affected process
+//! dies.
 
 use std::fmt::Arguments;
 
@@ -13,8 +13,8 @@ use crate::process::BootStage;
 use sim_store::text::log::{Level, Role};
 
 impl Node {
-    /// Dies of a fault, with the first lines of the report. What the same pass of the event loop does
-    /// after this does not happen.
+    /// Crashes the process and logs the start of the bug report. Any later effects of the same
+    /// event loop iteration are discarded.
     pub(crate) fn crash(&mut self, ctx: &mut Ctx<'_>, fault: Bug) {
         if self.process.stage == BootStage::Ended {
             return;
@@ -25,29 +25,30 @@ impl Node {
         }
         self.report_fault(ctx, &fault);
         if self.process.stage == BootStage::ReadingNodesConf {
-            // The report goes on with what is to be known of the clients, and there are none yet.
+            // The crash report goes on to list the clients. This early in startup, that causes a
+            // second crash.
             self.report_fault(ctx, &Bug::Segfault(0x48));
         }
         self.process.stage = BootStage::Ended;
         ctx.out.effects.push(Effect::Exit(Exit::Crash));
     }
 
-    /// Crashes like a server whose allocation has failed.
+    /// Crashes the process as Redis does when an allocation fails.
     pub(crate) fn die_out_of_memory(&mut self, ctx: &mut Ctx<'_>, bytes: u64) {
         warning!(self, ctx, "Out Of Memory allocating {bytes} bytes!");
         let text = format!("Redis aborting for OUT OF MEMORY. Allocating {bytes} bytes!");
         self.crash(ctx, Bug::Panic(text.into(), "server.c:5959"));
     }
 
-    /// Of a pass in which the process has died, leaves what has happened: nothing after its end, and
-    /// nothing that was yet to be sent (§0.1.2).
-    pub(crate) fn cut_off(ctx: &mut Ctx<'_>) {
+    /// Discards all effects emitted after the process exited, along with any output that was still
+    /// buffered at that point (§0.1.2).
+    pub(crate) fn discard_effects_after_exit(ctx: &mut Ctx<'_>) {
         let effects = &mut ctx.out.effects;
         let end = effects.iter().position(|effect| matches!(effect, Effect::Exit(_)));
         effects.truncate(end.map_or(0, |end| end + 1));
         let ended = effects.iter().rposition(|effect| matches!(effect, Effect::PassEnds));
         let pass = effects.split_off(ended.map_or(0, |at| at + 1));
-        effects.extend(pass.into_iter().filter(|effect| !effect.leaves_the_process()));
+        effects.extend(pass.into_iter().filter(|effect| !effect.is_output()));
     }
 
     fn report_fault(&self, ctx: &mut Ctx<'_>, fault: &Bug) {
@@ -81,8 +82,8 @@ mod tests {
     use sim_store::resp::args;
 
     #[test]
-    fn what_a_real_server_dies_of_is_said_in_its_report_b_3() {
-        for (words, said) in [
+    fn crash_report_names_the_cause_b_3() {
+        for (words, expected) in [
             ("DEBUG ASSERT", "==> debug.c:496 '1 == 2' is not true"),
             (
                 "DEBUG PANIC",
@@ -99,7 +100,7 @@ mod tests {
             lab.ask(0, "SADD set a");
             lab.replies.clear();
             lab.input(0, Input::Command(CLIENT, args(words.split(' ')).into()));
-            assert!(lab.logged(0, said), "{words}: {:?}", lab.lines);
+            assert!(lab.logged(0, expected), "{words}: {:?}", lab.lines);
             assert_eq!(lab.exits, [(0, Exit::Crash)], "{words}");
             assert!(lab.replies.is_empty(), "{words}");
         }

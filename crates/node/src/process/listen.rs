@@ -1,4 +1,4 @@
-//! `bind`: at which of its machine's addresses a process listens (§1.2).
+//! The `bind` directive, which selects the addresses that a process listens on (§1.2).
 
 use std::net::IpAddr;
 
@@ -6,55 +6,59 @@ use crate::Node;
 use crate::config::Config;
 use crate::effect::Ctx;
 
-/// One address of the list.
+/// One entry in the `bind` list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Bound {
-    /// All of one kind: `*`, `0.0.0.0`, `::*`, `::`.
+enum BindAddress {
+    /// A wildcard for one address family: `*`, `0.0.0.0`, `::*` or `::`.
     Any {
         v6: bool,
     },
     One(IpAddr),
 }
 
-impl Bound {
-    fn parse(word: &str) -> Option<Bound> {
+impl BindAddress {
+    fn parse(word: &str) -> Option<BindAddress> {
         Some(match word {
-            "*" => Bound::Any { v6: false },
-            "::*" => Bound::Any { v6: true },
-            "localhost" => Bound::One(IpAddr::from([127, 0, 0, 1])),
+            "*" => BindAddress::Any { v6: false },
+            "::*" => BindAddress::Any { v6: true },
+            "localhost" => BindAddress::One(IpAddr::from([127, 0, 0, 1])),
             _ => match word.parse().ok()? {
-                ip if IpAddr::is_unspecified(&ip) => Bound::Any { v6: ip.is_ipv6() },
-                ip => Bound::One(ip),
+                ip if IpAddr::is_unspecified(&ip) => BindAddress::Any { v6: ip.is_ipv6() },
+                ip => BindAddress::One(ip),
             },
         })
     }
 
-    fn holds(self, ip: IpAddr) -> bool {
+    fn matches(self, ip: IpAddr) -> bool {
         match self {
-            Bound::Any { v6 } => ip.is_ipv6() == v6,
-            Bound::One(one) => one == ip,
+            BindAddress::Any { v6 } => ip.is_ipv6() == v6,
+            BindAddress::One(one) => one == ip,
         }
     }
 }
 
 impl Config {
-    /// Whether a process listens at this address of its machine. Without `bind` it does at all.
+    /// Returns true if the process listens on `ip`. Without `bind`, it listens on every address.
     #[must_use]
     pub fn binds(&self, ip: IpAddr) -> bool {
         let bind = self.get("bind").unwrap_or_default();
         let mut words = bind.split_whitespace().peekable();
         words.peek().is_none()
-            || words.any(|word| Bound::parse(optional(word).0).is_some_and(|bound| bound.holds(ip)))
+            || words.any(|word| {
+                BindAddress::parse(optional(word).0).is_some_and(|bound| bound.matches(ip))
+            })
     }
 
-    /// The addresses at which a process is to listen and cannot, because its machine, which has this
-    /// address, has another one; and for each whether it may be missing, as `-` in front of it says.
+    /// Returns the `bind` addresses that are not local to the host at `machine`. Each comes with a
+    /// flag that is true if the address is optional (prefixed with `-`).
     pub(crate) fn foreign_addresses(&self, machine: IpAddr) -> Vec<(IpAddr, bool)> {
         let bind = self.get("bind").unwrap_or_default();
         let foreign = bind.split_whitespace().filter_map(|word| {
             let (address, may_be_missing) = optional(word);
-            match Bound::parse(address)? {
-                Bound::One(ip) if ip != machine && !ip.is_loopback() => Some((ip, may_be_missing)),
+            match BindAddress::parse(address)? {
+                BindAddress::One(ip) if ip != machine && !ip.is_loopback() => {
+                    Some((ip, may_be_missing))
+                }
                 _ => None,
             }
         });
@@ -63,7 +67,7 @@ impl Config {
 }
 
 impl Node {
-    /// Whether the process can listen where it has to. What is missing is logged.
+    /// Logs each address that cannot be bound. Returns false if any of those addresses is required.
     pub(crate) fn can_listen(&self, ctx: &mut Ctx<'_>) -> bool {
         let port = self.config.port;
         for (address, may_be_missing) in self.config.foreign_addresses(self.process.ip) {
@@ -82,7 +86,7 @@ impl Node {
     }
 }
 
-/// An address, and whether there is `-` in front of it.
+/// Strips the `-` prefix from an address. Also returns whether the prefix was present.
 fn optional(word: &str) -> (&str, bool) {
     word.strip_prefix('-').map_or((word, false), |address| (address, true))
 }
@@ -101,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_listens_where_it_is_told_to_1_2() {
+    fn bind_selects_listening_addresses_1_2() {
         let here: IpAddr = "192.168.0.1".parse().unwrap();
         assert!(Config::default().binds(here));
         for open in ["*", "* -::*", "0.0.0.0", "127.0.0.1 192.168.0.1", "-::1 192.168.0.1"] {

@@ -1,4 +1,4 @@
-//! A node's part in the [memory budget](crate::effect::memory).
+//! A node's share of the [memory budget](crate::effect::memory).
 
 use std::sync::Arc;
 
@@ -8,19 +8,20 @@ use crate::effect::memory::MemoryExceeded;
 use crate::process::BootStage;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 
-/// Temporary buffers below this size are never refused, so that a full node still answers.
+/// Temporary buffers below this size are never refused, so that a node can still reply when the
+/// budget is exhausted.
 const SMALL_BUFFER: u64 = 64 << 10;
 
-/// A node's part of the ledger's upper bound.
+/// A node's share of the estimated memory use in `MemoryLedger`.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct MemoryShare {
     bytes: u64,
-    /// Nothing was charged since the node was last counted.
+    /// True if nothing has been allocated since the last exact count.
     is_exact: bool,
 }
 
 impl Node {
-    /// Counts this node's data for a census.
+    /// Counts the memory used by this node's data.
     pub fn count_memory(&mut self) -> MemoryTally {
         let mut tally = MemoryTally::default();
         self.keys.tally(&mut tally);
@@ -39,7 +40,8 @@ impl Node {
         tally
     }
 
-    /// Replaces this node's estimates with its exact size. Other nodes cannot be counted while an input is handled.
+    /// Replaces this node's estimated memory use with an exact count. The other nodes cannot be
+    /// recounted here, because they are not accessible while this node is handling an input.
     #[cold]
     pub(crate) fn recount_memory(&mut self, ctx: &mut Ctx<'_>) {
         let estimate = self.memory.bytes;
@@ -56,7 +58,8 @@ impl Node {
         ctx.out.memory.charge(bytes);
     }
 
-    /// Records an allocation before it is made, or refuses it.
+    /// Reserves memory for an allocation. Returns an error if the allocation would exceed the
+    /// budget.
     #[inline]
     pub(crate) fn reserve_memory(
         &mut self,
@@ -66,7 +69,7 @@ impl Node {
         self.admit(ctx, bytes).map(|()| self.charge_memory(ctx, bytes))
     }
 
-    /// Checks that a temporary buffer fits.
+    /// Checks that a temporary buffer fits within the memory budget.
     #[inline]
     pub(crate) fn check_buffer(
         &mut self,
@@ -84,11 +87,15 @@ impl Node {
         if ctx.out.memory.admits(bytes) { Ok(()) } else { Err(ctx.out.memory.refuse()) }
     }
 
-    /// Records an allocation for replicated or loaded data, and returns whether it fits. There is no client to refuse,
-    /// and skipping the data would corrupt the node silently, so the process dies if it does not.
+    /// Reserves memory for replicated or loaded data. If the data exceeds the budget, crashes the
+    /// process and returns false.
+    ///
+    /// There is no client to return an error to, and skipping the data would silently corrupt the
+    /// node.
     #[inline]
     pub(crate) fn reserve_or_die(&mut self, ctx: &mut Ctx<'_>, bytes: u64) -> bool {
-        // Masters stop accepting small writes in time.
+        // Small writes do not need to be checked, because the master starts rejecting writes before
+        // the budget is exceeded.
         if bytes <= ctx.out.memory.slack() {
             self.charge_memory(ctx, bytes);
         } else if self.reserve_memory(ctx, bytes).is_err() {

@@ -1,5 +1,6 @@
-//! A master's side of the links to its replicas: answer the handshake, decide what each one needs,
-//! feed the stream, hear acknowledgements (A.8, A.9). A replica has replicas in the same way.
+//! The master's side of replication: answering the handshake, choosing a full or partial resync,
+//! feeding the stream and tracking acknowledgements (A.8, A.9). A replica serves its own replicas
+//! in the same way.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -7,78 +8,78 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::clients::client::Registration;
-use crate::clients::command::propagate::Transacting;
+use crate::clients::command::propagate::MultiState;
 use crate::clients::command::{self, BAD_PASSWORD, DEFAULT_USER, LOADING, NOT_AUTHENTICATED};
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::Replication;
-use crate::replication::callers::Caller;
-use crate::replication::history::Refusal;
+use crate::replication::history::FullResyncReason;
+use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::{Position, ReplMessage, StreamCommand, Write};
 use sim_store::keys::dump::Dump;
 use sim_store::resp::Args;
 use sim_store::slot::Slot;
 
-/// What is said to nodes that ask for a data set while I have no master to get one from.
+/// The error for a sync request to a replica that is not connected to its own master.
 pub(crate) const NO_MASTER_LINK: &str =
     "NOMASTERLINK Can't SYNC while not connected with my master";
 
-/// What is said to a replica that wants the data of another node (`replicas-know-their-master`).
+/// The error for a replica that expects a different node ID at this address
+/// (`replicas-know-their-master`).
 pub(super) const ANOTHER_NODE: &str = "ERR I am another node";
 
-/// A replica of mine.
+/// A replica connected to this node.
 #[derive(Debug, Clone)]
 pub struct Replica {
-    /// My end of the connection.
+    /// The local end of the connection.
     pub link: LinkId,
-    /// Its address.
     pub ip: IpAddr,
-    /// What it wants to be called instead (`replica-announce-ip`).
+    /// The address that the replica announced with `replica-announce-ip`, if any.
     pub announced: Option<Arc<str>>,
-    /// The port that it listens on; 0 if it has not said so.
+    /// The replica's listening port, or 0 if it did not send one.
     pub port: u16,
-    /// What CLIENT LIST tells of the connection.
+    /// The connection's `CLIENT LIST` entry.
     pub registration: Registration,
-    /// It is a client that said SYNC, which gets the data set and nothing else.
+    /// True for a client that sent `SYNC`, which receives only the RDB.
     pub is_client: bool,
-    /// How far it has come.
     pub stage: ReplicaStage,
-    /// The greatest offset that it acknowledged.
+    /// The highest offset that the replica has acknowledged.
     pub acknowledged: u64,
-    /// When it last did, in Unix seconds.
+    /// The Unix time of the last acknowledgement, in seconds.
     pub ack_time: i64,
-    /// What is kept back until it has the data set.
+    /// Stream commands buffered until the replica has received the RDB.
     pub held_back: Vec<StreamCommand>,
-    /// The data set that is being sent to it.
+    /// The RDB transfer in progress, if any.
     pub(super) sending: Option<DataSetTransfer>,
-    /// When it asked for synchronization, in Unix seconds.
-    pub(super) asked: i64,
+    /// The Unix time of the sync request, in seconds.
+    pub(super) requested_at: i64,
 }
 
-/// A data set on its way to a replica.
+/// An RDB file that is being sent to a replica.
 #[derive(Debug, Clone)]
 pub(super) struct DataSetTransfer {
     pub(super) dump: Arc<Dump>,
-    /// The part that is being written.
+    /// The index of the part being sent.
     pub(super) part: usize,
 }
 
-/// The stages of a replica as its master sees it.
+/// A replica's sync state on its master (`replstate` in Redis).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplicaStage {
-    /// It waits for a child to be started.
+    /// Waiting for a background save to start.
     WaitSave,
-    /// It waits for the end of a child whose data set is that of this position.
+    /// Waiting for a background save to finish. The value is the replication position of the
+    /// snapshot.
     Saving(Position),
-    /// A part of the data set is being sent to it, in the transfer of this number.
+    /// Receiving a part of the RDB. The value is the transfer number.
     SendBulk(u32),
-    /// A child has sent it the data set; it gets the stream as soon as it says that it has all.
+    /// The diskless transfer is complete. Streaming will start after the replica's first ACK.
     Streamed,
-    /// It gets the stream.
+    /// Receiving the replication stream.
     Online,
 }
 
 impl ReplicaStage {
-    /// The name in INFO (A.2).
+    /// Returns the state's name in `INFO` (A.2).
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -90,15 +91,15 @@ impl ReplicaStage {
 }
 
 impl ReplicaStage {
-    /// Whether it has the data set.
+    /// Returns true once the whole RDB has been sent.
     pub(super) const fn is_online(self) -> bool {
         matches!(self, ReplicaStage::Streamed | ReplicaStage::Online)
     }
 }
 
 impl Replica {
-    /// One that has just asked for synchronization.
-    pub(super) fn new(link: LinkId, caller: Caller, unix_now: i64) -> Replica {
+    /// Creates a replica that has just requested a sync.
+    pub(super) fn new(link: LinkId, caller: PendingReplica, unix_now: i64) -> Replica {
         Replica {
             link,
             ip: caller.ip,
@@ -111,18 +112,20 @@ impl Replica {
             ack_time: unix_now,
             held_back: Vec::new(),
             sending: None,
-            asked: unix_now,
+            requested_at: unix_now,
         }
     }
 
-    /// What people are told that it is called.
+    /// Returns the announced address, or else the connection's IP.
     pub(super) fn address(&self) -> String {
-        self.announced.as_ref().map_or_else(|| self.ip.to_string(), |said| said.to_string())
+        self.announced
+            .as_ref()
+            .map_or_else(|| self.ip.to_string(), |announced| announced.to_string())
     }
 }
 
 impl fmt::Display for Replica {
-    /// As log lines name it.
+    /// Formats the replica as `address:port`, as in Redis's log lines.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.port {
             0 => write!(f, "{}:<unknown-replica-port>", self.address()),
@@ -144,14 +147,14 @@ impl Replication {
         self.replicas.iter_mut().find(|replica| replica.link == link)
     }
 
-    /// The replicas that have the data set.
+    /// Iterates over the replicas that have received the whole RDB.
     pub fn online(&self) -> impl Iterator<Item = &Replica> {
         self.replicas.iter().filter(|replica| replica.stage.is_online())
     }
 }
 
 impl Node {
-    /// A replica, or a node that might have become one, is gone (A.10).
+    /// Removes a connected or pending replica after its link has closed (A.10).
     pub(crate) fn replica_gone(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         self.replication.callers.remove(&link);
         if let Some(at) = self.replication.replicas.iter().position(|other| other.link == link) {
@@ -169,24 +172,24 @@ impl Node {
         self.count_good_replicas();
     }
 
-    /// Closes the links of all replicas: they shall ask for synchronization anew.
+    /// Disconnects all replicas, which forces them to resync.
     pub(crate) fn drop_replicas(&mut self, ctx: &mut Ctx<'_>) {
         while let Some(replica) = self.replication.replicas.first() {
             self.drop_replica(ctx, replica.link);
         }
     }
 
-    /// Closes the link of one replica.
+    /// Disconnects one replica.
     pub(crate) fn drop_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         ctx.out.effects.push(Effect::ReplClose(link));
-        self.clients.leave(link);
+        self.clients.remove(link);
         self.replica_gone(ctx, link);
     }
 
-    /// Does what a replica or caller says.
+    /// Executes a command from a connected or pending replica.
     pub(super) fn answer_replica(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: ReplMessage) {
-        let asks = matches!(message, ReplMessage::Ping | ReplMessage::Psync(_));
-        let loading = asks && self.is_loading();
+        let expects_reply = matches!(message, ReplMessage::Ping | ReplMessage::Psync(_));
+        let loading = expects_reply && self.is_loading();
         let refused =
             loading || matches!(message, ReplMessage::Psync(_)) && self.replication.lacks_master();
         if let Some(name) = message.command() {
@@ -194,20 +197,20 @@ impl Node {
             self.replication.note_command(link, name);
         }
         if loading {
-            return self.refuse_caller(ctx, link, LOADING);
+            return self.send_replica_error(ctx, link, LOADING);
         }
-        let is_known = self.clients.acl.is_open()
+        let is_authenticated = self.clients.acl.is_open()
             || self.replication.callers.get(&link).is_none_or(|caller| caller.has_logged_in);
-        let has_to_be =
+        let needs_auth =
             !matches!(message, ReplMessage::Login(..) | ReplMessage::Ack(_) | ReplMessage::Newline);
-        if has_to_be && !is_known {
-            return self.refuse_caller(ctx, link, NOT_AUTHENTICATED);
+        if needs_auth && !is_authenticated {
+            return self.send_replica_error(ctx, link, NOT_AUTHENTICATED);
         }
         let answer = match message {
             ReplMessage::Login(user, password) => {
                 let user = user.as_deref().map_or(DEFAULT_USER, str::as_bytes);
-                if !self.clients.acl.know(user, password.as_bytes()) {
-                    return self.refuse_caller(ctx, link, BAD_PASSWORD);
+                if !self.clients.acl.authenticate(user, password.as_bytes()) {
+                    return self.send_replica_error(ctx, link, BAD_PASSWORD);
                 }
                 if let Some(caller) = self.replication.callers.get_mut(&link) {
                     caller.has_logged_in = true;
@@ -221,30 +224,30 @@ impl Node {
                 }
                 ReplMessage::Fine("OK")
             }
-            ReplMessage::Address(said) => {
+            ReplMessage::Address(address) => {
                 if let Some(caller) = self.replication.callers.get_mut(&link) {
-                    caller.announced = Some(said);
+                    caller.announced = Some(address);
                 }
                 ReplMessage::Fine("OK")
             }
             ReplMessage::CapabilitiesFor(node) if node != self.bus.table.node(self.bus.myself) => {
-                return self.refuse_caller(ctx, link, ANOTHER_NODE);
+                return self.send_replica_error(ctx, link, ANOTHER_NODE);
             }
             ReplMessage::Capabilities | ReplMessage::CapabilitiesFor(_) => ReplMessage::Fine("OK"),
-            ReplMessage::Psync(known) => return self.sync_asked(ctx, link, known),
+            ReplMessage::Psync(known) => return self.handle_psync(ctx, link, known),
             ReplMessage::Ack(offset) => return self.replica_acknowledged(ctx, link, offset),
-            ReplMessage::Newline => return self.replica_heard(link, 0),
+            ReplMessage::Newline => return self.record_ack(link, 0),
             _ => return,
         };
         ctx.out.effects.push(Effect::ReplSend(link, answer));
     }
 
-    fn refuse_caller(&mut self, ctx: &mut Ctx<'_>, link: LinkId, error: &'static str) {
+    fn send_replica_error(&mut self, ctx: &mut Ctx<'_>, link: LinkId, error: &'static str) {
         self.server.stats.count_error(error);
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Refused(error)));
     }
 
-    fn replica_heard(&mut self, link: LinkId, offset: u64) {
+    fn record_ack(&mut self, link: LinkId, offset: u64) {
         let unix_now = self.unix_now();
         if let Some(replica) = self.replication.replica_mut(link) {
             replica.acknowledged = replica.acknowledged.max(offset);
@@ -253,14 +256,14 @@ impl Node {
     }
 
     fn replica_acknowledged(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
-        self.replica_heard(link, offset);
-        self.streamed_all(ctx, link);
+        self.record_ack(link, offset);
+        self.finish_diskless_sync(ctx, link);
     }
 
-    /// A caller asks for synchronization (A.8).
-    fn sync_asked(&mut self, ctx: &mut Ctx<'_>, link: LinkId, known: Option<Position>) {
+    /// Handles PSYNC by starting a partial or full resync (A.8).
+    fn handle_psync(&mut self, ctx: &mut Ctx<'_>, link: LinkId, known: Option<Position>) {
         if self.replication.lacks_master() {
-            return self.refuse_caller(ctx, link, NO_MASTER_LINK);
+            return self.send_replica_error(ctx, link, NO_MASTER_LINK);
         }
         let Some(caller) = self.replication.callers.remove(&link) else { return };
         let replica = Replica::new(link, caller, self.unix_now());
@@ -268,19 +271,19 @@ impl Node {
         match self.replication.history.can_continue(known) {
             Ok(missing) => {
                 self.server.stats.sync_partial += 1;
-                self.continue_replica(ctx, replica, missing);
+                self.partial_resync(ctx, replica, missing);
             }
             Err(refusal) => {
                 self.server.stats.sync_refused += u64::from(known.is_some());
                 self.server.stats.sync_full += 1;
                 self.log_refusal(ctx, &replica, known, refusal);
-                self.restart_replica(ctx, replica);
+                self.full_resync(ctx, replica);
             }
         }
     }
 
-    /// Sends a replica only what it misses.
-    fn continue_replica(&mut self, ctx: &mut Ctx<'_>, mut replica: Replica, missing: u64) {
+    /// Performs a partial resync by sending the missing part of the backlog.
+    fn partial_resync(&mut self, ctx: &mut Ctx<'_>, mut replica: Replica, missing: u64) {
         let history = &self.replication.history;
         let (link, known) = (replica.link, history.offset - missing);
         let effects = &mut ctx.out.effects;
@@ -305,12 +308,12 @@ impl Node {
         ctx: &mut Ctx<'_>,
         replica: &Replica,
         known: Option<Position>,
-        refusal: Refusal,
+        refusal: FullResyncReason,
     ) {
         let history = &self.replication.history;
         let wanted = known.map_or(0, |known| known.offset + 1);
         match (refusal, known) {
-            (Refusal::Mismatch, Some(known)) => notice!(
+            (FullResyncReason::Mismatch, Some(known)) => notice!(
                 self,
                 ctx,
                 "Partial resynchronization not accepted: Replication ID mismatch (Replica \
@@ -319,13 +322,13 @@ impl Node {
                 history.id,
                 history.former_text()
             ),
-            (Refusal::BeyondFormer { limit }, _) => notice!(
+            (FullResyncReason::BeyondFormer { limit }, _) => notice!(
                 self,
                 ctx,
                 "Partial resynchronization not accepted: Requested offset for second ID was \
                  {wanted}, but I can reply up to {limit}"
             ),
-            (Refusal::NoBacklog { ahead }, _) => {
+            (FullResyncReason::NoBacklog { ahead }, _) => {
                 notice!(
                     self,
                     ctx,
@@ -341,19 +344,20 @@ impl Node {
                     );
                 }
             }
-            (Refusal::Asked | Refusal::Mismatch, _) => {
+            (FullResyncReason::Asked | FullResyncReason::Mismatch, _) => {
                 notice!(self, ctx, "Full resync requested by replica {replica}")
             }
         }
     }
 
-    /// A write of this master goes into the stream, if there is a stream (A.3).
+    /// Propagates a write that is not tied to a slot (A.3).
     pub(crate) fn propagate(&mut self, ctx: &mut Ctx<'_>, args: impl Into<Arc<Args>>) {
         self.propagate_in(ctx, None, args);
     }
 
-    /// A write to keys of a slot goes into the stream, if there is one (A.3), and into the append-only file. Replicas
-    /// do not add to the stream; they pass on what they get.
+    /// Propagates a write to the replication stream, the append-only file and any running slot
+    /// migration (A.3). A replica does not add the write to the stream, because it forwards its
+    /// master's stream instead.
     pub(crate) fn propagate_in(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -371,8 +375,8 @@ impl Node {
         }
     }
 
-    /// Lets something go to the replicas that leaves nothing in a file (PUBLISH).
-    pub(crate) fn tell_replicas(&mut self, ctx: &mut Ctx<'_>, args: impl Into<Arc<Args>>) {
+    /// Propagates a command such as `PUBLISH` to the replicas but not to the append-only file.
+    pub(crate) fn propagate_to_replicas(&mut self, ctx: &mut Ctx<'_>, args: impl Into<Arc<Args>>) {
         if self.replication.has_stream() {
             self.announce_transaction(ctx);
             self.add_to_stream(ctx, StreamCommand::write(args));
@@ -380,15 +384,18 @@ impl Node {
     }
 
     fn announce_transaction(&mut self, ctx: &mut Ctx<'_>) {
-        if self.replication.transacting == Transacting::Begun {
-            self.replication.transacting = Transacting::Announced;
+        if self.replication.transacting == MultiState::Begun {
+            self.replication.transacting = MultiState::Announced;
             self.propagate(ctx, sim_store::resp::args(["MULTI"]));
         }
     }
 
-    /// Whether anything keeps the words of a write: a stream, an append-only file, or a node that gets slots of mine.
+    /// Returns true if writes have to be propagated to a replication stream, an append-only file or
+    /// a slot migration.
     pub(crate) fn records_writes(&self) -> bool {
-        self.replication.has_stream() || self.config.appendonly || self.slot_migration.listens()
+        self.replication.has_stream()
+            || self.config.appendonly
+            || self.slot_migration.is_exporting()
     }
 
     fn add_to_stream(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
@@ -401,7 +408,7 @@ impl Node {
         self.feed(ctx, command);
     }
 
-    /// Adds a command to the stream and sends it to all replicas that get the stream.
+    /// Appends a command to the stream, and sends or buffers it for each replica.
     pub(crate) fn feed(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
         self.replication.history.feed(&command);
         for replica in &mut self.replication.replicas {
@@ -412,19 +419,19 @@ impl Node {
                 }
                 ReplicaStage::Online => {
                     let message = ReplMessage::Command(command.clone());
-                    replica.tell(ctx, message);
+                    replica.send(ctx, message);
                 }
             }
         }
     }
 
-    /// How many replicas have acknowledged this offset (WAIT).
+    /// Returns the number of replicas that have acknowledged `offset`, for `WAIT`.
     pub(crate) fn acknowledged_by(&self, offset: u64) -> i64 {
         self.replication.online().filter(|one| one.acknowledged >= offset).count() as i64
     }
 
-    /// Asks all replicas to acknowledge, because a client has begun to wait for that, unless a pause keeps the stream
-    /// as it is (§0.2).
+    /// Sends `REPLCONF GETACK` on behalf of clients blocked in `WAIT`. The request is postponed
+    /// during a client pause, because the offset must not advance while clients are paused (§0.2).
     pub(crate) fn ask_for_acks(&mut self, ctx: &mut Ctx<'_>) {
         if self.clients_paused() {
             return;
@@ -435,15 +442,14 @@ impl Node {
         }
     }
 
-    /// Counts the replicas that acknowledged recently enough (`min-replicas-max-lag`).
+    /// Recounts the replicas whose last acknowledgement is within `min-replicas-max-lag`.
     pub(crate) fn count_good_replicas(&mut self) {
         let (unix_now, max_lag) = (self.unix_now(), self.config.min_replicas_max_lag);
         let good = self.replication.online().filter(|one| unix_now - one.ack_time <= max_lag);
         self.replication.good_replicas = good.count() as u32;
     }
 
-    /// Whether too few replicas are up to date for writes to be accepted
-    /// (`min-replicas-to-write`).
+    /// Returns true if writes must be rejected because of `min-replicas-to-write`.
     pub(crate) fn lacks_good_replicas(&self) -> bool {
         self.replication.master.is_none()
             && self.config.min_replicas_max_lag > 0

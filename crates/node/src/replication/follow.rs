@@ -1,34 +1,35 @@
-//! The stream of commands that comes from a master, as its replica carries it out (A.3).
+//! Applies the master's replication stream on a replica (A.3).
 //!
-//! What a master sends is a command as any other, and a pause of the clients holds it back as any other
-//! (§8.5.3). All that comes later waits behind it. The one that is held back counts in the offset already
-//! and has been passed on, although it was not carried out; and a link that ends in this state leaves
-//! nothing to go on from (§8.5.3b).
+//! A client pause blocks the master's commands like those of any other client (§8.5.3), and the
+//! rest of the stream queues up behind them. As in Redis, the first blocked command already counts
+//! towards the offset and has been forwarded, even though it has not run. If the link is lost in
+//! that state, no partial resync is possible (§8.5.3b).
 
 use std::collections::VecDeque;
 
 use crate::Node;
-use crate::clients::command::{self, Spec, Traits};
+use crate::clients::command::{self, CommandFlags, Spec};
 use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 
-/// What has come from my master and is not carried out yet.
+/// Commands received from the master that have not been executed yet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct StreamBuffer {
-    /// A transaction of which the end is missing: what is cut short has not happened.
+    /// The commands of a transaction whose `EXEC` has not arrived. They are dropped if the link is
+    /// lost.
     transaction: Vec<ReceivedCommand>,
-    /// What a pause holds back, and what has come behind that.
+    /// Commands queued behind a client pause.
     held_back: VecDeque<ReceivedCommand>,
 }
 
-/// A command of the stream.
+/// A command from the replication stream.
 #[derive(Debug, Clone)]
 struct ReceivedCommand {
     command: StreamCommand,
     spec: Option<&'static Spec>,
-    /// Whether the offset includes it.
+    /// True if the command has already been added to the replication offset.
     counted: bool,
 }
 
@@ -47,31 +48,32 @@ impl ReceivedCommand {
         self.spec.is_some_and(|spec| spec.name == name)
     }
 
-    fn traits(&self) -> Traits {
-        self.spec.map_or(Traits(0), |spec| spec.traits)
+    fn traits(&self) -> CommandFlags {
+        self.spec.map_or(CommandFlags(0), |spec| spec.flags)
     }
 }
 
 impl StreamBuffer {
-    /// Whether a pause holds the stream back.
+    /// Returns true if a client pause is blocking the stream.
     pub(crate) fn is_held_back(&self) -> bool {
         !self.held_back.is_empty()
     }
 
-    /// How many commands of a transaction have come, if its end is missing.
+    /// Returns the number of commands queued in an open transaction, or `None` outside one.
     pub(crate) fn queued(&self) -> Option<usize> {
         self.transaction.len().checked_sub(1)
     }
 
-    /// What a command does: EXEC does what was queued.
-    fn traits(&self, arrived: &ReceivedCommand) -> Traits {
+    /// Returns the flags of a command. For `EXEC`, the result includes the flags of all queued
+    /// commands.
+    fn traits(&self, arrived: &ReceivedCommand) -> CommandFlags {
         let queued = if arrived.is("exec") { self.transaction.as_slice() } else { &[] };
         queued.iter().fold(arrived.traits(), |traits, queued| traits | queued.traits())
     }
 }
 
 impl Node {
-    /// A command of my master's stream.
+    /// Handles a command from the master's stream.
     pub(super) fn follow_stream(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -87,8 +89,8 @@ impl Node {
         }
     }
 
-    /// Goes on with what a pause held back, as far as that is over.
-    pub(super) fn follow_on(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    /// Applies queued commands until one is blocked by a pause.
+    pub(super) fn resume_stream(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         while let Some(arrived) = self.replication.incoming.held_back.pop_front() {
             if !self.apply_or_hold_back(ctx, link, arrived) {
                 break;
@@ -96,8 +98,8 @@ impl Node {
         }
     }
 
-    /// Carries a command out, or keeps it until its transaction is complete. Says whether a pause lets it
-    /// through.
+    /// Executes a command, or queues it if a transaction is open. Returns false if the command is
+    /// blocked by a client pause.
     fn apply_or_hold_back(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -108,31 +110,31 @@ impl Node {
             self.replication.master_client.last_command = spec.name;
         }
         let in_transaction = self.replication.incoming.queued().is_some();
-        if self.clients.held_back().is_some()
-            && self.holds_back(link, self.replication.incoming.traits(&arrived))
+        if self.clients.effective_pause().is_some()
+            && self.is_paused_for(link, self.replication.incoming.traits(&arrived))
         {
             if !in_transaction && !std::mem::replace(&mut arrived.counted, true) {
-                self.count_in(ctx, arrived.command.clone());
+                self.advance_offset(ctx, arrived.command.clone());
             }
             self.replication.incoming.held_back.push_front(arrived);
             self.clients.waiting.push(link);
             return false;
         }
         if !in_transaction && !arrived.is("multi") {
-            self.carry_out(ctx, link, arrived);
+            self.execute_replicated(ctx, link, arrived);
             return true;
         }
         let ends = arrived.is("exec");
         self.replication.incoming.transaction.push(arrived);
         if ends {
             for arrived in std::mem::take(&mut self.replication.incoming.transaction) {
-                self.carry_out(ctx, link, arrived);
+                self.execute_replicated(ctx, link, arrived);
             }
         }
         true
     }
 
-    fn carry_out(&mut self, ctx: &mut Ctx<'_>, link: LinkId, arrived: ReceivedCommand) {
+    fn execute_replicated(&mut self, ctx: &mut Ctx<'_>, link: LinkId, arrived: ReceivedCommand) {
         if let Some(spec) = arrived.spec {
             self.count_command(ctx, spec, false);
         }
@@ -144,7 +146,7 @@ impl Node {
             {
                 self.apply_from_master(ctx, link, spec, write);
             }
-            (StreamCommand::Write(write), None) => self.trim_as_told(ctx, write.args()),
+            (StreamCommand::Write(write), None) => self.apply_trimslots(ctx, write.args()),
             _ => {}
         }
         let frames = arrived.is("multi") || arrived.is("exec");
@@ -155,19 +157,19 @@ impl Node {
             self.server.storage.append_only_size.grow(write, ctx.now.millis());
         }
         if !arrived.counted {
-            self.count_in(ctx, arrived.command);
+            self.advance_offset(ctx, arrived.command);
         }
     }
 
-    /// Adds a command to what I know of my master's history, and passes it on to my own replicas.
-    fn count_in(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
+    /// Advances the replication offset past a command and forwards it to sub-replicas.
+    fn advance_offset(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
         if let Upstream::Connected { known, .. } = &mut self.replication.upstream {
             known.offset += command.wire_bytes();
         }
         self.feed(ctx, command);
     }
 
-    /// Tells the master how far I am.
+    /// Sends `REPLCONF ACK` with the current offset to the master.
     pub(crate) fn acknowledge(&self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
         ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Ack(known.offset)));

@@ -1,20 +1,22 @@
-//! Replication: how a replica gets its master's data and stays up to date (Appendix A).
+//! Master-replica replication, corresponding to `replication.c` (Appendix A).
 //!
-//! It is a conversation over ordinary connections to the master's client port, apart from the cluster bus. The bus
-//! decides *which* master to follow (`follow`, `unfollow`); what comes back is how much of the
-//! master's history is known (the offset by which replicas are ranked, §8.3), and how old that knowledge is (§8.2.2).
+//! Replication runs over ordinary connections to the master's client port, separately from the
+//! cluster bus. The bus decides which master to replicate (`follow`, `unfollow`). It also reads the
+//! replication offset to rank replicas (§8.3), and checks the age of the data (§8.2.2). This module
+//! knows nothing about slots, epochs or votes.
 //!
-//! One file for each side of the conversation. [`upstream`] talks to the own master, with `handshake`
-//! for how it begins, `transfer` for the data set that comes, and `follow` for the stream after it.
-//! [`downstream`] talks to the own replicas, with `full` and `stream` for those that need everything and
-//! `snapshot` for clients that want nothing else. [`cron`] does what is done once a second. A replica
-//! passes on to its own replicas, byte for byte, what it gets; so all of them have one [`history`].
+//! - Replica side: [`upstream`] manages the link to the master, with `handshake` for the PSYNC
+//!   handshake, `transfer` for receiving the RDB and `follow` for applying the stream.
+//! - Master side: [`downstream`] serves replicas, with `full` and `stream` for disk-based and
+//!   diskless full resyncs, and `snapshot` for clients that only want an RDB.
+//! - [`cron`] runs the once-a-second tasks.
 //!
-//! What must not be known here: slots, epochs, votes.
+//! A replica forwards its master's stream unchanged, so a whole chain of replicas shares one
+//! [`history`].
 
 mod apply;
 pub mod backlog;
-pub mod callers;
+mod client_list;
 pub mod cron;
 pub mod downstream;
 mod follow;
@@ -22,7 +24,7 @@ mod full;
 mod handshake;
 pub mod history;
 pub mod info;
-mod listed;
+pub mod pending_replicas;
 mod settled;
 mod snapshot;
 mod stream;
@@ -36,12 +38,12 @@ use std::collections::BTreeMap;
 
 use crate::bus::ReplicationStatus;
 use crate::clients::client::Registration;
-use crate::clients::command::propagate::Transacting;
+use crate::clients::command::propagate::MultiState;
 use crate::effect::LinkId;
-use crate::replication::callers::Caller;
 use crate::replication::downstream::Replica;
 use crate::replication::follow::StreamBuffer;
 use crate::replication::history::History;
+use crate::replication::pending_replicas::PendingReplica;
 use crate::replication::stream::Streaming;
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::Position;
@@ -49,55 +51,56 @@ use sim_store::id::Endpoint;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::rng::Stream;
 
-/// The replication side of a process.
+/// A node's replication state.
 #[derive(Debug, Clone)]
 pub struct Replication {
-    /// The address of the master that is configured, if any. It decides the role letter of log
-    /// lines and the role in INFO (§13.1, A.2), not the role on the bus.
+    /// The address of the configured master, if any. This determines the role in log lines and
+    /// `INFO` (§13.1, A.2), but not the role on the bus.
     pub master: Option<Endpoint>,
-    /// How far the link to the master has come.
+    /// The state of the link to the master.
     pub upstream: Upstream,
-    /// What CLIENT LIST tells of my master. It outlives the link, with what is known by that.
+    /// The master's `CLIENT LIST` entry. Like the cached master, the entry is kept after the link
+    /// is lost.
     pub master_client: Registration,
-    /// Whether I have data of my shard, if only old ones.
+    /// True if the dataset was synced from this node's shard at some point.
     has_synced: bool,
-    /// Whether my offset is of the time before I got my present master, with `old-offsets-do-not-count`.
+    /// True if the replication offset came from a previous master (`old-offsets-do-not-count`).
     has_old_offset: bool,
-    /// What I knew when the link to the master ended, to go on from there.
+    /// The replication position when the master link was lost. It is kept for a partial resync.
     pub cached_master: Option<Position>,
-    /// The history that I write or follow.
+    /// The replication IDs, offset and backlog.
     pub history: History,
-    /// Connections that may become replicas.
-    pub callers: BTreeMap<LinkId, Caller>,
-    /// My replicas, in the order in which they asked for synchronization.
+    /// Connections from replicas that have not sent PSYNC yet.
+    pub callers: BTreeMap<LinkId, PendingReplica>,
+    /// The connected replicas, in the order in which they requested a sync.
     pub replicas: Vec<Replica>,
-    /// How many parts of data sets were sent that took a while.
+    /// A counter for numbering [`Effect::Transfer`](crate::effect::Effect::Transfer)s.
     transfers: u32,
-    /// What a child is writing to replicas.
+    /// The diskless sync in progress, if any.
     streaming: Option<Streaming>,
-    /// When the link to the master was lost, in Unix seconds; 0 = never, which makes my data look
-    /// decades old (§8.2.2, 15.14).
+    /// The Unix time, in seconds, at which the link to the master was lost. It is 0 if the link was
+    /// never up, which makes the data look decades old (§8.2.2, 15.14).
     pub down_since: i64,
-    /// Since when I have no replicas, in Unix seconds.
+    /// The Unix time, in seconds, at which the last replica disconnected.
     pub alone_since: i64,
-    /// How often the replication cron has run.
+    /// The number of times `replicationCron` has run.
     pub cron_loops: i64,
-    /// How many replicas acknowledged recently enough for `min-replicas-to-write`.
+    /// The number of replicas that count towards `min-replicas-to-write`.
     pub good_replicas: u32,
-    /// Whether what is propagated belongs to a transaction.
-    pub(crate) transacting: Transacting,
-    /// What has come from my master and is not carried out yet.
+    /// Whether the writes being propagated are part of a transaction.
+    pub(crate) transacting: MultiState,
+    /// Commands received from the master that have not been executed yet.
     incoming: StreamBuffer,
-    /// Whether replicas shall be asked to acknowledge before the process sleeps.
+    /// True if `REPLCONF GETACK` should be sent in `beforeSleep`.
     pub acks_wanted: bool,
-    /// Draws for names of histories.
+    /// The random stream for replication IDs.
     pub draws: Stream,
 }
 
 impl Replication {
-    /// No master, and no replicas.
+    /// Creates the state of a master without replicas.
     #[must_use]
-    pub fn new(mut draws: Stream) -> Replication {
+    pub fn new(mut rng: Stream) -> Replication {
         Replication {
             master: None,
             upstream: Upstream::Idle,
@@ -105,7 +108,7 @@ impl Replication {
             has_synced: false,
             has_old_offset: false,
             cached_master: None,
-            history: History::new(&mut draws),
+            history: History::new(&mut rng),
             callers: BTreeMap::new(),
             replicas: Vec::new(),
             transfers: 0,
@@ -114,14 +117,14 @@ impl Replication {
             alone_since: 0,
             cron_loops: 0,
             good_replicas: 0,
-            transacting: Transacting::No,
+            transacting: MultiState::No,
             incoming: StreamBuffer::default(),
             acks_wanted: false,
-            draws,
+            draws: rng,
         }
     }
 
-    /// How much of its master's stream a replica has processed (A.3).
+    /// Returns the offset up to which this replica has applied its master's stream (A.3).
     #[must_use]
     pub fn processed_offset(&self) -> u64 {
         match (&self.upstream, self.cached_master) {
@@ -132,7 +135,7 @@ impl Replication {
         }
     }
 
-    /// Returns the facts that the bus depends on.
+    /// Returns the replication state that the bus depends on.
     #[inline(always)]
     pub(crate) fn status(&self) -> ReplicationStatus {
         let processed_offset = self.processed_offset();
@@ -143,7 +146,8 @@ impl Replication {
             last_contact: self.last_contact(),
             offset: self.history.offset,
             processed_offset,
-            // In every release, this offset may belong to another replication history.
+            // The processed offset may come from a previous master. Actual server releases still
+            // use it to rank the replica.
             rank_offset: if self.has_old_offset { 0 } else { processed_offset },
         }
     }
@@ -153,12 +157,13 @@ impl Replication {
         self.has_synced = has_synced;
     }
 
-    /// Records whether the offset predates the current master and must not count in elections.
+    /// Sets whether the replication offset is stale, meaning that it came from a previous master.
+    /// Elections ignore a stale offset.
     pub(crate) fn set_offset_stale(&mut self, is_stale: bool) {
         self.has_old_offset = is_stale;
     }
 
-    /// For how long nothing was heard from the master, in seconds of the cached clock (§8.2.2).
+    /// Returns the number of seconds since the last contact with the master (§8.2.2).
     #[must_use]
     pub fn silence(&self, unix_now: i64) -> i64 {
         unix_now - self.last_contact()
@@ -171,8 +176,8 @@ impl Replication {
         }
     }
 
-    /// What an RDB file says about replication, if there is anything to say: a master without
-    /// backlog counts nothing, a replica must have been connected.
+    /// Returns the replication position to store in an RDB file. Returns `None` for a master
+    /// without a backlog, and for a replica that has never been connected.
     #[must_use]
     pub fn position_to_save(&self) -> Option<Position> {
         let known = match self.master {
@@ -188,18 +193,18 @@ impl Replication {
         self.transfers
     }
 
-    /// A replica of mine.
+    /// Returns the replica connected on `link`.
     #[must_use]
     pub fn replica(&self, link: LinkId) -> Option<&Replica> {
         self.replicas.iter().find(|replica| replica.link == link)
     }
 
-    /// Returns true on a master that keeps a replication stream.
+    /// Returns true if this node is a master that maintains a replication stream.
     fn has_stream(&self) -> bool {
         self.master.is_none() && self.history.backlog.is_some()
     }
 
-    /// Returns true on a replica whose link to its master is down.
+    /// Returns true if this node is a replica whose link to its master is down.
     pub fn lacks_master(&self) -> bool {
         self.master.is_some() && !self.upstream.is_connected()
     }

@@ -1,5 +1,5 @@
-//! Replicas that have followed their master for some time when the run begins: both sides know what they
-//! know after a full synchronization (A.9).
+//! Sets up replicas that are already in sync when a run starts. Both sides get the state that they
+//! would have after a full resync (A.9).
 
 use std::sync::Arc;
 
@@ -7,20 +7,20 @@ use crate::Node;
 use crate::clients::client::Registration;
 use crate::config::Config;
 use crate::effect::{Ctx, LinkEnd, LinkId};
-use crate::replication::callers::Caller;
 use crate::replication::downstream::{Replica, ReplicaStage};
+use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::StreamCommand;
 use sim_store::keys::dump::Dump;
 use sim_store::rules::Rule;
 
 impl Node {
-    /// I have had a replica with this configuration for some time, at the other end of this link.
-    /// Returns what I have sent it, if I have any keys yet.
+    /// Adds an already synced replica on the given link. Returns the RDB that the replica would
+    /// have received, or `None` if this node is still loading.
     pub fn settle_replica(
         &mut self,
         ctx: &mut Ctx<'_>,
         end: &LinkEnd,
-        its: &Config,
+        replica_config: &Config,
     ) -> Option<Arc<Dump>> {
         if self.is_loading() {
             return None;
@@ -28,13 +28,14 @@ impl Node {
         let unix_now = self.unix_now();
         let registration =
             Registration { last_command: "replconf", ..self.clients.register(unix_now) };
-        let mut caller = Caller::new(end.remote_ip, registration);
-        (caller.port, caller.announced) = its.announced_as_replica();
+        let mut caller = PendingReplica::new(end.remote_ip, registration);
+        (caller.port, caller.announced) = replica_config.announced_as_replica();
         let replica = Replica::new(end.id, caller, unix_now);
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
         if self.config.version.has(Rule::DelaysAreShort) && self.replication.history.offset == 0 {
-            // My replicas have got PINGs since then. That matters where a replica with an offset of 0 counts as empty.
+            // A long-running replica would have received PINGs by now. This matters because some
+            // versions assume that a replica with offset 0 is empty.
             self.replication.history.feed(&StreamCommand::Ping);
         }
         let dump = Arc::new(self.dump(ctx));
@@ -48,7 +49,7 @@ impl Node {
         Some(dump)
     }
 
-    /// I have followed my master on this link for some time, and this is what it sent me first.
+    /// Sets this node up as a fully synced replica on `link`, with `dump` as its dataset.
     pub fn settle_upstream(&mut self, ctx: &mut Ctx<'_>, link: LinkId, dump: &Arc<Dump>) {
         let (Some(master), Some(position)) = (self.bus.my_master(), dump.keys.position) else {
             return;

@@ -1,21 +1,22 @@
-//! SYNC said by a client, as `redis-cli --cluster backup` does: it counts as a replica until it closes its
-//! connection, gets the data set as an RDB file, and is not asked how far it has come.
+//! Handles `SYNC` from an ordinary client, such as `redis-cli --cluster backup`. The client
+//! receives an RDB file and counts as a replica until it disconnects. It never has to acknowledge
+//! an offset.
 
 use std::net::{IpAddr, Ipv4Addr};
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId};
-use crate::replication::callers::Caller;
 use crate::replication::downstream::{NO_MASTER_LINK, Replica};
+use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::ReplMessage;
 use sim_store::resp::Reply;
 
 impl Node {
-    /// A client asks for the data set (A.9). If it is a replica already, nothing happens.
+    /// Handles `SYNC` from a client (A.9). A repeated `SYNC` is ignored.
     ///
     /// # Errors
-    /// If I have to get the data set myself.
-    pub(crate) fn snapshot_asked(
+    /// Returns an error if this node is a replica that is not connected to its master.
+    pub(crate) fn handle_client_sync(
         &mut self,
         ctx: &mut Ctx<'_>,
         client: LinkId,
@@ -27,15 +28,15 @@ impl Node {
             return Err(NO_MASTER_LINK);
         }
         let registration = self.clients.get(client).map(|it| it.registration).unwrap_or_default();
-        let caller = Caller::new(IpAddr::V4(Ipv4Addr::LOCALHOST), registration);
+        let caller = PendingReplica::new(IpAddr::V4(Ipv4Addr::LOCALHOST), registration);
         let asking = Replica { is_client: true, ..Replica::new(client, caller, self.unix_now()) };
         notice!(self, ctx, "Replica {asking} asks for synchronization");
         self.server.stats.sync_full += 1;
-        self.restart_replica(ctx, asking);
+        self.full_resync(ctx, asking);
         Ok(())
     }
 
-    /// What a client is told that says PSYNC: it can only ask for the data set.
+    /// Returns the error for `PSYNC` from a client, which is not modelled.
     pub(crate) fn psync_refusal(&self) -> &'static str {
         match self.replication.lacks_master() {
             true => NO_MASTER_LINK,
@@ -45,8 +46,8 @@ impl Node {
 }
 
 impl Replica {
-    /// Sends it something. A client hears of the data set only, and when that is complete.
-    pub(super) fn tell(&self, ctx: &mut Ctx<'_>, message: ReplMessage) {
+    /// Sends a message to the replica. A `SYNC` client receives only the complete RDB.
+    pub(super) fn send(&self, ctx: &mut Ctx<'_>, message: ReplMessage) {
         let effects = &mut ctx.out.effects;
         match message {
             message if !self.is_client => effects.push(Effect::ReplSend(self.link, message)),

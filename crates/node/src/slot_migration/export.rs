@@ -1,5 +1,5 @@
-//! The part of the source, in Redis 8.4 and later: it lets a child send the keys, sends the writes that happen meanwhile,
-//! and holds writes back for the moment in which the slots change their owner.
+//! The source's side of a Redis 8.4 migration. It sends a snapshot from a child, streams the writes
+//! made in the meantime, and pauses writes for the handoff.
 
 use crate::Node;
 use crate::clients::command::LOADING;
@@ -12,8 +12,8 @@ use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Millis;
 
 impl Node {
-    /// A destination says something on a connection that it has opened.
-    pub(super) fn destination_says(
+    /// Handles a message from the destination.
+    pub(super) fn handle_destination_message(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
@@ -31,13 +31,13 @@ impl Node {
                 .begin_export(ctx, link, id, &slots, to)
                 .map(|()| "RDBCHANNELSYNCSLOTS")
                 .map_err(|why| format!("ERR {why}")),
-            SlotMessage::Channel(id) => match self.keys_asked(ctx, link, id) {
+            SlotMessage::Channel(id) => match self.accept_rdb_channel(ctx, link, id) {
                 Ok(()) => return,
                 Err(why) => Err(format!("ERR {why}")),
             },
             _ => return,
         };
-        self.tell_slots(
+        self.send_slot_message(
             ctx,
             link,
             match answer {
@@ -47,7 +47,7 @@ impl Node {
         );
     }
 
-    /// A destination wants slots of mine. One that has failed to get them before may ask again.
+    /// Starts an export at the destination's request, or retries one that failed.
     fn begin_export(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -76,7 +76,7 @@ impl Node {
                 return Err("Another ASM task is already in progress".to_owned());
             }
             Some(old) if (old.id, &old.slots, old.destination) == (id, slots, to) => {
-                old.clone().again()
+                old.clone().retry()
             }
             Some(_) => {
                 self.cancel_migration(ctx, "new migration requested");
@@ -89,7 +89,7 @@ impl Node {
             started,
             state: TaskState::WaitRdbchannel,
             main: Some(link),
-            heard: now.0 / 1_000,
+            last_received: now.0 / 1_000,
             ..task
         };
         self.begin_task(ctx, task);
@@ -103,12 +103,12 @@ impl Node {
             to.port
         );
         notice!(self, ctx, "{text}");
-        self.tell_replicas_of_task(ctx);
+        self.propagate_task_state(ctx);
         Ok(())
     }
 
-    /// The second connection is there: a child shall send the keys on it.
-    fn keys_asked(
+    /// Accepts the RDB channel and starts sending the snapshot on it.
+    fn accept_rdb_channel(
         &mut self,
         ctx: &mut Ctx<'_>,
         link: LinkId,
@@ -128,7 +128,7 @@ impl Node {
         Ok(())
     }
 
-    /// Starts the child if the task waits for one and none is at work.
+    /// Forks the snapshot child if the task is waiting for it and no other child is running.
     fn start_sending_keys(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let Some(link) = task.channel.filter(|_| task.state == TaskState::WaitBgsaveStart) else {
@@ -142,12 +142,13 @@ impl Node {
         let slots = task.slots.clone();
         const TARGET: &str = "slot migration destination socket";
         notice!(self, ctx, "Starting BGSAVE for SYNC with target: {TARGET} (rdb-channel)");
-        self.tell_slots(ctx, link, SlotMessage::Fine("SLOTSSNAPSHOT"));
+        self.send_slot_message(ctx, link, SlotMessage::Fine("SLOTSSNAPSHOT"));
         let pid = self.send_keys(ctx, link, &slots);
         notice!(self, ctx, "Background RDB transfer started by pid {pid} to {TARGET}");
     }
 
-    /// The child has ended. The destination may have noticed that sooner.
+    /// Handles the exit of the snapshot child. The destination may already have received the whole
+    /// snapshot.
     pub(super) fn keys_are_sent(&mut self, ctx: &mut Ctx<'_>, all: bool) {
         if !all {
             return warning!(self, ctx, "Background transfer error");
@@ -159,12 +160,12 @@ impl Node {
         {
             task.enter(ctx, TaskState::SendStream);
             task.channel_state = TaskState::Completed;
-            task.heard = now;
+            task.last_received = now;
             notice!(self, ctx, "Streamed slots snapshot transfer succeeded");
         }
     }
 
-    /// A write of mine: it goes to the destination if it is about slots that are being moved.
+    /// Forwards a write to the destination if its slot is being exported.
     pub(crate) fn feed_migration(&mut self, ctx: &mut Ctx<'_>, write: &Write) {
         let Some(slot) = write.slot().or_else(|| slot_of(write)) else { return };
         self.feed_jobs(ctx, slot, write);
@@ -173,41 +174,43 @@ impl Node {
             && matches!(task.state, TaskState::SendBulkAndStream | TaskState::SendStream);
         let Some(link) = task.main.filter(|_| is_sent && task.slots.contains(slot)) else { return };
         task.sent += write.wire_bytes();
-        self.tell_slots(ctx, link, SlotMessage::Write(write.clone()));
+        self.send_slot_message(ctx, link, SlotMessage::Write(write.clone()));
     }
 
-    /// The destination says how far it is. If it is near enough, writes are held back.
+    /// Records the destination's applied offset, and pauses writes for the handoff once the lag is
+    /// small enough.
     pub(super) fn destination_applied(&mut self, ctx: &mut Ctx<'_>, link: LinkId, offset: u64) {
         let now = self.unix_now();
-        let most = self.config.slot_handoff_max_lag();
+        let max_lag = self.config.slot_handoff_max_lag();
         let Some(task) = self.slot_migration.task.as_mut().filter(|task| task.main == Some(link))
         else {
             return;
         };
-        task.heard = now;
+        task.last_received = now;
         task.applied = task.applied.max(offset);
         let lag = task.sent - task.applied.min(task.sent);
         let streams = matches!(task.state, TaskState::SendBulkAndStream | TaskState::SendStream);
-        if !streams || lag > most {
+        if !streams || lag > max_lag {
             return;
         }
         task.enter(ctx, TaskState::Handoff);
         task.paused = Some(self.process.cached_time);
         let (id, slots) = (task.id, ranges(&task.slots));
-        self.clients.hands_over = true;
+        self.clients.paused_for_migration = true;
         notice!(
             self,
             ctx,
-            "The applied offset lag {lag} is less than the threshold {most}, pausing writes for slot \
+            "The applied offset lag {lag} is less than the threshold {max_lag}, pausing writes for slot \
              handoff"
         );
         notice!(self, ctx, "Migrate task {id} preparing to handoff for slots: {slots}");
     }
 
-    /// Writes are held back, and all others are sent: the destination may take the slots.
+    /// Sends `STREAM-EOF` once writes are paused, which lets the destination take over the slots.
     pub(super) fn end_stream(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
-        // The destination closes the connections, which is of no interest any more.
+        // The destination will now close both connections, and this must not be treated as an
+        // error.
         let Some(link) = task.main.take() else { return };
         task.channel = None;
         task.channel_state = TaskState::Completed;
@@ -220,7 +223,8 @@ impl Node {
         self.signal_slots(ctx, link, SlotSignal::StreamEnds);
     }
 
-    /// The destination has closed a connection. It closes that for keys when it has all of them.
+    /// Handles a connection closed by the destination. This is expected on the RDB channel once the
+    /// snapshot is complete.
     pub(super) fn destination_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         if task.channel == Some(link) {
@@ -234,7 +238,8 @@ impl Node {
         self.fail_migration(ctx, "Main and RDB channel clients are disconnected.");
     }
 
-    /// Starts a child that had to wait, and gives up a destination that is silent or does not take the slots in time.
+    /// Starts the snapshot if it was delayed. Fails the task if the destination has stopped
+    /// responding or the handoff has timed out.
     pub(super) fn export_cron(&mut self, ctx: &mut Ctx<'_>) {
         self.start_sending_keys(ctx);
         let (now, unix_now) = (self.process.cached_time, self.unix_now());
@@ -242,7 +247,7 @@ impl Node {
         let Some(task) = &self.slot_migration.task else { return };
         let waits = task.paused.map_or(Millis(0), |paused| now - paused);
         match task.state {
-            TaskState::SendStream if unix_now - task.heard > self.config.repl_timeout => {
+            TaskState::SendStream if unix_now - task.last_received > self.config.repl_timeout => {
                 self.fail_migration(ctx, "Main channel - Connection timeout");
             }
             TaskState::Handoff | TaskState::StreamEof if waits >= limit => {
@@ -258,7 +263,7 @@ impl Node {
     }
 }
 
-/// The slot of the first key of a write, if it has any.
+/// Returns the slot of a write's first key, if it has one.
 fn slot_of(write: &Write) -> Option<Slot> {
     let spec = crate::clients::command::spec_of(write.args())?;
     let first = spec.key_positions(write.args()).next()?;

@@ -1,26 +1,26 @@
-//! The part of the destination, in Redis 8.4 and later: it connects to the owner of the slots twice, once for the keys and
-//! once for the writes that happen meanwhile, and takes the slots when it has all of them. What fails is tried again each
-//! second.
+//! The destination's side of a Redis 8.4 migration. It opens two connections to the source, one for
+//! the snapshot and one for concurrent writes, and takes over the slots once it has caught up. A
+//! failed import is retried every second.
 
 use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
-use crate::slot_migration::reach;
+use crate::slot_migration::report_milestone;
 use crate::slot_migration::task::{SlotTask, TaskSide, TaskState, ranges};
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use sim_store::rules::Rule;
 use sim_store::slot::SlotSet;
 
-/// How many runs of the cron are between two attempts.
+/// The number of cron runs between retries.
 const RETRY_RUNS: u64 = 10;
 
 impl Node {
-    /// `CLUSTER MIGRATION IMPORT`: gets these slots from their owner, from now on. Returns the name of the task.
+    /// Handles `CLUSTER MIGRATION IMPORT` by creating an import task, and returns its ID.
     ///
     /// # Errors
-    /// Why that cannot be.
+    /// Returns the error text if the slots cannot be imported.
     pub(crate) fn import_slots(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -43,7 +43,7 @@ impl Node {
         Ok(id)
     }
 
-    /// Remembers a new task.
+    /// Logs a new task and makes it the current one.
     pub(super) fn begin_task(&mut self, ctx: &mut Ctx<'_>, task: SlotTask) {
         let (source, destination) = (ctx.ids.id(task.source), ctx.ids.id(task.destination));
         let text = format!(
@@ -53,15 +53,12 @@ impl Node {
             ranges(&task.slots)
         );
         notice!(self, ctx, "{text}");
-        reach(ctx, task.state.name());
+        report_milestone(ctx, task.state.name());
         self.slot_migration.task = Some(Box::new(task));
     }
 
-    /// The owner of slots that are to be moved. An import that is already planned must not overlap with them, unless it
-    /// is the one that asks.
-    ///
-    /// # Errors
-    /// Why they cannot be moved.
+    /// Validates a migration of `slots` and returns their owner. The slots must not overlap the
+    /// current import. Set `is_planned` to skip that check when revalidating the current import.
     pub(super) fn migration_source(
         &self,
         slots: &SlotSet,
@@ -95,7 +92,7 @@ impl Node {
         source.ok_or_else(|| "no slots".to_owned())
     }
 
-    /// Connects to the owner of the slots, if nothing forbids to begin.
+    /// Connects to the source, unless a pause or a pending trim delays the import.
     pub(super) fn start_import(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &self.slot_migration.task else { return };
         let (id, slots) = (task.id, task.slots.clone());
@@ -106,7 +103,7 @@ impl Node {
                 true => "trim in progress for some of the slots",
                 false => "server paused",
             };
-            if !std::mem::replace(&mut self.slot_migration.told_of_wait, true) {
+            if !std::mem::replace(&mut self.slot_migration.logged_wait, true) {
                 let slots = ranges(&slots);
                 warning!(
                     self,
@@ -116,7 +113,7 @@ impl Node {
             }
             return;
         }
-        self.slot_migration.told_of_wait = false;
+        self.slot_migration.logged_wait = false;
         let source = match self.migration_source(&slots, true) {
             Ok(source) if source == self.bus.myself => {
                 return self.cancel_migration(ctx, "slots owned by myself now");
@@ -154,22 +151,27 @@ impl Node {
             ctx,
             "Import task {id} started for slots: {slots}, source address: {address}"
         );
-        self.tell_replicas_of_task(ctx);
+        self.propagate_task_state(ctx);
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
 
-    /// A connection to the source is established.
+    /// Starts the handshake on a newly established connection to the source.
     pub(super) fn reached_source(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         match task.channel == Some(link) {
             true => task.channel_state = TaskState::AuthReply,
             false => task.enter(ctx, TaskState::AuthReply),
         }
-        self.tell_slots(ctx, link, SlotMessage::Auth);
+        self.send_slot_message(ctx, link, SlotMessage::Auth);
     }
 
-    /// The source says something on one of the two connections.
-    pub(super) fn source_says(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
+    /// Handles a message from the source on either connection.
+    pub(super) fn handle_source_message(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        message: SlotMessage,
+    ) {
         let now = self.unix_now();
         let Some(task) = self
             .slot_migration
@@ -179,14 +181,14 @@ impl Node {
         else {
             return;
         };
-        task.heard = now;
+        task.last_received = now;
         let on_channel = task.channel == Some(link);
         match message {
-            SlotMessage::Fine(_) if on_channel => self.go_on_with_keys(ctx, link),
-            SlotMessage::Fine(_) => self.go_on_with_task(ctx, link),
+            SlotMessage::Fine(_) if on_channel => self.advance_rdb_handshake(ctx, link),
+            SlotMessage::Fine(_) => self.advance_main_handshake(ctx, link),
             SlotMessage::Refused(error) => self.refused_by_source(ctx, on_channel, &error),
-            SlotMessage::Keys(batch) => self.take_in_keys(ctx, link, &batch),
-            SlotMessage::Signal(SlotSignal::SnapshotEnds) => self.has_all_keys(ctx, link),
+            SlotMessage::Keys(batch) => self.import_keys(ctx, link, &batch),
+            SlotMessage::Signal(SlotSignal::SnapshotEnds) => self.finish_snapshot(ctx, link),
             SlotMessage::Write(write) if task.state == TaskState::WaitStreamEof => {
                 task.applied += write.wire_bytes();
                 self.apply_migrated(ctx, link, &write);
@@ -211,15 +213,15 @@ impl Node {
         }
     }
 
-    /// Whether the node that sends the slots still owns them.
+    /// Returns true if the task's source still owns all of its slots.
     fn source_owns_slots(&self) -> bool {
         let Some(task) = &self.slot_migration.task else { return false };
         let owner = self.migration_source(&task.slots, true);
         owner.is_ok_and(|owner| self.bus.table.node(owner) == task.source)
     }
 
-    /// The source has agreed to a step on the first connection.
-    fn go_on_with_task(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    /// Advances the main channel's handshake after a successful reply.
+    fn advance_main_handshake(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let (command, next, answer) = match task.state {
             TaskState::AuthReply => (
@@ -236,16 +238,16 @@ impl Node {
                     to: task.destination,
                 },
             ),
-            TaskState::SyncslotsReply => return self.dial_for_keys(ctx),
+            TaskState::SyncslotsReply => return self.open_rdb_channel(ctx),
             _ => return,
         };
         task.enter(ctx, next);
         notice!(self, ctx, "Source node replied to {command}, syncslots can continue...");
-        self.tell_slots(ctx, link, answer);
+        self.send_slot_message(ctx, link, answer);
     }
 
-    /// Opens the second connection.
-    fn dial_for_keys(&mut self, ctx: &mut Ctx<'_>) {
+    /// Opens the RDB channel.
+    fn open_rdb_channel(&mut self, ctx: &mut Ctx<'_>) {
         notice!(self, ctx, "Source node replied to SYNCSLOTS SYNC, syncslots can continue...");
         let Some(task) = &mut self.slot_migration.task else { return };
         task.enter(ctx, TaskState::InitRdbchannel);
@@ -264,8 +266,8 @@ impl Node {
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
 
-    /// The source has agreed to a step on the second connection.
-    fn go_on_with_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    /// Advances the RDB channel's handshake after a successful reply.
+    fn advance_rdb_handshake(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let id = task.id;
         if task.channel_state == TaskState::AuthReply {
@@ -276,7 +278,7 @@ impl Node {
                 "Source node replied to AUTH command, syncslots rdb channel operation can \
                  continue..."
             );
-            return self.tell_slots(ctx, link, SlotMessage::Channel(id));
+            return self.send_slot_message(ctx, link, SlotMessage::Channel(id));
         }
         task.channel_state = TaskState::RdbchannelTransfer;
         task.enter(ctx, TaskState::AccumulateBuffer);
@@ -304,8 +306,8 @@ impl Node {
         self.fail_migration(ctx, &why);
     }
 
-    /// All keys are here: the second connection has done its work.
-    fn has_all_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+    /// Closes the RDB channel once the whole snapshot has arrived.
+    fn finish_snapshot(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(task) = &mut self.slot_migration.task else { return };
         task.channel = None;
         task.channel_state = TaskState::Completed;
@@ -314,7 +316,7 @@ impl Node {
         notice!(self, ctx, "RDB channel snapshot transfer completed for the import task.");
     }
 
-    /// Carries out the writes that have come while keys did.
+    /// Applies the writes that were buffered during the snapshot transfer.
     pub(super) fn apply_buffer(&mut self, ctx: &mut Ctx<'_>) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let Some(link) = task.main else { return };
@@ -336,10 +338,10 @@ impl Node {
             ctx,
             "Successfully streamed accumulated buffer for the import task, applied offset: {bytes}"
         );
-        self.tell_slots(ctx, link, SlotMessage::Applied(bytes));
+        self.send_slot_message(ctx, link, SlotMessage::Applied(bytes));
     }
 
-    /// A connection to the source could not be opened, or is lost.
+    /// Fails the task after a connection to the source was refused or lost.
     pub(super) fn source_lost(&mut self, ctx: &mut Ctx<'_>, link: LinkId, loss: LinkLoss) {
         let Some(task) = &mut self.slot_migration.task else { return };
         let on_channel = task.channel == Some(link);
@@ -362,20 +364,21 @@ impl Node {
         self.fail_migration(ctx, &why);
     }
 
-    /// Tries again what has failed, says how far the writes are carried out, and gives up a silent source.
+    /// Runs the periodic import tasks: retrying after a failure, acknowledging the applied offset
+    /// and timing out an unresponsive source.
     pub(super) fn import_cron(&mut self, ctx: &mut Ctx<'_>) {
         let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
         let Some(task) = &mut self.slot_migration.task else { return };
-        let is_silent = now - task.heard > timeout;
+        let is_silent = now - task.last_received > timeout;
         match task.state {
             TaskState::Failed if self.bus.cron_iteration.is_multiple_of(RETRY_RUNS) => {
-                **task = SlotTask::clone(task).again();
+                **task = SlotTask::clone(task).retry();
                 self.start_import(ctx);
             }
             TaskState::WaitStreamEof => {
                 let (link, applied) = (task.main, task.applied);
                 if let Some(link) = link {
-                    self.tell_slots(ctx, link, SlotMessage::Applied(applied));
+                    self.send_slot_message(ctx, link, SlotMessage::Applied(applied));
                 }
                 if is_silent {
                     self.fail_migration(ctx, "Main channel - Connection timeout");

@@ -1,4 +1,4 @@
-//! How jobs end in Valkey 9, and what is done for them regularly.
+//! Completion, cleanup and periodic work for Valkey 9 migration jobs.
 
 use crate::Node;
 use crate::effect::{Ctx, Effect};
@@ -10,11 +10,12 @@ use sim_store::resp::args;
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
-/// How many runs of the cron are between two signs of life.
+/// The number of cron runs between keepalive ACKs.
 const ALIVE_RUNS: u64 = 10;
 
 impl Node {
-    /// Ends a job. A target that is a master deletes first what it got in vain.
+    /// Finishes a job. A failed import on a master first goes through `CleaningUp` to delete the
+    /// imported keys.
     pub(super) fn finish_job(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -32,9 +33,9 @@ impl Node {
             && job.state != JobState::CleaningUp
             && self.bus.is_master();
         let link = job.link.take();
-        self.clients.hands_over &=
+        self.clients.paused_for_migration &=
             self.slot_migration.jobs.iter().any(|job| job.pause_end.is_some());
-        self.move_job(ctx, at, if cleans { JobState::CleaningUp } else { end });
+        self.set_job_state(ctx, at, if cleans { JobState::CleaningUp } else { end });
         if let Some(link) = link {
             ctx.out.effects.push(Effect::ReplClose(link));
             self.replication.callers.remove(&link);
@@ -51,14 +52,14 @@ impl Node {
             let state = if end == JobState::Success { "success" } else { "failed" };
             let id = id.to_string();
             let words = ["CLUSTER", "SYNCSLOTS", "FINISH", "STATE", state, "NAME", &id];
-            self.tell_replicas(ctx, args(words.into_iter().chain(["MESSAGE", message])));
+            self.propagate_to_replicas(ctx, args(words.into_iter().chain(["MESSAGE", message])));
         }
         if link.is_some() && side == JobSide::Export {
             self.drop_target(ctx);
         }
     }
 
-    /// The target is gone: a child that sends keys to it has nothing to do any more.
+    /// Kills the snapshot child, if any, after the target has disconnected.
     pub(super) fn drop_target(&mut self, ctx: &mut Ctx<'_>) {
         let child = self.server.storage.child.as_ref();
         let Some(pid) = child.filter(|child| child.task == ChildTask::Slots).map(|it| it.pid())
@@ -74,7 +75,7 @@ impl Node {
         notice!(self, ctx, "{text}");
     }
 
-    /// The child that sent keys has ended.
+    /// Handles the exit of the snapshot child. `all` is true if it sent the whole snapshot.
     pub(super) fn job_child_ended(&mut self, ctx: &mut Ctx<'_>, all: bool) {
         let begins = "Background SLOT MIGRATION transfer terminated";
         match all {
@@ -90,12 +91,12 @@ impl Node {
         }
     }
 
-    /// Looks at the owners of slots, and deletes what came in vain.
+    /// Rechecks running jobs if slot ownership has changed, and cleans up failed imports.
     pub(super) fn jobs_step(&mut self, ctx: &mut Ctx<'_>) {
         let owners = (self.bus.slots.changes(), self.bus.is_master());
         let have_changed = std::mem::replace(&mut self.slot_migration.owners, owners) != owners;
         for at in 0..self.slot_migration.jobs.len() {
-            if have_changed && self.slot_migration.jobs[at].state.is_under_way() {
+            if have_changed && self.slot_migration.jobs[at].state.is_in_progress() {
                 self.check_owner(ctx, at);
             }
             let job = &self.slot_migration.jobs[at];
@@ -110,7 +111,7 @@ impl Node {
         }
     }
 
-    /// A job fails as soon as its slots belong to another node than the source.
+    /// Fails a job if the source no longer owns all of its slots.
     fn check_owner(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let job = &self.slot_migration.jobs[at];
         let Some((source, _)) = job.ends else { return };
@@ -133,9 +134,9 @@ impl Node {
         self.finish_job(ctx, at, JobState::Failed, why);
     }
 
-    /// I am a replica now: my new master cleans up.
+    /// Hands an import job over to the new master after this node has become a replica.
     fn hand_job_to_master(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        self.move_job(ctx, at, JobState::OnPrimary);
+        self.set_job_state(ctx, at, JobState::OnPrimary);
         let job = &mut self.slot_migration.jobs[at];
         job.ends = None;
         if let Some(link) = job.link.take() {
@@ -144,12 +145,13 @@ impl Node {
         }
     }
 
-    /// Slots that were mine belong to another node. Says whether a job has ended by that.
+    /// Completes an export job if its target now owns the slots. Returns true if a job was
+    /// completed.
     pub(super) fn end_job_by_owner(&mut self, ctx: &mut Ctx<'_>) -> bool {
         let jobs = self.slot_migration.jobs.iter();
         let mut exports = jobs
             .enumerate()
-            .filter(|(_, job)| job.side == JobSide::Export && job.state.is_under_way());
+            .filter(|(_, job)| job.side == JobSide::Export && job.state.is_in_progress());
         let done = exports.find(|(_, job)| {
             let target = job.ends.and_then(|(_, target)| self.bus.table.find(target));
             job.slots.iter().all(|slot| self.bus.slots.owner(slot) == target)
@@ -161,7 +163,8 @@ impl Node {
         true
     }
 
-    /// Deletes the keys of a slot that a job exported. A Redis task trims them later, when no pause forbids it.
+    /// Deletes the keys of a slot that a Valkey job has exported. Redis instead trims them later,
+    /// after writes have resumed.
     pub(crate) fn drop_migrated_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
         if MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
             self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
@@ -169,7 +172,7 @@ impl Node {
         }
     }
 
-    /// Deletes the keys of a slot, here and at my replicas.
+    /// Deletes the keys of a slot and propagates the deletions.
     fn delete_keys_of(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
         let keys: Vec<Vec<u8>> = self.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
         self.keys.delete_slot(slot);
@@ -178,17 +181,18 @@ impl Node {
         }
     }
 
-    /// Ends all jobs for a reason that makes them useless.
+    /// Fails all running jobs. If `of` is set, only the jobs on that side are affected.
     pub(super) fn fail_jobs(&mut self, ctx: &mut Ctx<'_>, of: Option<JobSide>, why: &str) {
         for at in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[at];
-            if job.state.is_under_way() && of.is_none_or(|side| job.side == side) {
+            if job.state.is_in_progress() && of.is_none_or(|side| job.side == side) {
                 self.finish_job(ctx, at, JobState::Failed, why);
             }
         }
     }
 
-    /// `CLUSTER CANCELSLOTMIGRATIONS`: gives up all jobs in which I am the source. Says whether there was any.
+    /// Handles `CLUSTER CANCELSLOTMIGRATIONS` by cancelling all exports. Returns true if any were
+    /// cancelled.
     pub(crate) fn cancel_jobs(&mut self, ctx: &mut Ctx<'_>) -> bool {
         let jobs = self.slot_migration.jobs.iter().enumerate();
         let exports = jobs.filter(|(_, job)| job.side == JobSide::Export && !job.state.is_over());
@@ -207,16 +211,16 @@ impl Node {
         !exports.is_empty()
     }
 
-    /// What is done ten times a second.
+    /// Times out unresponsive jobs, advances exports and sends keepalives.
     pub(super) fn jobs_cron(&mut self, ctx: &mut Ctx<'_>) {
         let (now, timeout) = (self.unix_now(), self.config.repl_timeout);
-        let says_alive = self.bus.cron_iteration.is_multiple_of(ALIVE_RUNS);
+        let keepalive_due = self.bus.cron_iteration.is_multiple_of(ALIVE_RUNS);
         for at in 0..self.slot_migration.jobs.len() {
             let job = &self.slot_migration.jobs[at];
-            let is_watched = job.state.is_under_way()
+            let is_watched = job.state.is_in_progress()
                 && !matches!(job.state, JobState::FailoverGranted | JobState::OnPrimary);
-            let heard = if job.side == JobSide::Export { job.acked } else { job.heard };
-            if is_watched && now - heard > timeout {
+            let last_seen = if job.side == JobSide::Export { job.acked } else { job.last_received };
+            if is_watched && now - last_seen > timeout {
                 let after = " after not receiving ack for too long";
                 self.log_job(ctx, at, Level::Warning, ("Timing out slot migration", after));
                 let why = "Timed out after too long with no interaction";
@@ -235,7 +239,7 @@ impl Node {
                     | JobState::Establishing
                     | JobState::Established
             );
-            if let Some(link) = job.link.filter(|_| says_alive && is_watched && !is_silent) {
+            if let Some(link) = job.link.filter(|_| keepalive_due && is_watched && !is_silent) {
                 self.signal_slots(ctx, link, SlotSignal::Alive);
             }
         }

@@ -1,12 +1,12 @@
-//! The part of the source, in Valkey 9: it connects to the target, sends keys and then writes on one connection, holds
-//! writes back, and lets the target take the slots. Nothing is tried twice.
+//! The source's side of a Valkey 9 migration. It sends the snapshot and then the writes over one
+//! connection, pauses writes, and lets the target take over the slots. Failed jobs are not retried.
 
 use std::sync::Arc;
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkId, LinkLoss};
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
-use crate::slot_migration::reach;
+use crate::slot_migration::report_milestone;
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
 use crate::wire::replication::Write;
@@ -15,11 +15,11 @@ use sim_store::slot::{Slot, SlotSet};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
-/// How long the pause lasts at least after the target was allowed to take the slots.
+/// The minimum time for which writes stay paused after the slots have been granted to the target.
 const TAKEOVER_TIME: Millis = Millis(2_000);
 
 impl Node {
-    /// `CLUSTER MIGRATESLOTS`: gives slots of mine to other nodes, from now on.
+    /// Handles `CLUSTER MIGRATESLOTS` by starting one export job per target.
     pub(crate) fn export_slots(&mut self, ctx: &mut Ctx<'_>, moves: Vec<(SlotSet, PeerIx)>) {
         let (now, me) = (self.unix_now(), self.bus.table.node(self.bus.myself));
         let count = moves.len();
@@ -35,7 +35,7 @@ impl Node {
             let before = "Slot migration initiated through CLUSTER MIGRATESLOTS command:";
             let by = format!(" (user request from '{client}')");
             self.log_job(ctx, at, Level::Notice, (before, &by));
-            reach(ctx, JobState::Connecting.name());
+            report_milestone(ctx, JobState::Connecting.name());
             self.dial_target(ctx, at);
         }
     }
@@ -47,33 +47,38 @@ impl Node {
             return self.finish_job(ctx, at, JobState::Failed, why);
         };
         let to: Endpoint = ctx.ids.endpoint(self.bus.table.endpoint(peer));
-        let place = format!(" (ip: {}, port {})", to.ip_text(), to.port);
-        self.log_job(ctx, at, Level::Notice, ("Connecting slot migration", &place));
+        let address = format!(" (ip: {}, port {})", to.ip_text(), to.port);
+        self.log_job(ctx, at, Level::Notice, ("Connecting slot migration", &address));
         let link = ctx.out.new_link();
         self.slot_migration.jobs[at].link = Some(link);
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
 
-    /// The connection to the target is there.
+    /// Sends `ESTABLISH` once the connection to the target is up.
     pub(super) fn reached_target(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(at) = self.slot_migration.job_of(link) else { return };
         self.log_job(ctx, at, Level::Notice, ("Slot migration", " connection established."));
-        self.move_job(ctx, at, JobState::Establishing);
+        self.set_job_state(ctx, at, JobState::Establishing);
         let job = &self.slot_migration.jobs[at];
         let Some((from, _)) = job.ends else { return };
         let slots = Arc::new(job.slots.clone());
-        self.tell_slots(ctx, link, SlotMessage::Establish { id: job.id, slots, from });
-        self.move_job(ctx, at, JobState::Established);
+        self.send_slot_message(ctx, link, SlotMessage::Establish { id: job.id, slots, from });
+        self.set_job_state(ctx, at, JobState::Established);
     }
 
-    /// The target says something.
-    pub(super) fn target_says(&mut self, ctx: &mut Ctx<'_>, at: usize, message: SlotMessage) {
+    /// Handles a message from the target.
+    pub(super) fn handle_target_message(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        at: usize,
+        message: SlotMessage,
+    ) {
         let now = self.unix_now();
         let job = &mut self.slot_migration.jobs[at];
         let (Some(link), state) = (job.link, job.state) else { return };
         match message {
             SlotMessage::Fine(_) if state == JobState::Established => {
-                self.move_job(ctx, at, JobState::WaitingToSnapshot);
+                self.set_job_state(ctx, at, JobState::WaitingToSnapshot);
                 self.signal_slots(ctx, link, SlotSignal::Alive);
             }
             SlotMessage::Refused(error) => {
@@ -92,7 +97,7 @@ impl Node {
         }
     }
 
-    /// Starts a child that sends the keys, if none is at work.
+    /// Forks the snapshot child unless another child is running.
     fn begin_snapshot(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let job = &self.slot_migration.jobs[at];
         let (Some(link), None) = (job.link, &self.server.storage.child) else { return };
@@ -101,33 +106,33 @@ impl Node {
         let pid = self.send_keys(ctx, link, &slots);
         let before = format!("Started child process {pid} for slot migration");
         self.log_job(ctx, at, Level::Notice, (&before, ""));
-        self.move_job(ctx, at, JobState::Snapshotting);
+        self.set_job_state(ctx, at, JobState::Snapshotting);
     }
 
-    /// All keys are sent: what was written meanwhile follows.
+    /// Starts streaming writes once the snapshot has been sent. Buffered writes are sent first.
     pub(super) fn begin_streaming(&mut self, ctx: &mut Ctx<'_>, at: usize) {
-        self.move_job(ctx, at, JobState::Replicating);
+        self.set_job_state(ctx, at, JobState::Replicating);
         let after = " snapshot finished, starting streaming.";
         self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
         let job = &mut self.slot_migration.jobs[at];
         let Some(link) = job.link else { return };
         for write in std::mem::take(&mut job.held_back) {
-            self.tell_slots(ctx, link, SlotMessage::Write(write));
+            self.send_slot_message(ctx, link, SlotMessage::Write(write));
         }
     }
 
     fn pause_for_job(&mut self, ctx: &mut Ctx<'_>, at: usize, link: LinkId) {
         let end = ctx.now.millis() + self.config.slot_export_pause();
-        // What is written to a connection has left the process here.
+        // The simulator has no output buffer, so the remaining size is always 0.
         let before = "Pausing writes (remaining_repl_size is 0) to allow slot migration";
         self.log_job(ctx, at, Level::Notice, (before, " to finalize failover."));
         self.slot_migration.jobs[at].pause_end = Some(end);
-        self.clients.hands_over = true;
+        self.clients.paused_for_migration = true;
         self.signal_slots(ctx, link, SlotSignal::Paused);
-        self.move_job(ctx, at, JobState::FailoverPaused);
+        self.set_job_state(ctx, at, JobState::FailoverPaused);
     }
 
-    /// The target has all writes, and asks for the slots.
+    /// Lets the target take over the slots, unless the write pause has expired.
     fn grant_slots(&mut self, ctx: &mut Ctx<'_>, at: usize, link: LinkId) {
         let now = ctx.now.millis();
         let job = &mut self.slot_migration.jobs[at];
@@ -137,10 +142,11 @@ impl Node {
         };
         job.pause_end = Some(end.max(now + TAKEOVER_TIME));
         self.signal_slots(ctx, link, SlotSignal::Granted);
-        self.move_job(ctx, at, JobState::FailoverGranted);
+        self.set_job_state(ctx, at, JobState::FailoverGranted);
     }
 
-    /// A write of mine goes to the targets of its slot, or waits until they have all keys.
+    /// Forwards a write to each job that is exporting its slot. If a job is still sending its
+    /// snapshot, the write is buffered instead.
     pub(super) fn feed_jobs(&mut self, ctx: &mut Ctx<'_>, slot: Slot, write: &Write) {
         for at in 0..self.slot_migration.jobs.len() {
             let job = &mut self.slot_migration.jobs[at];
@@ -150,15 +156,15 @@ impl Node {
             match (job.state, job.link) {
                 (JobState::Snapshotting, _) => job.held_back.push(write.clone()),
                 (JobState::Replicating, Some(link)) => {
-                    self.tell_slots(ctx, link, SlotMessage::Write(write.clone()));
+                    self.send_slot_message(ctx, link, SlotMessage::Write(write.clone()));
                 }
                 _ => {}
             }
         }
     }
 
-    /// The connection to the target could not be opened, or is lost. Once the target was allowed to take the slots, only
-    /// their owner counts.
+    /// Handles a refused or lost connection to the target. Once the slots have been granted, this
+    /// no longer fails the job. The outcome then depends on which node ends up owning them.
     pub(super) fn target_lost(&mut self, ctx: &mut Ctx<'_>, at: usize, loss: LinkLoss) {
         let job = &mut self.slot_migration.jobs[at];
         job.link = None;
@@ -180,7 +186,7 @@ impl Node {
         self.drop_target(ctx);
     }
 
-    /// Goes on with a job of mine, and ends it if the pause is over.
+    /// Starts a delayed snapshot, or fails an export whose pause has expired.
     pub(super) fn export_job_cron(&mut self, ctx: &mut Ctx<'_>, at: usize) {
         let job = &self.slot_migration.jobs[at];
         let is_late = job.pause_end.is_some_and(|end| end < ctx.now.millis());

@@ -1,13 +1,14 @@
-//! Atomic migration of slots: all keys of some slots go from one master, the source, to another one, the destination,
-//! while the source goes on serving them; then the slots change their owner in one step.
+//! Atomic slot migration. The source master copies the keys of some slots to the destination while
+//! it keeps serving them, and ownership then changes in one step.
 //!
-//! Redis 8.4 and later are told to do so at the destination, which tries again and again: `task` is what both sides
-//! remember of it, `import` the part of the destination, `export` that of the source. Valkey 9 is told to do so at the
-//! source, and tries once: `job`, `job_export` and `job_import` are the same for it. What is common to all servers is in
-//! `keys`, which sends keys and takes them in, and in `trim`, which deletes keys that belong to another node.
+//! - In Redis 8.4 and later, the command is sent to the destination, which retries on failure.
+//!   `task` holds the state, and `import` and `export` implement the two sides.
+//! - In Valkey 9, the command is sent to the source, which tries once. The corresponding modules
+//!   are `job`, `job_import` and `job_export`.
+//! - Both use `keys` to transfer keys and `trim` to delete the keys of slots owned elsewhere.
 //!
-//! What must not be known here: when a node may become a master, and how slots are announced. The rest of the node calls
-//! this module when something of interest happens: `slots_lost`, `cancel_migrations`, `feed_migration`.
+//! This module knows nothing about elections or how slots are announced. The rest of the node
+//! notifies it through `slots_lost`, `cancel_migrations` and `feed_migration`.
 
 mod export;
 mod failure;
@@ -27,7 +28,7 @@ mod tests;
 use crate::Node;
 use crate::effect::{Ctx, Effect, Input, LinkId};
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
-use crate::slot_migration::keys::KeySending;
+use crate::slot_migration::keys::SnapshotTransfer;
 use crate::slot_migration::task::{SlotTask, TaskSide, TaskState};
 use crate::slot_migration::trim::MasterTask;
 use crate::wire::migration::{SlotMessage, SlotSignal};
@@ -36,25 +37,24 @@ use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::rules::Since;
 use sim_store::slot::{Slot, SlotSet};
 
-/// Valkey migrates slots with jobs, Redis with tasks.
+/// The releases that use Valkey-style migration jobs instead of Redis-style tasks.
 const MIGRATES_WITH_JOBS: Since = Since::VALKEY;
 
-/// A state that a side of a migration can get into, by the name that CLUSTER MIGRATION STATUS or CLUSTER
-/// GETSLOTMIGRATIONS has for it.
+/// A migration state, identified by its name in `CLUSTER MIGRATION STATUS` or
+/// `CLUSTER GETSLOTMIGRATIONS`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Milestone(&'static str);
 
 impl Milestone {
-    /// Its name.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.0
     }
 
-    /// Those that tasks of Redis get into, and then those that only jobs of Valkey do.
+    /// Returns all Redis task states, followed by the Valkey-only job states.
     #[must_use]
     pub fn all() -> Vec<Milestone> {
-        // The second connection has two states of its own, and a replica is in no state.
+        // Skip states that are never reported as the main state on a master.
         let has_none = |state: &TaskState| {
             use TaskState::{New, RdbchannelReply, RdbchannelTransfer};
             matches!(state, New | RdbchannelReply | RdbchannelTransfer)
@@ -72,53 +72,54 @@ impl Milestone {
     }
 }
 
-/// A side of a migration is in this state now.
-fn reach(ctx: &mut Ctx<'_>, state: &'static str) {
+/// Reports that a migration has entered `state`.
+fn report_milestone(ctx: &mut Ctx<'_>, state: &'static str) {
     ctx.out.effects.push(Effect::Milestone(Milestone(state)));
 }
 
-/// All that a node knows of migrations of slots.
+/// A node's atomic slot migration state.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SlotMigrations {
-    /// The task that runs, or has failed and may be tried again. There is one at a time.
+    /// The Redis task that is running or waiting to be retried. There is at most one.
     task: Option<Box<SlotTask>>,
-    /// Those that are over, newest first.
-    over: Vec<SlotTask>,
-    /// What a child writes to the destination.
-    sending: Option<KeySending>,
-    /// Slots whose keys are to be deleted as soon as no pause forbids it.
+    /// Finished tasks, newest first.
+    finished: Vec<SlotTask>,
+    /// The snapshot that a child is sending to the destination.
+    sending: Option<SnapshotTransfer>,
+    /// Slots whose keys are waiting to be deleted. Deletion is deferred while writes are paused.
     trims: Vec<SlotSet>,
-    /// What a replica knows of the task of its master.
-    of_master: Option<MasterTask>,
-    /// What Valkey remembers of migrations, the newest first.
+    /// On a replica, the last reported state of its master's task.
+    master_task: Option<MasterTask>,
+    /// Valkey's migration jobs, newest first.
     jobs: Vec<SlotJob>,
-    /// How often slots had changed their owners when jobs were compared with them, and whether I was a master then.
+    /// The slot map's change counter and this node's master flag, as of the last job check. A
+    /// change in either triggers another check.
     owners: (u64, bool),
-    /// Whether it was said that something has to wait for the end of a pause.
-    told_of_wait: bool,
+    /// True if the node has already logged that an operation is delayed by a pause or a trim.
+    logged_wait: bool,
 }
 
 impl SlotMigrations {
-    /// Whether there is nothing to be done.
+    /// Returns true if there is no task, running job or pending trim.
     pub(crate) fn is_idle(&self) -> bool {
         self.task.is_none()
             && self.trims.is_empty()
             && self.jobs.iter().all(|job| job.state.is_over())
     }
 
-    /// Whether writes go to a destination.
-    pub(crate) fn listens(&self) -> bool {
-        let exports = |job: &SlotJob| job.side == JobSide::Export && job.state.is_under_way();
+    /// Returns true if writes may have to be forwarded to a destination.
+    pub(crate) fn is_exporting(&self) -> bool {
+        let exports = |job: &SlotJob| job.side == JobSide::Export && job.state.is_in_progress();
         self.task.as_ref().is_some_and(|task| task.side == TaskSide::Source)
             || self.jobs.iter().any(exports)
     }
 
-    /// Whether keys of this slot wait to be deleted.
+    /// Returns true if the keys of this slot are waiting to be deleted.
     pub(crate) fn is_trimming(&self, slot: sim_store::slot::Slot) -> bool {
         self.trims.iter().any(|slots| slots.contains(slot))
     }
 
-    /// How many tasks run, as CLUSTER INFO counts them.
+    /// Returns the number of active tasks, for `CLUSTER INFO`.
     pub(crate) fn active_tasks(&self) -> usize {
         let counts = self
             .task
@@ -142,7 +143,7 @@ impl SlotMigrations {
         })
     }
 
-    /// Returns one of these slots that a job is exporting.
+    /// Returns a slot from `slots` that is being exported, if there is one.
     pub(crate) fn exported_slot(&self, slots: &SlotSet) -> Option<Slot> {
         let jobs = self.jobs.iter();
         let exports = jobs.filter(|job| job.side == JobSide::Export && !job.state.is_over());
@@ -167,30 +168,32 @@ impl SlotMigrations {
     /// Drops all jobs, because the dataset is being replaced.
     pub(crate) fn forget_slot_jobs(&mut self) {
         self.jobs.clear();
-        self.of_master = None;
+        self.master_task = None;
     }
 }
 
 impl Node {
-    /// Slots that come in, whose keys clients do not see yet; here or at my master.
+    /// Returns the slots that this node or its master is importing. Their keys are hidden from
+    /// clients.
     pub(crate) fn incoming_slots(&self) -> SlotSet {
         let mut incoming = SlotSet::default();
         let known = &self.slot_migration;
         if let Some(task) = known.task.as_ref().filter(|task| task.side == TaskSide::Destination) {
-            incoming.unite(&task.slots);
+            incoming.union_with(&task.slots);
         }
-        if let Some(slots) = known.of_master.as_ref().and_then(MasterTask::incoming) {
-            incoming.unite(slots);
+        if let Some(slots) = known.master_task.as_ref().and_then(MasterTask::incoming) {
+            incoming.union_with(slots);
         }
         for job in known.jobs.iter().filter(|job| !job.state.is_over()) {
             if job.side == JobSide::Import {
-                incoming.unite(&job.slots);
+                incoming.union_with(&job.slots);
             }
         }
         incoming
     }
 
-    /// Handles what concerns a migration of slots, and gives back what concerns replication.
+    /// Handles an input that belongs to a slot migration. Returns the input if the replication code
+    /// also needs to handle it.
     pub(crate) fn slot_migration_input<'i>(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -225,21 +228,21 @@ impl Node {
         }
     }
 
-    /// The other side of a migration says something.
+    /// Dispatches a message from the other side of a migration.
     fn slot_message(&mut self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
         match (self.slot_migration.job_of(link), message) {
-            (Some(at), message) if link.is_opener() => self.target_says(ctx, at, message),
-            (Some(at), message) => self.exporter_says(ctx, at, message),
+            (Some(at), message) if link.is_opener() => self.handle_target_message(ctx, at, message),
+            (Some(at), message) => self.handle_exporter_message(ctx, at, message),
             (None, SlotMessage::Establish { id, slots, from }) => {
                 self.establish_import(ctx, link, (id, from), &slots);
             }
-            (None, message) if link.is_opener() => self.source_says(ctx, link, message),
-            (None, message) => self.destination_says(ctx, link, message),
+            (None, message) if link.is_opener() => self.handle_source_message(ctx, link, message),
+            (None, message) => self.handle_destination_message(ctx, link, message),
         }
     }
 
-    /// What is done before the process sleeps: begin an import, carry out what has piled up, delete what is to be
-    /// deleted.
+    /// Performs the migration work in `beforeSleep`. This runs pending trims, starts an import,
+    /// applies buffered writes and ends the stream, as needed.
     pub(crate) fn slot_migration_step(&mut self, ctx: &mut Ctx<'_>) {
         if self.slot_migration.is_idle() {
             return;
@@ -255,7 +258,7 @@ impl Node {
         }
     }
 
-    /// What is done ten times a second.
+    /// Runs the periodic migration work, every 100 ms.
     pub(crate) fn slot_migration_cron(&mut self, ctx: &mut Ctx<'_>) {
         self.jobs_cron(ctx);
         match self.slot_migration.task.as_ref().map(|task| task.side) {
@@ -265,13 +268,13 @@ impl Node {
         }
     }
 
-    fn tell_slots(&self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
+    fn send_slot_message(&self, ctx: &mut Ctx<'_>, link: LinkId, message: SlotMessage) {
         let message = ReplMessage::Slots(Box::new(message));
         ctx.out.effects.push(Effect::ReplSend(link, message));
     }
 
     fn signal_slots(&self, ctx: &mut Ctx<'_>, link: LinkId, signal: SlotSignal) {
-        self.tell_slots(ctx, link, SlotMessage::Signal(signal));
+        self.send_slot_message(ctx, link, SlotMessage::Signal(signal));
     }
 }
 

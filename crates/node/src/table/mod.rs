@@ -1,248 +1,240 @@
-//! The table of known nodes (§2.1, §0.6), and the hash table order in which Redis walks them and
-//! draws from them.
+//! The table of known nodes (§2.1), including the order in which Redis's `dict` iterates over and
+//! samples them (§0.6).
 //!
-//! Everything is indexed by [`PeerIx`], which stays the same for as long as the node is known, also
-//! when a handshake gives it its real id. What gossip touches for every node it speaks of takes two
-//! bytes each (`vital`). What a packet touches once is in [`Peer`]; the rest is in [`PeerHistory`].
+//! Each node has a [`PeerIx`] that stays the same for as long as the node is known, even when a
+//! handshake replaces its ID. The state is split by how often it is accessed: `hot_state` holds a few
+//! bytes per node for gossip, [`Peer`] holds the fields used once per packet, and [`PeerHistory`]
+//! holds the rest.
 //!
-//! Pings, pongs, flags, links and failure reports change only through the table. It keeps count of
-//! the nodes that make the cron look closer ([`Census`]), and marks those that gossip and the cron need
-//! not look at closely.
+//! Ping and pong times, flags, links and failure reports can only be changed through the table,
+//! which keeps its counters ([`PeerCounts`]) and fast-path bits up to date. The table contains no
+//! protocol logic.
 //!
-//! What is decided here: how what is known is kept, and which peers are drawn. What must not be known here: what
-//! follows from it.
+//! # Terminology
 //!
-//! # Words
-//!
-//! What is said of a peer, where it is looked at a thousand times in a row:
-//! - *pulse*: the second of its last pong, to me or to the node that told me; kept as a byte that counts
-//!   from a base.
-//! - *calm*: it has no ping pending, no report says that it fails, and I do not think that it fails: gossip
-//!   can change nothing but its pulse.
-//! - *fit*: gossip can speak of it (§4.4): it has a link or slots, and is neither myself, nor in
-//!   PFAIL, nor in handshake, nor without address.
-//! - *usual*: it has the flags with which it began in a formed cluster.
-//! - *settled*: it is calm, fit and usual.
-//! - *plain*: it is settled, and its pulse tells when it last answered: many are dealt with at a
+//! The gossip fast path uses these terms:
+//! - *pong offset*: the time of a peer's last pong, stored in one byte as seconds after a base
 //!   time.
-//! - *odd*: it is in the table and not plain: it is listed, and looked at by itself.
-//! - *bucket length*: so many share its bucket of the hash table, itself included; 0 = it is in
-//!   none.
-//! - *brief*: gossip tells its pulse alone, to a node that has the same [`Names`].
+//! - *healthy*: the peer has no pending ping, no failure reports and no PFAIL or FAIL flag, so
+//!   gossip that does not report a failure can only advance its pong time.
+//! - *eligible*: the peer can be included in gossip (§4.4). It has a link or slots, and none of the
+//!   flags MYSELF, PFAIL, HANDSHAKE and NOADDR.
+//! - *fast-path peer*: a healthy, eligible peer that still has its initial flags and whose pong
+//!   time fits in an offset. These peers are processed in bulk.
+//! - *slow-path peer*: any other peer in the table. These are kept in a list and processed one at a
+//!   time.
+//! - *bucket length*: the length of the peer's hash chain, or 0 if the peer is not in the table.
+//! - *compact entry*: a gossip entry that consists only of a pong offset. A receiver that shares
+//!   the sender's [`Names`] can merge these in bulk.
 
-mod census;
-mod chance;
-mod drawn;
-mod few;
-mod lottery;
-mod marks;
+mod counts;
+mod due_peers;
+mod hot_state;
 mod members;
 mod order;
 mod peer;
-mod silence;
-mod traits;
-mod vital;
+mod peer_bits;
+mod peer_set;
+mod probabilities;
+mod sampler;
+mod scratch;
+mod small_sample;
 
 use std::cell::OnceCell;
 use std::sync::Arc;
 
 use crate::wire::flags::Flags;
 use crate::wire::link::LinkId;
-use crate::wire::section::{Gossip, Section};
+use crate::wire::section::{Gossip, GossipSection};
 use sim_store::id::{EndpointIx, Ids, NodeId, NodeIx};
 use sim_store::rng::Stream;
 use sim_store::slot::SlotSet;
 use sim_store::time::Millis;
 
 pub use crate::wire::names::{Names, PeerIx};
-pub use census::Census;
-pub use drawn::Drawn;
-pub(crate) use few::Few;
-pub use lottery::{Lottery, Quota};
-pub use marks::Marks;
+pub use counts::PeerCounts;
+use hot_state::HotState;
 pub(crate) use members::Listed;
 use order::BucketOrder;
 use peer::Histories;
 pub use peer::{FailReport, Peer, PeerHistory};
-use vital::Vitals;
+pub use peer_set::PeerSet;
+pub use sampler::{Quota, Sampler};
+pub use scratch::GossipScratch;
+pub(crate) use small_sample::SmallSample;
 
-/// The table of known nodes of one process, itself included.
+/// The nodes that one process knows, including itself.
 #[derive(Debug, Clone)]
 pub struct Table {
-    vitals: Vitals,
+    vitals: HotState,
     names: Arc<Names>,
-    /// The names of all nodes, once they were asked for.
+    /// The IDs and addresses of all nodes, cached on first use.
     listed: OnceCell<Arc<[Listed]>>,
     peers: Vec<Peer>,
     histories: Histories,
     free: Vec<PeerIx>,
     order: BucketOrder,
-    census: Census,
-    /// What all nodes that own nothing share.
+    census: PeerCounts,
+    /// The empty slot set, shared by all nodes without slots.
     no_slots: Arc<SlotSet>,
-    /// How many entries the lists of replicas have together.
+    /// The total length of all replica lists.
     replicas: u32,
-    /// Whether nodes can be spoken of briefly: the names are those of other nodes, too.
-    concise: bool,
-    /// Counts the changes of roles, failures, lists of replicas, and of which nodes serve slots at all.
+    /// True while `names` is still shared with other nodes, which allows compact gossip entries.
+    shares_names: bool,
+    /// The change counter returned by [`topology`](Table::topology).
     topology: u64,
 }
 
-/// Whole seconds as they travel in 32 bits (§0.3.3).
+/// Truncates a time to the 32-bit seconds used in gossip entries (§0.3.3).
 #[inline]
 fn whole_seconds(time: Millis) -> u32 {
     (time.0 as u64 / 1_000) as u32
 }
 
 impl Table {
-    /// An empty table whose order derives from `seed`, fresh for each process (§0.6).
+    /// Creates an empty table. `seed` determines the iteration order and differs for each process
+    /// (§0.6).
     #[must_use]
     pub fn new(seed: u64) -> Table {
         Table {
-            vitals: Vitals::default(),
+            vitals: HotState::default(),
             names: Arc::default(),
             listed: OnceCell::new(),
             peers: Vec::new(),
             histories: Histories::new(Millis::NEVER),
             free: Vec::new(),
             order: BucketOrder::new(seed),
-            census: Census::default(),
+            census: PeerCounts::default(),
             no_slots: Arc::default(),
             replicas: 0,
-            concise: false,
+            shares_names: false,
             topology: 0,
         }
     }
 
-    /// How many nodes are known, of every kind (the protocol's N).
+    /// Returns the number of known nodes, including `myself` and nodes in handshake.
     #[must_use]
     pub fn len(&self) -> usize {
         self.order.len()
     }
 
-    /// Whether no node is known; never so once nodes.conf was read.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// One more than the greatest index of a node.
+    /// Returns one more than the highest index ever used.
     #[must_use]
     pub fn capacity(&self) -> usize {
         self.peers.len()
     }
 
-    /// The record of a node.
     #[must_use]
     #[inline]
     pub fn peer(&self, ix: PeerIx) -> &Peer {
         &self.peers[ix.index()]
     }
 
-    /// The record of a node, to be changed.
     #[inline]
     pub fn peer_mut(&mut self, ix: PeerIx) -> &mut Peer {
         &mut self.peers[ix.index()]
     }
 
-    /// What is seldom needed of a node.
+    /// Returns a node's rarely used fields.
     #[must_use]
     pub fn history(&self, ix: PeerIx) -> &PeerHistory {
         self.histories.get(ix)
     }
 
-    /// What is seldom needed of a node, to be changed. It takes memory from then on.
+    /// Returns a mutable reference to a node's rarely used fields, allocating them if necessary.
     pub fn history_mut(&mut self, ix: PeerIx) -> &mut PeerHistory {
         self.histories.get_mut(ix)
     }
 
-    /// A node's interned id; a random one during the handshake.
+    /// Returns a node's interned ID, which is a random placeholder during the handshake.
     #[must_use]
     #[inline]
     pub fn node(&self, ix: PeerIx) -> NodeIx {
         self.names.node(ix)
     }
 
-    /// A node's address.
     #[must_use]
     #[inline]
     pub fn endpoint(&self, ix: PeerIx) -> EndpointIx {
         self.names.endpoint(ix)
     }
 
-    /// The names, to be changed: from here on they are mine alone, and mean nothing to others.
+    /// Returns a mutable reference to the `Names`. This gives the table its own copy, which
+    /// disables compact gossip entries.
     fn names_mut(&mut self) -> &mut Names {
-        self.concise = false;
+        self.shares_names = false;
         self.listed.take();
         Arc::make_mut(&mut self.names)
     }
 
-    /// Changes a node's address.
     pub fn set_endpoint(&mut self, ix: PeerIx, endpoint: EndpointIx) {
         if self.endpoint(ix) != endpoint {
             self.names_mut().set_endpoint(ix, endpoint);
         }
     }
 
-    /// A node's flags.
     #[must_use]
     #[inline]
     pub fn flags(&self, ix: PeerIx) -> Flags {
         self.vitals.flags(ix)
     }
 
-    /// My outbound link to a node, also while it is still connecting (§3.1.3).
+    /// Returns the outbound link to a node, even if it is still connecting (§3.1.3).
     #[must_use]
     #[inline]
     pub fn link(&self, ix: PeerIx) -> Option<LinkId> {
         self.peer(ix).link()
     }
 
-    /// When the oldest unanswered ping left; never = none is pending.
+    /// Returns the time of the pending ping, or `Millis::NEVER` if there is none.
     #[must_use]
     #[inline]
     pub fn ping_sent(&self, ix: PeerIx) -> Millis {
         self.peer(ix).ping_sent
     }
 
-    /// When a node last answered me, or when another one said that it answered (§5.9.2), which is known to the second
-    /// only.
+    /// Returns the time of a node's last pong. A time learned through gossip has a resolution of
+    /// one second (§5.9.2).
     #[must_use]
     #[inline]
     pub fn pong_received(&self, ix: PeerIx) -> Millis {
-        let (pulse, answered) = (self.pulse(ix), self.peer(ix).answered);
+        let (pulse, answered) = (self.pong_secs(ix), self.peer(ix).answered);
         if whole_seconds(answered) == pulse { answered } else { Millis(i64::from(pulse) * 1_000) }
     }
 
-    /// Whole seconds of the last pong (§0.3.3).
+    /// Returns the time of a node's last pong in whole seconds (§0.3.3).
     #[must_use]
     #[inline]
-    pub fn pulse(&self, ix: PeerIx) -> u32 {
-        self.vitals.pulse(ix)
+    pub fn pong_secs(&self, ix: PeerIx) -> u32 {
+        self.vitals.pong_secs(ix)
     }
 
-    /// Whether nothing of a node can change by gossip that does not call it failing, but the time of its last pong:
-    /// no ping is pending, no report says that it fails, and I do not think so.
+    /// Returns true if a node has no pending ping, no failure reports and no PFAIL or FAIL flag.
     #[must_use]
     #[inline]
-    pub fn is_calm(&self, ix: PeerIx) -> bool {
-        self.vitals.is_calm(ix)
+    pub fn is_healthy(&self, ix: PeerIx) -> bool {
+        self.vitals.is_healthy(ix)
     }
 
-    /// A node's replicas, in the order in which they were added (§2.4).
+    /// Returns a node's replicas in insertion order (§2.4).
     #[must_use]
     pub fn replicas(&self, ix: PeerIx) -> &[PeerIx] {
         &self.history(ix).replicas
     }
 
-    /// Counts the changes of members and their roles, of failures, of replicas, and of which nodes serve slots at
-    /// all: whatever follows from these is the same for as long as this is.
+    /// Returns a change counter for use as a cache key. It is incremented on any change to
+    /// membership, node flags, replica lists or the set of slot owners.
     #[must_use]
     pub fn topology(&self) -> u64 {
         self.topology
     }
 
-    /// Appends to a master's list of replicas; returns whether it was not there yet (§2.4).
+    /// Appends a replica to a master's list. Returns false if it was already there (§2.4).
     pub fn add_replica(&mut self, master: PeerIx, replica: PeerIx) -> bool {
         let replicas = &mut self.history_mut(master).replicas;
         if replicas.contains(&replica) {
@@ -254,7 +246,7 @@ impl Table {
         true
     }
 
-    /// Takes a replica from a master's list; returns whether it was there (§2.4).
+    /// Removes a replica from a master's list. Returns false if it was not there (§2.4).
     pub fn remove_replica(&mut self, master: PeerIx, replica: PeerIx) -> bool {
         let replicas = self.replicas(master).iter();
         let Some(at) = replicas.copied().position(|other| other == replica) else { return false };
@@ -264,7 +256,7 @@ impl Table {
         true
     }
 
-    /// Takes away a node's list of replicas.
+    /// Removes and returns a node's list of replicas.
     pub fn take_replicas(&mut self, master: PeerIx) -> Vec<PeerIx> {
         let replicas = match self.replicas(master) {
             [] => Vec::new(),
@@ -275,7 +267,7 @@ impl Table {
         replicas
     }
 
-    /// Whether a node that is not a replica has replicas (§2.3).
+    /// Returns true if any non-replica node has replicas (§2.3).
     #[must_use]
     pub fn masters_have_replicas(&self) -> bool {
         let mut nodes = self.order().iter();
@@ -283,107 +275,114 @@ impl Table {
             && nodes.any(|&ix| !self.flags(ix).is_replica() && !self.replicas(ix).is_empty())
     }
 
-    /// Looks a node up by its interned id.
+    /// Looks up a node by its interned ID.
     #[must_use]
     #[inline]
     pub fn find(&self, node: NodeIx) -> Option<PeerIx> {
         self.names.find(node)
     }
 
-    /// Looks a node up by its id.
+    /// Looks up a node by its ID.
     #[must_use]
     pub fn find_id(&self, ids: &Ids, id: NodeId) -> Option<PeerIx> {
         self.find(ids.find(id)?)
     }
 
-    /// All nodes in table order (§0.6.2).
+    /// Returns all nodes in iteration order (§0.6.2).
     #[must_use]
     #[inline]
     pub fn order(&self) -> &[PeerIx] {
         self.order.sequence()
     }
 
-    /// The node at a place of the table order.
+    /// Returns the node at the given position in iteration order.
     #[must_use]
     #[inline]
-    pub fn at(&self, place: usize) -> PeerIx {
-        self.order()[place]
+    pub fn at(&self, position: usize) -> PeerIx {
+        self.order()[position]
     }
 
-    /// Where a node stands in the table order.
+    /// Returns a node's position in iteration order.
     #[must_use]
     #[inline]
     pub fn rank(&self, ix: PeerIx) -> usize {
         self.order.rank(ix)
     }
 
-    /// Random draws that take one word of a stream.
+    /// Returns a random sampler for the table. This consumes one value from `stream`.
     #[inline]
-    pub fn lottery(&self, stream: &mut Stream) -> Lottery<'_> {
-        Lottery::new(&self.vitals, stream.burst())
+    pub fn sampler(&self, stream: &mut Stream) -> Sampler<'_> {
+        Sampler::new(&self.vitals, stream.burst())
     }
 
-    /// Draws all peers that a packet speaks of, if the table is small.
+    /// Samples all the nodes for a gossip section in one call. Returns `None` if the table is too
+    /// large for this method.
     #[inline]
-    pub(crate) fn draw_few(
+    pub(crate) fn sample_small(
         &self,
         stream: &mut Stream,
         quota: Quota,
-        hoped_for: usize,
-    ) -> Option<Few> {
-        let is_small = self.capacity() <= few::PLACES;
-        is_small.then(|| Few::draw(&self.vitals, stream.burst(), quota, hoped_for))
+        fresh_nodes: usize,
+    ) -> Option<SmallSample> {
+        let is_small = self.capacity() <= small_sample::MAX_CAPACITY;
+        is_small.then(|| SmallSample::draw(&self.vitals, stream.burst(), quota, fresh_nodes))
     }
 
-    /// Speaks of a node, briefly if nothing but the time of its last pong is news.
+    /// Adds a node to a gossip section, as a compact entry if possible.
     #[inline]
-    pub(crate) fn tell(&self, ix: PeerIx, section: &mut Section) {
-        match self.concise.then(|| self.vitals.plain_pulse(ix)).flatten() {
-            Some(pulse) => section.brief.tell(ix, pulse),
-            None => section.push(self.describe(ix)),
+    pub(crate) fn add_to_gossip(&self, ix: PeerIx, section: &mut GossipSection) {
+        match self.shares_names.then(|| self.vitals.fast_path_offset(ix)).flatten() {
+            Some(pulse) => section.compact.insert(ix, pulse),
+            None => section.push(self.gossip_entry(ix)),
         }
     }
 
-    /// Begins a gossip section about so many nodes. Returns whether nodes can be spoken of briefly.
+    /// Prepares a gossip section for `wanted` entries. Returns true if compact entries can be used.
     #[inline]
-    pub(crate) fn open_section(&mut self, section: &mut Section, wanted: usize) -> bool {
-        if self.concise {
-            self.vitals.weigh(wanted);
-            section.brief.open(&self.names, self.vitals.base());
+    pub(crate) fn open_section(&mut self, section: &mut GossipSection, wanted: usize) -> bool {
+        if self.shares_names {
+            self.vitals.prepare_probabilities(wanted);
+            section.compact.open(&self.names, self.vitals.base());
         }
-        self.concise
+        self.shares_names
     }
 
-    /// Says what I know of a node (§4.2.1).
+    /// Builds the gossip entry for a node (§4.2.1).
     #[inline]
-    pub fn describe(&self, ix: PeerIx) -> Gossip {
+    pub fn gossip_entry(&self, ix: PeerIx) -> Gossip {
         Gossip {
             node: self.node(ix),
             endpoint: self.endpoint(ix),
-            // The record of a calm node, for which no ping is pending, need not be looked at.
-            ping_sent: if self.is_calm(ix) { 0 } else { whole_seconds(self.ping_sent(ix)) },
-            pong_received: self.pulse(ix),
+            // A healthy node has no pending ping, so its `Peer` record does not need to be read.
+            ping_sent: if self.is_healthy(ix) { 0 } else { whole_seconds(self.ping_sent(ix)) },
+            pong_received: self.pong_secs(ix),
             flags: self.flags(ix),
         }
     }
 
-    /// Merges gossip about calm peers until an entry that takes more than that: about an unknown node, or one that
-    /// the sender or I think to fail. Returns how many entries were merged. Pongs after the second `limit` do not
-    /// count (§5.9.2).
+    /// Merges gossip entries using the fast path, and returns the number of entries merged. Stops
+    /// at the first entry that needs the slow path, such as an entry for an unknown or failing
+    /// node. Pong times after `limit` are ignored (§5.9.2).
     #[inline]
     pub fn merge(&mut self, gossip: &[Gossip], limit: u32) -> usize {
         self.vitals.merge(self.names.by_node(), gossip, limit)
     }
 
-    /// Merges what a section says briefly, likewise; what takes more than that is added to `rest`.
+    /// Merges the compact entries of a gossip section. Entries that need the slow path are appended
+    /// to `rest`.
     #[inline]
-    pub(crate) fn merge_briefs(&mut self, section: &Section, limit: u32, rest: &mut Vec<Gossip>) {
-        let briefs = &section.brief;
+    pub(crate) fn merge_compact(
+        &mut self,
+        section: &GossipSection,
+        limit: u32,
+        rest: &mut Vec<Gossip>,
+    ) {
+        let briefs = &section.compact;
         if briefs.count == 0 {
             return;
         }
-        match briefs.speaks_of(&self.names) {
-            true => self.vitals.merge_briefs(briefs, limit, rest),
+        match briefs.uses_names(&self.names) {
+            true => self.vitals.merge_compact(briefs, limit, rest),
             false => rest.extend(briefs.iter()),
         }
     }
@@ -417,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_node_is_gone_and_its_place_is_used_again() {
+    fn removed_node_index_is_reused() {
         let (mut table, mut ids, peers) = filled(5, 1);
         let node = table.node(peers[2]);
         table.remove(peers[2]);
@@ -445,7 +444,7 @@ mod tests {
         let (mut table, _, peers) = filled(7, 5);
         table.remove(peers[3]);
         let mut stream = Seed(1).stream(Purpose::Gossip, 0, 0);
-        let mut lottery = table.lottery(&mut stream);
+        let mut lottery = table.sampler(&mut stream);
         let mut counts = [0_u32; 7];
         while counts.iter().sum::<u32>() < 30_000 {
             counts[lottery.draw().index()] += 1;
@@ -462,7 +461,7 @@ mod tests {
             let count = counts[ix.index()];
             assert!(count.abs_diff(expected) < 400, "{count} of {expected}");
         }
-        assert_eq!(counts[3], 0, "who was removed is not drawn");
+        assert_eq!(counts[3], 0, "a removed node should never be sampled");
     }
 
     fn bucket_len(table: &Table, ix: PeerIx) -> u32 {
@@ -470,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_shared_until_somebody_learns_something_new() {
+    fn names_are_copied_on_write() {
         let (table, mut ids, peers) = filled(3, 1);
         let names = Arc::clone(&table.names);
         let mut copies = [Table::new(7), Table::new(8)];

@@ -1,55 +1,55 @@
-//! Which node stands at which index of a table, and at which address.
+//! The mapping between table indices, node IDs and addresses.
 //!
-//! Nodes that have loaded the same formed cluster share these lists until one of them learns
-//! something new: it then goes on with a copy of its own. That is storage, not knowledge.
+//! Members of a pre-formed cluster share one copy-on-write mapping. This is purely an optimisation
+//! and never leaks information between nodes.
 
 use std::sync::Arc;
 
 use crate::wire::flags::Flags;
 use sim_store::id::{EndpointIx, NodeIx};
 
-/// A node's index in one process's own table.
+/// A node's index in one process's table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PeerIx(pub u16);
 
 impl PeerIx {
-    /// As an index.
     #[must_use]
     #[inline]
     pub const fn index(self) -> usize {
         self.0 as usize
     }
 
-    /// The index of the next node of a table that holds this many.
+    /// Returns the index of the next node to be added to a table with `count` entries.
     ///
     /// # Panics
-    /// If the table is full: a cluster has at most one master for each of its 16,384 slots.
+    /// Panics if `count` is 65,535 or more.
     #[must_use]
     pub fn nth(count: usize) -> PeerIx {
         let index = u16::try_from(count).ok().filter(|&index| index < u16::MAX);
-        // Memory ends first: each node knows each other one.
-        PeerIx(index.expect("a table holds fewer than 65,535 nodes"))
+        // Memory use grows quadratically with the number of nodes, so a run would exhaust memory
+        // long before reaching this limit.
+        PeerIx(index.expect("the table should have fewer than 65,535 nodes"))
     }
 }
 
-/// Ids, addresses and first flags by index, and indices by id.
+/// Node IDs, addresses and initial flags by index, with a reverse lookup by ID.
 #[derive(Debug, Clone, Default)]
 pub struct Names {
     nodes: Vec<NodeIx>,
     endpoints: Vec<EndpointIx>,
-    /// The flags with which the members of a formed cluster begin.
+    /// The initial flags of the members of a pre-formed cluster.
     flags: Vec<Flags>,
-    /// By interned id; `NOBODY` = not known.
+    /// Maps each interned ID to its table index, or to `UNKNOWN` if it is not in the table.
     by_node: Vec<u16>,
 }
 
-const NOBODY: u16 = u16::MAX;
+const UNKNOWN: u16 = u16::MAX;
 
 impl Names {
-    /// The names of a formed cluster's members, in order.
+    /// Builds the mapping for the members of a pre-formed cluster.
     ///
     /// # Panics
-    /// If a node is named twice.
+    /// Panics if a node appears twice.
     #[must_use]
     pub fn of(members: impl IntoIterator<Item = (NodeIx, EndpointIx, Flags)>) -> Arc<Names> {
         let mut names = Names::default();
@@ -60,13 +60,11 @@ impl Names {
         Arc::new(names)
     }
 
-    /// How many indices have a name.
     #[must_use]
     pub fn len(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Whether no node has a name.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.nodes.is_empty()
@@ -82,7 +80,7 @@ impl Names {
         self.endpoints[ix.index()]
     }
 
-    /// The flags with which a member of a formed cluster began.
+    /// Returns the initial flags of a member of a pre-formed cluster.
     #[inline]
     pub(crate) fn first_flags(&self, ix: PeerIx) -> Option<Flags> {
         self.flags.get(ix.index()).copied()
@@ -91,12 +89,12 @@ impl Names {
     #[inline]
     pub(crate) fn find(&self, node: NodeIx) -> Option<PeerIx> {
         match self.by_node.get(node.0 as usize) {
-            Some(&at) if at != NOBODY => Some(PeerIx(at)),
+            Some(&at) if at != UNKNOWN => Some(PeerIx(at)),
             _ => None,
         }
     }
 
-    /// Indices by interned id, out of range for a node that is not known.
+    /// Returns the map from interned ID to table index. Unknown nodes map to an out-of-range index.
     #[inline]
     pub(crate) fn by_node(&self) -> &[u16] {
         &self.by_node
@@ -106,7 +104,8 @@ impl Names {
         self.endpoints[ix.index()] = endpoint;
     }
 
-    /// Gives an index a name; it is the next new one, or one that was freed.
+    /// Assigns an ID and address to an index. The index must be either the next unused index or one
+    /// that has been freed.
     pub(crate) fn put(&mut self, ix: PeerIx, node: NodeIx, endpoint: EndpointIx) {
         let at = ix.index();
         if at == self.nodes.len() {
@@ -118,14 +117,14 @@ impl Names {
         }
         let key = node.0 as usize;
         if self.by_node.len() <= key {
-            self.by_node.resize(key + 1, NOBODY);
+            self.by_node.resize(key + 1, UNKNOWN);
         }
-        assert_eq!(self.by_node[key], NOBODY, "a node is in the table once");
+        assert_eq!(self.by_node[key], UNKNOWN, "the node is already in the table");
         self.by_node[key] = ix.0;
     }
 
     pub(crate) fn forget(&mut self, ix: PeerIx) {
         let key = self.node(ix).0 as usize;
-        self.by_node[key] = NOBODY;
+        self.by_node[key] = UNKNOWN;
     }
 }

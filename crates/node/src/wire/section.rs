@@ -1,10 +1,10 @@
-//! The gossip section of a packet: what it says of other nodes (§4.2.1).
+//! The gossip section of a packet (§4.2.1).
 //!
-//! Most of what nodes tell each other is that a node answered at some second. A sender whose [`Names`] are those of
-//! the cluster's start says that *briefly*: by the node's index, and with the second as a byte in a list of all
-//! nodes. A receiver with the same names then merges whole lists, sixteen nodes at a time, which is what lets a
-//! thousand nodes run. All others read the same entries one by one; what a section says does not depend on how it
-//! says it.
+//! Most gossip only reports when a node last replied. A sender that still has the cluster's initial
+//! [`Names`] encodes such entries compactly, as one byte per node in an array indexed like the
+//! table. A receiver with the same names merges the array 16 nodes at a time, which is what makes
+//! 1,000-node clusters practical. Any other receiver decodes the entries one by one, with the same
+//! result.
 
 use std::sync::Arc;
 
@@ -15,156 +15,155 @@ use sim_store::id::{EndpointIx, NodeIx};
 /// One entry of a gossip section (§4.2.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gossip {
-    /// The node that is spoken of.
+    /// The node that the entry describes.
     pub node: NodeIx,
-    /// Its address as the sender knows it.
+    /// The node's address, as seen by the sender.
     pub endpoint: EndpointIx,
-    /// When the sender pinged it without an answer yet, in whole seconds (§0.3.3).
+    /// When the sender sent its pending ping to the node, in whole seconds, or 0 if no ping is
+    /// pending (§0.3.3).
     pub ping_sent: u32,
-    /// When it last answered the sender, in whole seconds (§0.3.3).
+    /// When the sender last saw a pong from the node, in whole seconds (§0.3.3).
     pub pong_received: u32,
-    /// Its flags as the sender sees them.
+    /// The node's flags, as seen by the sender.
     pub flags: Flags,
 }
 
 /// The gossip section of a packet.
 #[derive(Debug, Clone, Default)]
-pub struct Section {
-    /// The entries that are told in full.
+pub struct GossipSection {
+    /// The entries that are not in compact form.
     full: Vec<Gossip>,
-    pub(crate) brief: Briefs,
+    pub(crate) compact: CompactGossip,
     /// The ping extensions that follow the gossip entries.
     pub extensions: Extensions,
 }
 
-/// What later versions say of themselves behind the gossip (since Redis 7.2).
+/// The ping extensions that Redis 7.0 and later append to the gossip section.
 #[derive(Debug, Clone, Default)]
 pub struct Extensions {
-    /// The founder of the sender's shard.
+    /// The sender's shard, identified by the node that created it.
     pub shard: Option<NodeIx>,
-    /// Nodes that the sender has forgotten, and for how many more seconds.
+    /// The nodes on the sender's blacklist, each with its remaining TTL in seconds.
     pub forgotten: Vec<(NodeIx, i64)>,
-    /// What the sender's operator calls it, if it has any name.
-    pub names: Option<Arc<GivenNames>>,
+    /// The sender's announced names, if it has any.
+    pub names: Option<Arc<AnnouncedNames>>,
 }
 
-/// Names of a node that an operator has given to it. Either may be empty.
+/// A node's announced hostname and human-readable name. Either may be empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct GivenNames {
-    /// `cluster-announce-hostname`
+pub struct AnnouncedNames {
+    /// The value of `cluster-announce-hostname`.
     pub host: String,
-    /// `cluster-announce-human-nodename`
+    /// The value of `cluster-announce-human-nodename`.
     pub human: String,
 }
 
-/// The entries that are told briefly.
+/// The compact entries of a gossip section.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Briefs {
-    /// What the indices mean. The nodes that are spoken of have the flags they began with.
+pub(crate) struct CompactGossip {
+    /// The name table for the indices. Compact entries are only used for nodes that still have
+    /// their initial flags.
     names: Arc<Names>,
-    /// The second that pulses count from.
+    /// The Unix time, in seconds, that the pong offsets are relative to.
     pub(crate) base: u32,
-    /// No pulse is later.
+    /// The highest pong offset.
     pub(crate) newest: u8,
-    /// How many nodes are spoken of.
+    /// The number of nodes included.
     pub(crate) count: usize,
-    /// When each node last answered, by index, in seconds after the base.
-    pub(crate) pulses: Vec<u8>,
+    /// Each node's last pong in seconds after `base`, indexed by `PeerIx`.
+    pub(crate) pong_offsets: Vec<u8>,
 }
 
-/// The pulse of a node that is not spoken of.
-pub(crate) const NOT_TOLD: u8 = 0;
+/// The pong offset of a node that is not included.
+pub(crate) const ABSENT: u8 = 0;
 
-/// The pulse of a node that is said never to have answered.
+/// The pong offset of a node that has never replied.
 pub(crate) const NEVER_SEEN: u8 = 1;
 
-impl Section {
-    /// How many entries there are.
+impl GossipSection {
     #[must_use]
     pub fn len(&self) -> usize {
-        self.brief.count + self.full.len()
+        self.compact.count + self.full.len()
     }
 
-    /// Whether no node is spoken of.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Makes room for entries, so that a section that is used again needs none later.
+    /// Reserves capacity, so that a reused section does not have to allocate later.
     #[inline]
     pub(crate) fn reserve(&mut self, entries: usize) {
         self.full.reserve(entries);
     }
 
-    /// Adds an entry.
     pub fn push(&mut self, entry: Gossip) {
         self.full.push(entry);
     }
 
-    /// All entries.
+    /// Iterates over the compact entries and then the full ones.
     pub fn iter(&self) -> impl Iterator<Item = Gossip> + '_ {
-        self.brief.iter().chain(self.full.iter().copied())
+        self.compact.iter().chain(self.full.iter().copied())
     }
 
-    /// The entries that are told in full.
+    /// Returns the entries that are not in compact form.
     pub fn full(&self) -> &[Gossip] {
         &self.full
     }
 
-    /// Leaves out the nodes that the sender suspects.
-    pub(crate) fn hide_suspicions(&mut self) {
+    /// Removes the entries that are flagged as PFAIL.
+    pub(crate) fn remove_pfail_entries(&mut self) {
         self.full.retain(|gossip| !gossip.flags.any(Flags::PFAIL));
     }
 
-    /// Forgets all entries.
+    /// Removes all entries, along with the shard and forgotten-node extensions.
     #[inline]
     pub fn clear(&mut self) {
         self.full.clear();
-        self.brief.count = 0;
+        self.compact.count = 0;
         self.extensions.shard = None;
         self.extensions.forgotten.clear();
     }
 }
 
-impl Briefs {
-    /// Makes room for speaking of nodes with these names; none is spoken of yet.
+impl CompactGossip {
+    /// Clears the entries and sets the name table and base time.
     #[inline]
     pub(crate) fn open(&mut self, names: &Arc<Names>, base: u32) {
         if !Arc::ptr_eq(&self.names, names) {
             self.names = Arc::clone(names);
-            self.pulses.resize(names.len(), NOT_TOLD);
+            self.pong_offsets.resize(names.len(), ABSENT);
         }
         self.base = base;
-        self.close();
+        self.clear();
     }
 
-    /// Speaks of no node.
+    /// Removes all entries.
     #[inline]
-    pub(crate) fn close(&mut self) {
+    pub(crate) fn clear(&mut self) {
         (self.newest, self.count) = (0, 0);
-        self.pulses.fill(NOT_TOLD);
+        self.pong_offsets.fill(ABSENT);
     }
 
-    /// Speaks of a node that was not spoken of yet.
+    /// Adds a node, which must not already be present.
     #[inline]
-    pub(crate) fn tell(&mut self, ix: PeerIx, pulse: u8) {
-        let pulse = pulse.max(NEVER_SEEN);
-        self.pulses[ix.index()] = pulse;
+    pub(crate) fn insert(&mut self, ix: PeerIx, offset: u8) {
+        let pulse = offset.max(NEVER_SEEN);
+        self.pong_offsets[ix.index()] = pulse;
         self.newest = self.newest.max(pulse);
         self.count += 1;
     }
 
-    /// Whether indices mean the same as in these names.
+    /// Returns true if the indices refer to `names`.
     #[inline]
-    pub(crate) fn speaks_of(&self, names: &Arc<Names>) -> bool {
+    pub(crate) fn uses_names(&self, names: &Arc<Names>) -> bool {
         Arc::ptr_eq(&self.names, names)
     }
 
-    /// What is said of a node, if it is spoken of.
+    /// Decodes the entry for a node, or returns `None` if it is not included.
     pub(crate) fn entry(&self, ix: PeerIx) -> Option<Gossip> {
-        let pulse = *self.pulses.get(ix.index()).filter(|_| self.count > 0)?;
-        let flags = self.names.first_flags(ix).filter(|_| pulse != NOT_TOLD)?;
+        let pulse = *self.pong_offsets.get(ix.index()).filter(|_| self.count > 0)?;
+        let flags = self.names.first_flags(ix).filter(|_| pulse != ABSENT)?;
         Some(Gossip {
             node: self.names.node(ix),
             endpoint: self.names.endpoint(ix),
@@ -174,22 +173,22 @@ impl Briefs {
         })
     }
 
-    /// All entries.
+    /// Iterates over the decoded entries.
     pub(crate) fn iter(&self) -> impl Iterator<Item = Gossip> + '_ {
-        let nodes = if self.count > 0 { self.pulses.len() } else { 0 };
+        let nodes = if self.count > 0 { self.pong_offsets.len() } else { 0 };
         (0..nodes).filter_map(|at| self.entry(PeerIx(at as u16)))
     }
 }
 
-impl PartialEq for Section {
-    fn eq(&self, other: &Section) -> bool {
+impl PartialEq for GossipSection {
+    fn eq(&self, other: &GossipSection) -> bool {
         self.iter().eq(other.iter())
     }
 }
 
-impl FromIterator<Gossip> for Section {
-    fn from_iter<I: IntoIterator<Item = Gossip>>(entries: I) -> Section {
-        Section { full: entries.into_iter().collect(), ..Section::default() }
+impl FromIterator<Gossip> for GossipSection {
+    fn from_iter<I: IntoIterator<Item = Gossip>>(entries: I) -> GossipSection {
+        GossipSection { full: entries.into_iter().collect(), ..GossipSection::default() }
     }
 }
 
@@ -198,13 +197,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn brief_entries_say_all_that_others_say_4_2_1() {
+    fn compact_entries_decode_to_full_entries_4_2_1() {
         let named =
             [(NodeIx(4), EndpointIx(7), Flags::MASTER), (NodeIx(5), EndpointIx(8), Flags::REPLICA)];
         let names = Names::of(named);
-        let mut section = Section::default();
-        section.brief.open(&names, 1_000);
-        (section.brief.pulses[1], section.brief.count) = (25, 1);
+        let mut section = GossipSection::default();
+        section.compact.open(&names, 1_000);
+        (section.compact.pong_offsets[1], section.compact.count) = (25, 1);
         let entry = Gossip {
             node: NodeIx(5),
             endpoint: EndpointIx(8),
@@ -213,7 +212,7 @@ mod tests {
             flags: Flags::REPLICA,
         };
         assert_eq!(section, [entry].into_iter().collect());
-        section.brief.pulses[1] = NEVER_SEEN;
+        section.compact.pong_offsets[1] = NEVER_SEEN;
         let never = Gossip { pong_received: 0, ..entry };
         assert_eq!(section, [never].into_iter().collect());
         section.clear();

@@ -1,62 +1,64 @@
-//! Figures of a lesson: what comes out of many runs, as a part of a sentence.
+//! Lesson statistics, which are measured over many seeds and then inserted into the lesson text.
 
 use thiserror::Error;
 
-use crate::lesson::{end_lesson, line, written};
+use crate::lesson::{line, strip_lesson, to_toml};
 use crate::runner::record::Ending;
-use crate::story::telling::count;
+use crate::story::narration::count;
 use crate::sweep::{BadMeasure, Measure, Run, Unit};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::Figure;
 use sim_scenario::{load, parse};
 
-/// A figure that is ready to be measured: run the plan under many seeds, then [say](Measured::sentence) what has come
-/// out.
+/// A lesson statistic that is ready to be measured. Run the plan with many seeds, then format the
+/// results with [`PreparedFigure::sentence`].
 #[derive(Debug)]
-pub struct Measured {
-    /// What is run.
+pub struct PreparedFigure {
     pub plan: Plan,
-    /// What is measured: one thing, or nothing where runs are only counted.
+    /// Holds at most one measure. If there is none, the figure counts completed runs.
     pub measures: Vec<Measure>,
-    says: String,
+    template: String,
 }
 
-/// Why there is no figure.
+/// An error in the definition of a lesson statistic.
 #[derive(Debug, Error)]
-pub enum NoFigure {
-    /// The scenario with its changes is none.
-    #[error("{}", .0.diagnostics.first().map_or("", |mistake| &mistake.message))]
+pub enum FigureError {
+    #[error("{}", .0.diagnostics.first().map_or("", |diagnostic| &diagnostic.message))]
     Rejected(Box<Rejected>),
-    /// This cannot be measured.
     #[error("{0}")]
     Measure(#[from] BadMeasure),
 }
 
-impl From<Box<Rejected>> for NoFigure {
-    fn from(rejected: Box<Rejected>) -> NoFigure {
-        NoFigure::Rejected(rejected)
+impl From<Box<Rejected>> for FigureError {
+    fn from(rejected: Box<Rejected>) -> FigureError {
+        FigureError::Rejected(rejected)
     }
 }
 
-/// Prepares a figure of the lesson in a file.
+/// Prepares one of a lesson's figures for measurement.
 ///
 /// # Errors
-/// If the scenario is none with what is different about it, or if that cannot be measured.
-pub fn measured(figure: &Figure, name: &str, bytes: &[u8]) -> Result<Measured, NoFigure> {
+/// Returns an error if the figure's overrides make the scenario invalid, or if its measure is
+/// invalid.
+pub fn prepare_figure(
+    figure: &Figure,
+    name: &str,
+    bytes: &[u8],
+) -> Result<PreparedFigure, FigureError> {
     let mut file = parse(name, bytes, &figure.set)?;
     if !figure.steps.is_empty() {
         file.script.value.steps = figure.steps.iter().map(|step| line(step)).collect();
     }
-    end_lesson(&mut file);
-    let plan = load(name, written(&file)?.as_bytes(), &[])?;
+    strip_lesson(&mut file);
+    let plan = load(name, to_toml(&file)?.as_bytes(), &[])?;
     let measures = figure.measure.iter().map(|measure| Measure::parse(measure, &plan));
     let measures = measures.collect::<Result<_, _>>()?;
-    Ok(Measured { plan, measures, says: figure.says.clone() })
+    Ok(PreparedFigure { plan, measures, template: figure.says.clone() })
 }
 
-impl Measured {
-    /// What a run has come to, if it has happened in it.
+impl PreparedFigure {
+    /// Returns the value measured in a run, or `None` if the event did not occur.
     #[must_use]
     pub fn value(&self, run: &Run) -> Option<u64> {
         match run.values.first() {
@@ -65,24 +67,27 @@ impl Measured {
         }
     }
 
-    /// The sentence with what some runs have come to.
+    /// Fills in the sentence template with the results of the runs.
     #[must_use]
     pub fn sentence(&self, runs: &[Option<u64>]) -> String {
         let mut values: Vec<u64> = runs.iter().copied().flatten().collect();
         values.sort_unstable();
         let seconds = self.measures.first().map_or(1e6, |measure| match measure.unit() {
             Unit::Time => 1e6,
-            // Counts of milliseconds say so in their names.
+            // All other measures that are displayed as times are in milliseconds.
             _ => 1e3,
         });
         let time = spread(&values, |value| format!("{:.1}", value as f64 / seconds), " s");
         let number = spread(&values, count, "");
         let often = often(values.len(), runs.len());
-        self.says.replace("{time}", &time).replace("{number}", &number).replace("{often}", &often)
+        self.template
+            .replace("{time}", &time)
+            .replace("{number}", &number)
+            .replace("{often}", &often)
     }
 }
 
-/// From the smallest to the largest value, with the one in the middle. `values` are in order.
+/// Formats the range and median of `values`, which must be sorted.
 fn spread(values: &[u64], text: impl Fn(u64) -> String, unit: &str) -> String {
     let (Some(&min), Some(&max)) = (values.first(), values.last()) else { return "–".to_owned() };
     let (low, middle, high) = (text(min), text(values[(values.len() - 1) / 2]), text(max));
@@ -108,10 +113,10 @@ mod tests {
     use sim_store::rng::Seed;
 
     #[test]
-    fn a_figure_is_what_its_runs_come_to() {
+    fn figures_summarise_their_runs() {
         let lesson = load("lesson", LESSON.as_bytes(), &[]).unwrap().lesson.unwrap();
         let sentences = lesson.figures.iter().map(|figure| {
-            let measured = measured(figure, "lesson", LESSON.as_bytes()).unwrap();
+            let measured = prepare_figure(figure, "lesson", LESSON.as_bytes()).unwrap();
             let (plan, measures) = (&measured.plan, &measured.measures[..]);
             let sweep = Sweep { plan, measures, seeds: "0..4".parse().unwrap() };
             let runs: Vec<_> =
@@ -127,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_read_as_people_write_them() {
+    fn formats_frequencies_and_ranges() {
         assert_eq!(often(892, 1_000), "in 892 of 1,000 runs");
         assert_eq!([often(0, 5), often(5, 5)], ["never", "always"]);
         assert_eq!(spread(&[1, 2, 9], |value| value.to_string(), " s"), "1 to 9 s (median 2)");

@@ -1,6 +1,6 @@
-//! Whether a learner has brought about what a lesson asks for.
+//! Checks a learner's scenario against the goal of a lesson.
 
-use crate::lesson::{line, written};
+use crate::lesson::{line, to_toml};
 use crate::runner::record::{Ending, Silence};
 use crate::runner::{self, Options};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
@@ -10,24 +10,23 @@ use sim_scenario::plan::lesson::Goal;
 use sim_scenario::step::canonical_verb;
 use sim_scenario::{load, parse};
 
-/// What is said of a learner's script.
+/// The result of checking a learner's script.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum GoalResult {
-    /// It has reached the goal.
     Reached,
-    /// It has not, for this reason.
+    /// The goal was not reached, for the given reason.
     NotYet(String),
-    /// It has this step, and is to do without such ones.
+    /// The script contains this step, which the goal forbids.
     NotThisWay(String),
 }
 
-/// Runs a learner's scenario and says whether it reaches a goal.
+/// Runs a learner's scenario and checks whether it reaches the goal.
 ///
 /// # Errors
-/// If it is no scenario.
+/// Returns an error if the file is not a valid scenario.
 pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
-    // What is wrong with it is said about the learner's own text.
+    // Validate the unmodified file first, so that diagnostics refer to what the learner wrote.
     load(name, bytes, &[])?;
     let steps = &mut file.script.value.steps;
     let is_refused = |text: &str| {
@@ -42,27 +41,31 @@ pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Re
         return Ok(GoalResult::NotThisWay(step));
     }
     steps.extend(goal.steps.iter().map(|step| line(step)));
-    let plan = load(name, written(&file)?.as_bytes(), &[])?;
+    let plan = load(name, to_toml(&file)?.as_bytes(), &[])?;
     let options = Options { without_logs: true, ..Options::default() };
     let summary = runner::run(&plan, &options, &mut Silence).summary;
     Ok(match (summary.ending, summary.failure) {
         (Ending::Done, _) => GoalResult::Reached,
-        (_, Some(failure)) => GoalResult::NotYet(awaited(&plan, goal, &failure)),
+        (_, Some(failure)) => GoalResult::NotYet(describe_failure(&plan, goal, &failure)),
         (ending, None) => GoalResult::NotYet(ending.word().to_owned()),
     })
 }
 
-/// What is not yet as it should be: something that the goal asks for, or a step of the learner that has failed.
-fn awaited(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
+/// Describes why the run failed: either a goal condition was not met or one of the learner's own
+/// steps failed.
+fn describe_failure(plan: &Plan, goal: &Goal, failure: &Diagnostic) -> String {
     let Diagnostic { message, label, span, .. } = failure;
     let step = plan.steps.iter().find(|step| step.span.contains(&span.start));
     let step = step.map_or("", |step| step.text.as_str());
-    match step.strip_prefix("expect ").filter(|_| goal.steps.iter().any(|asked| asked == step)) {
+    match step
+        .strip_prefix("expect ")
+        .filter(|_| goal.steps.iter().any(|required| required == step))
+    {
         Some(condition) => {
-            format!("the lesson waits for `{condition}`, and {}.", failure.finding())
+            format!("the goal is `{condition}`, but {}.", failure.finding())
         }
         None if step.is_empty() => format!("{message}: {label}."),
-        None => format!("your step `{step}` has failed: {message}, {label}."),
+        None => format!("your step `{step}` failed: {message}, {label}."),
     }
 }
 
@@ -85,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_goal_is_reached_by_what_has_become_of_the_cluster() {
+    fn goal_checks_final_state_and_forbidden_steps() {
         assert_eq!(judged("'after 1s partition 7000 | rest'"), GoalResult::Reached);
         assert_eq!(
             judged("'after 1s kill 7000'"),
@@ -94,8 +97,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_said_in_the_words_of_the_goal() {
+    fn unmet_goal_names_the_condition() {
         let GoalResult::NotYet(why) = judged("'wait 1s'") else { panic!("nothing was done") };
-        assert!(why.starts_with("the lesson waits for `7003 info role = master`, and "), "{why}");
+        assert!(why.starts_with("the goal is `7003 info role = master`, but "), "{why}");
     }
 }

@@ -1,14 +1,14 @@
-//! Lessons: the ground on which a learner acts, goals, and figures over many seeds.
+//! Lessons: the learner's starting scenario, goal checking, and statistics over many seeds.
 //!
-//! A lesson is a scenario with a `[lesson]` table ([`Lesson`](sim_scenario::plan::lesson::Lesson)). What stands
-//! before its step `ask` is how the learner finds the cluster; what stands behind it shows the answer.
+//! A lesson is a scenario with a `[lesson]` table ([`Lesson`](sim_scenario::plan::lesson::Lesson)).
+//! The steps before `ask` set up the cluster, and the steps after it demonstrate the answer.
 //!
-//! *Architecture invariant:* nothing here knows how a lesson is shown, or how an answer is given.
+//! *Architecture invariant:* this module does not display lessons or read the learner's input.
 
 mod figure;
 mod goal;
 
-pub use figure::{Measured, NoFigure, measured};
+pub use figure::{FigureError, PreparedFigure, prepare_figure};
 pub use goal::{GoalResult, judge};
 
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
@@ -17,36 +17,35 @@ use sim_scenario::located::Located;
 use sim_scenario::source::Source;
 use sim_scenario::{parse, reject};
 
-/// How long the learner can look on at first.
+/// The final step of the starting scenario, which gives the learner time to act.
 const TIME_TO_ACT: &str = "wait 1m";
 
-/// The scenario of a lesson as the learner finds it when the question is asked: without the lesson, and without what
-/// is done behind the question.
+/// Returns the learner's starting scenario: the steps before `ask`, without the `[lesson]` table.
 ///
 /// # Errors
-/// If it is no scenario.
-pub fn ground(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
+/// Returns an error if the file is not a valid scenario.
+pub fn starting_scenario(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
     let steps = &mut file.script.value.steps;
     let question = steps.iter().position(is_question).unwrap_or(steps.len());
     steps.truncate(question);
     steps.push(line(TIME_TO_ACT));
-    end_lesson(&mut file);
-    written(&file)
+    strip_lesson(&mut file);
+    to_toml(&file)
 }
 
-/// The scenario of a lesson without the lesson: what is done behind the question is in it.
+/// Returns the lesson as an ordinary scenario, including the steps after `ask`.
 ///
 /// # Errors
-/// If it is no scenario.
+/// Returns an error if the file is not a valid scenario.
 pub fn demonstration(name: &str, bytes: &[u8]) -> Result<String, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
-    end_lesson(&mut file);
-    written(&file)
+    strip_lesson(&mut file);
+    to_toml(&file)
 }
 
-/// Makes a lesson a scenario like others.
-fn end_lesson(file: &mut ScenarioFile) {
+/// Removes the `[lesson]` table and the `ask` step.
+fn strip_lesson(file: &mut ScenarioFile) {
     file.lesson = None;
     file.script.value.steps.retain(|step| !is_question(step));
 }
@@ -60,11 +59,11 @@ pub fn line(text: &str) -> Located<ScriptStep> {
     Located::new(ScriptStep::Line(text.to_owned()))
 }
 
-/// The text of a file that was changed.
-pub fn written(file: &ScenarioFile) -> Result<String, Box<Rejected>> {
+/// Serialises a modified scenario back to TOML.
+pub fn to_toml(file: &ScenarioFile) -> Result<String, Box<Rejected>> {
     file.to_toml().or_else(|error| {
-        let mistake = Diagnostic::new(error.to_string(), 0..0, "");
-        reject(Source::new("lesson", ""), vec![mistake])
+        let diagnostic = Diagnostic::new(error.to_string(), 0..0, "");
+        reject(Source::new("lesson", ""), vec![diagnostic])
     })
 }
 
@@ -99,10 +98,13 @@ steps = [
 "#;
 
     #[test]
-    fn the_ground_is_what_stands_before_the_question() {
-        let ground = ground("lesson", LESSON.as_bytes()).unwrap();
-        assert!(ground.contains("cluster-node-timeout = 2000"), "{ground}");
-        assert!(!ground.contains("lesson"), "{ground}");
-        assert!(ground.ends_with("steps = [\n  \"wait 5s..6s\",\n  \"wait 1m\",\n]\n"), "{ground}");
+    fn starting_scenario_ends_before_the_question() {
+        let scenario = starting_scenario("lesson", LESSON.as_bytes()).unwrap();
+        assert!(scenario.contains("cluster-node-timeout = 2000"), "{scenario}");
+        assert!(!scenario.contains("lesson"), "{scenario}");
+        assert!(
+            scenario.ends_with("steps = [\n  \"wait 5s..6s\",\n  \"wait 1m\",\n]\n"),
+            "{scenario}"
+        );
     }
 }

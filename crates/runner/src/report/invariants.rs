@@ -1,34 +1,38 @@
-//! What was found of invariants.
+//! The invariant report of a run.
 
 use std::fmt;
 
-use crate::runner::told;
+use crate::runner::describe_violation;
 use sim_engine::invariants::{Invariant, Report};
 use sim_scenario::plan::Plan;
 
-/// A few lines about a run: what was broken, when and by which nodes, and what was never put to the test.
+/// Lists the time and nodes of each violation in a run. Also lists any invariants that were never
+/// exercised.
 #[derive(Debug)]
-pub struct BreachReport<'a> {
-    /// What was found.
+pub struct ViolationReport<'a> {
     pub report: &'a Report,
-    /// What was run.
     pub plan: &'a Plan,
 }
 
-impl fmt::Display for BreachReport<'_> {
+impl fmt::Display for ViolationReport<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let BreachReport { report, plan } = self;
-        for breach in report.breaches() {
-            writeln!(f, "{} is broken {}", breach.invariant, told(breach, plan))?;
-            writeln!(f, "    it says: {}", breach.invariant.sentence())?;
+        let ViolationReport { report, plan } = self;
+        for violation in report.violations() {
+            writeln!(
+                f,
+                "{} is violated {}",
+                violation.invariant,
+                describe_violation(violation, plan)
+            )?;
+            writeln!(f, "    invariant: {}", violation.invariant.description())?;
         }
         if report.is_clean() {
-            writeln!(f, "no invariant is broken")?;
+            writeln!(f, "no invariant was violated")?;
         }
         let untested = Invariant::ALL.into_iter().filter(|&it| report.count(it) == 0);
         let untested: Vec<&str> = untested.map(Invariant::name).collect();
         if !untested.is_empty() {
-            writeln!(f, "not put to the test: {}", untested.join(", "))?;
+            writeln!(f, "not exercised: {}", untested.join(", "))?;
         }
         Ok(())
     }

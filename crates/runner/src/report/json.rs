@@ -1,7 +1,7 @@
-//! A run as JSON: one object for each record, one line for each object.
+//! JSON Lines output for a run, with one object per record.
 //!
-//! The form is described in `docs/json.md`. [`VERSION`] changes when a reader of the old form would
-//! be misled; a new field or type of record does not change it.
+//! The format is documented in `docs/cli.md`. [`VERSION`] changes only when existing readers would
+//! misinterpret the output. Adding a field or a record type does not change it.
 
 use std::io::{self, Write};
 use std::ops::ControlFlow;
@@ -11,16 +11,16 @@ use serde::Serialize;
 use crate::report::stats::fingerprint;
 use crate::report::workload_json::{self, LostWrite, WorkloadRecord};
 use crate::report::{keep_error, write_json_line};
-use crate::runner::record::{Channel, Job, Record, Sink, Summary, What};
+use crate::runner::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
 use sim_engine::world::Stats;
 use sim_node::wire::packet::MessageType;
 use sim_scenario::plan::Plan;
 use sim_store::time::Wall;
 
-/// The version of the form.
+/// The version of the JSON format.
 pub const VERSION: u32 = 1;
 
-/// Prints a run as JSON.
+/// A sink that writes each record as a line of JSON.
 #[derive(Debug)]
 pub struct JsonLines<'a, W> {
     out: W,
@@ -43,7 +43,8 @@ enum RecordKind<'a> {
     Begin {
         title: &'a str,
         seed: u64,
-        /// The same as text: many readers of JSON, JavaScript's among them, change numbers above 2^53.
+        /// The seed as a string, because many JSON parsers, including JavaScript's, round numbers
+        /// above 2^53.
         seed_text: String,
         nodes: usize,
     },
@@ -129,15 +130,11 @@ struct Counters {
 }
 
 impl<'a, W: Write> JsonLines<'a, W> {
-    /// Prints to `out` the run of a plan.
     pub fn new(out: W, plan: &'a Plan) -> JsonLines<'a, W> {
         JsonLines { out, plan, error: None }
     }
 
-    /// Ends the output.
-    ///
-    /// # Errors
-    /// With the first error that printing met.
+    /// Finishes the output and returns the first write error, if any.
     pub fn finish(self) -> io::Result<()> {
         self.error.map_or(Ok(()), Err)
     }
@@ -160,21 +157,21 @@ impl<W: Write> Sink for JsonLines<'_, W> {
     }
 }
 
-// The shape that serde asks for.
+// `skip_serializing_if` passes the field by reference.
 #[allow(clippy::trivially_copy_pass_by_ref)]
 fn is_false(flag: &bool) -> bool {
     !*flag
 }
 
-fn kind<'a>(what: &'a What, plan: &'a Plan) -> RecordKind<'a> {
+fn kind<'a>(what: &'a RecordEvent, plan: &'a Plan) -> RecordKind<'a> {
     match what {
-        What::Begin { title, seed, nodes, .. } => {
+        RecordEvent::Begin { title, seed, nodes, .. } => {
             let seed = seed.0;
             RecordKind::Begin { title, seed, seed_text: seed.to_string(), nodes: *nodes }
         }
-        What::Note(text) => RecordKind::Note { text },
-        What::Command(text) => RecordKind::Command { text },
-        What::Output(job, channel, text) => RecordKind::Output {
+        RecordEvent::Note(text) => RecordKind::Note { text },
+        RecordEvent::Command(text) => RecordKind::Command { text },
+        RecordEvent::Output(job, channel, text) => RecordKind::Output {
             channel: match channel {
                 Channel::Stdout => "stdout",
                 Channel::Stderr => "stderr",
@@ -182,14 +179,16 @@ fn kind<'a>(what: &'a What, plan: &'a Plan) -> RecordKind<'a> {
             text,
             background: *job != Job::Foreground,
         },
-        What::Typed(text) => RecordKind::Typed { text },
-        What::Exited(job, code) => {
+        RecordEvent::Typed(text) => RecordKind::Typed { text },
+        RecordEvent::Exited(job, code) => {
             RecordKind::Exited { code: *code, background: *job != Job::Foreground }
         }
-        What::Aborted { requests, last } => RecordKind::Aborted { requests: *requests, last },
-        What::Step(text, took) => RecordKind::Step { text, took_us: took.time.as_micros() },
-        What::Met(text) => RecordKind::Met { text },
-        What::Log { line, .. } => RecordKind::Log(LogRecord {
+        RecordEvent::Aborted { requests, last } => {
+            RecordKind::Aborted { requests: *requests, last }
+        }
+        RecordEvent::Step(text, took) => RecordKind::Step { text, took_us: took.time.as_micros() },
+        RecordEvent::Met(text) => RecordKind::Met { text },
+        RecordEvent::Log { line, .. } => RecordKind::Log(LogRecord {
             node: plan.name(line.node),
             pid: line.pid,
             role: line.role.letter(),
@@ -197,24 +196,24 @@ fn kind<'a>(what: &'a What, plan: &'a Plan) -> RecordKind<'a> {
             level: line.level.mark(),
             text: &line.text,
         }),
-        What::Lost(lost) => RecordKind::LostWrite(workload_json::lost(lost, plan)),
-        What::Workload(outcome) => {
+        RecordEvent::Lost(lost) => RecordKind::LostWrite(workload_json::lost(lost, plan)),
+        RecordEvent::Workload(outcome) => {
             RecordKind::Workload(Box::new(workload_json::outcome(&outcome.summary, plan)))
         }
-        What::End(summary) => RecordKind::End(end(summary, plan)),
+        RecordEvent::End(summary) => RecordKind::End(end(summary, plan)),
     }
 }
 
 fn end<'a>(summary: &'a Summary, plan: &'a Plan) -> EndRecord<'a> {
     let failure = summary.failure.as_ref().map(|failure| {
-        let place = plan.source.place(failure.span.start);
+        let location = plan.source.location(failure.span.start);
         FailureRecord {
             message: &failure.message,
             label: &failure.label,
             hint: failure.hint.as_deref(),
-            file: place.name,
-            line: place.line,
-            column: place.column,
+            file: location.name,
+            line: location.line,
+            column: location.column,
         }
     });
     EndRecord {
@@ -243,7 +242,7 @@ fn counters(stats: &Stats) -> Counters {
     }
 }
 
-/// A date of ISO 8601, in UTC.
+/// Formats a wall-clock time as an ISO 8601 timestamp in UTC.
 pub fn clock(wall: Wall) -> String {
     jiff::Timestamp::from_microsecond(wall.0 as i64)
         .map(|stamp| stamp.strftime("%Y-%m-%dT%H:%M:%S.%6fZ").to_string())

@@ -1,4 +1,4 @@
-//! A lesson as text for a terminal.
+//! Terminal output for lessons.
 
 use std::io::{self, Write};
 use std::ops::ControlFlow;
@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use anstyle::Style;
 
 use crate::report::width::Width;
-use crate::runner::record::{Record, Sink, What};
+use crate::runner::record::{Record, RecordEvent, Sink};
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::QuizQuestion;
 use sim_scenario::step::Step;
@@ -14,19 +14,14 @@ use sim_scenario::visible::Visible;
 
 const HEADING: Style = Style::new().bold();
 
-/// Where a lesson is written.
-pub struct Sheet<'a> {
-    /// What takes the text.
+/// Writes word-wrapped lesson text.
+pub struct LessonWriter<'a> {
     pub out: &'a mut dyn Write,
-    /// How wide its lines are.
     pub width: Width,
 }
 
-impl Sheet<'_> {
-    /// A heading with a blank line above it.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+impl LessonWriter<'_> {
+    /// Writes a heading, preceded by a blank line.
     pub fn heading(&mut self, text: &str) -> io::Result<()> {
         writeln!(self.out)?;
         for line in self.width.lines(&Visible(text).to_string()) {
@@ -35,26 +30,17 @@ impl Sheet<'_> {
         Ok(())
     }
 
-    /// Some sentences, whose own line breaks mean nothing.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes a paragraph, reflowed to the output width.
     pub fn paragraph(&mut self, text: &str) -> io::Result<()> {
         self.hanging("", text)
     }
 
-    /// A point of a list.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes a list item.
     pub fn point(&mut self, text: &str) -> io::Result<()> {
         self.hanging("- ", text)
     }
 
-    /// A question, and what can be chosen, with numbers.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes a question and its numbered choices.
     pub fn question(&mut self, question: &QuizQuestion) -> io::Result<()> {
         self.paragraph(&question.text)?;
         let mut choices = question.choices.iter().zip(1..);
@@ -67,12 +53,12 @@ impl Sheet<'_> {
     }
 }
 
-/// Passes on what a learner sees of a run: neither the head and the question, which stand above it already, nor
-/// what became of clients that the script does not speak of.
+/// A sink that filters out records that a learner does not need.
+///
+/// The header and the question are hidden because they have already been printed. A workload's
+/// summary is hidden unless the script stops the workload explicitly.
 pub struct LearnerView<'a, S> {
-    /// What takes the rest.
     pub sink: S,
-    /// What is run.
     pub plan: &'a Plan,
 }
 
@@ -85,17 +71,17 @@ impl<S: Sink> Sink for LearnerView<'_, S> {
     }
 }
 
-fn is_shown(plan: &Plan, what: &What) -> bool {
+fn is_shown(plan: &Plan, what: &RecordEvent) -> bool {
     let stops = |name: &str| {
         plan.steps.iter().any(|step| matches!(&step.step, Step::StopWorkload(it) if it == name))
     };
     match what {
-        What::Begin { .. } => false,
-        What::Note(text) => {
+        RecordEvent::Begin { .. } => false,
+        RecordEvent::Note(text) => {
             !plan.lesson.iter().any(|lesson| lesson.predict.lines().any(|line| line == *text))
         }
-        What::Step(text, _) => text.strip_prefix("stop workload ").is_none_or(stops),
-        What::Workload(outcome) => stops(&outcome.summary.name),
+        RecordEvent::Step(text, _) => text.strip_prefix("stop workload ").is_none_or(stops),
+        RecordEvent::Workload(outcome) => stops(&outcome.summary.name),
         _ => true,
     }
 }

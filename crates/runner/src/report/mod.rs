@@ -1,6 +1,6 @@
-//! What a run looks like: as a session at a terminal, as JSON, as numbers.
+//! Output formats for a run: terminal transcript, JSON, statistics, timelines and sweep reports.
 //!
-//! *Architecture invariant:* reports read records and plans, and change nothing.
+//! *Architecture invariant:* reports only read records and plans.
 
 pub mod invariants;
 pub mod json;
@@ -23,9 +23,9 @@ use serde::Serialize;
 use serde_json::Serializer;
 use serde_json::ser::Formatter;
 
-use sim_scenario::visible::first_obeyed;
+use sim_scenario::visible::first_control;
 
-/// Breaks off at the first error and keeps it.
+/// Stores an I/O error in `kept` and stops the run.
 fn keep_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFlow<()> {
     match result {
         Ok(()) => ControlFlow::Continue(()),
@@ -36,7 +36,7 @@ fn keep_error(result: io::Result<()>, kept: &mut Option<io::Error>) -> ControlFl
     }
 }
 
-/// Writes a value as JSON. What a terminal would obey is escaped in it, beyond ASCII, too.
+/// Writes a value as JSON, escaping all terminal control characters, including non-ASCII ones.
 pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {
     struct Escaping;
 
@@ -47,7 +47,7 @@ pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io
             fragment: &str,
         ) -> io::Result<()> {
             let mut rest = fragment;
-            while let Some((at, c)) = first_obeyed(rest) {
+            while let Some((at, c)) = first_control(rest) {
                 write!(out, "{}\\u{:04x}", &rest[..at], u32::from(c))?;
                 rest = &rest[at + c.len_utf8()..];
             }
@@ -58,10 +58,7 @@ pub fn write_json(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io
     value.serialize(&mut Serializer::with_formatter(out, Escaping)).map_err(io::Error::from)
 }
 
-/// Writes a value as a line of JSON, escaped as by [`write_json`].
-///
-/// # Errors
-/// If it cannot be written.
+/// Writes a value as one line of JSON, escaped as in [`write_json`].
 pub fn write_json_line(out: &mut (impl Write + ?Sized), value: &impl Serialize) -> io::Result<()> {
     write_json(out, value)?;
     writeln!(out)
@@ -70,7 +67,7 @@ pub fn write_json_line(out: &mut (impl Write + ?Sized), value: &impl Serialize) 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn json_has_every_character_and_nothing_that_a_terminal_obeys() {
+    fn json_escapes_terminal_controls_and_round_trips() {
         let text = "\u{1b}[31m \u{9b}31m \u{7f} \u{202e} Größe\r\n";
         let mut out = Vec::new();
         super::write_json(&mut out, &text).unwrap();

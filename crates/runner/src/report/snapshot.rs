@@ -1,11 +1,12 @@
-//! The text that `sim test` compares with a snapshot: the transcript of a run, or the part that `[test] only` selects.
+//! Snapshot text for `sim test`. This is the transcript of a run, optionally filtered by
+//! `[test] only`.
 //!
 //! The text has no colours, paths or line numbers and is not wrapped, so it depends only on what happens in the run.
 
 use std::ops::ControlFlow;
 
 use crate::report::transcript::Transcript;
-use crate::runner::record::{Channel, Job, Record, Sink, Summary, What};
+use crate::runner::record::{Channel, Job, Record, RecordEvent, Sink, Summary};
 use crate::runner::{self, Options};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::located::Located;
@@ -19,7 +20,7 @@ pub struct SnapshotRun {
     pub text: String,
     /// How the run ended.
     pub summary: Summary,
-    /// An error for each phrase of `only` that selected nothing.
+    /// One error for each phrase in `only` that did not match anything.
     pub unused_phrases: Vec<Diagnostic>,
 }
 
@@ -50,31 +51,36 @@ struct Phrase<'p> {
     is_used: bool,
 }
 
-/// Passes on the commands and steps that contain a phrase, with their output. Without phrases it passes on everything.
+/// A sink that forwards only the commands and steps that match a phrase, along with their output.
+/// With no phrases, it forwards everything.
 struct Selection<'p, S> {
     sink: S,
     phrases: Vec<Phrase<'p>>,
     /// Whether the last command or step was selected.
     is_selected: bool,
-    /// Whether the last redis-cli was selected, until it exits. If the script continues without that, it runs in the background.
+    /// Whether the most recent redis-cli command was selected, or `None` once it has exited. If the
+    /// script moves on while the command is still running, it becomes a background command.
     is_running_selected: Option<bool>,
     is_background_selected: bool,
-    /// Whether any redis-cli that starts `after` a delay was selected. Records do not tell these apart.
+    /// Whether any delayed redis-cli command (a step with `after`) was selected. One flag covers
+    /// all delayed commands, because their records cannot be told apart.
     is_delayed_selected: bool,
-    /// The interactive session of the last command, if that command was not selected as a whole.
+    /// The interactive session opened by the last command, unless that command was itself selected.
     session: Option<PartialSession>,
 }
 
-/// A redis-cli session of which only some typed lines may be selected.
+/// An interactive redis-cli session in which input lines are selected individually.
 struct PartialSession {
-    /// The command that opened it, until it is printed before the first selected line.
+    /// The command that opened the session. It is held back until the first selected line is
+    /// printed.
     command: Option<Record>,
-    /// Output that does not end its line yet: the prompt, if a typed line follows.
+    /// Buffered output without a trailing newline. If the next record is typed input, this was the
+    /// prompt.
     prompt: String,
     is_line_selected: bool,
 }
 
-/// Splits a line into lowercase words. Pipes and quotes only separate words.
+/// Splits a line into lowercase words. Pipes and quotes are treated as whitespace.
 fn words(text: &str) -> Vec<String> {
     let words = text.split(|c: char| c.is_whitespace() || matches!(c, '|' | '\'' | '"'));
     words.filter(|word| !word.is_empty()).map(str::to_lowercase).collect()
@@ -96,7 +102,8 @@ impl<'p, S: Sink> Selection<'p, S> {
         }
     }
 
-    /// Returns true if the line contains the words of a phrase, consecutively and in any letter case.
+    /// Returns true if the line contains one of the phrases. Matching is by whole words and is
+    /// case-insensitive.
     fn selects(&mut self, line: &str) -> bool {
         let line = words(line);
         let mut is_selected = false;
@@ -116,7 +123,7 @@ impl<'p, S: Sink> Selection<'p, S> {
     }
 
     fn output(&mut self, like: &Record, text: String) -> ControlFlow<()> {
-        let what = What::Output(Job::Foreground, Channel::Stdout, text);
+        let what = RecordEvent::Output(Job::Foreground, Channel::Stdout, text);
         self.sink.record(&Record { at: like.at, wall: like.wall, what })
     }
 
@@ -154,7 +161,7 @@ impl<S: Sink> Sink for Selection<'_, S> {
             return self.sink.record(record);
         }
         let is_kept = match &record.what {
-            What::Command(line) => {
+            RecordEvent::Command(line) => {
                 self.is_selected = self.selects(line);
                 self.note_background();
                 self.is_running_selected = line.contains("redis-cli").then_some(self.is_selected);
@@ -165,26 +172,29 @@ impl<S: Sink> Sink for Selection<'_, S> {
                 });
                 self.is_selected
             }
-            What::Step(line, _) => {
+            RecordEvent::Step(line, _) => {
                 self.is_selected = self.selects(line);
-                // A redis-cli after `after` is announced as a step, not as a command.
+                // A delayed redis-cli is reported as a step, not as a command.
                 self.is_delayed_selected |= self.is_selected && line.contains("redis-cli");
                 self.is_selected
             }
-            What::Typed(line) => return self.typed(record, line),
-            What::Output(Job::Foreground, _, text) => return self.printed(record, text),
-            What::Output(Job::Background, ..) => {
+            RecordEvent::Typed(line) => return self.typed(record, line),
+            RecordEvent::Output(Job::Foreground, _, text) => return self.printed(record, text),
+            RecordEvent::Output(Job::Background, ..) => {
                 self.note_background();
                 self.is_background_selected
             }
-            What::Output(Job::Beside(_), ..) => self.is_delayed_selected,
-            What::Exited(Job::Foreground, _) | What::Aborted { .. } => {
+            RecordEvent::Output(Job::Beside(_), ..) => self.is_delayed_selected,
+            RecordEvent::Exited(Job::Foreground, _) | RecordEvent::Aborted { .. } => {
                 self.is_running_selected = None;
                 self.is_selected
             }
-            What::Log { .. } | What::Workload(_) => self.is_selected,
-            What::Exited(..) | What::Lost(_) | What::Met(_) | What::End(_) => true,
-            What::Begin { .. } | What::Note(_) => false,
+            RecordEvent::Log { .. } | RecordEvent::Workload(_) => self.is_selected,
+            RecordEvent::Exited(..)
+            | RecordEvent::Lost(_)
+            | RecordEvent::Met(_)
+            | RecordEvent::End(_) => true,
+            RecordEvent::Begin { .. } | RecordEvent::Note(_) => false,
         };
         if is_kept { self.sink.record(record) } else { ControlFlow::Continue(()) }
     }

@@ -1,64 +1,66 @@
-//! Text that is meant to be read, in lines that fit the terminal.
+//! Word wrapping for human-readable output.
 //!
-//! `cli` knows how wide the terminal is, and hands that on as a [`Width`]. What Redis prints is never wrapped.
+//! The CLI determines the terminal's width and passes it in as a [`Width`]. Output that imitates
+//! Redis is never wrapped.
 
 use textwrap::{Options, WordSeparator, WordSplitter, WrapAlgorithm};
 
-/// How many columns a line may have.
+/// The maximum line width, in columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Width(usize);
 
 impl Default for Width {
-    /// 80 columns: also in a pipe or a file, where the same bytes are to come out on any machine.
+    /// Returns 80 columns. Pipes and files also use this width, so that the output is the same on
+    /// every machine.
     fn default() -> Width {
         Width(80)
     }
 }
 
 impl Width {
-    /// Tables cannot be narrower.
+    /// The narrowest width at which tables still fit.
     const MIN: usize = 40;
-    /// Longer lines are hard to read.
+    /// The upper limit on the width, even in a wider terminal. Long lines are hard to read.
     const MAX: usize = 100;
 
-    /// The width of a terminal, as far as it can be used.
+    /// Clamps a terminal's width to the supported range.
     #[must_use]
     pub fn of_terminal(columns: usize) -> Width {
         Width(columns.clamp(Width::MIN, Width::MAX))
     }
 
-    /// How many columns there are.
     #[must_use]
     pub fn columns(self) -> usize {
         self.0
     }
 
-    /// What is left of each line behind so many columns.
+    /// Returns the width that remains after an indent of `columns`.
     #[must_use]
-    pub fn behind(self, columns: usize) -> Width {
+    pub fn minus(self, columns: usize) -> Width {
         Width(self.0.saturating_sub(columns))
     }
 
-    /// The lines of a text, broken between words. A word that is too long has a line of its own.
+    /// Wraps text at spaces. A word that is wider than a line is not split.
     #[must_use]
     pub fn lines(self, text: &str) -> Vec<String> {
-        self.broken(text, "", "")
+        self.wrap(text, "", "")
     }
 
-    /// A text in whole lines.
+    /// Wraps text and terminates each line with a newline.
     #[must_use]
     pub fn paragraph(self, text: &str) -> String {
         self.hanging("", text)
     }
 
-    /// A text in whole lines, the first of which begins with `before`. The others are indented as far.
+    /// Wraps text with a hanging indent. The first line starts with `before`, and the remaining
+    /// lines are indented to match.
     #[must_use]
     pub fn hanging(self, before: &str, text: &str) -> String {
         let indent = " ".repeat(textwrap::core::display_width(before));
-        self.broken(text, before, &indent).iter().map(|line| format!("{line}\n")).collect()
+        self.wrap(text, before, &indent).iter().map(|line| format!("{line}\n")).collect()
     }
 
-    /// Items in whole lines, with two blanks between them. No item is broken that fits in a line.
+    /// Joins items with two spaces and wraps the result without splitting any item.
     #[must_use]
     pub fn items<'t>(self, items: impl IntoIterator<Item = &'t str>) -> String {
         const BLANK: &str = "\u{a0}";
@@ -66,7 +68,7 @@ impl Width {
         self.paragraph(&items.join("  ")).replace(BLANK, " ")
     }
 
-    fn broken(self, text: &str, first: &str, others: &str) -> Vec<String> {
+    fn wrap(self, text: &str, first: &str, others: &str) -> Vec<String> {
         let options = Options::new(self.0)
             .break_words(false)
             .word_separator(WordSeparator::AsciiSpace)
@@ -90,18 +92,18 @@ mod tests {
     }
 
     #[test]
-    fn a_text_hangs_behind_what_is_before_it() {
+    fn hanging_indent_matches_the_prefix() {
         assert_eq!(Width(9).hanging("- ", "one two three"), "- one two\n  three\n");
         assert_eq!(Width(9).paragraph("one two three"), "one two\nthree\n");
     }
 
     #[test]
-    fn items_are_whole() {
+    fn items_are_not_split() {
         assert_eq!(Width(14).items(["M master", "F failed", "x"]), "M master\nF failed  x\n");
     }
 
     #[test]
-    fn a_terminal_is_used_as_far_as_its_lines_can_be_read() {
+    fn terminal_width_is_clamped() {
         let columns = [20, 72, 300].map(|columns| Width::of_terminal(columns).columns());
         assert_eq!(columns, [40, 72, 100]);
     }

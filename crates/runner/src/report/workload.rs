@@ -1,18 +1,18 @@
-//! What became of a workload's writes, in lines for people.
+//! The human-readable summary of a workload's results.
 
 use crate::runner::record::Outcome;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Event, Figure, Summary};
-use sim_scenario::units::{human, several};
+use sim_scenario::units::{human, plural};
 use sim_store::time::Span;
 
-/// More events and outages than these are counted, not listed.
+/// The maximum number of loss events or outages to list individually.
 const LISTED_MAX: usize = 12;
 
-/// The lines.
+/// Returns the lines of the summary.
 pub(super) fn lines(outcome: &Outcome) -> Vec<String> {
     let summary = &outcome.summary;
-    let mut lines = vec![begun(summary)];
+    let mut lines = vec![writes_line(summary)];
     lines.extend(refused(summary));
     lines.extend(unanswered(summary));
     lines.push(format!(
@@ -46,7 +46,7 @@ fn some(count: u64, what: &str) -> String {
     if count == 0 { String::new() } else { format!(", {count} {what}") }
 }
 
-fn begun(summary: &Summary) -> String {
+fn writes_line(summary: &Summary) -> String {
     format!("{} writes{}", summary.writes, some(summary.redirections, "redirections followed"))
 }
 
@@ -62,15 +62,15 @@ fn unanswered(summary: &Summary) -> Option<String> {
     let sum = unanswered + unreachable + given_up + too_few_replicas;
     (sum > 0).then(|| {
         format!(
-            "{unanswered} times no answer{}{}{}",
-            some(unreachable, "times no node reached"),
+            "{unanswered} unanswered{}{}{}",
+            some(unreachable, "with no node reachable"),
             some(given_up, "given up"),
             some(too_few_replicas, "on too few replicas"),
         )
     })
 }
 
-/// Which event lost how many, those that lost most first.
+/// Lists the events that caused write loss, largest loss first.
 fn losses(outcome: &Outcome) -> Vec<String> {
     let mut events: Vec<&Event> =
         outcome.summary.events.iter().filter(|event| event.lost > 0).collect();
@@ -80,7 +80,7 @@ fn losses(outcome: &Outcome) -> Vec<String> {
     let rest = events.get(LISTED_MAX..).unwrap_or_default();
     if !rest.is_empty() {
         let lost: u64 = rest.iter().map(|event| event.lost).sum();
-        lines.push(format!("{lost} lost by {}", several(rest.len(), "other event")));
+        lines.push(format!("{lost} lost by {}", plural(rest.len(), "other event")));
     }
     lines
 }
@@ -100,11 +100,11 @@ fn lost_by(event: &Event, nodes: &[String]) -> String {
             "{}, replaced by {} at epoch {epoch}: {}",
             name(master),
             name(heir),
-            if over { "it dropped its data" } else { "it does not know yet" }
+            if over { "it dropped its data" } else { "it has not noticed yet" }
         ),
         Cause::Restart(node) => format!("the restart of {}", name(node)),
         Cause::Flush(node) => format!("a flush of {}", name(node)),
-        Cause::Unseen(node) => format!("{}, and nothing was seen that explains it", name(node)),
+        Cause::Unseen(node) => format!("{}, for an unknown reason", name(node)),
     };
     format!("{} lost by {how} (+{})", event.lost, human(Span(event.at.0)))
 }
@@ -118,12 +118,12 @@ fn outages(summary: &Summary) -> Vec<String> {
     let seconds = summary.slot_seconds();
     let mut lines = vec![format!(
         "{}, the longest {longest}: {seconds} slot-seconds without a write",
-        several(outages.len(), "outage")
+        plural(outages.len(), "outage")
     )];
     for outage in outages.iter().take(LISTED_MAX).filter(|_| outages.len() <= LISTED_MAX) {
         let lasted = human(outage.to.since(outage.from));
         let begin = human(Span(outage.from.0));
-        let end = if outage.recovered { "" } else { ", not over" };
+        let end = if outage.recovered { "" } else { ", ongoing" };
         lines.push(format!("slots {}-{}: {lasted} from +{begin}{end}", outage.first, outage.last));
     }
     lines

@@ -1,4 +1,4 @@
-//! What became of a workload's writes, as JSON.
+//! JSON records for a workload's results.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Event, Figure, Loss, Summary};
 use sim_scenario::plan::Plan;
 
-/// An acknowledged write that is lost.
+/// An acknowledged write that was lost.
 #[derive(Serialize)]
 pub(super) struct LostWrite {
     workload: String,
@@ -19,13 +19,13 @@ pub(super) struct LostWrite {
     #[serde(skip_serializing_if = "Option::is_none")]
     acknowledged_by: Option<String>,
     #[serde(flatten)]
-    cause: Why,
+    cause: LossCauseRecord,
     event: usize,
 }
 
-/// A cause.
+/// The cause of a loss.
 #[derive(Serialize)]
-struct Why {
+struct LossCauseRecord {
     cause: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     master: Option<String>,
@@ -37,7 +37,7 @@ struct Why {
     node: Option<String>,
 }
 
-/// What became of everything.
+/// The summary of a workload.
 #[derive(Serialize)]
 pub(super) struct WorkloadRecord {
     name: String,
@@ -48,23 +48,23 @@ pub(super) struct WorkloadRecord {
     failed_reads: u64,
     redirections: u64,
     refreshes: u64,
-    events: Vec<Happened>,
-    outages: Vec<Out>,
+    events: Vec<LossEventRecord>,
+    outages: Vec<WriteOutageRecord>,
 }
 
 #[derive(Serialize)]
-struct Happened {
+struct LossEventRecord {
     happened_at_us: u64,
     #[serde(flatten)]
-    cause: Why,
+    cause: LossCauseRecord,
     lost: u64,
-    /// Of a merge: whether the master has dropped its data.
+    /// Whether the old master has dropped its data. Only set for losses caused by a merge.
     #[serde(skip_serializing_if = "Option::is_none")]
     over: Option<bool>,
 }
 
 #[derive(Serialize)]
-struct Out {
+struct WriteOutageRecord {
     first_slot: u16,
     last_slot: u16,
     from_us: u64,
@@ -72,7 +72,7 @@ struct Out {
     recovered: bool,
 }
 
-/// A lost write.
+/// Builds the record of a lost write.
 pub(super) fn lost((workload, loss, cause): &(String, Loss, Cause), plan: &Plan) -> LostWrite {
     LostWrite {
         workload: workload.clone(),
@@ -85,26 +85,29 @@ pub(super) fn lost((workload, loss, cause): &(String, Loss, Cause), plan: &Plan)
     }
 }
 
-fn why(cause: Cause, plan: &Plan) -> Why {
+fn why(cause: Cause, plan: &Plan) -> LossCauseRecord {
     let name = |node: NodeNo| Some(plan.name(node));
     let word = cause.word();
-    let none = Why { cause: word, master: None, heir: None, epoch: None, node: None };
+    let none = LossCauseRecord { cause: word, master: None, heir: None, epoch: None, node: None };
     match cause {
-        Cause::Failover { heir, master, epoch } => {
-            Why { master: master.and_then(name), heir: name(heir), epoch: Some(epoch), ..none }
-        }
+        Cause::Failover { heir, master, epoch } => LossCauseRecord {
+            master: master.and_then(name),
+            heir: name(heir),
+            epoch: Some(epoch),
+            ..none
+        },
         Cause::Merge { master, heir, epoch, .. } => {
-            Why { master: name(master), heir: name(heir), epoch: Some(epoch), ..none }
+            LossCauseRecord { master: name(master), heir: name(heir), epoch: Some(epoch), ..none }
         }
         Cause::Restart(node) | Cause::Flush(node) | Cause::Unseen(node) => {
-            Why { node: name(node), ..none }
+            LossCauseRecord { node: name(node), ..none }
         }
     }
 }
 
-/// The numbers of a workload.
+/// Builds the summary record of a workload.
 pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
-    let happened = |event: &Event| Happened {
+    let happened = |event: &Event| LossEventRecord {
         happened_at_us: event.at.0,
         cause: why(event.cause, plan),
         lost: event.lost,
@@ -113,7 +116,7 @@ pub(super) fn outcome(summary: &Summary, plan: &Plan) -> WorkloadRecord {
             _ => None,
         },
     };
-    let outages = summary.outages.iter().map(|outage| Out {
+    let outages = summary.outages.iter().map(|outage| WriteOutageRecord {
         first_slot: outage.first,
         last_slot: outage.last,
         from_us: outage.from.0,

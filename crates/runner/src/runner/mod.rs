@@ -2,8 +2,8 @@
 //!
 //! The [`interpreter`] executes the steps on a backend. The functions here use the simulator as that backend.
 //!
-//! Steps run one after another. Virtual time passes only while a step takes time: while a program runs, a line is
-//! typed, a process starts or something is waited for.
+//! Steps run sequentially. Virtual time advances only during steps that take time, such as running
+//! a program, typing a line, starting a process or waiting.
 
 pub mod interpreter;
 pub mod record;
@@ -16,87 +16,86 @@ mod tests;
 
 use std::ops::ControlFlow;
 
-pub(crate) use crate::runner::simulator::told;
+pub(crate) use crate::runner::simulator::describe_violation;
 pub use crate::runner::simulator::view::WorldView;
 
 use crate::runner::interpreter::WatchedCondition;
 use crate::runner::record::{Ending, Silence, Sink, Summary};
-use crate::runner::simulator::{Runner, Suspended, ask};
+use crate::runner::simulator::{Runner, Suspended, query};
 use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::world::{Observer, World};
 use sim_scenario::condition::Condition;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// How a plan is run.
+/// Options for running a plan.
 #[derive(Debug, Clone, Default)]
+#[warn(missing_docs)]
 pub struct Options {
-    /// Stop at this time, if not before.
+    /// Stops the run at this virtual time if it has not ended earlier.
     pub until: Option<Time>,
-    /// Show these nodes' log lines as they are written.
+    /// The nodes whose log lines are reported as they are written.
     pub live_logs: LiveLogs,
-    /// The seed, if it is to be another one than the plan's.
+    /// Overrides the plan's seed.
     pub seed: Option<Seed>,
-    /// Logs are not read: what nodes would write is not even put together, unless a step shows a log file.
+    /// Skips formatting log lines, unless a step shows a log file.
     pub without_logs: bool,
-    /// Hold all [invariants](sim_engine::invariants) against the run. They are, too, if a step expects it.
+    /// Checks all [invariants](sim_engine::invariants) during the run. An `expect invariants` step
+    /// also enables this.
     pub judged: bool,
-    /// The end of the run does not matter: it ends as soon as the cluster is [at rest](Stage::is_at_rest) and the
-    /// rest of the script only lets time pass and expects what is so then.
+    /// Ends the run early once the cluster is [quiescent](Stage::is_at_rest). The remaining steps
+    /// must all be waits or expectations that are already satisfied.
     pub ends_at_rest: bool,
-    /// The same, although clients go on: as soon as the cluster has been at rest for so long that all of them
-    /// have noticed.
+    /// Allows the run to end early even while workloads are running. The cluster must have been
+    /// quiescent long enough for all clients to catch up with its state.
     pub ends_despite_clients: bool,
 }
 
-/// A seed that takes the place of that of a plan in the middle of its run.
+/// A seed that replaces the plan's seed partway through a run.
 #[derive(Debug, Clone, Copy)]
 pub struct LateSeed {
-    /// When the new seed takes effect.
+    /// The time at which the new seed takes effect.
     pub from: Time,
-    /// The new seed.
     pub seed: Seed,
 }
 
-/// A callback that runs between events, whenever a step lets virtual time pass. `Break` cancels the step.
+/// A callback that is invoked between events while a step advances virtual time. Returning `Break`
+/// cancels the step.
 pub type Pacer<'a> = &'a mut dyn FnMut(&mut Stage) -> ControlFlow<()>;
 
-/// Whose log lines are shown as they are written.
+/// Selects the nodes whose log lines are reported as they are written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum LiveLogs {
-    /// None.
     #[default]
     None,
-    /// These nodes'.
     Of(Vec<NodeNo>),
-    /// Those of all nodes.
     All,
 }
 
-/// A run that is over.
+/// The result of a finished run.
 #[derive(Debug)]
 pub struct Finished {
-    /// How it went.
     pub summary: Summary,
-    /// The world as it was left.
+    /// The final state of the simulation.
     pub world: World,
-    /// When the script began.
+    /// The time at which the script started.
     pub began: Time,
-    /// What was found of invariants, if they were held against the run.
+    /// The invariant report, if invariants were checked.
     pub report: Option<Report>,
 }
 
-/// Carries out a plan.
+/// Runs a plan in the simulator and sends its records to `sink`.
+#[warn(missing_docs)]
 pub fn run(plan: &Plan, options: &Options, sink: &mut dyn Sink) -> Finished {
     run_watched(plan, options, sink, None)
 }
 
-/// Carries out a plan while an observer watches the world.
+/// Runs a plan with an observer attached to the simulation.
 pub fn run_watched(
     plan: &Plan,
     options: &Options,
@@ -106,7 +105,8 @@ pub fn run_watched(
     run_paced(plan, options, sink, observer, None)
 }
 
-/// Runs a plan like [`run_watched`]. If the pacer cancels it, it ends as unheard.
+/// Runs a plan like [`run_watched`]. If the pacer cancels the run, it ends with
+/// [`Ending::Unheard`].
 pub(crate) fn run_paced(
     plan: &Plan,
     options: &Options,
@@ -124,8 +124,9 @@ pub(crate) fn run_paced(
     runner.run()
 }
 
-/// Carries out a plan until invariants are broken that it is only run for. Then it ends as unheard.
-pub fn run_until_broken(
+/// Runs a plan until `is_enough` returns true for the violations found so far. The run then ends
+/// with [`Ending::Unheard`].
+pub fn run_until_violation(
     plan: &Plan,
     options: &Options,
     late_seed: Option<LateSeed>,
@@ -140,18 +141,19 @@ pub fn run_until_broken(
     runner.run()
 }
 
-/// Whether a condition is met now. `output` is what the last command has printed.
+/// Returns true if a condition currently holds. `output` is the output of the last command.
 #[must_use]
 pub fn holds(plan: &Plan, condition: &Condition, output: &str, world: &World) -> bool {
     WatchedCondition::new(plan, condition, output).holds(&WorldView(world))
 }
 
-/// Whether the reply to an inquiry would be so now, if it came within a second. It is asked in a copy of the
-/// world.
+/// Returns true if a query would get the expected reply within one second. The command is executed
+/// on a clone of the `World`, so the run is not affected.
 #[must_use]
-pub fn would_answer(plan: &Plan, inquiry: &Inquiry, world: &World) -> bool {
+pub fn would_answer(plan: &Plan, inquiry: &ClientQuery, world: &World) -> bool {
     let within = world.now() + Span::secs(1);
-    let verdict = ask::in_copy(plan, plan.header.seed, inquiry, world.clone(), Some(within), None);
+    let verdict =
+        query::in_copy(plan, plan.header.seed, inquiry, world.clone(), Some(within), None);
     matches!(verdict, Ok(Some(Ok(()))))
 }
 
@@ -160,11 +162,11 @@ pub fn would_answer(plan: &Plan, inquiry: &Inquiry, world: &World) -> bool {
 pub enum Halt {
     /// A step has failed.
     Failed(Ending, Diagnostic),
-    /// The run has reached its horizon.
+    /// The run reached its time limit or its requested stop time.
     TimeUp,
     /// The sink, the pacer or the backend has cancelled the run.
-    Unheard,
+    Cancelled,
 }
 
-/// The result of anything that can end a run.
+/// The result of an operation that can end the run.
 pub type RunResult<T = ()> = Result<T, Halt>;

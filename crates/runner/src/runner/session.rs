@@ -1,5 +1,7 @@
-//! A run without an end: its steps are given one at a time, and time passes in between as its user likes. Clients from
-//! outside take part. What has happened can be written down as a scenario, and goes the same when that is run.
+//! Interactive sessions: open-ended runs whose steps arrive one at a time.
+//!
+//! The caller advances time between steps, and external clients can connect. A session can be
+//! exported as a scenario that replays it exactly.
 
 mod step;
 
@@ -11,51 +13,52 @@ use crate::runner::record::{Silence, Sink};
 use crate::runner::{Halt, Options, Runner, Suspended};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::stage::Stage;
-use sim_engine::stage::external::{ClientAct, ExternalAct, RecordedAct};
-use sim_engine::world::remote::{RemoteAct, RemoteEvent, RemoteLink};
+use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
+use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use sim_engine::world::{ClientEvent, ProcessStatus};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
-use sim_scenario::plan::{Added, Plan, ScriptBuilder, recording};
+use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder, recording};
 use sim_scenario::step::{Command, ProcessAction, Step};
 use sim_store::id::NodeId;
 use sim_store::time::{Span, Time};
 
-/// A session lasts no longer than a scenario can.
-const LONGEST: Span = Span::secs(8_760 * 3_600);
-/// A scenario that says nothing about its end is stopped after this time.
-const USUAL_LIMIT: Span = Span::secs(3_600);
-/// What real clients do is kept as long as it has not more bytes than this.
+/// The maximum length of a session, which equals the maximum time limit of a scenario.
+const MAX_DURATION: Span = Span::secs(8_760 * 3_600);
+/// The time limit of a scenario that does not set one.
+const DEFAULT_LIMIT: Span = Span::secs(3_600);
+/// The maximum size of the recording of external clients. A larger recording is discarded.
 const RECORDED_BYTES_MAX: usize = 64 << 20;
 
-/// Reads the text of a scenario with all files that it names.
+/// Loads a scenario from its text, including the files that it references.
 type Load<'a> = &'a dyn Fn(&str) -> Result<Plan, Box<Rejected>>;
 
-/// A cluster that steps, time and real clients act on.
+/// A simulated cluster that is driven interactively by steps and external clients.
 pub struct LiveSession<'a> {
     load: Load<'a>,
-    /// What stands above the steps.
-    above: ScenarioFile,
-    /// The plan that the next step is appended to. It has only the earlier steps that later ones depend on.
+    /// The scenario that the session started with.
+    base: ScenarioFile,
+    /// The context for parsing the next step. This plan keeps only the steps that later ones may
+    /// depend on.
     context: Plan,
-    /// The plan of the last step, or that which the session began with.
+    /// The plan of the most recent step, or the initial plan.
     plan: Plan,
-    /// The run, unless a step is running.
+    /// The state of the run between steps, or `None` while a `RunningStep` owns it.
     run: Option<Suspended>,
-    /// The stage of the running step while that lends it, and an empty one in between.
+    /// While a step is running, `swap_stage` temporarily moves its `Stage` here so that the session
+    /// can access it. At other times, this is `None` or an empty placeholder.
     lent: Option<Stage>,
-    /// The last step was interrupted halfway, so the session cannot continue.
+    /// True if the last step was interrupted halfway, so the session cannot continue.
     is_cut_short: bool,
-    /// The steps that were done, with what stands in front of them.
+    /// The executed steps, with their start times.
     done: Vec<DoneStep>,
-    /// How many of them leave something to chance.
+    /// The number of the next step, which seeds its random choices.
     number: u64,
-    /// What clients did, as long as it is kept.
+    /// The recorded actions of external clients. `None` once the recording has grown too large.
     recording: Option<String>,
-    /// The number of the next client.
     next_client: u32,
-    /// When a client or a step has acted last.
+    /// The time and source of the most recent action.
     acted: Option<(Time, Actor)>,
 }
 
@@ -69,30 +72,27 @@ enum Actor {
 struct DoneStep {
     at: Time,
     line: String,
-    /// An expectation was not met.
     is_unmet: bool,
 }
 
-/// Something that may be so in a session, or not: a plan whose last step expects it.
+/// A parsed condition. It is stored as a plan whose last step is an `expect` for that condition.
 #[derive(Debug)]
 pub struct SessionCondition(Plan);
 
-/// What has come of a step.
+/// The result of a successful step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StepResult {
-    /// What programs have printed.
+    /// The output of the programs that the step ran.
     pub output: String,
-    /// How much time has passed.
     pub took: Span,
 }
 
-/// Why a step was not done, or not met.
+/// An invalid or failed step.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct StepError {
-    /// What is wrong.
     pub message: String,
-    /// Whether it was understood and done, and something is not so that was expected.
+    /// True if the step was valid and ran, but its expectation failed or its wait timed out.
     pub is_unmet: bool,
 }
 
@@ -119,25 +119,25 @@ impl<'a> LiveSession<'a> {
     /// Loads a scenario as [`LiveSession::begin`] does, without running it.
     ///
     /// # Errors
-    /// If the scenario is invalid.
+    /// Returns an error if the scenario is invalid.
     pub fn check(file: &ScenarioFile, load: Load<'_>) -> Result<Plan, Box<Rejected>> {
         load(&text(&without_limit(file)))
     }
 
-    /// Begins a session with a scenario, whose steps are done at once.
+    /// Starts a session by running a scenario's script to its end.
     ///
     /// # Errors
-    /// If something is wrong with the scenario, or with how its steps end.
+    /// Returns an error if the scenario is invalid or one of its steps fails.
     pub fn begin(file: &ScenarioFile, load: Load<'a>) -> Result<LiveSession<'a>, Box<Rejected>> {
         let above = without_limit(file);
-        // The script keeps its own limit, so an endless step in it fails as in `sim run`. A script that is known to
-        // take longer than that is served all the same.
+        // Keep the script's own time limit, so that a step that hangs fails just as it does in
+        // `sim run`. If the limit is too short for the script to load, retry without it.
         let plan = load(&text(file)).or_else(|_| load(&text(&above)))?;
         let options = Options { without_logs: true, ..Options::default() };
         let mut silence = Silence;
         let mut runner = Runner::new(&plan, &options, &mut silence);
-        let outcome = runner.go_through_script().and_then(|()| {
-            runner.script.horizon = Time::ZERO + LONGEST;
+        let outcome = runner.start_and_run_script().and_then(|()| {
+            runner.script.horizon = Time::ZERO + MAX_DURATION;
             match plan.recording.last() {
                 Some(last) => runner.pass_until(last.at.max(runner.stage.now())),
                 None => Ok(()),
@@ -152,17 +152,17 @@ impl<'a> LiveSession<'a> {
         if let Some(why) = rejected {
             return Err(Box::new(Rejected { source: plan.source, diagnostics: vec![why] }));
         }
-        let number = plan.steps.iter().filter(|step| !step.step.is_question()).count() as u64;
-        let client = |act: &RecordedAct| match act.act {
-            ExternalAct::Client(client, _) => Some(client + 1),
-            ExternalAct::Server(..) => None,
+        let number = plan.steps.iter().filter(|step| !step.step.is_assertion()).count() as u64;
+        let client = |act: &RecordedAction| match act.act {
+            ExternalAction::Client(client, _) => Some(client + 1),
+            ExternalAction::Server(..) => None,
         };
         let next_client = plan.recording.iter().filter_map(client).max().unwrap_or(1);
         let mut context = load(&text(&lenient(&above)))?;
         context.steps.retain(|step| is_context(&step.step));
         Ok(LiveSession {
             load,
-            above,
+            base: above,
             context,
             plan,
             run,
@@ -176,7 +176,7 @@ impl<'a> LiveSession<'a> {
         })
     }
 
-    /// The plan that the nodes stand in.
+    /// Returns the plan that describes the session's nodes.
     #[must_use]
     pub fn plan(&self) -> &Plan {
         &self.plan
@@ -194,31 +194,28 @@ impl<'a> LiveSession<'a> {
             .expect("a running step lends its stage before the session is used")
     }
 
-    /// The virtual time.
     #[must_use]
     pub fn now(&self) -> Time {
         self.stage().now()
     }
 
-    /// When something happens next by itself.
+    /// Returns the time of the next scheduled event.
     #[must_use]
     pub fn next_event(&self) -> Option<Time> {
         self.stage().next_event()
     }
 
-    /// What a node's process does.
     #[must_use]
     pub fn status(&self, node: NodeNo) -> ProcessStatus {
         self.stage().world.status(node)
     }
 
-    /// Whether a node's machine has power.
     #[must_use]
     pub fn has_power(&self, node: NodeNo) -> bool {
         self.stage().world.has_power(node)
     }
 
-    /// Whether anything answers to what clients send to a node's machine: it has power, and the network is whole.
+    /// Returns true if a node's machine is powered on and is not partitioned from the clients.
     #[must_use]
     pub fn is_reachable(&self, node: NodeNo) -> bool {
         let world = &self.stage().world;
@@ -237,74 +234,73 @@ impl<'a> LiveSession<'a> {
         outcome
     }
 
-    /// The stage, if nothing else has to be done when time passes: no step is under way beside it.
-    fn stage_alone(&mut self) -> Option<&mut Stage> {
+    /// Returns the `Stage` if no timer or redis-cli process is pending. In that case, time can be
+    /// advanced without a `Runner`.
+    fn idle_stage(&mut self) -> Option<&mut Stage> {
         let run = self.run.as_mut()?;
         run.is_idle().then_some(&mut run.stage)
     }
 
-    /// Lets time pass until `until`.
+    /// Advances virtual time to `until`.
     pub fn pass(&mut self, until: Time) {
-        if let Some(stage) = self.stage_alone() {
-            // There is no budget of events that could be spent.
+        if let Some(stage) = self.idle_stage() {
+            // No event budget is set, so this cannot fail.
             let _ = stage.run_until(until);
             return;
         }
-        // Nothing in it can end a run but its limit, which is far away.
+        // This can only fail at the time limit, which is one year for a session.
         let _ = self.with_runner(&mut Silence, |runner| runner.pass_until(until));
     }
 
-    /// Lets time pass until a client from outside has experienced something, but not beyond `until`.
-    pub fn pass_until_heard(&mut self, until: Time) {
-        self.pass_until_heard_often(1, until);
+    /// Advances time until an external client receives an event or `until` is reached.
+    pub fn advance_until_client_event(&mut self, until: Time) {
+        self.advance_until_client_events(1, until);
     }
 
-    /// Lets time pass until clients from outside have experienced so many things that were not taken yet, but not beyond
-    /// `until`.
-    pub fn pass_until_heard_often(&mut self, times: usize, until: Time) {
-        if let Some(stage) = self.stage_alone() {
-            // There is no budget of events that could be spent.
-            let _ = stage.run_until_heard(times, until);
+    /// Advances time until `times` events are queued for external clients or `until` is reached.
+    pub fn advance_until_client_events(&mut self, times: usize, until: Time) {
+        if let Some(stage) = self.idle_stage() {
+            // No event budget is set, so this cannot fail.
+            let _ = stage.run_until_external_events(times, until);
             return;
         }
         let _ = self.with_runner(&mut Silence, |runner| {
-            runner.advance_until(until, |stage| stage.external.heard() >= times)
+            runner.advance_until(until, |stage| stage.external.event_count() >= times)
         });
     }
 
-    /// What a client from outside has experienced.
-    pub fn heard(&mut self) -> Option<(u32, ClientEvent)> {
+    /// Takes the next queued event for an external client.
+    pub fn take_client_event(&mut self) -> Option<(u32, ClientEvent)> {
         self.stage_mut().external.take()
     }
 
-    /// From now on what clients experience is kept until it is [taken](LiveSession::heard).
+    /// Starts queueing events for external clients until they are [taken](LiveSession::heard).
     pub fn listen(&mut self) {
         if let Some(run) = &mut self.run {
             run.stage.external.listen();
-            run.stage.world.hear_for_remote();
+            run.stage.world.collect_remote_events();
         }
     }
 
-    /// What has reached a real server that is a node of the cluster.
-    pub fn heard_by_server(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
-        self.stage_mut().world.remote_news()
+    /// Takes the next bus event for a real server that has joined the simulated cluster.
+    pub fn take_server_event(&mut self) -> Option<(RemoteLink, RemoteEvent)> {
+        self.stage_mut().world.take_remote_event()
     }
 
-    /// The id that a real server has in the cluster, if it has said anything there.
     #[must_use]
     pub fn id_of_server(&self, node: NodeNo) -> Option<NodeId> {
         let world = &self.stage().world;
         world.remote_name(node).map(|name| world.ids().id(name))
     }
 
-    /// A number for a client that is new.
     pub fn new_client(&mut self) -> u32 {
         self.next_client += 1;
         self.next_client - 1
     }
 
-    /// Steps and clients never act at the same time: a scenario could not say which was first.
-    fn take_turns(&mut self, actor: Actor) {
+    /// Ensures that a step and a client action never happen in the same microsecond. An exported
+    /// scenario would have no way to record their order.
+    fn switch_actor(&mut self, actor: Actor) {
         if self.is_in_step() {
             return;
         }
@@ -312,35 +308,37 @@ impl<'a> LiveSession<'a> {
         if self.acted.is_some_and(|(at, last)| at == now && last != actor) {
             self.pass(now + Span(1));
         } else if actor == Actor::Step {
-            // A wait can end amid the events of a microsecond. A replay executes them all before the next step.
+            // A wait can end while other events are still due in the same microsecond. A replay
+            // executes those events before the next step, so do the same here.
             self.pass(now);
         }
         self.acted = Some((self.now(), actor));
     }
 
-    /// A client from outside does something.
-    pub fn act(&mut self, client: u32, act: ClientAct) {
-        self.take_turns(Actor::Client);
-        self.act_from_outside(ExternalAct::Client(client, act));
+    /// Applies an external client's action.
+    pub fn act(&mut self, client: u32, act: ClientAction) {
+        self.switch_actor(Actor::Client);
+        self.act_from_outside(ExternalAction::Client(client, act));
     }
 
-    /// A real server does something on one of its connections.
-    pub fn act_as_server(&mut self, link: RemoteLink, act: RemoteAct) {
-        self.take_turns(Actor::Client);
-        self.act_from_outside(ExternalAct::Server(link, act));
+    /// Applies a real server's action on one of its bus links.
+    pub fn act_as_server(&mut self, link: RemoteLink, act: RemoteAction) {
+        self.switch_actor(Actor::Client);
+        self.act_from_outside(ExternalAction::Server(link, act));
     }
 
-    /// The real server at an address opens a connection to the bus port of a node.
+    /// Opens a bus link from the real server at `from` to a simulated node.
     pub fn connect_as_server(&mut self, from: SocketAddr, to: SocketAddr) -> RemoteLink {
-        self.take_turns(Actor::Client);
-        // What happens in this microsecond may open connections, too.
+        self.switch_actor(Actor::Client);
+        // Run any events that are still due at the current time first, because they may also open
+        // links.
         self.pass(self.now());
         let link = self.stage().world.next_remote_link();
-        self.act_from_outside(ExternalAct::Server(link, RemoteAct::Connect(from, to)));
+        self.act_from_outside(ExternalAction::Server(link, RemoteAction::Connect(from, to)));
         link
     }
 
-    fn act_from_outside(&mut self, act: ExternalAct) {
+    fn act_from_outside(&mut self, act: ExternalAction) {
         let at = if self.is_in_step() { self.now() + Span(1) } else { self.now() };
         if let Some(recording) = &mut self.recording {
             let has_room = recording.len() + act.bytes() <= RECORDED_BYTES_MAX;
@@ -351,35 +349,34 @@ impl<'a> LiveSession<'a> {
             }
         }
         match &mut self.run {
-            // There is no budget of events that could be spent.
-            Some(run) => drop(run.stage.act_from_outside(act)),
-            None => self.stage_mut().external.enqueue(RecordedAct { at, act }),
+            // No event budget is set, so this cannot fail.
+            Some(run) => drop(run.stage.apply_external(act)),
+            None => self.stage_mut().external.enqueue(RecordedAction { at, act }),
         }
     }
 
-    /// Whether a condition is met now.
+    /// Parses a condition and returns whether it currently holds.
     ///
     /// # Errors
-    /// If it is none.
+    /// Returns an error if the text is not a valid condition.
     pub fn holds(&mut self, condition: &str) -> Result<bool, StepError> {
-        Ok(self.is_so(&self.condition(condition)?))
+        Ok(self.evaluate(&self.condition(condition)?))
     }
 
-    /// Reads a condition, which can then be looked at again and again.
+    /// Parses a condition for repeated evaluation.
     ///
     /// # Errors
-    /// If it is none.
+    /// Returns an error if the text is not a valid condition.
     pub fn condition(&self, text: &str) -> Result<SessionCondition, StepError> {
         let plan = self.plan_of(&format!("expect {text}"))?;
         match plan.steps.last().map(|step| &step.step) {
             Some(Step::Expect(_) | Step::ExpectReply(_)) => Ok(SessionCondition(plan)),
-            _ => Err(StepError::invalid("this is no condition")),
+            _ => Err(StepError::invalid("not a valid condition")),
         }
     }
 
-    /// Whether a condition is met now.
     #[must_use]
-    pub fn is_so(&self, SessionCondition(plan): &SessionCondition) -> bool {
+    pub fn evaluate(&self, SessionCondition(plan): &SessionCondition) -> bool {
         let world = &self.stage().world;
         match plan.steps.last().map(|step| &step.step) {
             Some(Step::Expect(condition)) => super::holds(plan, condition, "", world),
@@ -391,27 +388,31 @@ impl<'a> LiveSession<'a> {
     /// Parses a step, and returns a plan that ends with it.
     fn plan_of(&self, line: &str) -> Result<Plan, StepError> {
         let mut script = ScriptBuilder::new(self.context.clone());
-        script.parse(&[Added { place: "the step", text: line }]);
+        script.parse(&[ExtraStep { place: "the step", text: line }]);
         Ok(script.finish()?)
     }
 
-    /// The session up to now as a scenario. `None` if clients have said too much to keep it.
+    /// Exports the session so far as a scenario. Returns `None` if the client recording is needed
+    /// but was discarded because it grew too large.
     #[must_use]
     pub fn scenario(&self, with_clients: bool) -> Option<String> {
-        let file = self.file(with_clients, |place, step| {
-            // What was expected in vain and came true later is no mistake that has to come again.
+        let file = self.file(with_clients, |index, step| {
+            // Omit a failed `expect` step if an identical step succeeded later. Otherwise the
+            // replay would stop at the failed step.
             let same = |later: &DoneStep| !later.is_unmet && later.line == step.line;
-            !step.is_unmet || !self.done[place..].iter().any(same)
+            !step.is_unmet || !self.done[index..].iter().any(same)
         });
         file.map(|file| text(&file))
     }
 
-    /// The session up to now as a plan, to be done again by an observer. `then` is a last step.
+    /// Builds a plan that replays the session so far, with `then` as an optional final step.
     ///
     /// # Errors
-    /// If the last step is wrong, or clients have said too much to keep it.
-    pub fn again(&self, then: Option<&str>) -> Result<Plan, StepError> {
-        let too_long = "clients have said too much to keep it; SIM RESET begins again";
+    /// Returns an error if the final step is invalid, or if the client recording was discarded
+    /// because it grew too large.
+    pub fn replay_plan(&self, then: Option<&str>) -> Result<Plan, StepError> {
+        let too_long =
+            "the recording of client traffic is too large to replay; start over with SIM RESET";
         let mut file = self
             .file(true, |_, step| !step.is_unmet)
             .ok_or_else(|| StepError::invalid(too_long))?;
@@ -424,41 +425,42 @@ impl<'a> LiveSession<'a> {
         with_clients: bool,
         keeps: impl Fn(usize, &DoneStep) -> bool,
     ) -> Option<ScenarioFile> {
-        let steps = self.done.iter().enumerate().filter(|(place, step)| keeps(*place, step));
+        let steps = self.done.iter().enumerate().filter(|(index, step)| keeps(*index, step));
         let steps = steps.map(|(_, step)| format!("{}{}", time_of(step.at), step.line));
         let end = match self.is_cut_short {
             true => "# the end of the session came during the last step".to_owned(),
             false => format!("{}# the end of the session", time_of(self.now())),
         };
-        let mut file = lenient(&self.above);
+        let mut file = lenient(&self.base);
         file.script.value.steps.extend(steps.chain([end]).map(script_line));
         let lasted = self.now().since(Time::ZERO);
-        let limit = format!("{}s", (lasted + USUAL_LIMIT).as_micros() / 1_000_000);
-        file.limit = (lasted > USUAL_LIMIT).then(|| Located::new(limit));
+        let limit = format!("{}s", (lasted + DEFAULT_LIMIT).as_micros() / 1_000_000);
+        file.limit = (lasted > DEFAULT_LIMIT).then(|| Located::new(limit));
         if self.is_cut_short {
-            // The replay stops where the session did. A step whose length is known in advance would be rejected for
-            // exceeding that limit, and runs to its end instead.
+            // Set the time limit so that the replay stops where the session did. A scenario is
+            // rejected if a fixed-duration step exceeds the limit, so in that case let the step run
+            // to completion.
             file.limit = Some(Located::new(seconds(self.now())));
             if (self.load)(&text(&file)).is_err() {
-                file.limit = Some(Located::new(seconds(Time::ZERO + LONGEST)));
+                file.limit = Some(Located::new(seconds(Time::ZERO + MAX_DURATION)));
             }
         }
         if with_clients {
-            let before = self.above.recording.as_ref().map_or("", |text| text.value.as_str());
+            let before = self.base.recording.as_ref().map_or("", |text| text.value.as_str());
             let recording = format!("{before}{}", self.recording.as_ref()?);
             file.recording = (!recording.is_empty()).then(|| Located::new(recording));
         }
         Some(file)
     }
 
-    /// How the session has gone so far.
+    /// Returns the fingerprint of the session so far.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.stage().world.fingerprint()
     }
 }
 
-/// What stands in front of a step that is done then.
+/// Returns the `at +TIME` prefix for a recorded step.
 fn time_of(at: Time) -> String {
     format!("at +{} ", seconds(at))
 }
@@ -467,8 +469,8 @@ fn seconds(time: Time) -> String {
     format!("{}.{:06}s", time.0 / 1_000_000, time.0 % 1_000_000)
 }
 
-/// Returns true if the validity of later steps depends on this one: it defines a name or an address, or starts a node,
-/// a listener or a workload.
+/// Returns true if later steps may depend on this one. That is the case if it defines a variable or
+/// an address, or starts a node, a listener or a workload.
 fn is_context(step: &Step) -> bool {
     use ProcessAction::{Restart, Start};
     step.moves().next().is_some()
@@ -483,7 +485,8 @@ fn is_context(step: &Step) -> bool {
         )
 }
 
-/// Returns the scenario without its recording, and not strict: a session may end before a fault has any effect.
+/// Returns a copy of the scenario with the recording removed and strict mode disabled. Strict mode
+/// is unsuitable because a session may end before a fault has had any effect.
 fn lenient(file: &ScenarioFile) -> ScenarioFile {
     let mut file = ScenarioFile { recording: None, ..file.clone() };
     file.script.value.strict = Some(Located::new(false));
@@ -495,11 +498,11 @@ fn script_line(line: impl Into<String>) -> Located<ScriptStep> {
 }
 
 fn without_limit(file: &ScenarioFile) -> ScenarioFile {
-    ScenarioFile { limit: Some(Located::new(seconds(Time::ZERO + LONGEST))), ..file.clone() }
+    ScenarioFile { limit: Some(Located::new(seconds(Time::ZERO + MAX_DURATION))), ..file.clone() }
 }
 
 fn text(file: &ScenarioFile) -> String {
-    // No directive is given twice in what was read from a file.
+    // Serialisation only fails on duplicate directives, which a parsed file cannot contain.
     file.to_toml().unwrap_or_default()
 }
 

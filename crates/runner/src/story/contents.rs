@@ -1,50 +1,50 @@
-//! What each node has under the keys that commands at the terminal name, and when that changes. A page shows it, so it
-//! is kept together with what becomes of messages.
+//! Tracks the value that each node has for every key used in the script's commands.
+//!
+//! These values are only shown on the HTML page, so they are recorded only when message deliveries
+//! are.
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::World;
 use sim_store::keys::value::Value;
 use sim_store::time::{Span, Time};
 
-/// How often nodes are looked at.
+/// The interval between samples.
 const PERIOD: Span = Span::millis(20);
-/// In a larger cluster no page has room for keys.
+/// The maximum cluster size for key tracking. The HTML page has no room for more nodes.
 const NODES_MAX: usize = 20;
-/// A longer text is cut.
+/// Longer values are truncated to this many characters.
 const LENGTH_MAX: usize = 24;
 
-/// What a node has under a key since a time.
+/// The value of a key on one node, from a given time until the next sample.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Content {
-    /// Since when.
+pub struct KeySample {
     pub at: Time,
-    /// The node.
     pub node: NodeNo,
-    /// The key.
     pub key: String,
-    /// Its text, or what it is if it is no text. None if there is no such key.
+    /// The string value, or the type name for other types. `None` if the key does not exist.
     pub value: Option<String>,
 }
 
-/// A word of a command that may be a key, and what each node has under it, by the node's number.
+/// A command argument that may be a key, with its last value on each node.
 #[derive(Debug)]
 struct PossibleKey {
     text: String,
     values: Vec<Option<String>>,
-    /// Whether any node has ever had such a key.
+    /// True once any node has had a key with this name.
     is_key: bool,
 }
 
-/// Looks at the keys that were named.
+/// Samples the values of candidate keys.
 #[derive(Debug, Default)]
 pub(super) struct KeyWatch {
     words: Vec<PossibleKey>,
-    looked: Option<Time>,
-    pub(super) contents: Vec<Content>,
+    last_sample: Option<Time>,
+    pub(super) contents: Vec<KeySample>,
 }
 
 impl KeyWatch {
-    /// A command was typed. Words that have never been keys by then are none.
+    /// Adds a command's arguments as candidate keys, and drops earlier candidates that never
+    /// existed as keys.
     pub(super) fn typed(&mut self, command: &str) {
         let Some(command) = command.strip_prefix("redis-cli") else { return };
         self.words.retain(|word| word.is_key);
@@ -60,23 +60,24 @@ impl KeyWatch {
         }
     }
 
-    /// Whether there is anything to look at.
     pub(super) fn is_needed(&self) -> bool {
         !self.words.is_empty()
     }
 
-    /// Takes down what has changed. A node that does not run keeps what it had.
-    pub(super) fn look(&mut self, world: &World) {
+    /// Records the values that have changed. A node that is down keeps its last values.
+    pub(super) fn sample(&mut self, world: &World) {
         let now = world.now();
-        if self.looked.is_some_and(|last| now < last + PERIOD) || world.node_count() > NODES_MAX {
+        if self.last_sample.is_some_and(|last| now < last + PERIOD)
+            || world.node_count() > NODES_MAX
+        {
             return;
         }
-        self.looked = Some(now);
+        self.last_sample = Some(now);
         for node in (0..world.node_count() as u32).map(NodeNo) {
-            let Some(its) = world.node(node) else { continue };
+            let Some(server) = world.node(node) else { continue };
             for word in &mut self.words {
                 word.values.resize(world.node_count(), None);
-                let value = its.keys.get(word.text.as_bytes()).map(|entry| &entry.value);
+                let value = server.keys.get(word.text.as_bytes()).map(|entry| &entry.value);
                 let last = &mut word.values[node.index()];
                 if is_same(value, last.as_deref()) {
                     continue;
@@ -84,13 +85,14 @@ impl KeyWatch {
                 *last = value.map(text);
                 word.is_key = true;
                 let (key, value) = (word.text.clone(), last.clone());
-                self.contents.push(Content { at: now, node, key, value });
+                self.contents.push(KeySample { at: now, node, key, value });
             }
         }
     }
 }
 
-/// Whether a value reads as it did when it was looked at last. This is asked very often, and mostly it does.
+/// Returns true if a value is unchanged since the last sample. The common case avoids an
+/// allocation, since this runs very often.
 fn is_same(value: Option<&Value>, last: Option<&str>) -> bool {
     match (value, last) {
         (None, None) => true,
@@ -100,7 +102,7 @@ fn is_same(value: Option<&Value>, last: Option<&str>) -> bool {
     }
 }
 
-/// The beginning of a text, or the type of what is no text.
+/// Formats a value as its truncated string, or as its type name if it is not a string.
 fn text(value: &Value) -> String {
     let Value::String(bytes) = value else { return format!("({})", value.type_name()) };
     let text = String::from_utf8_lossy(bytes);

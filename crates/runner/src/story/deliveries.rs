@@ -1,13 +1,14 @@
-//! What became of the messages of the bus: which came late, which did not come at all, and which nodes the broadcasts
-//! reached that matter.
-//! It stands beside the turns, and is kept only if it is asked for.
+//! Tracks the delivery of bus messages: which were late, which were lost, and which nodes received
+//! each FAIL message, vote request and vote.
+//!
+//! Deliveries are recorded separately from events, and only on request.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{Observer, Record, Wants, What};
+use sim_engine::world::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::notice::Suspicion;
 use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{MessageType, Packet};
@@ -15,82 +16,80 @@ use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::time::{EventId, Span, Time};
 
-/// What takes so much longer than usual was held back: a lost segment is sent again after 200 ms.
+/// A message counts as late if it exceeds the normal latency by this much. TCP retransmits a lost
+/// segment after 200 ms.
 const LATE: Span = Span::millis(150);
 
-/// What a node has sent and what it tells of it belong together if they are no further apart: one of both may wait
-/// for its disk.
-const SAVING: Span = Span::millis(100);
+/// The maximum time between a message and the corresponding notice. Either one may be delayed by a
+/// disk write.
+const MAX_SAVE_DELAY: Span = Span::millis(100);
 
-/// A node that waits for longer than this for the answer to a ping finds the other one silent.
+/// A ping that is unanswered for longer than this is recorded as [`Unanswered`].
 const SILENCE: Span = Span::millis(500);
 
-/// What became of messages.
+/// Tracks the delivery of bus messages during a run.
 #[derive(Debug, Default)]
 pub struct Deliveries {
-    /// What takes longer is late.
-    patience: Span,
-    /// When the run was over.
+    /// The latency above which a message counts as late.
+    late_threshold: Span,
+    /// The time at which the run ended.
     ended: Time,
-    /// Messages that were not read yet, by the sender's end of their link and the event that sent them.
-    under_way: BTreeMap<(LinkId, EventId), Vec<SentMessage>>,
-    /// When those were sent that came late, by the event during which they were read.
+    /// Messages that have not been read yet, keyed by the sender's end of the link and the sending
+    /// event.
+    in_flight: BTreeMap<(LinkId, EventId), Vec<SentMessage>>,
+    /// The send times of late messages, keyed by the event in which they were read.
     late: BTreeMap<EventId, Time>,
-    /// The nodes that messages reached in time that are more than gossip.
-    prompt: BTreeMap<(NodeNo, MessageType), Vec<(Time, NodeNo)>>,
-    /// Pings without an answer, by sender and receiver.
+    /// The send times and receivers of FAIL messages, vote requests and votes that arrived on time.
+    on_time: BTreeMap<(NodeNo, MessageType), Vec<(Time, NodeNo)>>,
+    /// Unanswered pings, keyed by sender and receiver.
     pings: BTreeMap<(NodeNo, NodeNo), PendingPings>,
-    /// When answers were long in coming.
+    /// The periods in which pings went unanswered for a long time.
     silences: Vec<Unanswered>,
-    /// What nodes call each other.
+    /// Maps interned node IDs to nodes.
     names: BTreeMap<NodeIx, NodeNo>,
-    /// Which half of an exchange failed when a node came to be suspected.
-    broken: BTreeMap<(EventId, NodeNo, NodeIx), Half>,
-    /// Reports that did not come in time.
+    /// For each PFAIL, whether the ping or the pong was lost.
+    lost_halves: BTreeMap<(EventId, NodeNo, NodeIx), Half>,
+    /// Failure reports that were late or lost.
     missed: Vec<MissedReport>,
 }
 
-/// Half of an exchange.
+/// One direction of a ping-pong exchange.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Half {
-    /// The question does not get there.
+    /// The ping did not arrive.
     Ping,
-    /// It does, but no answer comes back.
+    /// The ping arrived, but the pong did not.
     Pong,
 }
 
-/// Pings that wait for an answer.
+/// The outstanding pings from one node to another.
 #[derive(Debug, Clone, Copy)]
 struct PendingPings {
-    /// When the first one was sent.
+    /// The send time of the oldest ping.
     since: Time,
-    /// Whether one of them was read.
+    /// True if the peer has read at least one of the pings.
     is_read: bool,
 }
 
-/// A time in which a node waited for an answer to its pings.
+/// A period in which a node's pings to a peer went unanswered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Unanswered {
-    /// The node that waited.
     pub node: NodeNo,
-    /// For whose answer.
+    /// The peer that did not reply.
     pub about: NodeNo,
-    /// Since when.
     pub from: Time,
-    /// When the answer came, if it did.
+    /// The time at which the pong arrived, if it did.
     pub to: Option<Time>,
 }
 
-/// A node would have told another one that a third one fails, but the message did not come in time.
+/// A failure report in a gossip message that was late or lost.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MissedReport {
-    /// When it was sent.
+    /// The time at which the message was sent.
     pub sent: Time,
-    /// The sender.
     pub by: NodeNo,
-    /// The receiver.
     pub to: NodeNo,
-    /// The node that fails.
+    /// The node that was reported as failing.
     pub about: NodeIx,
 }
 
@@ -100,52 +99,53 @@ struct SentMessage {
     sent: Time,
     from: NodeNo,
     to: Option<NodeNo>,
-    /// The nodes that fail, as it says.
+    /// The nodes that the message's gossip section flags as PFAIL or FAIL.
     failing: Vec<NodeIx>,
 }
 
 impl Deliveries {
-    /// Nothing has been sent yet.
     pub(super) fn of(plan: &Plan) -> Deliveries {
         let usual = plan.header.network.latency_high;
-        Deliveries { patience: usual + LATE, ..Deliveries::default() }
+        Deliveries { late_threshold: usual + LATE, ..Deliveries::default() }
     }
 
-    /// When the message was sent that a node read during an event, if it came late.
+    /// If the message read during `event` was late, returns the time it was sent.
     #[must_use]
     pub fn late(&self, event: EventId) -> Option<Time> {
         self.late.get(&event).copied()
     }
 
-    /// The nodes that messages of a kind reached in time that a node has sent at about this time. Nothing is known of
-    /// those that were on their way when the run ended.
+    /// Returns the nodes that received a broadcast on time. The broadcast is identified by its
+    /// sender, its message type and its approximate send time. Returns `None` if the messages may
+    /// still have been in flight when the run ended.
     #[must_use]
     pub fn reached(&self, from: NodeNo, kind: MessageType, at: Time) -> Option<BTreeSet<NodeNo>> {
-        let is_now = |sent: Time| sent <= at + SAVING && at <= sent + SAVING;
-        let all = self.prompt.get(&(from, kind)).into_iter().flatten();
+        let is_now = |sent: Time| sent <= at + MAX_SAVE_DELAY && at <= sent + MAX_SAVE_DELAY;
+        let all = self.on_time.get(&(from, kind)).into_iter().flatten();
         let reached = all.filter(|&&(sent, _)| is_now(sent)).map(|&(_, to)| to);
-        (at + self.patience < self.ended).then(|| reached.collect())
+        (at + self.late_threshold < self.ended).then(|| reached.collect())
     }
 
-    /// Which half of the exchange failed that made a node suspect another one during an event.
+    /// Returns whether a lost ping or a lost pong caused `node` to flag `about` as PFAIL during
+    /// `event`.
     #[must_use]
-    pub fn broken(&self, event: EventId, node: NodeNo, about: NodeIx) -> Option<Half> {
-        self.broken.get(&(event, node, about)).copied()
+    pub fn lost_half(&self, event: EventId, node: NodeNo, about: NodeIx) -> Option<Half> {
+        self.lost_halves.get(&(event, node, about)).copied()
     }
 
-    /// Reports that did not come in time, in the order in which they were sent.
+    /// Returns the late or lost failure reports, ordered by send time.
     #[must_use]
     pub fn missed(&self) -> &[MissedReport] {
         &self.missed
     }
 
-    /// When nodes waited long for an answer, in the order in which it came.
+    /// Returns the periods during which pings went unanswered, ordered by end time.
     #[must_use]
     pub fn silences(&self) -> &[Unanswered] {
         &self.silences
     }
 
-    /// A node has its answer, or does not wait for it any more.
+    /// Stops waiting for a pong, and records an `Unanswered` period if the wait exceeded `SILENCE`.
     fn answered(&mut self, (node, about): (NodeNo, NodeNo), to: Option<Time>, now: Time) {
         let Some(PendingPings { since: from, .. }) = self.pings.remove(&(node, about)) else {
             return;
@@ -157,13 +157,14 @@ impl Deliveries {
 
     fn sent(&mut self, link: LinkId, event: EventId, message: SentMessage) {
         if let (MessageType::Ping | MessageType::Meet, Some(to)) = (message.kind, message.to) {
-            let asked = PendingPings { since: message.sent, is_read: false };
-            self.pings.entry((message.from, to)).or_insert(asked);
+            let pending = PendingPings { since: message.sent, is_read: false };
+            self.pings.entry((message.from, to)).or_insert(pending);
         }
-        self.under_way.entry((link, event)).or_default().push(message);
+        self.in_flight.entry((link, event)).or_default().push(message);
     }
 
-    /// The first message of a kind that is under way, of one event or of any.
+    /// Removes the oldest in-flight message of the given type from a link. If `event` is set, only
+    /// messages sent during that event are considered.
     fn take(
         &mut self,
         link: LinkId,
@@ -171,14 +172,14 @@ impl Deliveries {
         kind: MessageType,
     ) -> Option<SentMessage> {
         let (first, last) = event.map_or((EventId(0), EventId(u64::MAX)), |event| (event, event));
-        let mut all = self.under_way.range((link, first)..=(link, last));
+        let mut all = self.in_flight.range((link, first)..=(link, last));
         let (key, at) = all.find_map(|(&key, messages)| {
             Some((key, messages.iter().position(|message| message.kind == kind)?))
         })?;
-        let messages = self.under_way.get_mut(&key)?;
+        let messages = self.in_flight.get_mut(&key)?;
         let message = messages.remove(at);
         if messages.is_empty() {
-            self.under_way.remove(&key);
+            self.in_flight.remove(&key);
         }
         Some(message)
     }
@@ -187,27 +188,27 @@ impl Deliveries {
         let SentMessage { kind, sent, from, .. } = message;
         match kind {
             MessageType::Ping | MessageType::Meet => {
-                self.pings.entry((from, by)).and_modify(|asked| asked.is_read = true);
+                self.pings.entry((from, by)).and_modify(|pending| pending.is_read = true);
             }
             MessageType::Pong => {
                 self.answered((by, from), Some(now), now);
             }
             _ => {}
         }
-        if now.since(sent) > self.patience {
+        if now.since(sent) > self.late_threshold {
             self.late.insert(event, sent);
             return self.miss(message);
         }
         if let MessageType::Fail | MessageType::AuthRequest | MessageType::AuthAck = kind {
-            self.prompt.entry((from, kind)).or_default().push((sent, by));
+            self.on_time.entry((from, kind)).or_default().push((sent, by));
         }
     }
 
     fn suspicion(&mut self, event: EventId, node: NodeNo, about: NodeIx) {
-        let Some(&whom) = self.names.get(&about) else { return };
-        let is_read = self.pings.get(&(node, whom)).is_some_and(|asked| asked.is_read);
+        let Some(&peer) = self.names.get(&about) else { return };
+        let is_read = self.pings.get(&(node, peer)).is_some_and(|pending| pending.is_read);
         let half = if is_read { Half::Pong } else { Half::Ping };
-        self.broken.insert((event, node, about), half);
+        self.lost_halves.insert((event, node, about), half);
     }
 
     fn miss(&mut self, message: SentMessage) {
@@ -216,11 +217,11 @@ impl Deliveries {
         self.missed.extend(failing.into_iter().map(report));
     }
 
-    /// The run is over: what should have come by now will not.
+    /// Finishes recording at the end of the run. Overdue messages are counted as lost.
     pub(super) fn end(&mut self, now: Time) {
         self.ended = now;
-        let rest = std::mem::take(&mut self.under_way).into_values().flatten();
-        let overdue = rest.filter(|message| now.since(message.sent) > self.patience);
+        let rest = std::mem::take(&mut self.in_flight).into_values().flatten();
+        let overdue = rest.filter(|message| now.since(message.sent) > self.late_threshold);
         overdue.collect::<Vec<_>>().into_iter().for_each(|message| self.miss(message));
         self.missed.sort_by_key(|report| report.sent);
         let waiting: Vec<_> = self.pings.keys().copied().collect();
@@ -228,7 +229,7 @@ impl Deliveries {
     }
 }
 
-/// The nodes in PFAIL or FAIL for the sender of a packet.
+/// Returns the nodes that a packet's gossip section flags as PFAIL or FAIL.
 fn failing(packet: &Packet) -> Vec<NodeIx> {
     let all = packet.gossip.full().iter();
     all.filter(|entry| entry.flags.is_failing()).map(|entry| entry.node).collect()
@@ -242,28 +243,28 @@ impl Observer for Deliveries {
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         let (at, event) = (record.at, record.event);
         match record.what {
-            What::Sent { link, from, to, packet } => {
+            RecordPayload::Sent { link, from, to, packet } => {
                 let (kind, to) = (packet.kind, to.and_then(Site::node));
                 let message = SentMessage { kind, sent: at, from, to, failing: failing(packet) };
                 self.sent(link, event, message);
             }
-            What::Delivered { link, to, packet, .. } => {
+            RecordPayload::Delivered { link, to, packet, .. } => {
                 let message = self.take(link.other(), Some(record.cause), packet.kind);
                 if let Some(message) = message {
                     self.read(to, at, event, message);
                 }
             }
-            What::Lost { link, packet } => {
+            RecordPayload::Lost { link, packet } => {
                 if let Some(message) = self.take(link, None, packet.kind) {
                     self.miss(message);
                 }
             }
-            What::Notice { node, notice: Notice::Myself(name) } => {
+            RecordPayload::Notice { node, notice: Notice::Myself(name) } => {
                 self.names.insert(name, node);
-                // A new process has sent no ping yet.
+                // A restarted process has no outstanding pings.
                 self.pings.retain(|&(from, _), _| from != node);
             }
-            What::Notice {
+            RecordPayload::Notice {
                 node,
                 notice: Notice::Pfail { about, why: Suspicion::Silent { .. } },
             } => {
@@ -274,7 +275,7 @@ impl Observer for Deliveries {
     }
 }
 
-/// An observer and what became of messages, side by side: a run has room for one.
+/// Combines an observer with delivery tracking, because a run accepts only one observer.
 pub(super) struct WithDeliveries<T>(pub(super) T, pub(super) Rc<RefCell<Deliveries>>);
 
 impl<T: Observer> Observer for WithDeliveries<T> {

@@ -1,22 +1,24 @@
-//! What has happened in a run, as a story that can be told: turns in their order, each with its time, its
-//! node and the evidence on which something was decided.
-//! A [`Story`] is made of what the world tells its [observers](sim_engine::world::observe) and of what the script says was
-//! typed. It is kept when the run is over, so that its teller knows how things went on: which reports were counted in
-//! the end, which votes were enough.
+//! The structured history of a run, from which timelines and explanations are built.
 //!
-//! *Architecture invariant:* nothing here looks at log lines, nor changes a run by listening to it. Nothing
-//! here knows columns, colours or files.
+//! A [`Story`] combines the script's commands with the notices that the world sends to its
+//! [observers](sim_engine::world::observe). Each event records a time, a node and the evidence that
+//! the node acted on. The history is analysed after the run, so descriptions can use information
+//! from later events. For example, they can state which failure reports completed the quorum and
+//! which votes decided an election.
+//!
+//! *Architecture invariant:* this module never parses log lines, and recording does not change the
+//! run. Layout, colours and files belong to the reports.
 
-mod astray;
 mod causes;
 pub mod contents;
 pub mod deliveries;
+mod event;
 mod moments;
+pub mod narration;
 pub mod playback;
 mod recorder;
-pub mod telling;
+mod stale_addresses;
 pub mod timeline;
-mod turn;
 pub mod why;
 
 use std::cell::RefCell;
@@ -24,122 +26,119 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub use crate::story::causes::Causes;
+pub use crate::story::event::{Act, StoryEvent};
 pub use crate::story::moments::{Moment, moments};
 pub use crate::story::timeline::Timeline;
-pub use crate::story::turn::{Act, Turn};
 
 use crate::runner::record::{Sink, Summary};
 use crate::runner::{self, Options};
-use crate::story::contents::{Content, KeyWatch};
+use crate::story::contents::{KeySample, KeyWatch};
 use crate::story::deliveries::{Deliveries, WithDeliveries};
 use crate::story::recorder::{Recorder, ScriptRecorder};
-use sim_engine::invariants::Breach;
+use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_engine::workload;
 use sim_engine::world::{Observer, View};
 use sim_scenario::condition::Condition;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_store::id::{GroupIx, NodeId, NodeIx};
 use sim_store::time::Time;
 
-/// A run that is over, and what has happened in it.
+/// The recorded history of a finished run.
 #[derive(Debug)]
 pub struct Story<'a> {
-    /// What was run.
     pub plan: &'a Plan,
-    /// How it went.
     pub summary: Summary,
-    /// When the script began.
+    /// The time at which the script started.
     pub began: Time,
-    /// When it was over.
+    /// The time at which the run ended.
     pub ended: Time,
-    /// What has happened, in order.
-    pub turns: Vec<Turn>,
-    /// What became of everything that clients wrote.
+    /// The events, in chronological order.
+    pub turns: Vec<StoryEvent>,
+    /// The results of the workloads.
     pub workloads: Vec<workload::Summary>,
-    /// When the condition came to be met that was asked about, or not to be met any more. The first says how
-    /// it was in the beginning.
+    /// The changes in the truth value of the watched condition. The first entry is its initial
+    /// value.
     pub changes: Vec<Change>,
-    /// Which invariants were broken, if they were held against the run.
-    pub breaches: Vec<Breach>,
-    /// What became of messages, if that was asked for.
+    /// The invariant violations, if invariants were checked.
+    pub breaches: Vec<Violation>,
+    /// The delivery status of each message, if deliveries were recorded.
     pub deliveries: Deliveries,
-    /// What lies under the keys that were named at the terminal, in the order in which that changed, if messages were
-    /// asked for.
-    pub contents: Vec<Content>,
-    /// The beliefs of all nodes before the first turn.
-    opening: View,
-    /// Every name that a node has ever had.
+    /// Sampled values of the keys used in the script's commands. Empty unless deliveries were
+    /// recorded.
+    pub contents: Vec<KeySample>,
+    /// The view of every node before the first event.
+    initial_view: View,
+    /// Maps every ID that a node has ever had, in interned form, to that node.
     names: BTreeMap<NodeIx, NodeNo>,
-    /// What the ids are that stand behind those names.
+    /// The most recent ID of each node.
     ids: BTreeMap<NodeNo, NodeId>,
     /// Lists of nodes that notices refer to.
     groups: BTreeMap<GroupIx, Vec<NodeIx>>,
 }
 
-/// What is paid attention to besides what nodes decide and believe.
+/// Extra information to record in addition to the nodes' notices.
 #[derive(Debug, Clone, Default)]
-pub struct Attention {
-    /// When this condition is met.
+pub struct RecordingOptions {
+    /// A condition whose changes are recorded.
     pub condition: Option<Condition>,
-    /// When the reply to this would be so.
-    pub reply: Option<Inquiry>,
-    /// Which commands are refused.
+    /// A query to poll. Each change in its result is recorded.
+    pub reply: Option<ClientQuery>,
+    /// Whether to record rejected commands.
     pub refusals: bool,
 }
 
-/// A condition came to be met, or not to be met any more.
+/// A change in the truth value of the watched condition.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Change {
-    /// When.
     pub at: Time,
-    /// How many turns there were by then.
+    /// The number of events recorded before the change.
     pub turns: usize,
-    /// Whether it is met.
     pub holds: bool,
 }
 
 impl<'a> Story<'a> {
-    /// Carries out a plan and keeps what happens. `sink` is told of it as by [`runner::run`].
+    /// Runs a plan and records its history. `sink` receives the same records as with
+    /// [`runner::run`].
     pub fn of(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Story<'a> {
-        Story::listen(plan, options, &Attention::default(), sink)
+        Story::with_options(plan, options, &RecordingOptions::default(), sink)
     }
 
-    /// The same, with attention to more.
-    pub fn listen(
+    /// Like [`Story::of`], but also records the information that `recording` selects.
+    pub fn with_options(
         plan: &'a Plan,
         options: &Options,
-        attention: &Attention,
+        recording: &RecordingOptions,
         sink: &mut dyn Sink,
     ) -> Story<'a> {
-        Story::carry_out(plan, options, attention, None, sink)
+        Story::record(plan, options, recording, None, sink)
     }
 
-    /// The same, with attention to what becomes of messages.
+    /// Like [`Story::of`], but also records message deliveries.
     pub fn with_deliveries(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Story<'a> {
         let deliveries = Rc::new(RefCell::new(Deliveries::of(plan)));
-        let attention = Attention::default();
-        let story = Story::carry_out(plan, options, &attention, Some(Rc::clone(&deliveries)), sink);
+        let recording = RecordingOptions::default();
+        let story = Story::record(plan, options, &recording, Some(Rc::clone(&deliveries)), sink);
         let mut deliveries = deliveries.take();
         deliveries.end(story.ended);
         Story { deliveries, ..story }
     }
 
-    fn carry_out(
+    fn record(
         plan: &'a Plan,
         options: &Options,
-        attention: &Attention,
+        recording: &RecordingOptions,
         deliveries: Option<Rc<RefCell<Deliveries>>>,
         sink: &mut dyn Sink,
     ) -> Story<'a> {
-        let recorder = Rc::new(RefCell::new(Recorder::new(plan, attention.refusals)));
+        let recorder = Rc::new(RefCell::new(Recorder::new(plan, recording.refusals)));
         let mut script = ScriptRecorder {
             recorder: Rc::clone(&recorder),
             sink,
             plan,
-            attention,
-            asked: None,
+            recording,
+            last_queried: None,
             changes: Vec::new(),
             keys: deliveries.is_some().then(KeyWatch::default),
         };
@@ -158,40 +157,40 @@ impl<'a> Story<'a> {
             began: finished.began,
             ended: finished.world.now(),
             summary: finished.summary,
-            turns: recorder.turns,
+            turns: recorder.events,
             workloads: recorder.workloads,
             changes,
-            breaches: report.map_or_else(Vec::new, |report| report.breaches().cloned().collect()),
+            breaches: report.map_or_else(Vec::new, |report| report.violations().cloned().collect()),
             deliveries: Deliveries::default(),
             contents,
-            opening: recorder.opening,
+            initial_view: recorder.initial_view,
             names: recorder.names,
             ids: recorder.ids,
             groups: recorder.groups,
         }
     }
 
-    /// The node that has or had this name, if any process ever did.
+    /// Returns the node that has or had this ID, if any.
     #[must_use]
     pub fn node(&self, name: NodeIx) -> Option<NodeNo> {
         self.names.get(&name).copied()
     }
 
-    /// The last id that a node has had, if it ever ran.
+    /// Returns the most recent ID of a node, or `None` if it never ran.
     #[must_use]
     pub fn id(&self, node: NodeNo) -> Option<NodeId> {
         self.ids.get(&node).copied()
     }
 
-    /// The names in a list that a notice refers to.
+    /// Returns the members of a node list that a notice refers to.
     #[must_use]
     pub fn named(&self, group: GroupIx) -> &[NodeIx] {
         self.groups.get(&group).map_or(&[], Vec::as_slice)
     }
 
-    /// The beliefs of all nodes before the first turn.
+    /// Returns the view of every node before the first event.
     #[must_use]
-    pub fn opening(&self) -> &View {
-        &self.opening
+    pub fn initial_view(&self) -> &View {
+        &self.initial_view
     }
 }

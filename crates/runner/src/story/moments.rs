@@ -1,41 +1,42 @@
-//! The moments of a run, for those that look at it while time passes.
+//! Splits a timeline into a sequence of `Moment`s for animated playback.
 //!
-//! A line of a time line tells at once what several nodes do one after the other. A moment tells as much of it as has
-//! happened by then, in the same words.
+//! A timeline row summarises a series of actions by several nodes. A `Moment` uses the same wording
+//! as its row, but describes only the actions that have happened so far.
 
-use crate::story::telling::{Names, count, verb};
-use crate::story::timeline::foresight::Foresight;
-use crate::story::timeline::sentence::Speaker;
-use crate::story::timeline::teller::{Draft, Teller};
-use crate::story::timeline::{How, Plot, Return};
-use crate::story::why::taker;
+use crate::story::narration::{Names, count, verb};
+use crate::story::timeline::annotations::Hindsight;
+use crate::story::timeline::builder::{Draft, TimelineBuilder};
+use crate::story::timeline::sentence::RowFormatter;
+use crate::story::timeline::{RowContent, StartKind, StopCause};
+use crate::story::why::describe_loss;
 use crate::story::{Causes, Story};
 use sim_engine::world::Fault;
 use sim_store::time::{Span, Time};
 
-/// What several nodes do is one moment if it is no further apart.
-const TOGETHER: Span = Span::millis(50);
-/// The same in a cluster with more than [`FEW`] nodes, of which many do the same all the time.
-const TOGETHER_IN_A_CROWD: Span = Span::secs(1);
-const FEW: usize = 15;
+/// Events in the same row are merged into one `Moment` if they are at most this far apart.
+const MERGE_WINDOW: Span = Span::millis(50);
+/// The merge window for clusters with more than [`SMALL_CLUSTER_MAX`] nodes, where similar events are much more
+/// frequent.
+const LARGE_CLUSTER_MERGE_WINDOW: Span = Span::secs(1);
+const SMALL_CLUSTER_MAX: usize = 15;
 
-/// A moment of a run.
+/// A group of related events that playback shows as one caption.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Moment {
-    /// When the last of it happened.
+    /// The time of the last event in the group.
     pub at: Time,
-    /// What has happened.
     pub text: String,
-    /// What has led to it directly: when, and what. Nothing has led to what is done from outside.
+    /// The time and description of the direct cause. `None` for external actions.
     pub because: Option<(Time, String)>,
-    /// What it is called, if a reader may look for it.
+    /// A short label, if this is a key event.
     pub name: Option<&'static str>,
-    /// The same while it went on: when, and what had happened by then.
+    /// Earlier versions of the description, with their times. The description changes as events are
+    /// added to the group.
     pub before: Vec<(Time, String)>,
 }
 
 impl Moment {
-    /// What of it has happened by a time, if it has begun.
+    /// Returns the description as of `now`, or `None` if `now` is before the first event.
     #[must_use]
     pub fn text_by(&self, now: Time) -> Option<&str> {
         if self.at <= now {
@@ -46,66 +47,66 @@ impl Moment {
     }
 }
 
-/// A moment while more may still belong to it.
+/// A `Moment` to which more events may still be added.
 struct OpenMoment {
     moment: Moment,
-    /// The line of the time line that it is a part of.
+    /// The index of the timeline row that contains this `Moment`.
     line: usize,
-    /// The turns that it tells.
-    told: Vec<usize>,
+    /// The indices of the events in this `Moment`.
+    described: Vec<usize>,
 }
 
-/// The moments of a run from the first thing that was done to the cluster on, in order.
+/// Splits a run into `Moment`s, starting at the first fault or command.
 #[must_use]
 pub fn moments(story: &Story<'_>) -> Vec<Moment> {
-    let known = Foresight::of(story);
+    let hindsight = Hindsight::of(story);
     let names = Names::of(&story.plan.roster);
-    let speaker = Speaker { names: &names, roster: &story.plan.roster };
-    let is_crowd = story.plan.roster.members().count() > FEW;
-    let together = if is_crowd { TOGETHER_IN_A_CROWD } else { TOGETHER };
-    let mut teller = Teller::new(story, &known, None);
+    let formatter = RowFormatter { names: &names, roster: &story.plan.roster };
+    let is_large = story.plan.roster.members().count() > SMALL_CLUSTER_MAX;
+    let together = if is_large { LARGE_CLUSTER_MERGE_WINDOW } else { MERGE_WINDOW };
+    let mut builder = TimelineBuilder::new(story, &hindsight, None);
     let mut found: Vec<OpenMoment> = Vec::new();
-    for (number, turn) in story.turns.iter().enumerate() {
-        teller.tell(number, turn);
-        // A turn that is not told is kept with the last line, as one that happens meanwhile.
-        let is_meanwhile = teller.drafts.last().is_none_or(|last| {
-            last.turns.last() == Some(&number) && last.told.last() != Some(&number)
+    for (number, event) in story.turns.iter().enumerate() {
+        builder.push(number, event);
+        // Events without a description are attached to the last row as background events.
+        let is_background = builder.drafts.last().is_none_or(|last| {
+            last.events.last() == Some(&number) && last.described.last() != Some(&number)
         });
-        if is_meanwhile {
+        if is_background {
             continue;
         }
-        let is_it = |draft: &Draft| draft.told.ends_with(&[number]);
-        let Some(line) = teller.drafts.iter().rposition(is_it) else { continue };
-        let plot = &teller.drafts[line].plot;
-        let text = speaker.sentence(plot);
+        let is_match = |draft: &Draft| draft.described.ends_with(&[number]);
+        let Some(line) = builder.drafts.iter().rposition(is_match) else { continue };
+        let content = &builder.drafts[line].content;
+        let text = formatter.sentence(content);
         match found.last_mut() {
-            Some(last) if last.line == line && turn.at.since(last.moment.at) <= together => {
+            Some(last) if last.line == line && event.at.since(last.moment.at) <= together => {
                 let moment = &mut last.moment;
                 let before = std::mem::replace(&mut moment.text, text);
                 moment.before.push((moment.at, before));
-                moment.at = turn.at;
-                last.told.push(number);
+                moment.at = event.at;
+                last.described.push(number);
             }
             _ => {
-                let is_new = teller.drafts[line].told.len() == 1;
-                let name = name(plot).filter(|_| is_new);
-                let moment = Moment { at: turn.at, text, because: None, name, before: Vec::new() };
-                found.push(OpenMoment { moment, line, told: vec![number] });
+                let is_new = builder.drafts[line].described.len() == 1;
+                let name = name(content).filter(|_| is_new);
+                let moment = Moment { at: event.at, text, because: None, name, before: Vec::new() };
+                found.push(OpenMoment { moment, line, described: vec![number] });
             }
         }
     }
     link(story, &mut found);
     let mut moments: Vec<Moment> = found.into_iter().map(|open| open.moment).collect();
     only_first_suspicions(&mut moments);
-    moments.extend(losses(story, &names, known.zero(story)));
+    moments.extend(losses(story, &names, hindsight.zero(story)));
     moments.sort_by_key(|moment| moment.at);
     moments
 }
 
-/// Says of each moment what has led to it.
+/// Fills in the direct cause of each `Moment`.
 fn link(story: &Story<'_>, found: &mut [OpenMoment]) {
-    let told: Vec<&[usize]> = found.iter().map(|open| open.told.as_slice()).collect();
-    let links = Causes::of(story).links(&told);
+    let described: Vec<&[usize]> = found.iter().map(|open| open.described.as_slice()).collect();
+    let links = Causes::of(story).links(&described);
     for (at, causes) in links.iter().enumerate() {
         let line = found[at].line;
         let other = causes.iter().rev().map(|&cause| &found[cause]).find(|it| it.line != line);
@@ -114,40 +115,41 @@ fn link(story: &Story<'_>, found: &mut [OpenMoment]) {
     }
 }
 
-/// What a moment is called with which a line begins.
-fn name(plot: &Plot) -> Option<&'static str> {
-    Some(match plot {
-        Plot::Typed(_) => "command",
-        Plot::Gone(how, _) => match how {
-            How::Killed => "kill",
-            How::Crashed => "crash",
-            How::PowerLost => "power failure",
-            How::ShutDown => "shutdown",
-            How::Failed => "end",
-            How::Paused => "pause",
+/// Returns a short label if the row is a key event. Only the row's first `Moment` is labelled.
+fn name(content: &RowContent) -> Option<&'static str> {
+    Some(match content {
+        RowContent::Typed(_) => "command",
+        RowContent::Gone(how, _) => match how {
+            StopCause::Killed => "kill",
+            StopCause::Crashed => "crash",
+            StopCause::PowerLost => "power failure",
+            StopCause::ShutDown => "shutdown",
+            StopCause::Failed => "end",
+            StopCause::Paused => "pause",
         },
-        Plot::Back(Return::Resumed, _) => "end of the pause",
-        Plot::Back(..) => "start",
-        Plot::Disturbed(faults) => match faults.first()? {
+        RowContent::Back(StartKind::Resumed, _) => "end of the pause",
+        RowContent::Back(..) => "start",
+        RowContent::Disturbed(faults) => match faults.first()? {
             Fault::Partition(_) | Fault::Cut(_) => "cut",
             Fault::Heal | Fault::Mend(_) => "heal",
             _ => "fault",
         },
-        Plot::Suspects { .. } => FIRST_SUSPICION,
-        Plot::Decides { .. } => "declared failed",
-        Plot::Asks(..) => "election",
-        Plot::Wins { .. } => "new master",
-        Plot::Moves { .. } => SLOTS_MOVE,
-        Plot::MovesAtOnce { begins: true, .. } => "keys move",
-        Plot::Migrates { .. } => "new replica",
+        RowContent::Suspects { .. } => FIRST_SUSPICION,
+        RowContent::Decides { .. } => "marked FAIL",
+        RowContent::Asks(..) => "election",
+        RowContent::Wins { .. } => "new master",
+        RowContent::Moves { .. } => SLOTS_MOVE,
+        RowContent::MovesAtOnce { begins: true, .. } => "keys move",
+        RowContent::Migrates { .. } => "new replica",
         _ => return None,
     })
 }
 
-const FIRST_SUSPICION: &str = "first suspicion";
+const FIRST_SUSPICION: &str = "first PFAIL";
 const SLOTS_MOVE: &str = "slots move";
 
-/// Suspicions follow each other, and so do slots that move: only the first since something was done has a name.
+/// Removes repeated PFAIL and slot migration labels, which are common in long runs. After each
+/// external action, only the first label of each kind is kept.
 fn only_first_suspicions(moments: &mut [Moment]) {
     let mut seen: Vec<&str> = Vec::new();
     for moment in moments {
@@ -165,16 +167,16 @@ fn only_first_suspicions(moments: &mut [Moment]) {
     }
 }
 
-/// The moments with which acknowledged writes are lost.
+/// Returns a `Moment` for each event that caused acknowledged writes to be lost.
 fn losses(story: &Story<'_>, names: &Names, zero: Time) -> Vec<Moment> {
-    let events = story.workloads.iter().flat_map(|its| &its.events);
+    let events = story.workloads.iter().flat_map(|summary| &summary.events);
     let lost = events.filter(|event| event.lost > 0 && event.at >= zero);
     let moment = |event: &sim_engine::workload::Event| {
         let number = usize::try_from(event.lost).unwrap_or(usize::MAX);
-        let what = verb(number, "write that was", "writes that were");
+        let what = verb(number, "write", "writes");
         let (are, it) = (verb(number, "is", "are"), verb(number, "it", "them"));
-        let text = format!("{} {what} answered with OK {are} lost", count(event.lost));
-        let because = Some((event.at, taker(names, event.cause, it)));
+        let text = format!("{} acknowledged {what} {are} lost", count(event.lost));
+        let because = Some((event.at, describe_loss(names, event.cause, it)));
         Moment { at: event.at, text, because, name: Some("writes lost"), before: Vec::new() }
     };
     lost.map(moment).collect()

@@ -1,13 +1,14 @@
-//! Goes to any time of a run that is over, and says what is so then: which processes run, and what their nodes believe.
+//! Reconstructs the state of a finished run at any point in time: which processes are running, and
+//! each node's view of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::story::timeline::Shard;
+use crate::story::timeline::annotations::slots_of;
 use crate::story::timeline::cuts::Cuts;
-use crate::story::timeline::foresight::slots_of;
 use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
-use sim_engine::world::served::Holding;
+use sim_engine::world::served::PausedMasters;
 use sim_engine::world::view::NodeView;
 use sim_engine::world::{Fault, View};
 use sim_node::effect::notice::NodeRole;
@@ -17,7 +18,7 @@ use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 use sim_store::time::{Millis, Span, Time};
 
-/// How a process has ended, in a word or a few.
+/// Describes how a process exited.
 #[must_use]
 pub fn how_ended(exit: Option<Exit>) -> &'static str {
     match exit {
@@ -28,138 +29,136 @@ pub fn how_ended(exit: Option<Exit>) -> &'static str {
     }
 }
 
-/// A run that is over, at some time.
+/// A cursor over a recorded run.
 pub struct Playback<'s> {
     story: &'s Story<'s>,
     now: Time,
-    /// How many turns are over.
+    /// The number of events applied so far.
     passed: usize,
     view: View,
-    holding: Holding,
+    holding: PausedMasters,
     cuts: Cuts,
-    candidates: BTreeMap<NodeNo, ElectionBid>,
-    gone: BTreeMap<NodeNo, &'static str>,
+    candidates: BTreeMap<NodeNo, ElectionProgress>,
+    down: BTreeMap<NodeNo, &'static str>,
 }
 
-/// How far a replica is that wants to take over.
+/// The progress of a replica's election.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ElectionBid {
-    /// It asks for votes at this time.
+pub enum ElectionProgress {
+    /// The replica will request votes at this time.
     Waits(Time),
-    /// It has asked. So many masters have voted for it, and so many are enough.
+    /// The replica has requested votes.
     Asks {
-        /// The votes that have arrived.
+        /// The number of votes received.
         votes: u32,
-        /// How many it takes.
+        /// The number of votes needed to win.
         needed: u32,
     },
 }
 
-/// What a node believes of another one that is not well, worse things last.
+/// How unhealthy a peer looks to a node, from least to most severe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Doubt {
-    /// It waits for an answer.
+pub enum PeerHealth {
+    /// A ping to the peer is unanswered.
     Silent,
-    /// It suspects it (PFAIL).
+    /// The peer is flagged as PFAIL.
     Suspected,
-    /// The other one has failed (FAIL).
+    /// The peer is marked as FAIL.
     Failed,
 }
 
-/// What clients get from the master of a shard, worse things last.
+/// The availability of a shard to clients, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ShardService {
-    /// It has no slots.
+    /// The shard owns no slots.
     NoSlots,
-    /// Its slots are served.
+    /// The shard's slots are served.
     Served,
-    /// Its master holds back writes until a replica has all data.
+    /// The master has paused writes for a manual failover.
     Held,
-    /// Its master refuses clients.
+    /// The master replies with CLUSTERDOWN.
     Refused,
-    /// Its master does not answer.
+    /// The master is down or paused.
     NoAnswer,
 }
 
 impl<'s> Playback<'s> {
-    /// A run at its beginning.
     #[must_use]
     pub fn of(story: &'s Story<'s>) -> Playback<'s> {
         Playback {
             story,
             now: Time::ZERO,
             passed: 0,
-            view: story.opening().clone(),
-            holding: Holding::new(),
+            view: story.initial_view().clone(),
+            holding: PausedMasters::new(),
             cuts: Cuts::default(),
             candidates: BTreeMap::new(),
-            gone: BTreeMap::new(),
+            down: BTreeMap::new(),
         }
     }
 
-    /// Goes to a time: all that has happened by then is over.
+    /// Moves the cursor to `at`, applying all events up to and including that time.
     pub fn go_to(&mut self, at: Time) {
         if at < self.now {
             *self = Playback::of(self.story);
         }
         self.now = at;
         let story = self.story;
-        while let Some(turn) = story.turns.get(self.passed).filter(|turn| turn.at <= at) {
-            self.pass(&turn.act, turn.at);
-            turn.act.show_to(&mut self.view);
+        while let Some(event) = story.turns.get(self.passed).filter(|event| event.at <= at) {
+            self.pass(&event.act, event.at);
+            event.act.apply_to(&mut self.view);
             self.passed += 1;
         }
     }
 
-    /// The time.
     #[must_use]
     pub fn now(&self) -> Time {
         self.now
     }
 
-    /// Takes note of what a view does not keep.
+    /// Updates the playback state that is not part of the `View`.
     fn pass(&mut self, act: &Act, at: Time) {
         match *act {
             Act::Fault(Fault::PowerOff(node)) => self.ends(node, "without power"),
             Act::Fault(Fault::Pause(node)) => self.ends(node, "paused"),
-            Act::Fault(Fault::Resume(node)) => drop(self.gone.remove(&node)),
+            Act::Fault(Fault::Resume(node)) => drop(self.down.remove(&node)),
             Act::Fault(ref fault) => {
-                self.cuts.mends_all(fault, self.story.plan.roster.all());
+                self.cuts.apply(fault, self.story.plan.roster.all());
             }
             Act::Crashed(node) => self.ends(node, "crashed"),
             Act::Ended(node, exit) => self.ends(node, how_ended(exit)),
             Act::Started(node, _) => {
-                self.gone.remove(&node);
+                self.down.remove(&node);
                 self.candidates.remove(&node);
                 self.holding.remove(&node);
             }
-            Act::Notice(node, notice) => self.hear(node, notice, at),
+            Act::Notice(node, notice) => self.apply_notice(node, notice, at),
             Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } => {}
         }
     }
 
-    /// A process does not answer any more. What came first has ended it.
+    /// Records why a process stopped responding. The first reason is kept, unless it was "paused".
     fn ends(&mut self, node: NodeNo, how: &'static str) {
-        match self.gone.get_mut(&node) {
+        match self.down.get_mut(&node) {
             Some(before) if *before == "paused" => *before = how,
             Some(_) => {}
-            None => drop(self.gone.insert(node, how)),
+            None => drop(self.down.insert(node, how)),
         }
         self.candidates.remove(&node);
     }
 
-    fn hear(&mut self, node: NodeNo, notice: Notice, at: Time) {
+    fn apply_notice(&mut self, node: NodeNo, notice: Notice, at: Time) {
         match notice {
             Notice::Candidate { delay: Millis(delay), .. } => {
                 let delay = Span::millis(u64::try_from(delay).unwrap_or(0));
-                self.candidates.insert(node, ElectionBid::Waits(at + delay));
+                self.candidates.insert(node, ElectionProgress::Waits(at + delay));
             }
             Notice::Election { .. } => {
                 let needed = majority(self.view.node(node).voters().len() as u32);
-                self.candidates.insert(node, ElectionBid::Asks { votes: 0, needed });
+                self.candidates.insert(node, ElectionProgress::Asks { votes: 0, needed });
             }
             Notice::VoteReceived { votes, needed, .. } => {
-                self.candidates.insert(node, ElectionBid::Asks { votes, needed });
+                self.candidates.insert(node, ElectionProgress::Asks { votes, needed });
             }
             Notice::ElectionExpired { .. } | Notice::Promoted { .. } => {
                 self.candidates.remove(&node);
@@ -173,36 +172,35 @@ impl<'s> Playback<'s> {
         }
     }
 
-    /// What a node is and believes.
     #[must_use]
     pub fn node(&self, node: NodeNo) -> &NodeView {
         self.view.node(node)
     }
 
-    /// Why a node does not answer, if it does not.
+    /// Returns the reason why a node is not responding, or `None` if the node is responsive.
     #[must_use]
-    pub fn gone(&self, node: NodeNo) -> Option<&'static str> {
-        let is_there = self.node(node).answers();
-        (!is_there).then(|| self.gone.get(&node).copied().unwrap_or("not started"))
+    pub fn down_reason(&self, node: NodeNo) -> Option<&'static str> {
+        let is_responsive = self.node(node).is_responsive();
+        (!is_responsive).then(|| self.down.get(&node).copied().unwrap_or("not started"))
     }
 
-    /// How far a node is that wants to take over.
+    /// Returns the progress of a node's election, if one is under way.
     #[must_use]
-    pub fn candidacy(&self, node: NodeNo) -> Option<&ElectionBid> {
+    pub fn candidacy(&self, node: NodeNo) -> Option<&ElectionProgress> {
         self.candidates.get(&node)
     }
 
-    /// Whether a node cannot reach some of the others, or they cannot reach it.
+    /// Returns true if any path to or from the node is cut.
     #[must_use]
     pub fn is_cut_off(&self, node: NodeNo) -> bool {
         self.cuts.is_cut_off(node)
     }
 
-    /// The other nodes of which a node believes something bad, in order.
+    /// Returns the peers that a node considers unhealthy.
     #[must_use]
-    pub fn doubts(&self, node: NodeNo) -> BTreeMap<NodeNo, Doubt> {
-        let its = self.node(node);
-        if !its.answers() {
+    pub fn unhealthy_peers(&self, node: NodeNo) -> BTreeMap<NodeNo, PeerHealth> {
+        let node_view = self.node(node);
+        if !node_view.is_responsive() {
             return BTreeMap::new();
         }
         let silences = self.story.deliveries.silences().iter();
@@ -211,62 +209,68 @@ impl<'s> Playback<'s> {
                 && silence.from <= self.now
                 && silence.to.is_none_or(|to| to > self.now)
         });
-        let mut doubts: BTreeMap<NodeNo, Doubt> = silent
-            .map(|silence| (silence.about, Doubt::Silent))
-            .filter(|(about, _)| self.node(*about).name().is_some_and(|name| its.knows(name)))
+        let mut failure_flags: BTreeMap<NodeNo, PeerHealth> = silent
+            .map(|silence| (silence.about, PeerHealth::Silent))
+            .filter(|(about, _)| self.node(*about).name().is_some_and(|name| node_view.knows(name)))
             .collect();
-        for about in its.known() {
-            let doubt = match () {
-                () if its.holds_failed(about) => Doubt::Failed,
-                () if its.suspects(about) => Doubt::Suspected,
+        for about in node_view.known() {
+            let failure_flag = match () {
+                () if node_view.marks_failed(about) => PeerHealth::Failed,
+                () if node_view.suspects(about) => PeerHealth::Suspected,
                 () => continue,
             };
             if let Some(other) = self.story.node(about) {
-                doubts.insert(other, doubt);
+                failure_flags.insert(other, failure_flag);
             }
         }
-        doubts
+        failure_flags
     }
 
-    /// The masters of which a node knows that they suspect another one, and how many it takes to declare that one failed.
+    /// Returns `(count, quorum)`, where `count` is the number of masters that `node` knows to have
+    /// flagged `about` as failing.
     #[must_use]
-    pub fn accusers(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
-        let its = self.node(node);
-        let voters = its.voters();
+    pub fn failure_reports(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
+        let node_view = self.node(node);
+        let voters = node_view.voters();
         let Some(about) = self.node(about).name() else { return (0, 0) };
         let mut all: BTreeSet<NodeIx> =
-            its.reporters(about).filter(|by| voters.contains(by)).collect();
-        let itself = its.name().filter(|name| voters.contains(name));
-        all.extend(itself.filter(|_| its.suspects(about) || its.holds_failed(about)));
+            node_view.reporters(about).filter(|by| voters.contains(by)).collect();
+        let itself = node_view.name().filter(|name| voters.contains(name));
+        all.extend(itself.filter(|_| node_view.suspects(about) || node_view.marks_failed(about)));
         (all.len() as u32, majority(voters.len() as u32))
     }
 
-    /// How long a node has waited for an answer that none suspects yet: the node, the silent one, since when.
+    /// Returns the sender, receiver and send time of the oldest unanswered ping. Peers that are
+    /// already flagged as PFAIL are skipped.
     #[must_use]
     pub fn longest_wait(&self) -> Option<(NodeNo, NodeNo, Time)> {
         let silences = self.story.deliveries.silences().iter();
         let lasting = silences.filter(|silence| {
             silence.from <= self.now
                 && silence.to.is_none_or(|to| to > self.now)
-                && self.node(silence.node).answers()
+                && self.node(silence.node).is_responsive()
                 && self.node(silence.about).name().is_some_and(|name| {
-                    let its = self.node(silence.node);
-                    its.knows(name) && !its.suspects(name) && !its.holds_failed(name)
+                    let node_view = self.node(silence.node);
+                    node_view.knows(name)
+                        && !node_view.suspects(name)
+                        && !node_view.marks_failed(name)
                 })
         });
         let first = lasting.min_by_key(|silence| silence.from)?;
         Some((first.node, first.about, first.from))
     }
 
-    /// The slots that a node has by its own word, if it is a master.
+    /// Returns the slots that a node owns in its own view. The set is empty unless the node is a
+    /// master.
     #[must_use]
     pub fn own_slots(&self, node: NodeNo) -> SlotSet {
-        let its = self.node(node);
-        let name = its.name().filter(|_| its.role() == NodeRole::Master);
-        name.map(|name| slots_of(its, name)).unwrap_or_default()
+        let node_view = self.node(node);
+        let name = node_view.name().filter(|_| node_view.role() == NodeRole::Master);
+        name.map(|name| slots_of(node_view, name)).unwrap_or_default()
     }
 
-    /// The node of a shard that has its slots. Of two that claim the same ones, it is the one with the greater epoch.
+    /// Returns the node that owns a shard's slots. If two nodes claim the same slots, the higher
+    /// config epoch wins.
     #[must_use]
     pub fn holder(&self, shard: &Shard) -> Option<NodeNo> {
         let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
@@ -277,33 +281,36 @@ impl<'s> Playback<'s> {
         let epoch = |node: NodeNo| self.node(node).config_epoch();
         let kept = |(node, slots): &(NodeNo, SlotSet)| {
             let newer = claims.iter().filter(|(other, _)| epoch(*other) > epoch(*node));
-            newer.fold(slots.clone(), |kept, (_, theirs)| kept.without(theirs)).len()
+            newer.fold(slots.clone(), |kept, (_, claimed)| kept.without(claimed)).len()
         };
         let most = claims.iter().max_by_key(|claim| (kept(claim), epoch(claim.0)))?;
         Some(most.0)
     }
 
-    /// Whether a living node of another shard has the slots of one that is gone.
-    fn is_replaced(&self, gone: NodeNo) -> bool {
-        let slots = self.own_slots(gone);
+    /// Returns true if a running node with a higher config epoch has taken over the slots of
+    /// `dead`.
+    fn is_replaced(&self, dead: NodeNo) -> bool {
+        let slots = self.own_slots(dead);
         let Some(first) = slots.iter().next() else { return false };
-        let epoch = self.node(gone).config_epoch();
-        self.view.nodes().any(|(_, its)| {
-            its.answers()
-                && its.name().is_some_and(|name| its.slots().owner(first) == Some(name))
-                && its.config_epoch() > epoch
+        let epoch = self.node(dead).config_epoch();
+        self.view.nodes().any(|(_, node_view)| {
+            node_view.is_responsive()
+                && node_view.name().is_some_and(|name| node_view.slots().owner(first) == Some(name))
+                && node_view.config_epoch() > epoch
         })
     }
 
-    /// Whether two nodes of a shard serve the same slots, so that what clients write to one of them will be lost.
+    /// Returns true if two nodes in a shard serve the same slots. This is a split brain, and the
+    /// writes to one of the two nodes will be lost.
     #[must_use]
     pub fn is_served_twice(&self, shard: &Shard) -> bool {
         let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
-        let serving = nodes.filter(|&node| self.node(node).answers() && self.node(node).state_ok());
+        let serving =
+            nodes.filter(|&node| self.node(node).is_responsive() && self.node(node).state_ok());
         let mut served = SlotSet::default();
         for slots in serving.map(|node| self.own_slots(node)) {
             let all = served.len() + slots.len();
-            served.unite(&slots);
+            served.union_with(&slots);
             if served.len() < all {
                 return true;
             }
@@ -311,18 +318,18 @@ impl<'s> Playback<'s> {
         false
     }
 
-    /// What clients of a shard get.
+    /// Returns whether a shard is serving clients, and if not, why.
     #[must_use]
     pub fn service(&self, shard: &Shard) -> ShardService {
         let Some(holder) = self.holder(shard) else { return ShardService::NoSlots };
-        let its = self.node(holder);
-        if !its.answers() {
+        let node_view = self.node(holder);
+        if !node_view.is_responsive() {
             let is_replaced = self.is_replaced(holder);
             return if is_replaced { ShardService::NoSlots } else { ShardService::NoAnswer };
         }
-        let pause = its.timing().failover_pause().span();
+        let pause = node_view.timing().failover_pause().span();
         let holds = self.holding.get(&holder).is_some_and(|&since| self.now < since + pause);
-        match its.state_ok() {
+        match node_view.state_ok() {
             true if holds => ShardService::Held,
             true => ShardService::Served,
             false => ShardService::Refused,

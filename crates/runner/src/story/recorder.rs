@@ -1,4 +1,4 @@
-//! Takes down what happens while a run goes on.
+//! Records the events of a run as it executes.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,44 +7,44 @@ use std::rc::Rc;
 
 use crate::runner;
 use crate::runner::record::{self, Sink};
-use crate::story::astray::AddressWatch;
 use crate::story::contents::KeyWatch;
-use crate::story::turn::{Act, Turn};
-use crate::story::{Attention, Change};
+use crate::story::event::{Act, StoryEvent};
+use crate::story::stale_addresses::AddressWatch;
+use crate::story::{Change, RecordingOptions};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::workload;
-use sim_engine::world::{Observer, Record, View, Wants, What, World};
-use sim_node::effect::notice::{FailEvidence, Mandate};
+use sim_engine::world::{Observer, Record, RecordPayload, View, Wants, World};
+use sim_node::effect::notice::{FailEvidence, PromotionBasis};
 use sim_node::effect::{Exit, LinkId, Notice};
 use sim_scenario::plan::Plan;
 use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
 use sim_store::time::{EventId, Span, Time};
 
-/// How often a node is asked something: as often as by `wait until`.
+/// The polling interval for a watched query. It is the same interval that `wait until` uses.
 const PERIOD: Span = Span::millis(100);
 
-/// Takes down what happens.
+/// An observer that collects the events of a run.
 #[derive(Debug, Default)]
 pub(super) struct Recorder {
-    pub(super) opening: View,
-    pub(super) turns: Vec<Turn>,
+    pub(super) initial_view: View,
+    pub(super) events: Vec<StoryEvent>,
     pub(super) workloads: Vec<workload::Summary>,
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
     pub(super) ids: BTreeMap<NodeNo, NodeId>,
     pub(super) groups: BTreeMap<GroupIx, Vec<NodeIx>>,
-    /// How many nodes have to be up and well before the story begins. What they tell until then is
-    /// how a cluster that exists from the beginning is, and of that there is a lot.
+    /// The number of nodes that must be healthy before recording starts. Until then, startup
+    /// notices from a pre-formed cluster only update the initial view.
     awaited: usize,
-    /// The message of the bus that was read last: during which event, and its sender.
+    /// The event ID and sender of the last bus message that was read.
     message: Option<(EventId, NodeNo)>,
-    /// The nodes that have just started and tell what they have found on their disks.
+    /// Nodes that have just started and are still reporting the state that they loaded from disk.
     fresh: BTreeSet<NodeNo>,
-    /// Whether it keeps which commands nodes refuse, and the last that each client has sent.
+    /// Whether to record rejected commands. This requires keeping each client's last command.
     refusals: bool,
     commands: BTreeMap<LinkId, String>,
-    /// The command at the terminal that has not ended yet.
+    /// The index of the event for the command that is currently running.
     typed: Option<usize>,
-    /// Looks for nodes that have lost each other because they were moved.
+    /// Detects stale addresses after nodes have moved.
     watch: AddressWatch,
 }
 
@@ -56,7 +56,8 @@ impl Recorder {
         Recorder { awaited, refusals, watch, ..Recorder::default() }
     }
 
-    /// Whether the story has begun: the cluster that exists from the beginning is there, or something was done to it.
+    /// Returns true if recording has started. Recording starts when the pre-formed cluster becomes
+    /// healthy, or at the first fault or command.
     fn has_begun(&mut self, act: &Act) -> bool {
         if self.awaited > 0 && matches!(act, Act::Fault(_) | Act::Typed(_)) {
             self.awaited = 0;
@@ -64,22 +65,25 @@ impl Recorder {
         self.awaited == 0
     }
 
-    fn keep(&mut self, turn: Turn) {
-        if self.has_begun(&turn.act) {
-            return self.turns.push(turn);
+    fn keep(&mut self, event: StoryEvent) {
+        if self.has_begun(&event.act) {
+            return self.events.push(event);
         }
-        turn.act.show_to(&mut self.opening);
-        if let Act::Notice(_, Notice::State { ok: true, .. }) = turn.act {
-            let well = self.opening.nodes().filter(|(_, its)| its.answers() && its.state_ok());
-            if well.count() >= self.awaited {
+        event.act.apply_to(&mut self.initial_view);
+        if let Act::Notice(_, Notice::State { ok: true, .. }) = event.act {
+            let healthy = self
+                .initial_view
+                .nodes()
+                .filter(|(_, node_view)| node_view.is_responsive() && node_view.state_ok());
+            if healthy.count() >= self.awaited {
                 self.awaited = 0;
             }
         }
     }
 
-    /// Something that no event of the run tells of.
+    /// Records an event that does not originate in the simulation's event queue.
     fn keep_from_outside(&mut self, at: Time, act: Act) {
-        self.keep(Turn {
+        self.keep(StoryEvent {
             at,
             event: EventId::OUTSIDE,
             cause: EventId::OUTSIDE,
@@ -90,16 +94,19 @@ impl Recorder {
         });
     }
 
-    /// A command was typed at the terminal. Only redis-cli does anything to nodes.
+    /// Records a command. Only redis-cli commands can affect the nodes, so other commands are never
+    /// treated as the cause of later events.
     fn typed(&mut self, at: Time, text: &str) {
         self.keep_from_outside(at, Act::Typed(text.to_owned()));
-        let last = self.turns.len().checked_sub(1);
+        let last = self.events.len().checked_sub(1);
         self.typed = last.filter(|_| text.starts_with("redis-cli"));
     }
 
-    /// A line was typed into a redis-cli: a command, or an answer to a question of `--cluster`.
+    /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
     fn typed_into_session(&mut self, at: Time, line: &str) {
-        let Some(Act::Typed(text)) = self.typed.map(|typed| &self.turns[typed].act) else { return };
+        let Some(Act::Typed(text)) = self.typed.map(|typed| &self.events[typed].act) else {
+            return;
+        };
         let program = text.split("> ").next().unwrap_or_default();
         if !program.contains(" --cluster ") {
             let text = format!("{program}> {line}");
@@ -107,15 +114,15 @@ impl Recorder {
         }
     }
 
-    /// What a node refuses. To be sent to another node is no refusal.
-    fn refusal(&mut self, what: &What<'_>) -> Option<Act> {
+    /// Returns an event if a node replied with an error. MOVED and ASK redirections do not count.
+    fn refusal(&mut self, what: &RecordPayload<'_>) -> Option<Act> {
         match *what {
-            What::Command { client, args, .. } => {
+            RecordPayload::Command { client, args, .. } => {
                 let words: Vec<_> = args.iter().map(|word| String::from_utf8_lossy(word)).collect();
                 self.commands.insert(client, words.join(" "));
                 None
             }
-            What::Reply { node, client, reply } => {
+            RecordPayload::Reply { node, client, reply } => {
                 let error = reply.error()?;
                 let is_redirected = ["MOVED ", "ASK "].iter().any(|word| error.starts_with(word));
                 let command = self.commands.get(&client).filter(|_| !is_redirected)?;
@@ -125,7 +132,7 @@ impl Recorder {
         }
     }
 
-    /// Remembers what the indices in a notice stand for.
+    /// Stores the IDs and node lists that a notice refers to by index.
     fn learn(&mut self, node: NodeNo, notice: Notice, ids: &Ids) {
         match notice {
             Notice::Myself(name) => {
@@ -136,7 +143,7 @@ impl Recorder {
                 self.fresh.remove(&node);
             }
             Notice::Fail { by: FailEvidence::Majority { reporters: group, .. }, .. }
-            | Notice::Promoted { by: Mandate::Votes { from: group, .. }, .. } => {
+            | Notice::Promoted { by: PromotionBasis::Votes { from: group, .. }, .. } => {
                 self.groups.insert(group, ids.group(group).to_vec());
             }
             _ => {}
@@ -150,16 +157,16 @@ impl Observer for Recorder {
     }
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        if let What::Delivered { from: Some(Site::Node(from)), .. } = record.what {
+        if let RecordPayload::Delivered { from: Some(Site::Node(from)), .. } = record.what {
             self.message = Some((record.event, from));
         }
         let is_found =
-            matches!(record.what, What::Notice { node, .. } if self.fresh.contains(&node));
+            matches!(record.what, RecordPayload::Notice { node, .. } if self.fresh.contains(&node));
         match record.what {
-            What::Started { node, .. } => {
+            RecordPayload::Started { node, .. } => {
                 self.fresh.insert(node);
             }
-            What::Notice { node, notice } => self.learn(node, notice, ids),
+            RecordPayload::Notice { node, notice } => self.learn(node, notice, ids),
             _ => {}
         }
         let Some(act) = Act::of(&record.what).or_else(|| self.refusal(&record.what)) else {
@@ -172,12 +179,12 @@ impl Observer for Recorder {
                 | Act::Crashed(_)
                 | Act::Ended(_, Some(Exit::Shutdown))
         );
-        let heard = self.message.filter(|&(event, _)| event == record.event);
-        self.keep(Turn {
+        let received = self.message.filter(|&(event, _)| event == record.event);
+        self.keep(StoryEvent {
             at: record.at,
             event: record.event,
             cause: record.cause,
-            heard_from: heard.map(|(_, from)| from),
+            heard_from: received.map(|(_, from)| from),
             is_found,
             typed: self.typed.filter(|_| is_ordered),
             act,
@@ -185,38 +192,45 @@ impl Observer for Recorder {
     }
 }
 
-/// Takes down what the script says, and passes it on.
+/// A sink that records the script's commands and forwards every record.
 pub(super) struct ScriptRecorder<'s> {
     pub(super) recorder: Rc<RefCell<Recorder>>,
     pub(super) sink: &'s mut dyn Sink,
     pub(super) plan: &'s Plan,
-    /// What is asked while things happen.
-    pub(super) attention: &'s Attention,
-    /// When a node was asked last.
-    pub(super) asked: Option<Time>,
-    /// When the answer was another one.
+    /// The condition or query to watch.
+    pub(super) recording: &'s RecordingOptions,
+    /// The time at which the query was last polled.
+    pub(super) last_queried: Option<Time>,
+    /// The changes in the result of the watched condition or query.
     pub(super) changes: Vec<Change>,
-    /// Looks at the keys that are named at the terminal, if that was asked for.
+    /// Samples the values of keys used in commands, if sampling is enabled.
     pub(super) keys: Option<KeyWatch>,
 }
 
 impl Sink for ScriptRecorder<'_> {
     fn record(&mut self, record: &record::Record) -> ControlFlow<()> {
-        if let (Some(keys), record::What::Command(text) | record::What::Step(text, _)) =
-            (&mut self.keys, &record.what)
+        if let (
+            Some(keys),
+            record::RecordEvent::Command(text) | record::RecordEvent::Step(text, _),
+        ) = (&mut self.keys, &record.what)
         {
             keys.typed(text);
         }
         let mut recorder = self.recorder.borrow_mut();
         match &record.what {
-            record::What::Command(text) => recorder.typed(record.at, text),
-            // One behind `after` is typed while the script goes on.
-            record::What::Step(text, _) if text.starts_with("redis-cli") => {
+            record::RecordEvent::Command(text) => recorder.typed(record.at, text),
+            // A redis-cli command that is delayed with `after` arrives as a `Step` record, not a
+            // `Command` record.
+            record::RecordEvent::Step(text, _) if text.starts_with("redis-cli") => {
                 recorder.typed(record.at, text);
             }
-            record::What::Typed(text) => recorder.typed_into_session(record.at, text),
-            record::What::Exited(..) | record::What::Aborted { .. } => recorder.typed = None,
-            record::What::Workload(outcome) => recorder.workloads.push(outcome.summary.clone()),
+            record::RecordEvent::Typed(text) => recorder.typed_into_session(record.at, text),
+            record::RecordEvent::Exited(..) | record::RecordEvent::Aborted { .. } => {
+                recorder.typed = None
+            }
+            record::RecordEvent::Workload(outcome) => {
+                recorder.workloads.push(outcome.summary.clone())
+            }
             _ => {}
         }
         drop(recorder);
@@ -228,29 +242,29 @@ impl Sink for ScriptRecorder<'_> {
     }
 
     fn looks_on(&self) -> bool {
-        let is_asked = self.attention.condition.is_some() || self.attention.reply.is_some();
+        let has_query = self.recording.condition.is_some() || self.recording.reply.is_some();
         let has_keys = self.keys.as_ref().is_some_and(KeyWatch::is_needed);
-        is_asked || has_keys || self.recorder.borrow().watch.is_needed()
+        has_query || has_keys || self.recorder.borrow().watch.is_needed()
     }
 
     fn look(&mut self, world: &World, output: &str) {
         let now = world.now();
-        self.keys.iter_mut().for_each(|keys| keys.look(world));
-        let astray = self.recorder.borrow_mut().watch.look(world);
+        self.keys.iter_mut().for_each(|keys| keys.sample(world));
+        let astray = self.recorder.borrow_mut().watch.scan(world);
         for act in astray {
             self.recorder.borrow_mut().keep_from_outside(now, act);
         }
-        let holds = match (&self.attention.condition, &self.attention.reply) {
+        let holds = match (&self.recording.condition, &self.recording.reply) {
             (Some(condition), _) => runner::holds(self.plan, condition, output, world),
-            (None, Some(inquiry)) if self.asked.is_none_or(|last| now >= last + PERIOD) => {
-                self.asked = Some(now);
+            (None, Some(inquiry)) if self.last_queried.is_none_or(|last| now >= last + PERIOD) => {
+                self.last_queried = Some(now);
                 runner::would_answer(self.plan, inquiry, world)
             }
             _ => return,
         };
         if self.changes.last().is_none_or(|last| last.holds != holds) {
-            let turns = self.recorder.borrow().turns.len();
-            self.changes.push(Change { at: now, turns, holds });
+            let events = self.recorder.borrow().events.len();
+            self.changes.push(Change { at: now, turns: events, holds });
         }
     }
 }

@@ -1,60 +1,72 @@
-//! What a record amounts to in the words of measures.
+//! Translates observer records into measurable changes.
 
 use smallvec::{SmallVec, smallvec};
 
-use crate::sweep::event::{Deed, NodeChange};
+use crate::sweep::event::{MeasuredAction, NodeChange};
 use sim_engine::network::NodeNo;
 use sim_engine::world::observe::Fault;
-use sim_engine::world::{View, What};
+use sim_engine::world::{RecordPayload, View};
 use sim_node::effect::Notice;
 use sim_store::id::NodeIx;
 use sim_store::resp::Args;
 
-/// Something has changed.
+/// A change that may start or stop a measurement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Measurable {
-    /// Something was done to the cluster, and perhaps to one node.
-    Deed(Deed, Option<NodeNo>),
-    /// A node took a turn, with regard to another one if it is of that kind.
-    Turn(NodeChange, NodeNo, Option<NodeIx>),
-    /// Something that has no name, but may make true what is asked of all.
+    /// An external action, with its target node if it has one.
+    Action(MeasuredAction, Option<NodeNo>),
+    /// A state change on a node, with the peer that it concerns, if any.
+    NodeChange(NodeChange, NodeNo, Option<NodeIx>),
+    /// Any other change. It can still complete an event that depends on all nodes.
     Other,
 }
 
-/// What a record amounts to.
 pub(super) type Changes = SmallVec<[Measurable; 2]>;
 
-/// What a record amounts to, where this was the view of the cluster before.
-pub(super) fn changes(before: &View, what: &What<'_>) -> Changes {
+/// Returns the changes that a record represents. `before` is the state of the cluster before the
+/// record.
+pub(super) fn changes(before: &View, what: &RecordPayload<'_>) -> Changes {
     match *what {
-        // A machine that is shut down in order has no process any more when it loses its power.
-        What::Fault(&Fault::PowerOff(node)) if !before.node(node).runs() => Changes::new(),
-        What::Fault(fault) => of_fault(fault),
-        What::Started { node, .. } => smallvec![Measurable::Deed(Deed::Restart, Some(node))],
-        What::Crashed { node } => {
-            let node = Some(node);
-            smallvec![Measurable::Deed(Deed::Segfault, node), Measurable::Deed(Deed::Crash, node)]
+        // After a clean shutdown there is no process left, so the power-off is not a crash.
+        RecordPayload::Fault(&Fault::PowerOff(node)) if !before.node(node).is_running() => {
+            Changes::new()
         }
-        What::Ended { .. } => smallvec![Measurable::Other],
-        What::Notice { node, notice } => of_notice(before, node, notice),
-        What::Command { args, .. } if is_meet(args) => {
-            smallvec![Measurable::Deed(Deed::Meet, None)]
+        RecordPayload::Fault(fault) => of_fault(fault),
+        RecordPayload::Started { node, .. } => {
+            smallvec![Measurable::Action(MeasuredAction::Restart, Some(node))]
+        }
+        RecordPayload::Crashed { node } => {
+            let node = Some(node);
+            smallvec![
+                Measurable::Action(MeasuredAction::Segfault, node),
+                Measurable::Action(MeasuredAction::Crash, node)
+            ]
+        }
+        RecordPayload::Ended { .. } => smallvec![Measurable::Other],
+        RecordPayload::Notice { node, notice } => of_notice(before, node, notice),
+        RecordPayload::Command { args, .. } if is_meet(args) => {
+            smallvec![Measurable::Action(MeasuredAction::Meet, None)]
         }
         _ => Changes::new(),
     }
 }
 
 fn of_fault(fault: &Fault) -> Changes {
-    let deed = |deed, node| Measurable::Deed(deed, Some(node));
+    let action = |action, node| Measurable::Action(action, Some(node));
     match *fault {
-        Fault::Kill(node) => smallvec![deed(Deed::Kill, node), deed(Deed::Crash, node)],
-        Fault::PowerOff(node) => smallvec![deed(Deed::Crash, node)],
-        Fault::Terminate(node) => smallvec![deed(Deed::Stop, node)],
-        Fault::Pause(node) => smallvec![deed(Deed::Pause, node)],
-        Fault::Resume(node) => smallvec![deed(Deed::Resume, node)],
-        Fault::Partition(_) | Fault::Cut(..) => smallvec![Measurable::Deed(Deed::Partition, None)],
-        Fault::Heal => smallvec![Measurable::Deed(Deed::Heal, None)],
-        // What happens then is told by `Crashed`.
+        Fault::Kill(node) => {
+            smallvec![action(MeasuredAction::Kill, node), action(MeasuredAction::Crash, node)]
+        }
+        Fault::PowerOff(node) => smallvec![action(MeasuredAction::Crash, node)],
+        Fault::Terminate(node) => smallvec![action(MeasuredAction::Stop, node)],
+        Fault::Pause(node) => smallvec![action(MeasuredAction::Pause, node)],
+        Fault::Resume(node) => smallvec![action(MeasuredAction::Resume, node)],
+        Fault::Partition(_) | Fault::Cut(..) => {
+            smallvec![Measurable::Action(MeasuredAction::Partition, None)]
+        }
+        Fault::Heal => smallvec![Measurable::Action(MeasuredAction::Heal, None)],
+        // These faults are either not measured, or are detected through a later record such as
+        // `Crashed`.
         Fault::Start(_)
         | Fault::Crash(_)
         | Fault::Clock(..)
@@ -78,50 +90,57 @@ fn of_fault(fault: &Fault) -> Changes {
 }
 
 fn of_notice(before: &View, node: NodeNo, notice: Notice) -> Changes {
-    let turn = |turn, about| Measurable::Turn(turn, node, about);
+    let change = |change, about| Measurable::NodeChange(change, node, about);
     match notice {
-        Notice::Pfail { about, .. } => smallvec![turn(NodeChange::Pfail, Some(about))],
-        // A node that hears of a failure before it suspects anything begins to do both.
+        Notice::Pfail { about, .. } => smallvec![change(NodeChange::Pfail, Some(about))],
+        // If a peer is marked as FAIL without being flagged as PFAIL first, report both changes.
         Notice::Fail { about, .. } if !before.node(node).suspects(about) => {
-            smallvec![turn(NodeChange::Pfail, Some(about)), turn(NodeChange::Fail, Some(about))]
+            smallvec![change(NodeChange::Pfail, Some(about)), change(NodeChange::Fail, Some(about))]
         }
-        Notice::Fail { about, .. } => smallvec![turn(NodeChange::Fail, Some(about))],
-        Notice::FailCleared(about) => smallvec![turn(NodeChange::Cleared, Some(about))],
+        Notice::Fail { about, .. } => smallvec![change(NodeChange::Fail, Some(about))],
+        Notice::FailCleared(about) => smallvec![change(NodeChange::Cleared, Some(about))],
         Notice::State { ok, .. } => {
-            smallvec![turn(if ok { NodeChange::Ok } else { NodeChange::Down }, None)]
+            smallvec![change(if ok { NodeChange::Ok } else { NodeChange::Down }, None)]
         }
-        Notice::Election { .. } => smallvec![turn(NodeChange::Election, None)],
-        Notice::Promoted { .. } => smallvec![turn(NodeChange::Promotion, None)],
-        Notice::Ordered(_) => smallvec![Measurable::Deed(Deed::Command, None)],
+        Notice::Election { .. } => smallvec![change(NodeChange::Election, None)],
+        Notice::Promoted { .. } => smallvec![change(NodeChange::Promotion, None)],
+        Notice::Ordered(_) => smallvec![Measurable::Action(MeasuredAction::Command, None)],
         Notice::Myself(_) | Notice::Known(_) | Notice::Forgotten(_) => smallvec![Measurable::Other],
         _ => Changes::new(),
     }
 }
 
-/// Whether a node has taken this turn and nothing has undone it; one that does not answer does not
-/// count, nor does the victim where others are asked about it.
-pub(super) fn stands(view: &View, turn: NodeChange, node: NodeNo, victim: Option<NodeNo>) -> bool {
-    let its = view.node(node);
-    if !its.answers() || turn.is_about_victim() && victim == Some(node) {
+/// Returns true if `node` is currently in the state that `change` leads to. Nodes that are down
+/// always pass. So does the victim, since it never flags itself.
+pub(super) fn is_in_effect(
+    view: &View,
+    change: NodeChange,
+    node: NodeNo,
+    victim: Option<NodeNo>,
+) -> bool {
+    let node_view = view.node(node);
+    if !node_view.is_responsive() || change.is_about_victim() && victim == Some(node) {
         return true;
     }
     let about = victim.and_then(|victim| view.node(victim).name());
-    match turn {
+    match change {
         NodeChange::Pfail => {
-            about.is_some_and(|about| its.suspects(about) || its.holds_failed(about))
+            about.is_some_and(|about| node_view.suspects(about) || node_view.marks_failed(about))
         }
-        NodeChange::Fail => about.is_some_and(|about| its.holds_failed(about)),
-        NodeChange::Cleared => !about.is_some_and(|about| its.holds_failed(about)),
-        NodeChange::Ok => its.state_ok(),
-        NodeChange::Down => !its.state_ok(),
-        // These are of one node, and no measure asks whether all have taken them.
+        NodeChange::Fail => about.is_some_and(|about| node_view.marks_failed(about)),
+        NodeChange::Cleared => !about.is_some_and(|about| node_view.marks_failed(about)),
+        NodeChange::Ok => node_view.state_ok(),
+        NodeChange::Down => !node_view.state_ok(),
+        // Elections and promotions involve a single node, so they are never checked across all
+        // nodes.
         NodeChange::Election | NodeChange::Promotion => false,
     }
 }
 
-/// Whether a node, if it answers, knows all others that do, and is in no handshake.
+/// Returns true if the node knows every running node and has no handshake in progress. Always true
+/// for a node that is down.
 pub(super) fn knows_all(view: &View, node: NodeNo) -> bool {
-    !view.node(node).answers() || view.knows_all(node)
+    !view.node(node).is_responsive() || view.knows_all(node)
 }
 
 fn is_meet(args: &Args) -> bool {

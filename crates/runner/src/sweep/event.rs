@@ -1,96 +1,99 @@
-//! What can be observed in a run, and how people call it: `crash`, `fail last`, `ok by 7001`.
+//! Defines and parses the events that start or end a measurement, such as `crash`, `fail last` or
+//! `ok by 7001`.
 
 use crate::sweep::measure::BadMeasure;
 use sim_engine::network::NodeNo;
 use sim_scenario::roster::Roster;
 
-/// Something that happens at one point in time.
+/// An event that starts or ends a time measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Event {
-    /// Something is done to the cluster.
-    Deed(Deed),
-    /// A node changes its mind or its role.
+    /// An external action on the cluster.
+    Deed(MeasuredAction),
+    /// A state change on one or all nodes.
     Turn(NodeChange, Who),
-    /// Every live node knows every other one, and none is in a handshake any more.
+    /// Every running node knows every other, and no handshake is in progress.
     Known,
 }
 
-/// What is done to a cluster. Those that end or stop a process choose the victim.
+/// An action applied to the cluster from outside. A node that is stopped or paused this way is
+/// called the victim.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Deed {
-    /// A process dies without a word: by SIGKILL, SIGSEGV or for want of power.
+pub enum MeasuredAction {
+    /// A process dies abruptly from SIGKILL, SIGSEGV or a power failure.
     Crash,
-    /// SIGKILL.
+    /// A process receives SIGKILL.
     Kill,
-    /// SIGSEGV, or DEBUG SEGFAULT.
+    /// A process receives SIGSEGV or executes DEBUG SEGFAULT.
     Segfault,
-    /// SIGTERM.
+    /// A process receives SIGTERM.
     Stop,
-    /// SIGSTOP.
+    /// A process receives SIGSTOP.
     Pause,
-    /// SIGCONT for the victim.
+    /// The victim receives SIGCONT.
     Resume,
-    /// The victim's next process is started.
+    /// The victim is started again.
     Restart,
     /// The network is partitioned, or one direction is cut.
     Partition,
-    /// The network is mended.
+    /// The network is healed.
     Heal,
-    /// A node is told to change the cluster.
+    /// A node receives an admin command that changes the cluster.
     Command,
-    /// A node reads a CLUSTER MEET: the latest one counts.
+    /// A node receives CLUSTER MEET. If this happens more than once, the measurement starts at the
+    /// last occurrence.
     Meet,
 }
 
-/// A turn in the life of a node.
+/// A state change on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NodeChange {
-    /// It begins to doubt the victim: PFAIL, or at once FAIL if it hears of that first.
+    /// The node flags the victim as PFAIL, or marks it as FAIL without a prior PFAIL.
     Pfail,
-    /// It has the victim in FAIL.
+    /// The node marks the victim as FAIL.
     Fail,
-    /// It has the victim in FAIL no more.
+    /// The node clears the victim's FAIL flag.
     Cleared,
-    /// Its cluster state becomes ok.
+    /// The node's cluster state becomes ok.
     Ok,
-    /// Its cluster state becomes fail.
+    /// The node's cluster state becomes fail.
     Down,
-    /// It asks for votes.
+    /// The node requests votes.
     Election,
-    /// It was a replica and becomes a master.
+    /// The node is promoted from replica to master.
     Promotion,
 }
 
-/// Whose turn.
+/// Selects the node on which a state change is observed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Who {
-    /// The first node's.
+    /// The first node on which the change occurs.
     First,
-    /// The last live node's: now it is so for all of them.
+    /// The last running node on which the change occurs.
     Last,
-    /// The victim's own.
+    /// The victim itself.
     Victim,
-    /// This node's.
+    /// A specific node.
     Node(NodeNo),
 }
 
-/// Every deed and its word.
-pub const DEEDS: [(&str, Deed); 11] = [
-    ("crash", Deed::Crash),
-    ("kill", Deed::Kill),
-    ("segfault", Deed::Segfault),
-    ("stop", Deed::Stop),
-    ("pause", Deed::Pause),
-    ("resume", Deed::Resume),
-    ("restart", Deed::Restart),
-    ("partition", Deed::Partition),
-    ("heal", Deed::Heal),
-    ("command", Deed::Command),
-    ("meet", Deed::Meet),
+/// The keyword for each action.
+pub const ACTIONS: [(&str, MeasuredAction); 11] = [
+    ("crash", MeasuredAction::Crash),
+    ("kill", MeasuredAction::Kill),
+    ("segfault", MeasuredAction::Segfault),
+    ("stop", MeasuredAction::Stop),
+    ("pause", MeasuredAction::Pause),
+    ("resume", MeasuredAction::Resume),
+    ("restart", MeasuredAction::Restart),
+    ("partition", MeasuredAction::Partition),
+    ("heal", MeasuredAction::Heal),
+    ("command", MeasuredAction::Command),
+    ("meet", MeasuredAction::Meet),
 ];
 
-/// Every turn, its word, and whose is meant if that is not said.
-pub const TURNS: [(&str, NodeChange, Who); 7] = [
+/// The keyword for each state change, with its default node selector.
+pub const NODE_CHANGES: [(&str, NodeChange, Who); 7] = [
     ("pfail", NodeChange::Pfail, Who::First),
     ("fail", NodeChange::Fail, Who::First),
     ("cleared", NodeChange::Cleared, Who::Last),
@@ -100,53 +103,59 @@ pub const TURNS: [(&str, NodeChange, Who); 7] = [
     ("promotion", NodeChange::Promotion, Who::First),
 ];
 
-/// The word for [`Event::Known`].
+/// The keyword for [`Event::Known`].
 pub const KNOWN: &str = "known";
 
-/// The words that an event can begin with.
+/// Returns all keywords that an event can start with.
 pub fn words() -> impl Iterator<Item = &'static str> + Clone {
-    let turns = TURNS.iter().map(|(word, ..)| *word);
-    DEEDS.iter().map(|(word, _)| *word).chain(turns).chain([KNOWN])
+    let changes = NODE_CHANGES.iter().map(|(word, ..)| *word);
+    ACTIONS.iter().map(|(word, _)| *word).chain(changes).chain([KNOWN])
 }
 
 impl Event {
-    /// Reads `crash`, `fail last` or `ok by 7001`.
+    /// Parses an event such as `crash`, `fail last` or `ok by 7001`.
     pub(crate) fn parse(text: &str, roster: &Roster) -> Result<Event, BadMeasure> {
         let mut words = text.split_whitespace();
         let first = words.next().unwrap_or_default();
         let rest: Vec<&str> = words.collect();
-        if let Some(&(_, turn, usual)) = TURNS.iter().find(|(word, ..)| *word == first) {
-            let who = if rest.is_empty() { usual } else { who(text, &rest, roster)? };
-            return turn.allows(who).then_some(Event::Turn(turn, who)).ok_or_else(|| {
-                let message = format!("`{text}`: `{first}` is not seen that way");
-                BadMeasure { message, hint: turn.choices(first) }
+        if let Some(&(_, change, default)) = NODE_CHANGES.iter().find(|(word, ..)| *word == first) {
+            let who = if rest.is_empty() { default } else { who(text, &rest, roster)? };
+            return change.allows(who).then_some(Event::Turn(change, who)).ok_or_else(|| {
+                let message = format!("`{text}`: invalid node selector for `{first}`");
+                BadMeasure { message, hint: change.choices(first) }
             });
         }
-        let deed = DEEDS.iter().find(|(word, _)| *word == first);
-        let event = match (deed, first) {
-            (Some(&(_, deed)), _) => Event::Deed(deed),
+        let action = ACTIONS.iter().find(|(word, _)| *word == first);
+        let event = match (action, first) {
+            (Some(&(_, action)), _) => Event::Deed(action),
             (None, KNOWN) => Event::Known,
             (None, _) => return Err(BadMeasure::unknown_event(first)),
         };
         if rest.is_empty() {
             return Ok(event);
         }
-        let message = format!("`{text}`: nothing can stand behind `{first}`");
-        Err(BadMeasure { message, hint: format!("only `{first}`") })
+        let message = format!("`{text}`: `{first}` takes no arguments");
+        Err(BadMeasure { message, hint: format!("write just `{first}`") })
     }
 }
 
-/// What ends or stops a process, if this is its word: its victim can be named.
-pub(super) fn victims_deed(word: &str) -> Option<Deed> {
-    let deed = DEEDS.iter().find(|(known, _)| *known == word)?.1;
-    let ends = [Deed::Crash, Deed::Kill, Deed::Segfault, Deed::Stop, Deed::Pause];
-    ends.contains(&deed).then_some(deed)
+/// Parses the keyword of an action that stops or pauses a process. Other actions have no victim.
+pub(super) fn action_with_victim(word: &str) -> Option<MeasuredAction> {
+    let action = ACTIONS.iter().find(|(known, _)| *known == word)?.1;
+    let ends = [
+        MeasuredAction::Crash,
+        MeasuredAction::Kill,
+        MeasuredAction::Segfault,
+        MeasuredAction::Stop,
+        MeasuredAction::Pause,
+    ];
+    ends.contains(&action).then_some(action)
 }
 
-/// The node of this name.
+/// Looks up a node by name.
 pub(super) fn node(text: &str, name: &str, roster: &Roster) -> Result<NodeNo, BadMeasure> {
     roster.find(name).map_err(|_| {
-        let message = format!("`{text}`: no node is called `{name}`");
+        let message = format!("`{text}`: unknown node `{name}`");
         let names = roster.names();
         let names = names.iter().map(String::as_str).collect::<Vec<_>>();
         let hint = sim_scenario::suggest::hint(name, names).unwrap_or_default();
@@ -154,7 +163,7 @@ pub(super) fn node(text: &str, name: &str, roster: &Roster) -> Result<NodeNo, Ba
     })
 }
 
-/// `first`, `last`, `self`, `by 7001`
+/// Parses a node selector: `first`, `last`, `self` or `by NODE`.
 fn who(text: &str, words: &[&str], roster: &Roster) -> Result<Who, BadMeasure> {
     match words {
         ["first"] => Ok(Who::First),
@@ -162,7 +171,7 @@ fn who(text: &str, words: &[&str], roster: &Roster) -> Result<Who, BadMeasure> {
         ["self"] => Ok(Who::Victim),
         ["by", name] => node(text, name, roster).map(Who::Node),
         _ => {
-            let message = format!("`{text}`: of which node?");
+            let message = format!("`{text}`: invalid node selector");
             let hint = "one of: `first`, `last`, `self`, `by NODE`".to_owned();
             Err(BadMeasure { message, hint })
         }
@@ -170,8 +179,8 @@ fn who(text: &str, words: &[&str], roster: &Roster) -> Result<Who, BadMeasure> {
 }
 
 impl NodeChange {
-    /// Whether it can be asked of such a node. Only one node asks for votes or wins; the victim thinks nothing of
-    /// itself.
+    /// Returns true if the selector makes sense for this change. Elections and promotions involve a
+    /// single node, and the victim never flags itself.
     fn allows(self, who: Who) -> bool {
         match who {
             Who::First | Who::Node(_) => true,
@@ -187,7 +196,7 @@ impl NodeChange {
         format!("one of: {}, `{word} by NODE`", listed.join(", "))
     }
 
-    /// Whether it is about the victim.
+    /// Returns true if the change concerns a node's view of the victim.
     pub(crate) fn is_about_victim(self) -> bool {
         matches!(self, NodeChange::Pfail | NodeChange::Fail | NodeChange::Cleared)
     }

@@ -1,4 +1,4 @@
-//! Everything that is held against a run to measure it.
+//! Combines the observers that take the measurements of a run.
 
 use crate::sweep::clock::Clocks;
 use crate::sweep::count::{Count, WriteCounts};
@@ -9,18 +9,18 @@ use sim_engine::world::{Observer, Record, Wants};
 use sim_store::id::Ids;
 use sim_store::time::Span;
 
-/// The clocks and counters of a run.
+/// The stopwatches and counters of a run.
 #[derive(Debug)]
 pub struct Instruments {
     clocks: Clocks,
-    /// There are no counters where only times are asked for.
+    /// `None` if all measures are durations.
     service: Option<ServedTime>,
 }
 
 impl Instruments {
     /// Creates the observers that `measures` need.
     pub fn new(measures: &[Measure]) -> Instruments {
-        let course = |measure: &Measure| match measure.quantity {
+        let interval = |measure: &Measure| match measure.quantity {
             Quantity::Time(course) => Some(course),
             Quantity::Count(_) => None,
         };
@@ -28,28 +28,28 @@ impl Instruments {
             Quantity::Time(_) => None,
             Quantity::Count(count) => Some(count.needs_service()),
         };
-        let looks = measures.iter().filter_map(count).max();
+        let tracks_slots = measures.iter().filter_map(count).max();
         Instruments {
-            clocks: Clocks::new(measures.iter().filter_map(course)),
-            service: looks.map(ServedTime::new),
+            clocks: Clocks::new(measures.iter().filter_map(interval)),
+            service: tracks_slots.map(ServedTime::new),
         }
     }
 
-    /// What each measure has come to when the run is over.
+    /// Returns the value of each measure at the end of the run.
     pub fn read(
         &mut self,
         measures: &[Measure],
-        books: &WriteCounts,
+        writes: &WriteCounts,
         stats: &Stats,
     ) -> Vec<Option<u64>> {
         let mut times = self.clocks.read().into_iter();
         if let Some(service) = &mut self.service {
             service.count_until(stats.time);
         }
-        let count = |count: &Count| count.read(books, self.service.as_ref()?, stats);
+        let count = |count: &Count| count.read(writes, self.service.as_ref()?, stats);
         let value = |measure: &Measure| match &measure.quantity {
             Quantity::Time(_) => times.next().flatten().map(Span::as_micros),
-            Quantity::Count(asked) => count(asked),
+            Quantity::Count(counter) => count(counter),
         };
         measures.iter().map(value).collect()
     }

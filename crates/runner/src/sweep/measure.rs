@@ -1,54 +1,55 @@
-//! What is measured: the time from one event to another, by a name or spelled out as `FROM -> TO`, or a number
-//! that a run comes to.
+//! Parses measures. A measure is either a count or the time between two events. A time measure is
+//! specified by a predefined name or as `FROM -> TO`.
 
 use crate::sweep::count::{self, Count, Unit};
-use crate::sweep::event::{self, Deed, Event, Who};
-use crate::sweep::script::{MeasuredScript, absence};
+use crate::sweep::event::{self, Event, MeasuredAction, Who};
+use crate::sweep::script::{MeasuredScript, missing_action_error};
 use sim_engine::network::NodeNo;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest;
 
-/// Something that is measured in a run.
+/// A quantity that is measured in each run of a sweep.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[warn(missing_docs)]
 pub struct Measure {
-    /// As it was asked for, with single blanks.
+    /// The measure as the user wrote it, with whitespace normalised.
     pub name: String,
-    /// What it is.
+    /// The quantity to measure.
     pub quantity: Quantity,
 }
 
-/// What can be measured.
+/// The kinds of quantity that can be measured.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Quantity {
-    /// The time from an event to another.
-    Time(Course),
-    /// A number that a run comes to.
+    /// The time between two events.
+    Time(TimedInterval),
+    /// A count over the whole run.
     Count(Count),
 }
 
-/// From one event to another.
+/// The start and end events of a time measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Course {
-    /// Where the time begins.
+pub struct TimedInterval {
+    /// The event that starts the measurement.
     pub from: Event,
-    /// Where it ends.
+    /// The event that ends the measurement.
     pub to: Event,
-    /// Whose failure is meant.
+    /// The node whose failure is being measured.
     pub victim: Victim,
 }
 
-/// The node that others suspect, have in FAIL, and clear.
+/// Selects the node that `pfail`, `fail` and `cleared` events refer to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Victim {
-    /// The first to which this happens.
-    First(Deed),
-    /// This node.
+    /// The first node targeted by this action.
+    First(MeasuredAction),
+    /// A specific node.
     Node(NodeNo),
-    /// The first node that is in that state for another one after the first event.
+    /// The first node that a peer flags as failing, or stops flagging, after the start event.
     Suspect,
 }
 
-/// Measures that have names of their own, and what they are short for.
+/// The predefined measures and their expansions.
 pub const NAMED: [(&str, &str); 9] = [
     ("pfail", "crash -> pfail first"),
     ("fail-first", "crash -> fail first"),
@@ -61,41 +62,41 @@ pub const NAMED: [(&str, &str); 9] = [
     ("known", "meet -> known"),
 ];
 
-/// Why something cannot be measured.
+/// The error for an invalid measure.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct BadMeasure {
-    /// What is wrong.
     pub message: String,
-    /// What would do.
+    /// A suggested fix.
     pub hint: String,
 }
 
 impl BadMeasure {
     fn unknown(name: &str) -> BadMeasure {
         let names = NAMED.iter().map(|(name, _)| *name).chain(count::names());
-        let mut bad = BadMeasure::none_of("measure", name, &names.collect::<Vec<_>>());
-        bad.hint += ", and `FROM -> TO`";
+        let mut bad = BadMeasure::not_one_of("measure", name, &names.collect::<Vec<_>>());
+        bad.hint += ", or `FROM -> TO`";
         bad
     }
 
     pub(crate) fn unknown_event(word: &str) -> BadMeasure {
-        BadMeasure::none_of("event", word, &event::words().collect::<Vec<_>>())
+        BadMeasure::not_one_of("event", word, &event::words().collect::<Vec<_>>())
     }
 
-    fn none_of(what: &str, word: &str, all: &[&str]) -> BadMeasure {
+    fn not_one_of(what: &str, word: &str, all: &[&str]) -> BadMeasure {
         let near = suggest::nearest(word, all.iter().copied());
         let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
-        let hint = format!("{near}known are {}", all.join(", "));
-        BadMeasure { message: format!("there is no {what} `{word}`"), hint }
+        let hint = format!("{near}expected one of: {}", all.join(", "));
+        BadMeasure { message: format!("unknown {what} `{word}`"), hint }
     }
 }
 
+#[warn(missing_docs)]
 impl Measure {
-    /// Reads a measure of a scenario: `fail-last`, `kill -> fail by 7001`.
+    /// Parses a measure such as `fail-last` or `kill -> fail by 7001`.
     ///
     /// # Errors
-    /// If there is none of this name, or it can never occur in the scenario.
+    /// Returns an error if the measure is unknown or can never occur in the scenario.
     pub fn parse(text: &str, plan: &Plan) -> Result<Measure, BadMeasure> {
         let name = text.split_whitespace().collect::<Vec<_>>().join(" ");
         let named = NAMED.iter().find(|(known, _)| *known == name);
@@ -106,29 +107,34 @@ impl Measure {
         let Some((from, to)) = spelled.split_once("->") else {
             return Err(BadMeasure::unknown(&name));
         };
-        let course = Course::parse(from.trim(), to.trim(), plan)?;
-        course.must_be_possible(&name, plan)?;
-        Ok(Measure { name, quantity: Quantity::Time(course) })
+        let interval = TimedInterval::parse(from.trim(), to.trim(), plan)?;
+        interval.check_possible(&name, plan)?;
+        Ok(Measure { name, quantity: Quantity::Time(interval) })
     }
 
-    /// The same, and `each kill -> fail`: a measure for each node that a step kills.
+    /// Like [`Measure::parse`], but also accepts `each kill -> fail`, which expands to one measure
+    /// per killed node.
     ///
     /// # Errors
-    /// As [`Measure::parse`], and if there is no such node.
+    /// Fails in the same cases as [`Measure::parse`], or if no step performs the action after
+    /// `each` on any node.
     pub fn parse_all(text: &str, plan: &Plan) -> Result<Vec<Measure>, BadMeasure> {
         let Some(rest) = text.trim_start().strip_prefix("each ") else {
             return Ok(vec![Measure::parse(text, plan)?]);
         };
         let rest = rest.trim_start();
         let (word, to) = rest.split_once("->").unwrap_or((rest, ""));
-        let deed = event::victims_deed(word.trim()).ok_or_else(|| BadMeasure {
-            message: format!("`{}`: each of what?", text.trim()),
+        let action = event::action_with_victim(word.trim()).ok_or_else(|| BadMeasure {
+            message: format!("`{}`: expected a process fault after `each`", text.trim()),
             hint: "for example `each kill -> fail last`".to_owned(),
         })?;
-        let victims = MeasuredScript { plan }.victims(deed);
+        let victims = MeasuredScript { plan }.victims(action);
         if victims.is_empty() {
-            let (problem, hint) = absence(deed);
-            let message = format!("`{}`: {problem} in this scenario, by name", text.trim());
+            let (problem, hint) = missing_action_error(action);
+            let message = format!(
+                "`{}`: {problem} in this scenario (only explicitly named nodes count)",
+                text.trim()
+            );
             return Err(BadMeasure { message, hint: hint.to_owned() });
         }
         let one = |node| {
@@ -137,13 +143,13 @@ impl Measure {
         victims.into_iter().map(one).collect()
     }
 
-    /// Every named measure that can occur in a scenario.
+    /// Returns all predefined measures that can occur in a scenario.
     #[must_use]
     pub fn all_of(plan: &Plan) -> Vec<Measure> {
         NAMED.iter().filter_map(|(name, _)| Measure::parse(name, plan).ok()).collect()
     }
 
-    /// Whether it is a length of time.
+    /// Returns the unit of the measure's values.
     #[must_use]
     pub fn unit(&self) -> Unit {
         match &self.quantity {
@@ -153,45 +159,52 @@ impl Measure {
     }
 }
 
-impl Course {
-    fn parse(from: &str, to: &str, plan: &Plan) -> Result<Course, BadMeasure> {
+impl TimedInterval {
+    fn parse(from: &str, to: &str, plan: &Plan) -> Result<TimedInterval, BadMeasure> {
         let to = Event::parse(to, &plan.roster)?;
-        // `kill 7000`
+        // The start event may name its victim, as in `kill 7000`.
         if let Some((word, node)) = from.split_once(' ')
-            && event::victims_deed(word).is_some()
+            && event::action_with_victim(word).is_some()
             && node.starts_with(|c: char| c.is_ascii_digit() || c == '[')
         {
             let node = event::node(from, node.trim(), &plan.roster)?;
             let from = Event::parse(word, &plan.roster)?;
-            return Ok(Course { from, to, victim: Victim::Node(node) });
+            return Ok(TimedInterval { from, to, victim: Victim::Node(node) });
         }
         let from = Event::parse(from, &plan.roster)?;
         let victim = match from {
-            Event::Deed(deed @ (Deed::Kill | Deed::Segfault | Deed::Stop | Deed::Pause)) => {
-                Victim::First(deed)
+            Event::Deed(
+                action @ (MeasuredAction::Kill
+                | MeasuredAction::Segfault
+                | MeasuredAction::Stop
+                | MeasuredAction::Pause),
+            ) => Victim::First(action),
+            Event::Deed(MeasuredAction::Resume) => Victim::First(MeasuredAction::Pause),
+            Event::Deed(MeasuredAction::Crash | MeasuredAction::Restart) => {
+                Victim::First(MeasuredAction::Crash)
             }
-            Event::Deed(Deed::Resume) => Victim::First(Deed::Pause),
-            Event::Deed(Deed::Crash | Deed::Restart) => Victim::First(Deed::Crash),
-            _ if MeasuredScript { plan }.holds(Deed::Crash) => Victim::First(Deed::Crash),
+            _ if MeasuredScript { plan }.contains(MeasuredAction::Crash) => {
+                Victim::First(MeasuredAction::Crash)
+            }
             _ => Victim::Suspect,
         };
-        Ok(Course { from, to, victim })
+        Ok(TimedInterval { from, to, victim })
     }
 
-    fn must_be_possible(&self, name: &str, plan: &Plan) -> Result<(), BadMeasure> {
+    fn check_possible(&self, name: &str, plan: &Plan) -> Result<(), BadMeasure> {
         let script = MeasuredScript { plan };
         for event in [self.from, self.to] {
             let needed = match (event, self.victim) {
-                (Event::Deed(deed), _) => Some(deed),
-                (Event::Turn(turn, who), Victim::First(deed))
-                    if turn.is_about_victim() || who == Who::Victim =>
+                (Event::Deed(action), _) => Some(action),
+                (Event::Turn(change, who), Victim::First(action))
+                    if change.is_about_victim() || who == Who::Victim =>
                 {
-                    Some(deed)
+                    Some(action)
                 }
                 _ => None,
             };
-            if let Some(deed) = needed.filter(|deed| !script.holds(*deed)) {
-                let (problem, hint) = absence(deed);
+            if let Some(action) = needed.filter(|action| !script.contains(*action)) {
+                let (problem, hint) = missing_action_error(action);
                 let message = format!("`{name}`: {problem} in this scenario");
                 return Err(BadMeasure { message, hint: hint.to_owned() });
             }

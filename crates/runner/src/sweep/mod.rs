@@ -1,10 +1,11 @@
-//! Sweeps: one scenario under many seeds, and how long things took or how often they happened in all of them.
-//! A [`Measure`] is the time from one [`Event`] to another, or a [`Count`]. What an event is and which node sees it
-//! is defined here once, by an observer of the world; `docs/sweep.md` says it in words. A run of a sweep is the run
-//! that `sim run --seed` would make: nothing that is measured changes it.
+//! Sweeps: running one scenario with many seeds and collecting measurements.
 //!
-//! *Architecture invariant:* the result depends on the plan, the measures and the seeds only, never on
-//! how many threads there are or which of them was faster. Nothing here knows how results look.
+//! A [`Measure`] is either the time between two [`Event`]s or a [`Count`]. Events are defined once,
+//! by an observer of the world, and documented in `docs/analysis.md`. Measuring does not affect a
+//! run, so each run matches `sim run --seed`.
+//!
+//! *Architecture invariant:* the results depend only on the plan, the measures and the seeds, never
+//! on the number of threads or their scheduling. Formatting belongs to the reports.
 
 mod change;
 mod clock;
@@ -26,7 +27,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 pub use crate::sweep::count::{Count, TOTALS, Total, Unit};
 pub use crate::sweep::distribution::Distribution;
 pub use crate::sweep::event::Event;
-pub use crate::sweep::measure::{BadMeasure, Course, Measure, NAMED, Quantity, Victim};
+pub use crate::sweep::measure::{BadMeasure, Measure, NAMED, Quantity, TimedInterval, Victim};
 pub use crate::sweep::seeds::{BadSeeds, Seeds};
 
 use crate::runner::record::Ending;
@@ -39,43 +40,47 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// A scenario that is to run under many seeds.
+/// A scenario to run with a range of seeds.
 #[derive(Debug, Clone, Copy)]
+#[warn(missing_docs)]
 pub struct Sweep<'a> {
-    /// The scenario. Its own seed does not count.
+    /// The scenario to run. Its own seed is ignored.
     pub plan: &'a Plan,
-    /// What is measured.
+    /// The quantities to measure in each run.
     pub measures: &'a [Measure],
-    /// The seeds.
+    /// The seeds to run.
     pub seeds: Seeds,
 }
 
-/// One run of a sweep.
+/// The result of one run in a sweep.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[warn(missing_docs)]
 pub struct Run {
-    /// Its seed.
+    /// The seed of the run.
     pub seed: Seed,
-    /// How it ended.
+    /// How the run ended.
     pub ending: Ending,
-    /// What was wrong, if anything was.
+    /// The error that ended the run, if any.
     pub failure: Option<Box<Diagnostic>>,
-    /// What each measure came to, if it occurred, in its [unit](Measure::unit).
+    /// The value of each measure in its [unit](Measure::unit), or `None` if the measured event did
+    /// not occur.
     pub values: Vec<Option<u64>>,
 }
 
-/// What a sweep has come to.
+/// The results of a sweep.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[warn(missing_docs)]
 pub struct Results {
-    /// What was measured.
+    /// The measures, in the same order as each run's values.
     pub measures: Vec<Measure>,
-    /// The runs, in the order of their seeds.
+    /// The runs, ordered by seed.
     pub runs: Vec<Run>,
 }
 
-/// The virtual time between two checks whether a run is to be cancelled.
+/// The virtual time between checks for cancellation.
 const CANCEL_CHECK: Span = Span::secs(10);
 
-/// Threads could not be started.
+/// The error returned when the thread pool cannot be created.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot start {threads} threads: {cause}")]
 pub struct NoThreads {
@@ -83,6 +88,7 @@ pub struct NoThreads {
     cause: rayon::ThreadPoolBuildError,
 }
 
+#[warn(missing_docs)]
 impl Sweep<'_> {
     /// Runs the scenario with one seed.
     #[must_use]
@@ -90,20 +96,22 @@ impl Sweep<'_> {
         self.run_until(seed, true)
     }
 
-    /// Runs the scenario to its end, or until the cluster is at rest and nothing could come out otherwise.
+    /// Runs the scenario with one seed. If `ends_at_rest` is true, the run may stop early once the
+    /// cluster is quiescent.
     fn run_until(&self, seed: Seed, ends_at_rest: bool) -> Run {
         self.run_paced(seed, ends_at_rest, None)
     }
 
-    /// Runs the scenario with one seed. Returns `None` if it is not over shortly after `goes_on` has turned false.
-    fn run_unless_cancelled(&self, seed: Seed, goes_on: &dyn Fn() -> bool) -> Option<Run> {
+    /// Runs the scenario with one seed. Returns `None` if `should_continue` returns false before the run
+    /// ends.
+    fn run_unless_cancelled(&self, seed: Seed, should_continue: &dyn Fn() -> bool) -> Option<Run> {
         let mut next_check = Time::ZERO + CANCEL_CHECK;
         let mut pacer = |stage: &mut Stage| {
             if stage.now() < next_check {
                 return ControlFlow::Continue(());
             }
             next_check = stage.now() + CANCEL_CHECK;
-            if goes_on() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            if should_continue() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
         Some(self.run_paced(seed, true, Some(&mut pacer)))
             .filter(|run| run.ending != Ending::Unheard)
@@ -115,18 +123,18 @@ impl Sweep<'_> {
         let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
         let options =
             Options { seed: Some(seed), without_logs: true, ends_at_rest, ..Options::default() };
-        let mut books = WriteCounts::default();
+        let mut writes = WriteCounts::default();
         let observer = Box::new(Rc::clone(&instruments));
-        let finished = runner::run_paced(self.plan, &options, &mut books, Some(observer), pacer);
+        let finished = runner::run_paced(self.plan, &options, &mut writes, Some(observer), pacer);
         let summary = finished.summary;
-        let values = instruments.borrow_mut().read(self.measures, &books, &summary.stats);
+        let values = instruments.borrow_mut().read(self.measures, &writes, &summary.stats);
         Run { seed, ending: summary.ending, failure: summary.failure.map(Box::new), values }
     }
 
-    /// Runs the scenario with all seeds on so many threads; `done` is called after each run.
+    /// Runs all seeds on the given number of threads, calling `done` after each run.
     ///
     /// # Errors
-    /// If the threads cannot be started.
+    /// Returns an error if the threads cannot be started.
     pub fn run(
         &self,
         threads: NonZeroUsize,
@@ -135,58 +143,61 @@ impl Sweep<'_> {
         self.run_while(threads, &|| true, done)
     }
 
-    /// The same for as long as `goes_on` says. Then the results are those of the first seeds, without a gap.
+    /// Like [`Sweep::run`], but stops early once `should_continue` returns false. The results then cover a
+    /// contiguous prefix of the seeds.
     ///
     /// # Errors
-    /// If the threads cannot be started.
+    /// Returns an error if the threads cannot be started.
     pub fn run_while(
         &self,
         threads: NonZeroUsize,
-        goes_on: &(dyn Fn() -> bool + Sync),
+        should_continue: &(dyn Fn() -> bool + Sync),
         done: &(dyn Fn() + Sync),
     ) -> Result<Results, NoThreads> {
         let pool = rayon::ThreadPoolBuilder::new()
             .num_threads(threads.get())
             .build()
             .map_err(|cause| NoThreads { threads, cause })?;
-        // The thread that takes a place makes its run.
+        // Each thread repeatedly claims the next unclaimed seed.
         let next = AtomicUsize::new(0);
-        let place = || goes_on().then(|| next.fetch_add(1, Ordering::Relaxed));
-        let some = |_: rayon::BroadcastContext<'_>| {
-            let places = std::iter::from_fn(place).take_while(|place| *place < self.seeds.count());
-            let runs = places.map_while(|place| {
-                let run = self.run_unless_cancelled(self.seeds.at(place), goes_on)?;
+        let claim_index = || should_continue().then(|| next.fetch_add(1, Ordering::Relaxed));
+        let worker = |_: rayon::BroadcastContext<'_>| {
+            let indices =
+                std::iter::from_fn(claim_index).take_while(|index| *index < self.seeds.count());
+            let runs = indices.map_while(|index| {
+                let run = self.run_unless_cancelled(self.seeds.at(index), should_continue)?;
                 done();
-                Some((place, run))
+                Some((index, run))
             });
             runs.collect::<Vec<(usize, Run)>>()
         };
-        let mut runs: Vec<(usize, Run)> = pool.broadcast(some).into_iter().flatten().collect();
-        runs.sort_unstable_by_key(|(place, _)| *place);
-        let without_gap = runs.into_iter().enumerate().take_while(|(at, (place, _))| at == place);
+        let mut runs: Vec<(usize, Run)> = pool.broadcast(worker).into_iter().flatten().collect();
+        runs.sort_unstable_by_key(|(index, _)| *index);
+        let without_gap = runs.into_iter().enumerate().take_while(|(at, (index, _))| at == index);
         let runs = without_gap.map(|(_, (_, run))| run).collect();
         Ok(Results { measures: self.measures.to_vec(), runs })
     }
 }
 
+#[warn(missing_docs)]
 impl Results {
-    /// How long a measure took, in the runs in which it occurred.
+    /// Returns the durations of a measure, for the runs in which it occurred.
     pub fn times(&self, measure: usize) -> impl Iterator<Item = Span> {
         self.values(measure).map(Span)
     }
 
-    /// What a measure came to in its unit, in the runs in which it occurred.
+    /// Returns the raw values of a measure, skipping runs that have no value.
     pub fn values(&self, measure: usize) -> impl Iterator<Item = u64> {
         self.runs.iter().filter_map(move |run| run.values[measure])
     }
 
-    /// The distribution of a measure.
+    /// Returns the distribution of a measure's values.
     #[must_use]
     pub fn distribution(&self, measure: usize) -> Distribution {
         self.times(measure).collect()
     }
 
-    /// The runs that did not go well.
+    /// Returns the runs that did not complete all their steps.
     pub fn failures(&self) -> impl Iterator<Item = &Run> {
         self.runs.iter().filter(|run| run.ending != Ending::Done)
     }
@@ -197,23 +208,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_sweep_that_is_interrupted_has_the_first_seeds() {
+    fn interrupted_sweep_returns_a_prefix_of_the_seeds() {
         let text = "[cluster]\nmasters = 1\nformed = true\n[script]\nsteps = ['wait 1s']";
-        let plan = sim_scenario::load("short", text.as_bytes(), &[]).expect("it is right");
+        let plan = sim_scenario::load("short", text.as_bytes(), &[]).expect("valid scenario");
         let sweep = Sweep { plan: &plan, measures: &[], seeds: "5..99".parse().expect("seeds") };
         let (done, threads) = (AtomicUsize::new(0), NonZeroUsize::new(3).expect("not 0"));
         let count = || {
             done.fetch_add(1, Ordering::Relaxed);
         };
-        let goes_on = || done.load(Ordering::Relaxed) < 10;
-        let results = sweep.run_while(threads, &goes_on, &count).expect("threads");
+        let should_continue = || done.load(Ordering::Relaxed) < 10;
+        let results = sweep.run_while(threads, &should_continue, &count).expect("threads");
         assert!((10..=12).contains(&results.runs.len()), "{}", results.runs.len());
         assert!(results.runs.iter().zip(5..).all(|(run, seed)| run.seed == Seed(seed)));
     }
 
     #[test]
     #[ignore = "slow: cargo test --lib sweep:: -- --ignored"]
-    fn a_run_that_ends_at_rest_measures_what_the_whole_run_does() {
+    fn ending_early_does_not_change_measurements() {
         let scripts = [
             r#"["wait 5s..6s", "kill 7000", "wait 60s", "expect cluster ok", "expect nodes agree"]"#,
             r#"["wait 5s", "segfault 7000 7001", "wait 60s", "expect cluster ok"]"#,
@@ -227,7 +238,7 @@ mod tests {
                 "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\n\
                  replicas-per-master = 1\nformed = true\n[script]\nsteps = {script}"
             );
-            let plan = sim_scenario::load("rest", text.as_bytes(), &[]).expect("it is right");
+            let plan = sim_scenario::load("rest", text.as_bytes(), &[]).expect("valid scenario");
             let measures = Measure::all_of(&plan);
             let seeds = "0..9".parse().expect("seeds");
             let sweep = Sweep { plan: &plan, measures: &measures, seeds };

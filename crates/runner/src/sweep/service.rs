@@ -1,35 +1,36 @@
-//! How long slots were not served, and how often replicas took over.
+//! Measures slot downtime and counts failovers.
 
 use sim_engine::world::served::{may_change, served_by};
-use sim_engine::world::{Observer, Record, View, Wants, What};
+use sim_engine::world::{Observer, Record, RecordPayload, View, Wants};
 use sim_node::effect::Notice;
 use sim_store::id::Ids;
 use sim_store::slot::SLOTS;
 use sim_store::time::{Span, Time};
 
-/// Looks which slots have a master that takes requests, from the moment on at which all have one.
+/// Tracks slot availability, starting from the first moment at which all slots are served.
 #[derive(Debug, Default)]
 pub(super) struct ServedTime {
-    /// Whether more is asked for than how often replicas took over.
-    looks: bool,
+    /// Whether to track slot availability in addition to counting failovers.
+    tracks_slots: bool,
     view: View,
     failovers: u64,
     begun: Option<Time>,
-    /// Until when it has counted, and how many slots are not served since then.
+    /// When the totals were last updated.
     since: Time,
+    /// The number of slots that are currently not served.
     out: u16,
-    /// For how long which were not, added up over all slots.
+    /// The downtime in microseconds, summed over all slots.
     missing: u128,
-    /// For how long all were.
+    /// The total time during which all slots were served.
     whole: Span,
 }
 
 impl ServedTime {
-    pub(super) fn new(looks: bool) -> ServedTime {
-        ServedTime { looks, ..ServedTime::default() }
+    pub(super) fn new(tracks_slots: bool) -> ServedTime {
+        ServedTime { tracks_slots, ..ServedTime::default() }
     }
 
-    /// Accounts for the time up to `now`. The last call is at the end of the run.
+    /// Updates the totals up to `now`. This must be called one last time at the end of the run.
     pub(super) fn count_until(&mut self, now: Time) {
         let passed = now.since(self.since);
         self.since = now;
@@ -45,13 +46,14 @@ impl ServedTime {
         self.failovers
     }
 
-    /// Rounded to whole seconds; nothing if the slots were never served.
+    /// Returns the total slot downtime, rounded to whole seconds, or `None` if the cluster never
+    /// served all slots.
     pub(super) fn slot_seconds(&self) -> Option<u64> {
         self.begun?;
         u64::try_from((self.missing + 500_000) / 1_000_000).ok()
     }
 
-    /// The share of time in which all slots were served, in millionths.
+    /// Returns the fraction of time during which all slots were served, in parts per million.
     pub(super) fn up(&self) -> Option<u64> {
         let all = u128::from(self.since.since(self.begun?).as_micros());
         let whole = u128::from(self.whole.as_micros());
@@ -61,14 +63,14 @@ impl ServedTime {
 
 impl Observer for ServedTime {
     fn wants(&self) -> Wants {
-        if self.looks { View::FULL } else { View::BRIEF }
+        if self.tracks_slots { View::FULL } else { View::BRIEF }
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        if let What::Notice { notice: Notice::Promoted { .. }, .. } = record.what {
+        if let RecordPayload::Notice { notice: Notice::Promoted { .. }, .. } = record.what {
             self.failovers += 1;
         }
-        if !self.looks {
+        if !self.tracks_slots {
             return;
         }
         self.view.absorb(&record.what);

@@ -1,14 +1,15 @@
-//! The names of fields in CLUSTER INFO and INFO. An unquoted key cannot have one of these names.
+//! The names of the fields in CLUSTER INFO and INFO. A key with one of these names must be quoted.
 
 use std::sync::LazyLock;
 
 use sim_node::wire::packet::COUNTERS;
 use sim_store::slot::SLOTS;
 
-/// The fields of INFO in all modelled versions. A test compares the list with the output of nodes.
+/// The INFO fields of all modelled versions. A test checks this list against the nodes' output.
 const INFO_FIELDS: &str = include_str!("info_fields.txt");
 
-/// Terms of CLUSTER NODES and of the cluster specification that are not fields of either command.
+/// Terms from CLUSTER NODES and the cluster specification that are not fields of INFO or CLUSTER
+/// INFO.
 const TERMS: [&str; 10] = [
     "state",
     "flags",
@@ -22,38 +23,40 @@ const TERMS: [&str; 10] = [
     "cluster_state",
 ];
 
-/// The numbers of CLUSTER INFO, each with its maximum value.
+/// The numeric fields of CLUSTER INFO, each with its maximum value.
 pub(super) static CLUSTER_INFO: LazyLock<Vec<(String, u64)>> = LazyLock::new(|| {
     let slots = ["assigned", "ok", "pfail", "fail"]
         .map(|kind| (format!("cluster_slots_{kind}"), u64::from(SLOTS)));
     let others = ["known_nodes", "size", "current_epoch", "my_epoch"]
         .map(|name| (format!("cluster_{name}"), u64::MAX));
-    let messages = ["sent", "received"].into_iter().flat_map(|way| {
+    let messages = ["sent", "received"].into_iter().flat_map(|direction| {
         let kinds = COUNTERS.iter().map(|name| format!("{name}_"));
         let kinds = kinds.chain([String::new()]);
-        kinds.map(move |kind| (format!("cluster_stats_messages_{kind}{way}"), u64::MAX))
+        kinds.map(move |kind| (format!("cluster_stats_messages_{kind}{direction}"), u64::MAX))
     });
     slots.into_iter().chain(others).chain(messages).collect()
 });
 
-/// Returns true for the name of a number in CLUSTER INFO.
+/// Returns true if `name` is a numeric CLUSTER INFO field.
 pub(crate) fn is_counter(name: &str) -> bool {
     CLUSTER_INFO.iter().any(|(known, _)| known == name)
 }
 
-/// Returns true for such a name without `cluster_`. `size` is excluded, because it is a plausible key.
+/// Returns true if `name` is a CLUSTER INFO field without its `cluster_` prefix. `size` is excluded
+/// because it is a plausible key name.
 pub(crate) fn is_short_counter(name: &str) -> bool {
     name.contains('_') && is_counter(&format!("cluster_{name}"))
 }
 
-/// Returns true for the name of a field in INFO.
+/// Returns true if `name` is an INFO field.
 pub(crate) fn is_info_field(name: &str) -> bool {
     // A master has a line for each replica: `slave0`, `slave1`.
     let is_replica = name.strip_prefix("slave").is_some_and(|number| number.parse::<u8>().is_ok());
     is_replica || name == "cluster_enabled" || INFO_FIELDS.split_whitespace().any(|it| it == name)
 }
 
-/// Returns true if `NODE name = VALUE` would be read by a Redis user as a field of the node rather than as a key.
+/// Returns true if `name` looks like a node field, and therefore must be quoted to be used as a
+/// key.
 pub(crate) fn is_reserved(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     TERMS.contains(&name.as_str())
@@ -62,7 +65,8 @@ pub(crate) fn is_reserved(name: &str) -> bool {
         || is_info_field(&name)
 }
 
-/// Returns true for a field of INFO whose name is also a likely key, such as `os`. Existing scenarios use it as a key.
+/// Returns true if `name` is an INFO field that is also a plausible key name, such as `os`. For
+/// backwards compatibility, such names are parsed as keys.
 pub(super) fn is_likely_key(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     is_info_field(&name) && !name.contains('_') && name != "role"

@@ -1,4 +1,4 @@
-//! A node as `redis-cli --cluster check` and its sisters print it, over several lines:
+//! Parses the multi-line node entries of `redis-cli --cluster check` and related commands:
 //!
 //! ```text
 //! M: 9a1f0c3e5b7d2468ace013579bdf02468ace1357 10.0.0.1:6379
@@ -6,18 +6,19 @@
 //!    1 additional replica(s)
 //! ```
 
-use crate::listing::Problem;
-use crate::listing::entry::{self, ListedEntry, ListedFlags, ListedOpenSlot, Wrong};
+use crate::listing::ListingErrorKind;
+use crate::listing::entry::{self, EntryError, ListedEntry, ListedFlags, ListedOpenSlot};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::{TextLine, TextWord};
 use sim_store::slot::{Slot, SlotSet};
 
-/// Reads a node whose id and address are the first of these words. Says how many of the next lines belong to it.
+/// Parses an entry whose ID and address are the first two `words`. Also returns the number of lines
+/// that were consumed from `after`.
 pub(super) fn read(
     words: &[TextWord<'_>],
     after: &[TextLine<'_>],
     ids: &ListedIds,
-) -> (Result<ListedEntry, Wrong>, usize) {
+) -> (Result<ListedEntry, EntryError>, usize) {
     let is_more = |line: &&TextLine<'_>| {
         let text = line.text.trim();
         text.starts_with("slots:")
@@ -32,12 +33,12 @@ fn node(
     words: &[TextWord<'_>],
     more: &[TextLine<'_>],
     ids: &ListedIds,
-) -> Result<ListedEntry, Wrong> {
+) -> Result<ListedEntry, EntryError> {
     let (Some(name), Some(address)) = (words.first(), words.get(1)) else {
-        let end = words.last().map_or(0, |word| word.place().end);
-        return Err((Problem::CutOff("the node's address"), end..end));
+        let end = words.last().map_or(0, |word| word.span().end);
+        return Err((ListingErrorKind::CutOff("the node's address"), end..end));
     };
-    let id = ids.read(name.text).map_err(|problem| (problem, name.place()))?;
+    let id = ids.read(name.text).map_err(|problem| (problem, name.span()))?;
     let (host, port, host_name) = entry::endpoint(*address)?;
     let (mut slots, mut flags, mut master) = (SlotSet::default(), ListedFlags::default(), None);
     for line in more {
@@ -51,15 +52,15 @@ fn node(
                 .split(',')
                 .filter(|range| !range.trim().is_empty())
             {
-                let (first, last) = run(range).ok_or((Problem::NoSlots, line.place()))?;
+                let (first, last) = run(range).ok_or((ListingErrorKind::NoSlots, line.span()))?;
                 slots.insert_run(first, last);
             }
             flags = words.last().and_then(|word| entry::flags(word.text)).unwrap_or_default();
         } else if let Some(word) = words.get(1).filter(|_| text.starts_with("replicates ")) {
-            master = Some(ids.read(word.text).map_err(|problem| (problem, word.place()))?);
+            master = Some(ids.read(word.text).map_err(|problem| (problem, word.span()))?);
         }
     }
-    let place = name.at..more.last().map_or(address.place().end, |line| line.place().end);
+    let span = name.at..more.last().map_or(address.span().end, |line| line.span().end);
     Ok(ListedEntry {
         id,
         host,
@@ -70,11 +71,11 @@ fn node(
         config_epoch: 0,
         slots,
         open: Vec::new(),
-        place,
+        span,
     })
 }
 
-/// `[0-5460]` or `[93]`
+/// Parses a slot range such as `[0-5460]` or `[93]`.
 fn run(text: &str) -> Option<(Slot, Slot)> {
     let text = text.trim().trim_matches(['[', ']']);
     let (first, last) = text.split_once('-').unwrap_or((text, text));
@@ -82,7 +83,7 @@ fn run(text: &str) -> Option<(Slot, Slot)> {
     Some((slot(first)?, slot(last)?)).filter(|(first, last)| first <= last)
 }
 
-/// `[WARNING] Node 10.0.0.1:6379 has slots in importing state 93,94.`
+/// Parses a line such as `[WARNING] Node 10.0.0.1:6379 has slots in importing state 93,94.`
 pub(super) fn open_slots<'t>(line: TextLine<'t>) -> Option<(TextWord<'t>, Vec<ListedOpenSlot>)> {
     let words = line.words();
     let at = words.iter().position(|word| word.text == "Node")? + 1;

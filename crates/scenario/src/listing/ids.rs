@@ -1,26 +1,27 @@
-//! Node ids, whole or shortened: `9a1f0c3e...` stands for the one id of the text that begins so.
+//! Resolves full and abbreviated node IDs. `9a1f0c3e...` refers to the only full ID in the text
+//! with that prefix.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
 
-use crate::listing::Problem;
+use crate::listing::ListingErrorKind;
 use crate::listing::host::ListedHost;
 use sim_store::id::NodeId;
 
 const DIGITS: usize = 40;
-/// A shorter one is no id: `a`, `12`.
-const FEWEST_DIGITS: usize = 4;
-/// How people say that something was left out.
+/// The minimum length of an abbreviated ID, so that words such as `a` or `12` do not match.
+const MIN_DIGITS: usize = 4;
+/// Markers for the omitted part of an abbreviated ID.
 const ELLIPSES: [&str; 4] = ["...", "\u{2026}", "..", "*"];
 
-/// What may stand around an id.
+/// Punctuation that may surround an ID.
 const WRAPPING: [char; 9] = ['"', '\'', '`', ',', ';', '(', ')', '[', ']'];
 
-/// The whole ids of a text.
+/// The full node IDs that appear in a text.
 #[derive(Debug, Default)]
 pub(super) struct ListedIds {
     whole: BTreeSet<NodeId>,
-    /// Whether digits were made up.
+    /// Whether any ID had to be padded or generated.
     is_filled: Cell<bool>,
 }
 
@@ -31,35 +32,36 @@ impl ListedIds {
         ListedIds { whole: runs.filter_map(parse).collect(), is_filled: Cell::new(false) }
     }
 
-    /// The id that a word is or stands for.
-    pub(super) fn read(&self, word: &str) -> Result<NodeId, Problem> {
+    /// Resolves a full or abbreviated ID.
+    pub(super) fn read(&self, word: &str) -> Result<NodeId, ListingErrorKind> {
         let word = word.trim_matches(WRAPPING);
-        if let Some(id) = whole(word) {
+        if let Some(id) = parse_full(word) {
             return Ok(id);
         }
         let cut = ELLIPSES.iter().find_map(|dots| word.split_once(dots));
         let (head, tail) = cut.unwrap_or((word, ""));
         let is_hex = |text: &str| text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        if head.len() < FEWEST_DIGITS
+        if head.len() < MIN_DIGITS
             || head.len() + tail.len() >= DIGITS
             || !is_hex(head)
             || !is_hex(tail)
         {
-            return Err(Problem::NoId);
+            return Err(ListingErrorKind::NoId);
         }
         let filled = |digit: &str| {
             parse(&format!("{head}{}{tail}", digit.repeat(DIGITS - head.len() - tail.len())))
         };
         let (Some(first), Some(last)) = (filled("0"), filled("f")) else {
-            return Err(Problem::NoId);
+            return Err(ListingErrorKind::NoId);
         };
         let ends = tail.to_ascii_lowercase();
-        let mut meant = self.whole.range(first..=last).filter(|id| id.to_string().ends_with(&ends));
-        match (meant.next(), meant.next()) {
+        let mut matching =
+            self.whole.range(first..=last).filter(|id| id.to_string().ends_with(&ends));
+        match (matching.next(), matching.next()) {
             (Some(&id), None) => Ok(id),
-            (Some(_), Some(_)) => Err(Problem::SeveralIds),
-            // Beside whole ids one without dots is mistyped.
-            (None, _) if cut.is_none() && !self.whole.is_empty() => Err(Problem::NoId),
+            (Some(_), Some(_)) => Err(ListingErrorKind::SeveralIds),
+            // If the text contains full IDs, assume that a short ID without an ellipsis is a typo.
+            (None, _) if cut.is_none() && !self.whole.is_empty() => Err(ListingErrorKind::NoId),
             (None, _) => {
                 self.is_filled.set(true);
                 Ok(first)
@@ -67,15 +69,15 @@ impl ListedIds {
         }
     }
 
-    /// An id for a node whose own is not told.
-    pub(super) fn made_up(&self, host: &str, port: u16) -> Option<NodeId> {
+    /// Generates an ID for a node that is listed without one.
+    pub(super) fn synthesise(&self, host: &str, port: u16) -> Option<NodeId> {
         self.is_filled.set(true);
         of_text(host, port)
     }
 
-    /// What was made up, in words.
+    /// Returns a note for the user if any ID was padded or generated.
     pub(super) fn note(&self) -> Option<String> {
-        let text = "ids are shortened or missing here: the other digits are made up";
+        let text = "some node IDs are abbreviated or missing, so the missing digits were generated";
         self.is_filled.get().then(|| text.to_owned())
     }
 }
@@ -84,15 +86,15 @@ fn parse(digits: &str) -> Option<NodeId> {
     digits.to_ascii_lowercase().parse().ok()
 }
 
-/// The whole id at the end of a word: quotes or brackets may stand before it.
-pub(super) fn whole(word: &str) -> Option<NodeId> {
+/// Parses a full ID at the end of `word`, ignoring leading quotes or brackets.
+pub(super) fn parse_full(word: &str) -> Option<NodeId> {
     let digits = word.get(word.len().checked_sub(DIGITS)?..)?;
     let before = word[..word.len() - DIGITS].chars().next_back();
     let is_whole = before.is_none_or(|before| !before.is_alphanumeric());
     parse(digits).filter(|_| is_whole)
 }
 
-/// An id that hangs on an address alone.
+/// Derives a deterministic ID from an address.
 pub(super) fn of_address(host: &ListedHost, port: u16) -> Option<NodeId> {
     match host {
         ListedHost::Ip(ip) => of_text(&ip.to_string(), port),

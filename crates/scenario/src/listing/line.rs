@@ -1,4 +1,5 @@
-//! Reads CLUSTER NODES line by line, as a live server returns it: nothing is merged, inferred or left out.
+//! Parses the output of CLUSTER NODES line by line, exactly as a live server returns it. Nothing is
+//! merged, inferred or omitted.
 
 use crate::listing::entry;
 use crate::listing::ids::{self, ListedIds};
@@ -10,28 +11,23 @@ use sim_store::slot::SlotSet;
 /// A line of CLUSTER NODES.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeLine {
-    /// The node's ID.
     pub id: NodeId,
-    /// Its client port, or 0 if that is unknown.
+    /// The client port, or 0 if unknown.
     pub port: u16,
-    /// Its flags.
     pub flags: Flags,
-    /// Its master.
     pub master: Option<NodeId>,
-    /// Its configEpoch.
     pub config_epoch: u64,
-    /// Whether the bus link to it is established.
+    /// Whether the bus link to the node is connected.
     pub is_connected: bool,
-    /// Its slots.
     pub slots: SlotSet,
 }
 
 impl NodeLine {
-    /// Parses a line. Returns `None` for any other text.
+    /// Parses one line of CLUSTER NODES. Returns `None` if it is not a node entry.
     #[must_use]
     pub fn parse(text: &str) -> Option<NodeLine> {
         let words = TextLine { text, at: 0 }.words();
-        let id = ids::whole(words.first()?.text)?;
+        let id = ids::parse_full(words.first()?.text)?;
         let entry = entry::read(&words, &ListedIds::default()).ok()?;
         let is_set = |name: &str| words[2].text.split(',').any(|flag| flag == name);
         let flags = Flags::NAMES.iter().filter(|(_, name)| is_set(name));

@@ -1,128 +1,129 @@
-//! What a cluster prints of itself, as people have it: CLUSTER NODES, CLUSTER SHARDS, CLUSTER SLOTS, `redis-cli
-//! --cluster check`, or what a client library made of them.
+//! Parses descriptions of an existing cluster: the output of CLUSTER NODES, CLUSTER SHARDS, CLUSTER
+//! SLOTS or `redis-cli --cluster check`, including the forms that client libraries print.
 //!
-//! The text comes out of a terminal, a ticket or a log: with prompts, quotes and line numbers around it, from any
-//! version since 3.0, and from one node or from several that disagree. [`read`] makes one [`ListedCluster`] of it, or
-//! says which line is wrong and what was expected there.
+//! The text is typically pasted from a terminal, a ticket or a log, so it may contain prompts,
+//! quotes and line numbers. It can come from any version since 3.0, and from several nodes that
+//! disagree. [`read`] merges it into one [`ListedCluster`], or reports the invalid lines.
 //!
-//! *Architecture invariant:* pure text in, plain data out. Nothing here knows what the cluster is for, and no
-//! address is ever contacted.
+//! *Architecture invariant:* this module only converts text to data. It never contacts an address.
 
 mod absent;
-mod chatter;
 mod check;
+mod display;
 mod entry;
 mod epoch;
+mod error;
 mod host;
 mod ids;
 mod line;
 mod lines;
 mod merge;
-mod mistake;
+mod noise;
 mod origin;
 mod reply;
 mod suspicion;
 mod values;
 mod views;
-mod written;
 
 use std::net::SocketAddr;
 use std::ops::Range;
 
 pub use crate::listing::entry::ListedHealth;
-pub use crate::listing::host::is_made_up;
+pub use crate::listing::error::{ListingError, ListingErrorKind};
+pub use crate::listing::host::is_synthetic;
 pub use crate::listing::line::NodeLine;
 pub use crate::listing::merge::ClusterSurvey;
-pub use crate::listing::mistake::{Mistake, Problem};
 pub use crate::listing::origin::Origin;
 pub use crate::listing::views::NodeListing;
 
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
 
-/// What a listing is read for.
+/// What a listing will be used for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ListingUse {
-    /// A scenario, which can be stored: the same text always gives the same nodes.
+    /// The listing is used to build a scenario. Scenarios are saved and rerun, so the same text
+    /// must always yield the same nodes.
     Scenario,
-    /// A question about the cluster as it is now.
-    Question,
+    /// The listing is used to analyse the cluster's current state, as in `whatif` and `diagnose`.
+    Analysis,
 }
 
-/// A range of bytes in the text that was read.
-pub type Place = Range<usize>;
+/// A byte range in the input text.
+pub type TextRange = Range<usize>;
 
-/// A cluster as its nodes list it: every slot has an owner, every replica a master.
+/// A cluster parsed from a listing, in which every slot has an owner and every replica has a
+/// master.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedCluster {
-    /// Its nodes, in the order in which the text names them first.
+    /// The nodes, in order of first appearance.
     pub nodes: Vec<ListedNode>,
-    /// How many slots were on their way from one node to another.
+    /// The number of slots that were being migrated.
     pub open_slots: usize,
-    /// The currentEpoch, which a nodes.conf states and CLUSTER NODES does not: the greatest one if several do.
+    /// The greatest currentEpoch in the text, if any. nodes.conf includes it, but CLUSTER NODES
+    /// does not.
     pub current_epoch: Option<u64>,
-    /// What was assumed because the text does not tell it, and what was passed over.
+    /// Notes for the user about assumptions made and lines ignored.
     pub notes: Vec<String>,
 }
 
-/// A node of a listing.
+/// A node in a parsed listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedNode {
-    /// Its id.
     pub id: NodeId,
-    /// Where clients reach it.
+    /// The address for clients.
     pub address: SocketAddr,
-    /// What its machine is called, if the listing says so.
+    /// The announced hostname, if the listing has one.
     pub host_name: Option<String>,
-    /// What it does.
     pub role: ListedRole,
-    /// Its configEpoch.
     pub config_epoch: u64,
-    /// Whether it runs, as far as the others know.
+    /// False if the other nodes consider this node to be down.
     pub is_up: bool,
-    /// Whether it may not take over for its master.
+    /// Whether the node has the `nofailover` flag.
     pub never_takes_over: bool,
-    /// Where it stands in the text.
-    pub place: Place,
+    /// The location of the node's entry in the text.
+    pub place: TextRange,
 }
 
-/// What a node does.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ListedRole {
-    /// It serves these slots, or none.
+    /// A master and its slots, which may be empty.
     Master(Box<SlotSet>),
-    /// It copies this master.
     ReplicaOf(NodeId),
 }
 
 impl ListedCluster {
-    /// Says which address stands for a name. Simulated nodes print addresses only.
+    /// Returns a note that explains the synthetic IP addresses, if there are any. Simulated nodes
+    /// only print IP addresses, so each hostname is assigned a synthetic address.
     #[must_use]
-    pub fn names_noted(&self) -> Option<String> {
-        let named = self.nodes.iter().find(|node| is_made_up(node.address.ip()))?;
+    pub fn hostname_note(&self) -> Option<String> {
+        let named = self.nodes.iter().find(|node| is_synthetic(node.address.ip()))?;
         let (name, ip) = (named.host_name.as_ref()?, named.address.ip());
-        Some(format!("hosts stand here by name: each gets an address, such as {ip} for {name}"))
+        Some(format!(
+            "the listing uses hostnames, so each host is assigned an address, such as {ip} for {name}"
+        ))
     }
 }
 
 impl ListedNode {
-    /// What steps and commands call it: its address, or its name and port where only these are known.
+    /// Returns the name that steps use for this node: `IP:PORT`, or `HOSTNAME:PORT` if the IP
+    /// address is unknown.
     #[must_use]
-    pub fn called(&self) -> String {
-        match self.host_name.as_ref().filter(|_| is_made_up(self.address.ip())) {
+    pub fn display_name(&self) -> String {
+        match self.host_name.as_ref().filter(|_| is_synthetic(self.address.ip())) {
             Some(name) => format!("{name}:{}", self.address.port()),
             None => self.address.to_string(),
         }
     }
 
-    /// What its machine is called: by its address, or by its name where only that is known.
+    /// Returns the node's IP address, or its hostname if the address is unknown.
     #[must_use]
     pub fn host(&self) -> String {
-        let name = self.host_name.clone().filter(|_| is_made_up(self.address.ip()));
+        let name = self.host_name.clone().filter(|_| is_synthetic(self.address.ip()));
         name.unwrap_or_else(|| self.address.ip().to_string())
     }
 
-    /// Its slots, if it is a master that has some.
+    /// Returns the node's slots, or `None` for a replica or a master without slots.
     #[must_use]
     pub fn slots(&self) -> Option<&SlotSet> {
         match &self.role {
@@ -131,7 +132,7 @@ impl ListedNode {
         }
     }
 
-    /// Its master, if it is a replica.
+    /// Returns the ID of the node's master, if it is a replica.
     #[must_use]
     pub fn master(&self) -> Option<NodeId> {
         match self.role {
@@ -141,68 +142,74 @@ impl ListedNode {
     }
 }
 
-/// Whether a text is a listing itself, and not the name of a file that holds one.
+/// Returns true if `text` is an inline listing rather than a file name.
 #[must_use]
 pub fn is_text(text: &str) -> bool {
-    text.trim().contains('\n') || text.split_whitespace().any(|word| ids::whole(word).is_some())
+    text.trim().contains('\n')
+        || text.split_whitespace().any(|word| ids::parse_full(word).is_some())
 }
 
-/// Reads what one node prints of its cluster, or several.
+/// Parses the listings of one or more nodes and merges them into a cluster.
 ///
 /// # Errors
-/// If it is none of the known outputs, or not whole: everything that is wrong with it.
-pub fn read(text: &str) -> Result<ListedCluster, Vec<Mistake>> {
+/// Fails if the format is not recognised or the listing is incomplete.
+pub fn read(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
     read_for(text, ListingUse::Scenario)
 }
 
-/// Reads the same for a question about the cluster as it is now. A scenario takes every node that is marked `fail?` for
-/// one that does not run; here it runs unless more speaks against it.
+/// Like [`read`], but for analysing the cluster's current state.
+///
+/// [`read`] treats every node flagged `fail?` as down. This function treats such a node as running
+/// unless there is stronger evidence.
 ///
 /// # Errors
-/// The same.
-pub fn read_as_it_is(text: &str) -> Result<ListedCluster, Vec<Mistake>> {
-    read_for(text, ListingUse::Question)
+/// Fails if the format is not recognised or the listing is incomplete.
+pub fn read_for_analysis(text: &str) -> Result<ListedCluster, Vec<ListingError>> {
+    read_for(text, ListingUse::Analysis)
 }
 
-fn read_for(text: &str, purpose: ListingUse) -> Result<ListedCluster, Vec<Mistake>> {
+fn read_for(text: &str, purpose: ListingUse) -> Result<ListedCluster, Vec<ListingError>> {
     let text = lines::without_colours(text);
-    let said = views::read(&text)?;
-    let mut cluster = merge::merge(&said.views, purpose)?;
+    let parsed = views::read(&text)?;
+    let mut cluster = merge::merge(&parsed.views, purpose)?;
     cluster.current_epoch = epoch::greatest(&text);
-    cluster.notes.extend(said.notes);
-    cluster.notes.extend(passed_over(&text, &said.prose));
+    cluster.notes.extend(parsed.notes);
+    cluster.notes.extend(ignored_lines_note(&text, &parsed.prose));
     Ok(cluster)
 }
 
-/// Reads the listings of one cluster, whatever it lacks. Each text has a place where its first byte counts from.
-pub fn survey(texts: &[(usize, &str)]) -> Result<(ClusterSurvey, Vec<NodeListing>), Vec<Mistake>> {
+/// Parses several listings of one cluster, tolerating unassigned slots and missing nodes. Each text
+/// comes with its offset in the combined source.
+pub fn survey(
+    texts: &[(usize, &str)],
+) -> Result<(ClusterSurvey, Vec<NodeListing>), Vec<ListingError>> {
     let (mut views, mut notes, mut current_epoch) = (Vec::new(), Vec::new(), None);
-    let shift = |place: &mut Place, start: usize| *place = place.start + start..place.end + start;
+    let shift = |span: &mut TextRange, start: usize| *span = span.start + start..span.end + start;
     for &(start, text) in texts {
         let text = lines::without_colours(text);
-        let mut said = views::read(&text).map_err(|mut mistakes| {
-            mistakes.iter_mut().for_each(|mistake| shift(&mut mistake.place, start));
+        let mut parsed = views::read(&text).map_err(|mut mistakes| {
+            mistakes.iter_mut().for_each(|error| shift(&mut error.place, start));
             mistakes
         })?;
-        for entry in said.views.iter_mut().flat_map(|view| &mut view.entries) {
-            shift(&mut entry.place, start);
+        for entry in parsed.views.iter_mut().flat_map(|view| &mut view.entries) {
+            shift(&mut entry.span, start);
         }
-        notes.extend(passed_over(&text, &said.prose));
-        notes.append(&mut said.notes);
-        views.append(&mut said.views);
+        notes.extend(ignored_lines_note(&text, &parsed.prose));
+        notes.append(&mut parsed.notes);
+        views.append(&mut parsed.views);
         current_epoch = current_epoch.max(epoch::greatest(&text));
     }
-    let mut survey = merge::survey(&views, ListingUse::Question)?;
+    let mut survey = merge::survey(&views, ListingUse::Analysis)?;
     survey.cluster.current_epoch = current_epoch;
     survey.cluster.notes.append(&mut notes);
     Ok((survey, views))
 }
 
-/// Names the lines that were taken for remarks.
-fn passed_over(text: &str, prose: &[Place]) -> Option<String> {
+/// Returns a note about the lines that were ignored as comments.
+fn ignored_lines_note(text: &str, prose: &[TextRange]) -> Option<String> {
     let first = prose.first()?;
     let line = text[..first.start].matches('\n').count() + 1;
     let more =
         if prose.len() > 1 { format!(" (and {} more)", prose.len() - 1) } else { String::new() };
-    Some(format!("line {line} is taken for a remark{more}: {}", &text[first.clone()]))
+    Some(format!("ignored line {line}{more} as a comment: {}", &text[first.clone()]))
 }

@@ -1,4 +1,4 @@
-//! Which server has printed a text, or reads one as its configuration.
+//! Detects which server and version a log, command output or configuration file belongs to.
 
 use std::fmt;
 
@@ -6,19 +6,19 @@ use sim_node::config;
 use sim_store::rules::Version;
 use sim_store::rules::version::Release;
 
-/// What a text says of the server that it comes from.
+/// The server that produced a text, and its version if known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// Its release.
+    /// A specific release.
     Release(Release),
-    /// Only that it is Valkey.
+    /// An unknown version of Valkey.
     Valkey,
-    /// Only that it is Redis 7.0 or older.
+    /// An unknown version of Redis, 7.0 or older.
     OldRedis,
 }
 
-/// What stands before the number of a release, in INFO, in logs and behind `--version`.
-const NUMBERS: [(&str, Product); 6] = [
+/// The strings that precede the version number in INFO, in logs and in `--version` output.
+const VERSION_PREFIXES: [(&str, Product); 6] = [
     ("redis_version:", Product::Redis),
     ("valkey_version:", Product::Valkey),
     ("Redis version=", Product::Redis),
@@ -27,20 +27,21 @@ const NUMBERS: [(&str, Product); 6] = [
     ("Valkey server v=", Product::Valkey),
 ];
 
-/// The same of the server that has written a file. That may be another one, which ran before.
+/// Log prefixes that are followed by the version that wrote an RDB file. This may differ from the
+/// running version.
 const WRITERS: [(&str, Product); 2] = [
     ("Loading RDB produced by version ", Product::Redis),
     ("Loading RDB produced by Valkey version ", Product::Valkey),
 ];
 
-/// What only some servers write.
-const FORMS: [(&str, Origin); 8] = [
+/// Phrases that only certain servers or versions print.
+const MARKERS: [(&str, Origin); 8] = [
     ("PRIMARY <-> REPLICA", Origin::Valkey),
     ("new primary", Origin::Valkey),
     ("cluster_voting_nodes_", Origin::Valkey),
     ("Primary[0]", Origin::Valkey),
     ("Valkey configuration file", Origin::Valkey),
-    // Later versions write it as a notice: `* Cluster state changed: ok`.
+    // Later versions log this at notice level: `* Cluster state changed: ok`.
     ("# Cluster state changed: ok", Origin::OldRedis),
     ("# Configuration change detected.", Origin::OldRedis),
     ("# Start of election delayed", Origin::OldRedis),
@@ -53,8 +54,10 @@ enum Product {
 }
 
 impl Origin {
-    /// What a text says of its server: INFO, a log, the output of a command, or several of them. The last number counts,
-    /// as a log may go back to before an upgrade, and Valkey names a version of Redis first.
+    /// Detects the server from INFO, a log or other command output.
+    ///
+    /// If the text contains several version numbers, the last one is used. A log may include lines
+    /// from before an upgrade, and Valkey's INFO lists a Redis version before its own.
     #[must_use]
     pub fn of(text: &str) -> Option<Origin> {
         let last = |marks: &[(&str, Product)]| {
@@ -64,11 +67,13 @@ impl Origin {
             });
             found.max_by_key(|(at, _)| *at).map(|(_, release)| Origin::Release(release))
         };
-        let by_form = || FORMS.iter().find(|(form, _)| text.contains(form)).map(|(_, told)| *told);
-        last(&NUMBERS).or_else(|| last(&WRITERS)).or_else(by_form)
+        let by_form =
+            || MARKERS.iter().find(|(form, _)| text.contains(form)).map(|(_, origin)| *origin);
+        last(&VERSION_PREFIXES).or_else(|| last(&WRITERS)).or_else(by_form)
     }
 
-    /// What a redis.conf says of the server that reads it: some directives are known to some servers only.
+    /// Detects which server a redis.conf was written for, by looking for directives that only
+    /// Valkey supports.
     #[must_use]
     pub fn of_conf(text: &str) -> Option<Origin> {
         let names = text.lines().filter_map(|line| line.split_whitespace().next());
@@ -80,7 +85,7 @@ impl Origin {
         Origin::of(text).or_else(|| names.any(is_valkeys).then_some(Origin::Valkey))
     }
 
-    /// The name of the version whose rules are the nearest.
+    /// Returns the name of the closest modelled version.
     #[must_use]
     pub fn version(self) -> &'static str {
         let (name, _) = match self {
@@ -92,7 +97,6 @@ impl Origin {
     }
 }
 
-/// `Valkey 9.1.2`
 impl fmt::Display for Origin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -108,7 +112,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// `9.1.2` at the beginning of a text.
+/// Parses a version number such as `9.1.2` at the start of `text`.
 fn release(product: Product, text: &str) -> Option<Release> {
     let number = text.split(|c: char| !c.is_ascii_digit() && c != '.').next()?;
     let mut parts = number.split('.').map(|part| part.parse::<u8>().ok());
@@ -143,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn forms_of_some_servers_tell_them() {
+    fn server_is_detected_from_log_wording() {
         let name = |text| Origin::of(text).map(|origin| origin.version());
         assert_eq!(name("1:S 2 Jan 2026 * PRIMARY <-> REPLICA sync started"), Some("valkey-9.1"));
         assert_eq!(name("1:S 2 Jan 2026 # Cluster state changed: ok"), Some("redis-7.0"));
@@ -152,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_is_of_the_server_that_knows_its_directives() {
+    fn server_is_detected_from_directives() {
         let name = |text| Origin::of_conf(text).map(|origin| origin.version());
         assert_eq!(name("port 6379\ncluster-blacklist-ttl 30\n"), Some("valkey-9.1"));
         assert_eq!(name("# Valkey configuration file example.\nport 6379\n"), Some("valkey-9.1"));

@@ -1,43 +1,45 @@
-//! CLUSTER SHARDS, CLUSTER SLOTS, and the dictionary that redis-py makes of CLUSTER NODES.
+//! Parses structured replies: CLUSTER SHARDS, CLUSTER SLOTS, and redis-py's dictionary form of
+//! CLUSTER NODES.
 
 mod dictionary;
 mod go;
 mod shards;
 mod slots;
 
-use crate::listing::chatter;
-use crate::listing::entry::{ListedEntry, Wrong};
+use crate::listing::entry::{EntryError, ListedEntry};
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::TextLine;
+use crate::listing::noise;
 use crate::listing::values::{self, ListedValue, numbering};
-use crate::listing::{Place, Problem};
+use crate::listing::{ListingErrorKind, TextRange};
 use sim_store::slot::{Slot, SlotSet};
 
-/// What a reply is the answer to.
+/// The format of a structured reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReplyForm {
     Shards,
     Slots,
     Dictionary,
-    /// CLUSTER SHARDS as Go prints it, without names.
+    /// CLUSTER SHARDS as printed by Go, without field names.
     GoShards,
 }
 
-/// What `console.log` prints in the place of what stands too deep.
+/// The placeholders that `console.log` prints for deeply nested values.
 const FOLDED: [&str; 2] = ["Array", "Object"];
 
-/// So many values tell what a reply is.
-const TELLING: usize = 5;
-/// So many lines are looked at for them.
-const TELLING_LINES: usize = 12;
+/// The number of values needed to detect the format of a reply.
+const DETECTION_VALUES: usize = 5;
+/// The maximum number of lines to scan when detecting the format.
+const DETECTION_LINES: usize = 12;
 
-/// Whether a line has the structs of go-redis, in which an id stands before an address, too.
-pub(super) fn is_of_go(line: TextLine<'_>) -> bool {
+/// Returns true if the line contains go-redis structs. Such a line could be mistaken for CLUSTER
+/// NODES output, because it also has an ID followed by an address.
+pub(super) fn has_go_structs(line: TextLine<'_>) -> bool {
     go::structs(line).is_some()
 }
 
-/// What reply begins with the first of these lines, if any does.
-pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
+/// Detects the format of the reply that starts at the first line, if there is one.
+pub(super) fn detect_format(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
     let first = lines.first()?;
     if let Some((form, _)) = go::structs(*first) {
         return Some(form);
@@ -46,8 +48,8 @@ pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
         return None;
     }
     let mut first = Vec::new();
-    for line in lines.iter().take(TELLING_LINES).take_while(|line| is_part(line.text)) {
-        values::add(*line, TELLING, &mut first);
+    for line in lines.iter().take(DETECTION_LINES).take_while(|line| is_part(line.text)) {
+        values::add(*line, DETECTION_VALUES, &mut first);
     }
     let text = |at: usize| first.get(at).map_or("", |value: &ListedValue<'_>| value.text);
     let number = |at: usize| first.get(at).and_then(ListedValue::number::<u16>);
@@ -65,8 +67,8 @@ pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
         _ if is_range(0)
             && (slots::LABELS.contains(&text(2))
                 || number(2).is_none() && number(3).is_some()
-                // Without an endpoint.
-                || number(2).is_some() && ids::whole(text(3)).is_some()) =>
+                // The node has no endpoint.
+                || number(2).is_some() && ids::parse_full(text(3)).is_some()) =>
         {
             Some(ReplyForm::Slots)
         }
@@ -74,13 +76,13 @@ pub(super) fn begins(lines: &[TextLine<'_>]) -> Option<ReplyForm> {
     }
 }
 
-/// Whether a line can be a part of a reply, and is nothing that stands around one.
+/// Returns true if the line could be part of a reply rather than surrounding text.
 fn is_part(text: &str) -> bool {
     let text = text.trim();
     if text.is_empty() || numbering(text) > 0 {
         return true;
     }
-    if chatter::is_around(text) {
+    if noise::is_around(text) {
         return false;
     }
     let is_key = |word: &str| word.ends_with(':') && !word[..word.len() - 1].contains(':');
@@ -93,7 +95,8 @@ fn is_part(text: &str) -> bool {
         || text.starts_with("b\"")
 }
 
-/// How many lines a reply has. redis-cli numbers each line, or none; a list ends with its last bracket.
+/// Returns the number of lines that belong to the reply. A numbered redis-cli reply ends before the
+/// first unnumbered line, and a bracketed list ends at its closing bracket.
 fn extent(lines: &[TextLine<'_>]) -> usize {
     if lines.first().is_some_and(|line| numbering(line.text) > 0) {
         let is_numbered =
@@ -119,12 +122,12 @@ fn extent(lines: &[TextLine<'_>]) -> usize {
     lines.len()
 }
 
-/// Reads a reply. Says how many of the lines belong to it.
+/// Parses a reply, and also returns the number of lines consumed.
 pub(super) fn read(
     form: ReplyForm,
     lines: &[TextLine<'_>],
     ids: &ListedIds,
-) -> (Result<Vec<ListedEntry>, Wrong>, usize) {
+) -> (Result<Vec<ListedEntry>, EntryError>, usize) {
     let of_go = lines.first().and_then(|line| go::structs(*line));
     let whole = of_go.as_ref().map(|(_, line)| std::slice::from_ref(line));
     let lines = whole.unwrap_or(&lines[..extent(lines)]);
@@ -133,11 +136,11 @@ pub(super) fn read(
         values::add(*line, usize::MAX, &mut values);
     }
     let count = lines.len();
-    if let Some(place) = folded(&values) {
-        return (Err((Problem::Folded, place)), count);
+    if let Some(span) = folded(&values) {
+        return (Err((ListingErrorKind::Folded, span)), count);
     }
     values.retain(|value| !is_folded(value));
-    let reply = ReplyRest { values: &values, ids };
+    let reply = ReplyCursor { values: &values, ids };
     let entries = match form {
         ReplyForm::GoShards => go::read(lines[0], ids),
         ReplyForm::Shards => shards::read(reply),
@@ -147,24 +150,25 @@ pub(super) fn read(
     (entries, count)
 }
 
-/// Where `console.log` has left out nodes. Behind an id it is only what else is known of the node.
-fn folded(values: &[ListedValue<'_>]) -> Option<Place> {
-    let is_known = |at: usize| at > 0 && ids::whole(values[at - 1].text).is_some();
+/// Finds the placeholder that `console.log` printed instead of a node. Placeholders right after an
+/// ID are ignored, because they only hide optional metadata.
+fn folded(values: &[ListedValue<'_>]) -> Option<TextRange> {
+    let is_known = |at: usize| at > 0 && ids::parse_full(values[at - 1].text).is_some();
     let at = (0..values.len()).find(|&at| is_folded(&values[at]) && !is_known(at))?;
-    Some(values[at].place())
+    Some(values[at].span())
 }
 
 fn is_folded(value: &ListedValue<'_>) -> bool {
     value.opens && value.closes && FOLDED.contains(&value.text)
 }
 
-/// What is left of a reply.
-struct ReplyRest<'v, 't> {
+/// A cursor over the remaining values of a reply.
+struct ReplyCursor<'v, 't> {
     values: &'v [ListedValue<'t>],
     ids: &'v ListedIds,
 }
 
-impl<'t> ReplyRest<'_, 't> {
+impl<'t> ReplyCursor<'_, 't> {
     fn peek(&self) -> Option<ListedValue<'t>> {
         self.values.first().copied()
     }
@@ -179,36 +183,37 @@ impl<'t> ReplyRest<'_, 't> {
         Some(*first)
     }
 
-    /// Passes over names that stand before values.
-    fn pass(&mut self, names: &[&str]) {
+    /// Skips any of these field names.
+    fn skip(&mut self, names: &[&str]) {
         while names.contains(&self.text(0)) {
             self.next();
         }
     }
 
-    /// Ranges of slots, as long as there are numbers: `0 5460`, or `93` alone in brackets.
-    fn slots(&mut self) -> Result<SlotSet, Wrong> {
+    /// Parses consecutive slot ranges, each either a pair such as `0 5460` or a single slot in
+    /// brackets.
+    fn slots(&mut self) -> Result<SlotSet, EntryError> {
         let mut slots = SlotSet::default();
         let is_number = |value: &ListedValue<'_>| value.number::<u64>().is_some();
         loop {
-            self.pass(&["from"]);
+            self.skip(&["from"]);
             let Some(first) = self.peek().filter(is_number) else { break };
             self.next();
-            self.pass(&["to"]);
+            self.skip(&["to"]);
             let last = if first.opens && first.closes { Some(first) } else { self.next() };
             let Some(last) = last else {
-                return cut_off(first.place(), "the last slot of a range");
+                return truncated(first.span(), "the last slot of a range");
             };
             let slot = |value: ListedValue<'_>| value.number().and_then(Slot::new);
             match (slot(first), slot(last)) {
                 (Some(from), Some(to)) if from <= to => slots.insert_run(from, to),
-                _ => return Err((Problem::NoSlots, first.at..last.place().end)),
+                _ => return Err((ListingErrorKind::NoSlots, first.at..last.span().end)),
             }
         }
         Ok(slots)
     }
 }
 
-fn cut_off<T>(behind: Place, missing: &'static str) -> Result<T, Wrong> {
-    Err((Problem::CutOff(missing), behind.end..behind.end))
+fn truncated<T>(after: TextRange, missing: &'static str) -> Result<T, EntryError> {
+    Err((ListingErrorKind::CutOff(missing), after.end..after.end))
 }

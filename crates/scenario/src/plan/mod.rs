@@ -1,15 +1,16 @@
-//! A scenario that can be run: every value read, every name resolved, every step checked.
+//! A validated scenario, with all values parsed and all names resolved.
 //!
-//! A plan is plain data. It is made before anything runs and does not depend on how anything runs.
+//! A [`Plan`] is plain data. It is built before the simulation starts and does not depend on the
+//! runner.
 
-mod braces;
 mod builder;
 pub mod defects;
 pub mod directive;
 mod header;
-mod later;
 pub mod lesson;
+mod newer_commands;
 mod nodes;
+mod placeholders;
 pub mod recording;
 mod script;
 mod snapshot_test;
@@ -19,7 +20,7 @@ mod validate;
 pub mod versions;
 mod workloads;
 
-pub use builder::{Added, ScriptBuilder};
+pub use builder::{ExtraStep, ScriptBuilder};
 pub use header::LIMIT;
 pub(crate) use nodes::listing_mistakes;
 pub use script::defined_name;
@@ -31,12 +32,12 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::{Directive, NodesConf, ScenarioFile};
 use crate::located::Located;
 use crate::roster::Roster;
-use crate::source::{Bytes, Source};
+use crate::source::{ByteSpan, Source};
 use crate::step::{self, Command, Step};
-use crate::units::BadUnit;
-use crate::words::bad_unit;
+use crate::units::InvalidValue;
+use crate::words::bad_value;
 use sim_engine::network::{NetworkConfig, NodeNo};
-use sim_engine::stage::external::RecordedAct;
+use sim_engine::stage::external::RecordedAction;
 use sim_engine::workload::Settings;
 use sim_engine::world::disk::DiskConfig;
 use sim_engine::world::{FormedMaster, Start};
@@ -48,155 +49,148 @@ use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_store::time::{Span, Time, Wall};
 
-/// A scenario, ready to run.
+/// A validated scenario that is ready to run. Created by [`load`](crate::load).
 #[derive(Debug, Clone)]
+#[warn(missing_docs)]
 pub struct Plan {
-    /// The text that it was read from, to point at.
+    /// The source text, for locating steps in diagnostics.
     pub source: Source,
-    /// What stands above its steps.
+    /// The global settings, such as the seed and the time limit.
     pub header: Header,
-    /// What its nodes are called.
+    /// Maps node names and addresses to node numbers.
     pub roster: Roster,
-    /// Its nodes.
+    /// The configuration of each node, indexed by node number.
     pub nodes: Vec<NodePlan>,
-    /// The cluster that runs from the beginning, if one does.
+    /// The cluster that is already formed when the run starts, if any.
     pub formation: Option<Formation>,
-    /// The masters, with their slots and replicas.
+    /// The masters of the pre-formed cluster, with their slots and replicas.
     pub masters: Vec<FormedMaster>,
-    /// Its virtual clients.
+    /// The simulated client workloads.
     pub workloads: Vec<WorkloadPlan>,
-    /// Whether the run ends at a step that cannot be done, or at a fault that does nothing.
+    /// Whether the run stops at a step that cannot be executed or a fault that has no effect.
     pub strict: bool,
-    /// What it teaches, if it is a lesson.
+    /// The `[lesson]` table, if there is one.
     pub lesson: Option<lesson::Lesson>,
-    /// Its settings for `sim test`.
+    /// The settings for `sim test`.
     pub test: TestSettings,
-    /// What real clients did in the session that this is the recording of.
-    pub recording: Vec<RecordedAct>,
-    /// What is done.
+    /// The traffic to replay, if the scenario is a recording of a `sim serve` session.
+    pub recording: Vec<RecordedAction>,
+    /// The steps of the script, with `repeat` blocks expanded.
     pub steps: Vec<PlannedStep>,
-    /// What of the files that it names has no effect, and which commands its nodes do not have, a sentence each.
+    /// Warnings for the user, such as ignored directives or commands that a node's version lacks.
     pub notes: Vec<String>,
-    /// Every directive of `[config]`, `redis-conf` and the nodes, with its location.
+    /// All directives from `[config]`, `redis-conf` and the `[[node]]` tables, with their
+    /// locations.
     pub directives: Vec<Directive>,
-    /// Every `nodes-conf` text, with its location.
+    /// The text and location of every `nodes-conf` value.
     pub nodes_confs: Vec<Located<String>>,
 }
 
-/// What stands above the steps.
+/// The global settings of a scenario.
 #[derive(Debug, Clone)]
 pub struct Header {
-    /// What the scenario shows; empty if it does not say.
+    /// The title, or an empty string if there is none.
     pub title: String,
-    /// The seed of everything random.
     pub seed: Seed,
-    /// The date at which the run starts.
     pub start: Wall,
-    /// The virtual time after which the run is stopped.
+    /// The virtual time limit of the run.
     pub limit: Span,
-    /// The number of bytes that the data of all nodes may take.
+    /// The memory limit for the data of all nodes combined, in bytes.
     pub memory_budget: u64,
-    /// How the network behaves.
     pub network: NetworkConfig,
-    /// How disks behave.
     pub disks: DiskConfig,
-    /// The machine that the nodes run on.
     pub host: Host,
-    /// How long a crashing server writes its report.
+    /// The time that a crashing server spends writing its crash report.
     pub crash_report: Span,
-    /// How long a server needs for each message that has waited for it.
+    /// The time that a server takes to process each queued message.
     pub input_takes: Span,
-    /// How long a program takes to start.
+    /// The startup time of a program such as redis-cli.
     pub start_up: Span,
-    /// How long it takes to type a line.
+    /// The time to type one line.
     pub typing: Span,
 }
 
-/// A node, before it runs.
+/// The initial configuration of a node.
 #[derive(Debug, Clone)]
 pub struct NodePlan {
-    /// Its address and its port for clients.
     pub address: SocketAddr,
-    /// Its configuration.
     pub config: Config,
-    /// Its id, unless that is random.
+    /// The node ID, or `None` for a random one.
     pub id: Option<NodeId>,
-    /// The process ids of its first starts.
+    /// The process IDs to use each time the node starts, in order.
     pub pids: Vec<u32>,
-    /// The text of its nodes.conf, if there is one already.
+    /// The contents of an existing nodes.conf.
     pub nodes_conf: Option<String>,
-    /// How many microseconds its clock is ahead.
+    /// How far the node's clock is ahead, in microseconds.
     pub clock_offset: i64,
-    /// Whether it is a real server, which `sim serve` connects with the cluster.
+    /// Whether this is a real server that `sim serve` connects to the cluster.
     pub real: bool,
 }
 
-/// Virtual clients, before they begin.
+/// The configuration of a client workload.
 #[derive(Debug, Clone)]
 pub struct WorkloadPlan {
-    /// What they do.
     pub settings: Settings,
-    /// Whether they begin with the script.
+    /// Whether the workload is already running when the script starts.
     pub started: bool,
-    /// Where it stands in the file.
-    pub span: Bytes,
+    /// The location of the workload's definition.
+    pub span: ByteSpan,
 }
 
-/// A cluster that is complete when the run begins.
+/// A cluster that is already formed when the run starts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Formation {
-    /// How many of its nodes run: the first ones of the plan. Those behind them are down.
+    /// The number of running nodes. In the plan, the running nodes come before the nodes that are
+    /// down.
     pub running: u32,
-    /// Its currentEpoch, if a listing says so.
+    /// The currentEpoch, if the listing includes it.
     pub current_epoch: Option<Epoch>,
-    /// How it begins.
     pub start: Start,
-    /// The span within which its nodes are started, if they are.
+    /// In a cold start, each node starts at a random time within this period.
     pub spread: Span,
 }
 
 impl Formation {
-    /// How many nodes run.
+    /// Returns the number of running nodes.
     #[must_use]
     pub fn nodes(self) -> u64 {
         self.running.into()
     }
 }
 
-/// A step and where it stands.
+/// A step with its timing and source location.
 #[derive(Debug, Clone)]
 pub struct PlannedStep {
-    /// Its text, without the time at which it is due.
+    /// The text of the step, without any `at` or `after` prefix.
     pub text: String,
-    /// Where it stands in the file.
-    pub span: Bytes,
-    /// When it is due, if it says so.
+    pub span: ByteSpan,
+    /// The time given by `at TIME`.
     pub at: Option<Time>,
-    /// How much later it is done, while the script goes on, if it says so.
+    /// The delay given by `after DURATION`. The script continues in the meantime.
     pub after: Option<Span>,
-    /// After which time it is undone, if it says so.
+    /// The time after which the fault is undone, given by `for DURATION`.
     pub lasts: Option<Span>,
-    /// Which round of a repetition it belongs to, counted from 1.
+    /// The iteration of the enclosing `repeat` block, counted from 1.
     pub round: Option<u64>,
-    /// Whether it names something in braces that is known only when it is done. What it does is then
-    /// an example.
+    /// Whether the step has placeholders that are only resolved at run time. If so, `step` was
+    /// parsed with sample values.
     pub has_names: bool,
-    /// What it does.
     pub step: Step,
 }
 
 impl PlannedStep {
-    /// Returns a step that is due at once and has no names. Without `lasts`, it has its default duration.
-    fn new(text: String, span: Bytes, lasts: Option<Span>, step: Step) -> PlannedStep {
+    /// Creates an unscheduled step without placeholders. If `lasts` is `None`, the action's default
+    /// duration applies.
+    fn new(text: String, span: ByteSpan, lasts: Option<Span>, step: Step) -> PlannedStep {
         let lasts = match step {
-            Step::Process(action, _) => lasts.or(action.usually_lasts()),
+            Step::Process(action, _) => lasts.or(action.default_duration()),
             _ => lasts,
         };
         let (at, after) = (None, None);
         PlannedStep { text, span, at, after, lasts, round: None, has_names: false, step }
     }
 
-    /// The lines of the script that it was read from, without the rounds of a repetition.
+    /// Returns the script lines of this step, including any input typed into redis-cli.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let typed = match &self.step {
@@ -209,44 +203,45 @@ impl PlannedStep {
     }
 }
 
-/// Makes a plan of what a file says. `mistakes` are those that were found in it before.
+/// Validates a parsed file and builds its plan. `errors` holds the errors found during parsing.
 ///
 /// # Errors
-/// With the mistakes, if there are any.
+/// If there are any errors, returns them together with the source.
 pub fn build(
     mut file: ScenarioFile,
     source: Source,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
 ) -> Result<Plan, (Source, Vec<Diagnostic>)> {
-    let (plan, mistakes) = unformed::infer(&mut file, source, mistakes);
-    if mistakes.is_empty() { Ok(plan) } else { Err((plan.source, mistakes)) }
+    let (plan, errors) = unformed::infer(&mut file, source, errors);
+    if errors.is_empty() { Ok(plan) } else { Err((plan.source, errors)) }
 }
 
-/// Builds a plan from the valid parts of a file, and returns all errors. The plan is only usable without errors.
+/// Builds a plan from the valid parts of a file, and returns it together with all errors. The plan
+/// must not be used if there are any errors.
 fn assemble(
     file: &ScenarioFile,
     source: Source,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
 ) -> (Plan, Vec<Diagnostic>) {
     // An invalid value is replaced by its default, so the checks that depend on the value are skipped.
-    let has_all_keys = mistakes.is_empty();
-    let mut reader = ValueReader { source: &source, mistakes, notes: Vec::new() };
+    let has_all_keys = errors.is_empty();
+    let mut reader = ValueReader { source: &source, errors, notes: Vec::new() };
     let header = header::read(file, &mut reader);
-    let is_limit_known = reader.mistakes.is_empty();
+    let is_limit_known = reader.errors.is_empty();
     let nodes::Nodes { roster, nodes, formed, is_complete } =
         nodes::read(file, &header, &mut reader);
     let (formation, masters) = formed.unzip();
     let masters = masters.unwrap_or_default();
     let strict = file.script.value.strict.as_ref().is_none_or(|strict| strict.value);
-    let before = reader.mistakes.len();
+    let before = reader.errors.len();
     let workloads = workloads::read(file, &roster, &mut reader);
-    let has_all_workloads = has_all_keys && reader.mistakes.len() == before;
+    let has_all_workloads = has_all_keys && reader.errors.len() == before;
     let recording = recording::read(file.recording.as_ref(), &mut reader);
     let script::Script { steps, gaps } =
         script::read(&file.script, &[], &roster, header.start, &mut reader);
     let lesson = lesson::read(file, &steps, &mut reader);
     let test = snapshot_test::read(file.test.as_ref(), &mut reader);
-    let ValueReader { mut mistakes, notes, .. } = reader;
+    let ValueReader { errors: mut mistakes, notes, .. } = reader;
     let (mut directives, mut nodes_confs) = (file.config.0.clone(), Vec::new());
     for Located { value: node, .. } in &file.node {
         directives.extend_from_slice(&node.config.0);
@@ -275,30 +270,31 @@ fn assemble(
         let limit = if is_limit_known { plan.header.limit } else { header::LIMIT_MAX };
         mistakes.extend(validate::check(&plan, &gaps, limit, has_all_workloads));
     } else {
-        // Not all nodes are known, so that a name which is none may well be one.
-        let behind = mistakes.split_off(before);
-        mistakes.extend(behind.into_iter().filter(|at| at.topic != Topic::UnknownNode));
+        // Some node definitions are invalid, so "unknown node" errors could be spurious.
+        let later_errors = mistakes.split_off(before);
+        mistakes.extend(later_errors.into_iter().filter(|at| at.topic != Topic::UnknownNode));
     }
-    let (about_commands, unmodelled) = later::commands(&plan);
+    let (about_commands, unmodelled) = newer_commands::commands(&plan);
     plan.notes.extend(about_commands);
     mistakes.extend(unmodelled);
     (plan, mistakes)
 }
 
+#[warn(missing_docs)]
 impl Plan {
-    /// What a node is called.
+    /// Returns the name that steps and messages use for `node`.
     #[must_use]
     pub fn name(&self, node: NodeNo) -> String {
         self.roster.name(node)
     }
 
-    /// The version of the first node.
+    /// Returns the version of the first node.
     #[must_use]
     pub fn version(&self) -> Version {
         self.nodes.first().map_or(Version::default(), |node| node.config.version)
     }
 
-    /// Which servers the nodes are, in their order: `Redis 6.2.3`, `Redis 7.0.15 and Valkey 9.1.2`.
+    /// Returns the distinct server versions in node order, such as `Redis 7.0.15 and Valkey 9.1.2`.
     #[must_use]
     pub fn servers(&self) -> String {
         let mut titles: Vec<String> = Vec::new();
@@ -311,7 +307,7 @@ impl Plan {
         titles.join(" and ")
     }
 
-    /// The members of the cluster that are down when the run begins.
+    /// Returns the cluster members that are down when the run starts.
     #[must_use]
     pub fn absent(&self) -> Vec<NodeNo> {
         let running = self.formation.map_or(0, Formation::nodes);
@@ -323,41 +319,42 @@ impl Plan {
     }
 }
 
-/// Reads values and collects what is wrong with them.
+/// Parses values and collects errors and notes.
 #[derive(Debug)]
 struct ValueReader<'a> {
     source: &'a Source,
-    mistakes: Vec<Diagnostic>,
+    errors: Vec<Diagnostic>,
     notes: Vec<String>,
 }
 
 impl ValueReader<'_> {
-    /// Adds a note for the user, unless it is already there.
+    /// Adds a note for the user, skipping duplicates.
     fn note(&mut self, note: Option<String>) {
         self.notes.extend(note.filter(|note| !self.notes.contains(note)));
     }
 
-    /// The value of a text with a unit; `default` if it is not given, or is wrong.
+    /// Parses a value such as a duration or a size. Returns `default` if the value is missing or
+    /// invalid.
     fn unit<T>(
         &mut self,
         what: &str,
         text: Option<&Located<String>>,
         default: T,
-        read: impl FnOnce(&str) -> Result<T, BadUnit>,
+        read: impl FnOnce(&str) -> Result<T, InvalidValue>,
     ) -> T {
         let Some(text) = text else { return default };
         read(&text.value).unwrap_or_else(|error| {
-            self.mistakes.push(bad_unit(what, self.inside_quotes(&text.span), error));
+            self.errors.push(bad_value(what, &text.value, self.inside_quotes(&text.span), error));
             default
         })
     }
 
-    /// The text of a TOML string without its quotes.
-    fn inside_quotes(&self, span: &Bytes) -> Bytes {
+    /// Returns the span of a TOML string without its quotes.
+    fn inside_quotes(&self, span: &ByteSpan) -> ByteSpan {
         self.source.inside_quotes(span)
     }
 
-    fn complain(&mut self, mistake: Diagnostic) {
-        self.mistakes.push(mistake);
+    fn report(&mut self, error: Diagnostic) {
+        self.errors.push(error);
     }
 }

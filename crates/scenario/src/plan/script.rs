@@ -1,5 +1,5 @@
-//! The steps of a plan: each line read, repetitions written out, and what is typed put to the program
-//! that it is typed into.
+//! Parses the script: expands `repeat` blocks, and attaches `> ` input lines to the preceding
+//! redis-cli step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -7,28 +7,30 @@ use std::net::SocketAddr;
 use crate::diagnostic::Diagnostic;
 use crate::file::{RepeatTable, ScriptStep, ScriptTable};
 use crate::located::Located;
-use crate::plan::braces::{self, Braces};
+use crate::plan::placeholders::{self, PlaceholderScope};
 use crate::plan::{PlannedStep, ValueReader};
 use crate::roster::Roster;
-use crate::source::{Bytes, Source};
-use crate::step::{self, Command, Context, Entry, Nameable, Step, TypedLine};
-use crate::template::{self, Meaning, Named};
-use crate::units::several;
+use crate::source::{ByteSpan, Source};
+use crate::step::{self, Command, Context, Entry, LetValue, Step, TypedLine};
+use crate::template::{self, BoundValue, PlaceholderValue};
+use crate::units::plural;
 use crate::words::Line;
 use sim_engine::network::NodeNo;
 use sim_store::time::Wall;
 
-/// More steps than this are a slip.
+/// The maximum number of steps after expanding `repeat` blocks. A larger count is probably a typo.
 const STEPS_MAX: u64 = 100_000;
 
 /// The steps that could be parsed.
 pub(super) struct Script {
     pub(super) steps: Vec<PlannedStep>,
-    /// The indices of the steps that follow an invalid line which might have changed the cluster.
+    /// The indices of the steps that directly follow an invalid line. Lines that could not have
+    /// changed the cluster are ignored.
     pub(super) gaps: Vec<usize>,
 }
 
-/// Parses a script that follows the `earlier` steps, and can use the names that they define.
+/// Parses a script that continues after the `earlier` steps. The script can use any names that
+/// those steps define.
 pub(super) fn read(
     script: &Located<ScriptTable>,
     earlier: &[PlannedStep],
@@ -38,20 +40,24 @@ pub(super) fn read(
 ) -> Script {
     let (source, mut roster) = (reader.source, roster.clone());
     for address in moved_to(&script.value.steps, source, Context { roster: &roster, start }) {
-        roster.add_later(address);
+        roster.add_future_address(address);
     }
     let context = Context { roster: &roster, start };
-    let all_names = braces::names_given(lines(&script.value.steps).into_iter());
+    let all_names = placeholders::defined_names(lines(&script.value.steps).into_iter());
     let names = earlier.iter().filter_map(|step| defined_name(&step.step)).collect();
     let mut block = StepReader { source, context, names, all_names, invalid: Vec::new(), reader };
     let steps = block.read(&script.value.steps, false);
     let gap = |line: &usize| steps.iter().position(|step| step.span.start > *line);
     let gaps = block.invalid.iter().map(|line| gap(line).unwrap_or(steps.len())).collect();
-    // Invalid entries have been removed. A script without a location is generated, and gets its steps later.
-    if script.value.steps.is_empty() && !script.span.is_empty() && reader.mistakes.is_empty() {
-        let mistake =
-            Diagnostic::new("the script has no steps", script.span.clone(), "nothing to do");
-        reader.complain(mistake.hint("for example steps = [\"start all\", \"wait 5s\"]"));
+    // Do not report an empty script if its entries were dropped because of errors. Also allow an
+    // empty generated script (one without a span), since its steps are added later.
+    if script.value.steps.is_empty() && !script.span.is_empty() && reader.errors.is_empty() {
+        let error = Diagnostic::new(
+            "the script has no steps",
+            script.span.clone(),
+            "expected at least one step",
+        );
+        reader.report(error.hint("add steps, such as `steps = [\"start all\", \"wait 5s\"]`"));
     }
     Script { steps, gaps }
 }
@@ -59,9 +65,9 @@ pub(super) fn read(
 struct StepReader<'a, 's> {
     source: &'a Source,
     context: Context<'a>,
-    /// The names that steps have given so far, each with an example of what it was given to.
-    names: BTreeMap<String, Named>,
-    /// The names that any step gives.
+    /// The names defined by `let` so far, each with a sample value.
+    names: BTreeMap<String, BoundValue>,
+    /// The names defined anywhere in the script.
     all_names: BTreeSet<String>,
     /// The file offsets of invalid lines that might have changed the cluster.
     invalid: Vec<usize>,
@@ -71,7 +77,7 @@ struct StepReader<'a, 's> {
 impl StepReader<'_, '_> {
     fn read(&mut self, entries: &[Located<ScriptStep>], repeated: bool) -> Vec<PlannedStep> {
         let mut steps: Vec<PlannedStep> = Vec::new();
-        // A typed line behind a step that could not be read is no mistake of its own.
+        // Input lines that follow an invalid step are skipped, to avoid follow-on errors.
         let mut last_is_known = true;
         for entry in entries {
             let text = match &entry.value {
@@ -86,15 +92,15 @@ impl StepReader<'_, '_> {
             let line = Line::new(text.clone(), entry.span.clone(), self.source);
             let line = match self.as_typed(line, &mut steps) {
                 Ok(line) => line,
-                Err(mistake) => {
+                Err(error) => {
                     last_is_known = false;
-                    self.reject(text, &entry.span, mistake);
+                    self.reject(text, &entry.span, error);
                     continue;
                 }
             };
-            if let Some(mistake) = self.braces(&line, repeated) {
+            if let Some(error) = self.braces(&line, repeated) {
                 last_is_known = false;
-                self.reject(&line.text, &entry.span, mistake);
+                self.reject(&line.text, &entry.span, error);
                 continue;
             }
             let shown = template::expand(&line.text, |braces| self.example(braces, repeated));
@@ -110,7 +116,8 @@ impl StepReader<'_, '_> {
             match parsed {
                 Ok(Entry::Step { at, after, lasts, begin, step }) => {
                     last_is_known = true;
-                    // A date has no braces, so the step begins at the same place in both.
+                    // The `at` prefix has no placeholders, so `begin` is the same offset before and
+                    // after expansion.
                     let text = line.text[begin..].trim_end().to_owned();
                     self.names.extend(defined_name(&step));
                     let step = PlannedStep::new(text, line.whole(), lasts, step);
@@ -119,27 +126,29 @@ impl StepReader<'_, '_> {
                 Ok(Entry::Typed(_)) if last_is_known => {
                     let typed = TypedLine { text: typed(&line.text), span: line.whole() };
                     if let Err(typed) = type_into(steps.last_mut(), typed, has_names) {
-                        self.reject(text, &entry.span, not_read(typed, steps.last()));
+                        self.reject(text, &entry.span, unexpected_input(typed, steps.last()));
                     }
                 }
                 Ok(Entry::Typed(_)) => {}
-                Err(mistake) => {
+                Err(error) => {
                     last_is_known = false;
-                    self.reject(&line.text, &entry.span, mistake);
+                    self.reject(&line.text, &entry.span, error);
                 }
             }
         }
         steps
     }
 
-    /// Reports an invalid line, and limits the follow-up errors that leaving it out would cause.
-    fn reject(&mut self, text: &str, span: &Bytes, mistake: Diagnostic) {
-        self.reader.complain(mistake);
+    /// Reports an invalid line, and suppresses the follow-on errors that skipping the line would
+    /// cause.
+    fn reject(&mut self, text: &str, span: &ByteSpan, error: Diagnostic) {
+        self.reader.report(error);
         let mut words = step::from_verb(text);
         match (words.next(), words.next()) {
             (Some("let"), Some(name)) => {
                 let is_number = text.contains("epoch") || text.contains("cluster_");
-                let example = if is_number { Named::Number(1) } else { Named::Node(NodeNo(0)) };
+                let example =
+                    if is_number { BoundValue::Number(1) } else { BoundValue::Node(NodeNo(0)) };
                 self.names.insert(name.to_owned(), example);
             }
             (Some("wait"), Some("for")) => self.invalid.push(span.start),
@@ -148,26 +157,28 @@ impl StepReader<'_, '_> {
         }
     }
 
-    /// A line as it would have been typed. What stands behind a prompt of redis-cli is typed into the one of
-    /// the step before, if that can be there, else into another one that is started for it.
+    /// Strips shell and redis-cli prompts from a pasted line.
+    ///
+    /// Text after a redis-cli prompt becomes input to the previous step if that session could be
+    /// connected to the prompt's port. Otherwise, a new redis-cli step is inserted.
     fn as_typed(&self, line: Line, steps: &mut Vec<PlannedStep>) -> Result<Line, Diagnostic> {
-        let line = step::as_typed(line)?;
+        let line = step::normalise_line(line)?;
         let Some(prompted) = step::redis_prompt(&line.text) else { return Ok(line) };
         let mut typed = line.clone();
         typed.replace(0..prompted.typed, "> ");
         let Some((host, port)) = &prompted.address else { return Ok(typed) };
-        let is_there = steps.last().is_some_and(|step| match &step.step {
+        let has_session = steps.last().is_some_and(|step| match &step.step {
             Step::Command(Command::RedisCli(cli)) => cli.can_be_at(*port),
             _ => false,
         });
-        if !is_there {
+        if !has_session {
             let mut command = line.part(prompted.prompt.clone());
-            let place = if matches!(host.as_str(), "127.0.0.1" | "localhost") {
+            let host_option = if matches!(host.as_str(), "127.0.0.1" | "localhost") {
                 String::new()
             } else {
                 format!("-h {host} ")
             };
-            command.replace(0..prompted.prompt.len(), &format!("redis-cli {place}-p {port}"));
+            command.replace(0..prompted.prompt.len(), &format!("redis-cli {host_option}-p {port}"));
             if let Entry::Step { step, .. } = step::parse(&command, self.context)? {
                 steps.push(PlannedStep::new(command.text.clone(), line.whole(), None, step));
             }
@@ -175,22 +186,27 @@ impl StepReader<'_, '_> {
         Ok(typed)
     }
 
-    /// Writes a repetition out.
-    fn repeat(&mut self, table: &RepeatTable, span: &Bytes, before: usize) -> Vec<PlannedStep> {
+    /// Expands a `repeat` block.
+    fn repeat(&mut self, table: &RepeatTable, span: &ByteSpan, before: usize) -> Vec<PlannedStep> {
         let block = self.read(&table.steps, true);
         let rounds = table.repeat.value;
         let total = (block.len() as u64).saturating_mul(rounds).saturating_add(before as u64);
         if rounds == 0 || table.steps.is_empty() {
-            let mistake =
-                Diagnostic::new("nothing is repeated here", span.clone(), "no step is done");
+            let error = Diagnostic::new(
+                "empty `repeat` block",
+                span.clone(),
+                "expected at least one step and one repetition",
+            );
             self.invalid.push(span.start);
-            self.reader.complain(mistake.hint("for example { repeat = 3, steps = [\"wait 1s\"] }"));
+            self.reader.report(
+                error.hint("a valid block looks like `{ repeat = 3, steps = [\"wait 1s\"] }`"),
+            );
             return Vec::new();
         }
         if total > STEPS_MAX {
-            let label = format!("{}, {rounds} times", several(block.len(), "step"));
-            let message = format!("these are more than {STEPS_MAX} steps");
-            self.reader.complain(Diagnostic::new(message, table.repeat.span.clone(), label));
+            let label = format!("{}, {rounds} times", plural(block.len(), "step"));
+            let message = format!("the script has more than {STEPS_MAX} steps");
+            self.reader.report(Diagnostic::new(message, table.repeat.span.clone(), label));
             return block;
         }
         let in_round = |round: u64| {
@@ -201,45 +217,47 @@ impl StepReader<'_, '_> {
         (1..=rounds).flat_map(in_round).collect()
     }
 
-    /// Braces that stand for nothing and should.
+    /// Returns an error if the line contains an unknown placeholder.
     fn braces(&self, line: &Line, repeated: bool) -> Option<Diagnostic> {
         let (names, all_names) = (&self.names, &self.all_names);
-        let braces = Braces { roster: self.context.roster, names, all_names, repeated };
-        match step::is_remark(line) {
-            true => braces.in_remark(line),
+        let braces = PlaceholderScope { roster: self.context.roster, names, all_names, repeated };
+        match step::is_comment(line) {
+            true => braces.in_comment(line),
             false => braces.in_step(line),
         }
     }
 
-    /// Something that braces could stand for, so that the step can be read before it is known.
+    /// Returns a sample value for a placeholder, so that the step can be validated before the real
+    /// value is known.
     fn example(&self, braces: &str, repeated: bool) -> Option<String> {
         let named = |name: &str| self.names.get(name).copied();
         let roster = self.context.roster;
-        match template::meaning(braces, roster, named)? {
-            Meaning::Name(node) => (!roster.is_empty()).then(|| roster.name(node)),
-            Meaning::Port(node) => {
+        match template::resolve(braces, roster, named)? {
+            PlaceholderValue::Name(node) => (!roster.is_empty()).then(|| roster.name(node)),
+            PlaceholderValue::Port(node) => {
                 (!roster.is_empty()).then(|| roster.address(node).port().to_string())
             }
-            Meaning::Number(number) => Some(number.to_string()),
-            Meaning::Id(_) => Some("0".repeat(40)),
-            Meaning::SavedId(id) => Some(id.to_string()),
-            Meaning::Round => repeated.then(|| "1".to_owned()),
+            PlaceholderValue::Number(number) => Some(number.to_string()),
+            PlaceholderValue::Id(_) => Some("0".repeat(40)),
+            PlaceholderValue::SavedId(id) => Some(id.to_string()),
+            PlaceholderValue::Round => repeated.then(|| "1".to_owned()),
         }
     }
 }
 
-/// Returns the name that a `let` defines, with an example of its value.
-pub fn defined_name(step: &Step) -> Option<(String, Named)> {
+/// Returns the name defined by a `let` step, together with a sample value.
+pub fn defined_name(step: &Step) -> Option<(String, BoundValue)> {
     let Step::Let(name, what) = step else { return None };
     let example = match what {
-        Nameable::Node(_) => Named::Node(NodeNo(0)),
-        Nameable::Number(..) => Named::Number(1),
-        Nameable::Id(id) => Named::Id(*id),
+        LetValue::Node(_) => BoundValue::Node(NodeNo(0)),
+        LetValue::Number(..) => BoundValue::Number(1),
+        LetValue::Id(id) => BoundValue::Id(*id),
     };
     Some((name.clone(), example))
 }
 
-/// Where a script moves nodes to. What is wrong with a step is told when that is read.
+/// Returns the addresses that the script moves nodes to. Invalid steps are ignored here and
+/// reported later.
 fn moved_to(
     entries: &[Located<ScriptStep>],
     source: &Source,
@@ -259,7 +277,7 @@ fn moved_to(
     addresses.collect()
 }
 
-/// All lines of a script, those that are repeated once.
+/// Returns all lines of a script, including those in `repeat` blocks, without expanding the blocks.
 fn lines(entries: &[Located<ScriptStep>]) -> Vec<&str> {
     let lines = entries.iter().flat_map(|entry| match &entry.value {
         ScriptStep::Line(text) => vec![text.as_str()],
@@ -268,12 +286,13 @@ fn lines(entries: &[Located<ScriptStep>]) -> Vec<&str> {
     lines.collect()
 }
 
-/// What is typed in a line that begins with `> `.
+/// Strips the `> ` prefix from an input line.
 fn typed(text: &str) -> String {
     text.strip_prefix("> ").unwrap_or_default().to_owned()
 }
 
-/// Puts a typed line to the program that reads it; gives it back if there is none.
+/// Attaches an input line to a redis-cli step. If `step` is not a redis-cli step, returns the line
+/// in `Err`.
 fn type_into(
     step: Option<&mut PlannedStep>,
     typed: TypedLine,
@@ -293,12 +312,12 @@ fn type_into(
     }
 }
 
-fn not_read(typed: TypedLine, step: Option<&PlannedStep>) -> Diagnostic {
+fn unexpected_input(typed: TypedLine, step: Option<&PlannedStep>) -> Diagnostic {
     let message = "no redis-cli is waiting for this input";
-    let mistake = Diagnostic::new(message, typed.span, "typed into nothing")
-        .hint("lines that begin with `> ` are typed into the redis-cli of the step before");
+    let error = Diagnostic::new(message, typed.span, "unexpected input line")
+        .hint("a line that starts with `> ` must follow a redis-cli step");
     match step {
-        Some(step) => mistake.see(step.span.clone(), "this step does not read lines"),
-        None => mistake,
+        Some(step) => error.see(step.span.clone(), "this step does not read input"),
+        None => error,
     }
 }

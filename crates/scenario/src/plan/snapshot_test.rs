@@ -8,9 +8,10 @@ use crate::plan::ValueReader;
 /// A scenario's settings for `sim test`.
 #[derive(Debug, Clone, Default)]
 pub struct TestSettings {
-    /// The phrases that select the commands and steps of the snapshot. If empty, the snapshot is the whole transcript.
+    /// The phrases that select which commands and steps go into the snapshot. If empty, the
+    /// snapshot is the whole transcript.
     pub only: Vec<Located<String>>,
-    /// The exit code that the run must have.
+    /// The expected exit code of the run.
     pub exit_code: u8,
     /// The reason why the scenario is skipped by default.
     pub ignore: Option<String>,
@@ -24,7 +25,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         let label = r#"expected phrases such as `["cluster info", "cluster nodes"]`"#;
         let error =
             Diagnostic::new("`only` is empty or has an empty phrase", only.span.clone(), label);
-        reader.complain(error.hint("remove `only` to keep the whole transcript"));
+        reader.report(error.hint("remove `only` to keep the whole transcript"));
     }
     let exit_code = table.exit_code.as_ref().map_or(0, |code| match code.value {
         0 => 0,
@@ -33,7 +34,7 @@ pub(super) fn read(table: Option<&TestTable>, reader: &mut ValueReader<'_>) -> T
         other => {
             let label = "expected 0 (success), 1 (failed assertion) or 3 (timeout)";
             let message = format!("invalid `exit-code` {other}");
-            reader.complain(Diagnostic::new(message, code.span.clone(), label));
+            reader.report(Diagnostic::new(message, code.span.clone(), label));
             0
         }
     });

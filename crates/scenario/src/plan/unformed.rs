@@ -1,7 +1,8 @@
 //! Handles a `[cluster]` without `formed`, whose nodes are stopped until the script starts them.
 //!
-//! Newcomers expect a running cluster. If the script uses the nodes before it starts any, the file is invalid as
-//! written, so it can be given that meaning without changing any valid scenario.
+//! New users expect the cluster to be running already, so `formed = true` is inferred if a script
+//! uses the nodes without starting any of them. Such a script would otherwise be invalid, so no
+//! valid scenario is affected.
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::ScenarioFile;
@@ -11,31 +12,32 @@ use crate::source::Source;
 use crate::step::{Command, ProcessAction, Step};
 use sim_engine::network::NodeNo;
 
-const ASSUMED: &str = "the script uses the nodes of `[cluster]` without starting them, so the cluster starts \
-    formed; `formed = true` makes that explicit";
-const NEVER_FORMED: &str = "the nodes of `[cluster]` begin stopped and empty, and the script never joins them; \
+const ASSUMED: &str = "assuming `formed = true`, because the script uses the nodes of `[cluster]` without starting them";
+const NEVER_FORMED: &str = "the nodes of `[cluster]` are initially stopped and empty, and the script never joins them; \
     set `formed = true` for a running cluster, or `formed = false` to silence this note";
 
-/// Writes an inferred `formed = true` into the tables, for callers that go on to change the script.
+/// Writes `formed = true` into the file if it can be inferred, so that later edits to the script
+/// cannot change the setting.
 pub(crate) fn make_explicit(file: &mut ScenarioFile, source: Source) {
     if cluster_size(file).is_some() {
         infer(file, source, Vec::new());
     }
 }
 
-/// Assembles a plan, and sets `formed = true` in the file if only that makes sense of the script.
+/// Assembles a plan. If the script is only valid for a formed cluster, also sets `formed = true` in
+/// the file.
 pub(super) fn infer(
     file: &mut ScenarioFile,
     source: Source,
     earlier: Vec<Diagnostic>,
 ) -> (Plan, Vec<Diagnostic>) {
     let Some(size) = cluster_size(file) else { return assemble(file, source, earlier) };
-    let (mut plan, mistakes) = assemble(file, source, earlier.clone());
+    let (mut plan, errors) = assemble(file, source, earlier.clone());
     let first_start =
         plan.steps.iter().find(|step| starts_any(step, size)).map(|step| step.span.start);
-    let is_used_before_start = mistakes.iter().any(|mistake| {
-        mistake.topic == Topic::NeverStarted
-            && first_start.is_none_or(|start| mistake.span.start < start)
+    let is_used_before_start = errors.iter().any(|error| {
+        error.topic == Topic::NeverStarted
+            && first_start.is_none_or(|start| error.span.start < start)
     });
     if is_used_before_start && plan.strict && !plan.steps.iter().any(creates_cluster) {
         let mut formed = file.clone();
@@ -43,7 +45,7 @@ pub(super) fn infer(
             cluster.value.formed = Some(Located::new(true));
         }
         let (mut plan, remaining) = assemble(&formed, plan.source.clone(), earlier);
-        if remaining.len() < mistakes.len() {
+        if remaining.len() < errors.len() {
             *file = formed;
             plan.notes.push(ASSUMED.to_owned());
             return (plan, remaining);
@@ -52,10 +54,11 @@ pub(super) fn infer(
     if !plan.steps.iter().any(joins_nodes) {
         plan.notes.push(NEVER_FORMED.to_owned());
     }
-    (plan, mistakes)
+    (plan, errors)
 }
 
-/// Returns the number of nodes in a `[cluster]` that has `masters` and no `formed`.
+/// Returns the number of nodes in `[cluster]`, or `None` if `formed` or `nodes` is set or there are
+/// no masters.
 fn cluster_size(file: &ScenarioFile) -> Option<u64> {
     let cluster = &file.cluster.as_ref()?.value;
     let replicas = cluster.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);
@@ -63,8 +66,8 @@ fn cluster_size(file: &ScenarioFile) -> Option<u64> {
     (cluster.formed.is_none() && cluster.nodes.is_none() && size > 0).then_some(size)
 }
 
-/// The nodes of `[cluster]` are the first `size` nodes of the roster. `restart` does not count: it starts a stopped
-/// node too, but its author expects a running one.
+/// Returns true if the step starts one of the `[cluster]` nodes, which are the first `size` nodes
+/// in the roster. `restart` does not count, because it implies that the node is already running.
 fn starts_any(step: &PlannedStep, size: u64) -> bool {
     let is_member = |node: &NodeNo| u64::from(node.0) < size;
     match &step.step {

@@ -1,7 +1,7 @@
-//! What can be told of a script before it runs: steps that are too late, conditions that can never come true, answers
-//! that are not asked for.
+//! Static checks on a script: steps past the time limit, conditions that can never hold, and input
+//! that redis-cli never reads.
 //!
-//! Everything here is certain. What depends on how the run goes is left to the run.
+//! Only definite errors are reported here. Everything else is checked at run time.
 
 mod faults;
 mod prompts;
@@ -10,24 +10,27 @@ mod workloads;
 
 use std::collections::BTreeSet;
 
-use crate::condition::{Condition, Sight};
+use crate::condition::{Condition, PeerStatus};
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::inquiry::{Asked, Inquiry};
+use crate::inquiry::{ClientQuery, QueryTarget};
 use crate::plan::validate::faults::FaultsInForce;
 use crate::plan::validate::reach::KnownAddresses;
 use crate::plan::{Formation, NodePlan, Plan, PlannedStep};
 use crate::roster::Roster;
-use crate::source::Bytes;
-use crate::step::{Command, Manner, Nameable, Pattern, ProcessAction, RedisCli, Step, check_name};
+use crate::source::ByteSpan;
+use crate::step::{
+    CliRunMode, Command, LetValue, Pattern, ProcessAction, RedisCli, Step, check_name,
+};
 use crate::units::human;
 use sim_engine::admin::split_args;
 use sim_engine::network::NodeNo;
 use sim_store::time::{Span, Time, Wall};
 
-/// Returns the errors in the sequence of the steps that could be parsed.
+/// Checks the sequence of steps, and returns the errors.
 ///
-/// `gaps` are the indices of the steps that follow an invalid line with unknown effects. From the first of them on,
-/// checks that could be wrong because of those effects are skipped. `knows_workloads` is false if some may be missing.
+/// `gaps` are the indices of the steps that follow an invalid line. After the first gap, checks
+/// that depend on earlier steps are skipped. `knows_workloads` is false if a workload definition
+/// was invalid.
 pub(super) fn check(
     plan: &Plan,
     gaps: &[usize],
@@ -38,7 +41,11 @@ pub(super) fn check(
     let workloads = if knows_workloads { plan.workloads.as_slice() } else { &[] };
     let formed = plan.formation.map_or(0, Formation::nodes);
     let status = |node: NodeNo| {
-        if u64::from(node.0) < formed { KnownStatus::Runs(None) } else { KnownStatus::NeverStarted }
+        if u64::from(node.0) < formed {
+            KnownStatus::Running(None)
+        } else {
+            KnownStatus::NeverStarted
+        }
     };
     let mut check = ScriptCheck {
         roster,
@@ -52,12 +59,12 @@ pub(super) fn check(
         is_untouched: knows_workloads && workloads.iter().all(|workload| !workload.started),
         places: KnownAddresses::new(roster),
         workloads: workloads::Workloads::new(workloads),
-        somebody_listens: false,
+        has_subscriber: false,
         background: None,
-        broken: FaultsInForce::default(),
-        mistakes: Vec::new(),
+        active_faults: FaultsInForce::default(),
+        errors: Vec::new(),
     };
-    check.workloads_begin();
+    check.check_initial_workloads();
     for (number, step) in steps.iter().enumerate() {
         if gaps.contains(&number) {
             check.forget();
@@ -73,21 +80,22 @@ pub(super) fn check(
         if is_after_gap {
             check.background = None;
         }
-        check.is_untouched &= prompts::only_looks(step);
+        check.is_untouched &= prompts::is_read_only(step);
     }
     if gaps.is_empty() {
-        check.workloads_have_begun();
-        check.nothing_is_left_behind();
+        check.check_unused_workloads();
+        check.check_background_is_awaited();
     }
-    let ScriptCheck { mut mistakes, places, .. } = check;
+    let ScriptCheck { errors: mut mistakes, places, .. } = check;
     mistakes.extend(places.into_mistakes());
-    // What is wrong in one round of a repetition is wrong in the others, too.
-    let mut said = BTreeSet::new();
-    mistakes.retain(|mistake| said.insert((mistake.span.start, mistake.message.clone())));
+    // An error inside a `repeat` block recurs in every iteration, so report it only once.
+    let mut seen = BTreeSet::new();
+    mistakes.retain(|error| seen.insert((error.span.start, error.message.clone())));
     mistakes
 }
 
-/// Returns true if the check of a step needs more of the earlier steps than the status of processes.
+/// Returns true if validating the step needs more state from earlier steps than just the process
+/// statuses.
 fn depends_on_history(step: &Step) -> bool {
     step.is_about_workload()
         || matches!(
@@ -98,7 +106,8 @@ fn depends_on_history(step: &Step) -> bool {
 
 const RAISE_LIMIT: &str = "raise `limit` at the top of the file";
 
-/// When a step ends at the latest if it begins at this time, as far as it says so itself.
+/// Returns the latest possible end time of a step that starts at `begin`. Only explicit durations
+/// are counted.
 fn latest_end(step: &Step, begin: Time) -> Time {
     match step {
         Step::Wait(range) => begin + range.high,
@@ -111,18 +120,19 @@ fn latest_end(step: &Step, begin: Time) -> Time {
     }
 }
 
-/// What is certain of a process at some step.
+/// The statically known status of a process at a given step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum KnownStatus {
     NeverStarted,
-    /// It runs since this step, or since the beginning.
-    Runs(Option<Bytes>),
-    /// It is stopped by SIGSTOP since this step.
-    Paused(Bytes),
-    /// It was ended by this step.
-    Ended(Bytes),
-    /// A command may have ended it.
-    Unclear,
+    /// The process is running. Holds the span of the step that started it, or `None` if it was
+    /// already running when the script began.
+    Running(Option<ByteSpan>),
+    /// Paused with SIGSTOP. Holds the span of the step that paused the process.
+    Paused(ByteSpan),
+    /// Terminated. Holds the span of the step that ended the process.
+    Ended(ByteSpan),
+    /// The status is not known until run time.
+    Unknown,
 }
 
 struct ScriptCheck<'a> {
@@ -131,35 +141,31 @@ struct ScriptCheck<'a> {
     strict: bool,
     start: Wall,
     limit: Span,
-    /// The earliest time at which the step can begin.
+    /// The earliest time at which the current step can start.
     earliest: Time,
     status: Vec<KnownStatus>,
-    /// How many nodes make up a cluster from the beginning: the first ones.
+    /// The number of nodes in the initially formed cluster. They come first in the roster.
     formed: usize,
-    /// Nothing was done to the nodes but starting them: what they know and hold is certain.
+    /// True if the steps so far have only started nodes, which means that the state of every node
+    /// is known exactly.
     is_untouched: bool,
     places: KnownAddresses,
     workloads: workloads::Workloads<'a>,
-    somebody_listens: bool,
-    /// The redis-cli that works in the background, or was not waited for.
-    background: Option<Bytes>,
-    broken: FaultsInForce,
-    mistakes: Vec<Diagnostic>,
+    has_subscriber: bool,
+    /// The background redis-cli step that has not been waited for yet.
+    background: Option<ByteSpan>,
+    active_faults: FaultsInForce,
+    errors: Vec<Diagnostic>,
 }
 
 impl ScriptCheck<'_> {
-    fn complain(
-        &mut self,
-        message: impl Into<String>,
-        step: &PlannedStep,
-        label: impl Into<String>,
-    ) {
-        self.mistakes.push(Diagnostic::new(message, step.span.clone(), label));
+    fn report(&mut self, message: impl Into<String>, step: &PlannedStep, label: impl Into<String>) {
+        self.errors.push(Diagnostic::new(message, step.span.clone(), label));
     }
 
-    /// Drops what an invalid line may have changed.
+    /// Discards all state that an invalid line might have changed.
     fn forget(&mut self) {
-        self.status.fill(KnownStatus::Unclear);
+        self.status.fill(KnownStatus::Unknown);
         self.is_untouched = false;
         self.background = None;
         self.places.forget();
@@ -171,10 +177,10 @@ impl ScriptCheck<'_> {
         if let Some(at) = step.at {
             if at < self.earliest && was_in_time {
                 let late = human(Span(self.earliest.0));
-                self.complain(
-                    "the time of this step has passed",
+                self.report(
+                    "this step is scheduled in the past",
                     step,
-                    format!("it cannot begin before +{late}"),
+                    format!("the script cannot reach it before +{late}"),
                 );
             }
             self.earliest = self.earliest.max(at);
@@ -185,8 +191,11 @@ impl ScriptCheck<'_> {
         }
         if let Step::Pattern(Pattern::Random(partitions)) = &step.step {
             if partitions.until <= self.earliest && was_in_time {
-                let label = format!("it is +{} by then", human(Span(self.earliest.0)));
-                self.complain("these partitions end before they begin", step, label);
+                let label = format!(
+                    "the script cannot reach this step before +{}",
+                    human(Span(self.earliest.0))
+                );
+                self.report("the random partitions end before they start", step, label);
             }
             if step.after.is_none() {
                 self.earliest = self.earliest.max(partitions.until);
@@ -194,16 +203,16 @@ impl ScriptCheck<'_> {
         }
         if was_in_time && self.earliest > end {
             let label = format!(
-                "not before +{}, but the limit is {}",
+                "starts at +{} or later, but the limit is {}",
                 human(Span(self.earliest.0)),
                 human(self.limit)
             );
-            let mistake = Diagnostic::new(
+            let error = Diagnostic::new(
                 "this step would run after the time limit",
                 step.span.clone(),
                 label,
             );
-            self.mistakes.push(mistake.hint(RAISE_LIMIT));
+            self.errors.push(error.hint(RAISE_LIMIT));
         } else if was_in_time && step.after.is_none() && latest > end {
             self.may_last_too_long(step, latest);
         }
@@ -211,17 +220,17 @@ impl ScriptCheck<'_> {
 
     fn may_last_too_long(&mut self, step: &PlannedStep, latest: Time) {
         let (latest, limit) = (human(Span(latest.0)), human(self.limit));
-        let label = format!("up to +{latest}, but the limit is {limit}");
-        let message = "this step could last until after the time limit";
-        let mistake = Diagnostic::new(message, step.span.clone(), label);
-        self.mistakes.push(mistake.hint(RAISE_LIMIT));
+        let label = format!("may run until +{latest}, but the limit is {limit}");
+        let message = "this step could run past the time limit";
+        let error = Diagnostic::new(message, step.span.clone(), label);
+        self.errors.push(error.hint(RAISE_LIMIT));
     }
 
     fn step(&mut self, step: &PlannedStep) {
         if let Some(after) = step.after {
             return self.later(after, step);
         }
-        // Whether it does anything is seen when it is done.
+        // In a non-strict script, a fault may be skipped at run time, so its effect is unknown.
         let is_fault =
             matches!(step.step, Step::Process(..) | Step::RestartAt(..) | Step::Disturb(_));
         let may_fail = !self.strict && is_fault;
@@ -229,16 +238,16 @@ impl ScriptCheck<'_> {
             self.now(step);
         }
         if may_fail || step.lasts.is_some() {
-            self.unclear(step);
+            self.mark_unknown(step);
         }
     }
 
-    /// A step that is done at some time while the script goes on.
+    /// Checks a step that `after` schedules to run in the background.
     fn later(&mut self, after: Span, step: &PlannedStep) {
         if self.earliest + after > Time::ZERO + self.limit {
             let (at, limit) = (human(Span((self.earliest + after).0)), human(self.limit));
-            let label = format!("not before +{at}, but the limit is {limit}");
-            self.complain("this step would run after the time limit", step, label);
+            let label = format!("starts at +{at} or later, but the limit is {limit}");
+            self.report("this step would run after the time limit", step, label);
         } else if latest_end(&step.step, Time::ZERO) > Time::ZERO + self.limit {
             self.may_last_too_long(step, latest_end(&step.step, self.earliest + after));
         }
@@ -246,20 +255,21 @@ impl ScriptCheck<'_> {
             Step::StartWorkload(name) => self.start_workload(name, step),
             Step::Command(Command::RedisCli(cli)) => self.redis_cli(cli, step),
             Step::Pattern(_) => self.now(step),
-            _ => self.unclear(step),
+            _ => self.mark_unknown(step),
         }
     }
 
-    /// What a step does or undoes at some time, nothing is certain of any more.
-    fn unclear(&mut self, step: &PlannedStep) {
+    /// Marks everything that a step affects as unknown. Used when it is unclear at which point the
+    /// step takes effect or is undone.
+    fn mark_unknown(&mut self, step: &PlannedStep) {
         match &step.step {
             Step::Process(_, nodes) if !step.has_names => {
-                nodes.iter().for_each(|node| self.status[node.index()] = KnownStatus::Unclear);
+                nodes.iter().for_each(|node| self.status[node.index()] = KnownStatus::Unknown);
             }
             Step::RestartAt(node, _) if !step.has_names => {
-                self.status[node.index()] = KnownStatus::Unclear;
+                self.status[node.index()] = KnownStatus::Unknown;
             }
-            Step::Process(..) | Step::RestartAt(..) => self.status.fill(KnownStatus::Unclear),
+            Step::Process(..) | Step::RestartAt(..) => self.status.fill(KnownStatus::Unknown),
             Step::Disturb(_) => self.anything_may_be_broken(),
             _ => {}
         }
@@ -267,11 +277,11 @@ impl ScriptCheck<'_> {
 
     fn now(&mut self, step: &PlannedStep) {
         match &step.step {
-            // The nodes of these are not known yet.
+            // The target nodes are placeholders, which are only resolved at run time.
             Step::Process(..) | Step::RestartAt(..) | Step::Command(Command::Server(_))
                 if step.has_names =>
             {
-                self.status.fill(KnownStatus::Unclear);
+                self.status.fill(KnownStatus::Unknown);
             }
             Step::Expect(_) | Step::WaitUntil(..) | Step::Log(_) if step.has_names => {}
             Step::Send(inquiry)
@@ -280,7 +290,7 @@ impl ScriptCheck<'_> {
             | Step::WaitReply(inquiry, _)
                 if step.has_names =>
             {
-                self.mind(inquiry.command_at(0));
+                self.track_fatal_command(inquiry.command_at(0));
             }
             Step::Process(action, nodes) => {
                 for &node in nodes {
@@ -298,46 +308,46 @@ impl ScriptCheck<'_> {
             }
             Step::Listen(inquiry) => {
                 self.inquiry(inquiry, step);
-                self.somebody_listens = true;
+                self.has_subscriber = true;
             }
             Step::ExpectHeard(_) | Step::WaitHeard(..) => {
-                if !self.somebody_listens {
-                    self.complain(
-                        "no client is listening",
+                if !self.has_subscriber {
+                    self.report(
+                        "no client is subscribed",
                         step,
-                        "there is no `listen` step before this one",
+                        "expected a `listen` step before this one",
                     );
                 }
             }
             Step::StartWorkload(name) => self.start_workload(name, step),
             Step::StopWorkload(name) => self.stop_workload(name, step),
-            Step::ExpectWorkload(name, asked) => self.expect_workload(name, *asked, step),
+            Step::ExpectWorkload(name, assertion) => self.expect_workload(name, *assertion, step),
             Step::Pattern(Pattern::Random(_)) => {
                 if self.roster.len() < 2 {
                     let label = "there is only one node";
-                    self.complain("these partitions change nothing", step, label);
+                    self.report("random partitions need at least two nodes", step, label);
                 }
             }
-            // Of all nodes, those that were never started have nothing to show.
+            // `log all` skips nodes that were never started, so one started node is enough.
             Step::Log(nodes) if nodes.len() == self.roster.len() => {
-                self.somebody_must_have_run(step);
+                self.require_any_started(step);
             }
             Step::Log(nodes) => {
                 for &node in nodes {
-                    self.must_have_run(node, step);
+                    self.require_started(node, step);
                 }
             }
             Step::WaitForTool(_) => {
                 if self.background.take().is_none() {
                     let message = "no redis-cli is running in the background";
                     let label = "there is nothing to wait for";
-                    let mistake = Diagnostic::new(message, step.span.clone(), label);
-                    self.mistakes.push(mistake.hint("start one: `in background: redis-cli …`"));
+                    let error = Diagnostic::new(message, step.span.clone(), label);
+                    self.errors.push(error.hint("start one with `in background: redis-cli …`"));
                 }
             }
             Step::Disturb(faults) => self.faults(faults, step),
-            Step::Let(_, Nameable::Number(node, _)) => {
-                self.must_be_member(*node, "it knows of no cluster", step);
+            Step::Let(_, LetValue::Number(node, _)) => {
+                self.must_be_member(*node, "expected a cluster node", step);
             }
             Step::Command(_)
             | Step::Wait(_)
@@ -350,11 +360,11 @@ impl ScriptCheck<'_> {
         }
     }
 
-    fn nothing_is_left_behind(&mut self) {
+    fn check_background_is_awaited(&mut self) {
         if let Some(span) = self.background.take() {
-            let message = "nothing waits for this redis-cli";
-            let mistake = Diagnostic::new(message, span, "the script may end before it does");
-            self.mistakes.push(mistake.hint("wait for it: `wait for redis-cli`"));
+            let message = "the script never waits for this background redis-cli";
+            let error = Diagnostic::new(message, span, "may still be running when the script ends");
+            self.errors.push(error.hint("add a `wait for redis-cli` step"));
         }
     }
 
@@ -362,20 +372,20 @@ impl ScriptCheck<'_> {
         let here = step.span.clone();
         if let Some((problem, because)) = impossible(action, &self.status[node.index()]) {
             let (message, label) =
-                (format!("node {} {problem}", self.roster.name(node)), "this cannot be done");
-            let mut mistake = match self.status[node.index()] {
+                (format!("node {} {problem}", self.roster.name(node)), "this step would fail");
+            let mut error = match self.status[node.index()] {
                 KnownStatus::NeverStarted => self.never_started(node, step, label),
                 _ => Diagnostic::new(message, here.clone(), label),
             };
-            mistake.context.extend(because.map(|span| (span, "because of this step".to_owned())));
-            self.mistakes.push(mistake);
+            error.context.extend(because.map(|span| (span, "because of this step".to_owned())));
+            self.errors.push(error);
         }
         let is_paused = matches!(self.status[node.index()], KnownStatus::Paused(_));
         self.status[node.index()] = match action {
-            // It takes the signal when it goes on.
-            ProcessAction::Stop if is_paused => KnownStatus::Unclear,
-            ProcessAction::Start | ProcessAction::Restart => KnownStatus::Runs(Some(here)),
-            ProcessAction::Resume => KnownStatus::Runs(Some(here)),
+            // A paused process only handles SIGTERM once it is resumed.
+            ProcessAction::Stop if is_paused => KnownStatus::Unknown,
+            ProcessAction::Start | ProcessAction::Restart => KnownStatus::Running(Some(here)),
+            ProcessAction::Resume => KnownStatus::Running(Some(here)),
             ProcessAction::Pause => KnownStatus::Paused(here),
             ProcessAction::Stop
             | ProcessAction::Kill
@@ -387,48 +397,48 @@ impl ScriptCheck<'_> {
 
     fn redis_cli(&mut self, cli: &RedisCli, step: &PlannedStep) {
         match cli.manner {
-            Manner::Direct(Some(node)) if !step.has_names => self.must_have_run(node, step),
-            Manner::Direct(_) => self.somebody_must_have_run(step),
+            CliRunMode::Direct(Some(node)) if !step.has_names => self.require_started(node, step),
+            CliRunMode::Direct(_) => self.require_any_started(step),
             _ => {}
         }
-        let asks = self.certainly_asks(cli);
-        self.mistakes.extend(prompts::check(cli, step, asks).err());
+        let will_prompt = self.always_prompts(cli);
+        self.errors.extend(prompts::check(cli, step, will_prompt).err());
         for line in cli.typed.iter().filter(|_| cli.is_session()) {
             let words = split_args(line.text.as_bytes()).unwrap_or_default();
             let is_number = |word: &Vec<u8>| word.iter().all(u8::is_ascii_digit);
             let command = words.iter().find(|word| !is_number(word));
             let name = command.map(|word| String::from_utf8_lossy(word));
             let checked = name.map_or(Ok(()), |name| check_name(&name, line.span.clone()));
-            self.mistakes.extend(checked.err());
+            self.errors.extend(checked.err());
         }
-        if cli.manner == Manner::Background
+        if cli.manner == CliRunMode::Background
             && let Some(other) = self.background.replace(step.span.clone())
         {
             let message = "a redis-cli is already running in the background";
-            let mistake = Diagnostic::new(message, step.span.clone(), "this is the second");
-            let mistake = mistake.see(other, "this is the first");
-            self.mistakes.push(mistake.hint("wait for the first: `wait for redis-cli`"));
+            let error = Diagnostic::new(message, step.span.clone(), "second one started here");
+            let error = error.see(other, "first one started here");
+            self.errors.push(error.hint("add `wait for redis-cli` before starting another"));
         }
         let typed = cli.typed.iter().map(|line| &line.text);
-        self.mind(cli.words.iter().chain(typed));
+        self.track_fatal_command(cli.words.iter().chain(typed));
     }
 
-    /// Commands may end processes.
-    fn mind(&mut self, mut words: impl Iterator<Item = impl AsRef<str>>) {
+    /// Sets the status of all running nodes to `Unknown` if the command could terminate a server.
+    fn track_fatal_command(&mut self, mut words: impl Iterator<Item = impl AsRef<str>>) {
         let fatal = |text: &dyn AsRef<str>| {
             let text = text.as_ref().to_ascii_lowercase();
             text.contains("shutdown") || text.contains("debug")
         };
         if words.any(|text| fatal(&text)) {
             for status in &mut self.status {
-                if matches!(status, KnownStatus::Runs(_)) {
-                    *status = KnownStatus::Unclear;
+                if matches!(status, KnownStatus::Running(_)) {
+                    *status = KnownStatus::Unknown;
                 }
             }
         }
     }
 
-    /// Complains about a condition that is about a process which nothing has started.
+    /// Reports a condition that refers to a node that was never started or is not in cluster mode.
     fn condition(&mut self, condition: &Condition, step: &PlannedStep) {
         match condition {
             Condition::Not(inner) => self.condition(inner, step),
@@ -438,62 +448,75 @@ impl ScriptCheck<'_> {
             | Condition::EpochsDiffer
             | Condition::Every(_)
             | Condition::RangeOwner(.., None)
-            | Condition::SlotOwner(_, None) => self.somebody_must_have_run(step),
+            | Condition::SlotOwner(_, None) => self.require_any_started(step),
             Condition::All(parts) => parts.iter().for_each(|part| self.condition(part, step)),
             Condition::SlotOwner(_, Some(owner)) | Condition::RangeOwner(.., Some(owner)) => {
-                self.must_be_member(*owner, "it owns no slots", step);
-                self.somebody_must_have_run(step);
+                self.must_be_member(*owner, "a standalone server cannot own slots", step);
+                self.require_any_started(step);
             }
             Condition::Running(_, false) | Condition::Output(_) => {}
-            Condition::Sees(node, other, sight) => {
-                self.must_be_member(*node, "it knows of no cluster", step);
-                if *sight != Sight::Unknown {
-                    self.must_be_member(*other, "no node of the cluster knows of it", step);
+            Condition::Sees(node, other, status) => {
+                self.must_be_member(*node, "expected a cluster node", step);
+                if *status != PeerStatus::Unknown {
+                    self.must_be_member(
+                        *other,
+                        "a standalone server never appears in CLUSTER NODES",
+                        step,
+                    );
                 }
-                self.must_have_run(*node, step);
+                self.require_started(*node, step);
             }
             Condition::State(node, _) | Condition::Knows(node, _) | Condition::Field(node, ..) => {
-                self.must_be_member(*node, "it knows of no cluster", step);
-                self.must_have_run(*node, step);
+                self.must_be_member(*node, "expected a cluster node", step);
+                self.require_started(*node, step);
             }
             Condition::Running(node, true) | Condition::Key(node, ..) => {
-                self.must_have_run(*node, step);
+                self.require_started(*node, step);
             }
         }
     }
 
-    /// Complains about commands for processes that nothing has started, and takes into account that
-    /// they may end processes.
-    fn inquiry(&mut self, inquiry: &Inquiry, step: &PlannedStep) {
+    /// Checks that the command's target nodes have been started, and tracks whether the command
+    /// could terminate them.
+    fn inquiry(&mut self, inquiry: &ClientQuery, step: &PlannedStep) {
         match &inquiry.asked {
-            Asked::Running => self.somebody_must_have_run(step),
-            Asked::Cluster(node) => self.must_have_run(*node, step),
-            Asked::Nodes(nodes) => nodes.iter().for_each(|&node| self.must_have_run(node, step)),
+            QueryTarget::Running => self.require_any_started(step),
+            QueryTarget::Cluster(node) => self.require_started(*node, step),
+            QueryTarget::Nodes(nodes) => {
+                nodes.iter().for_each(|&node| self.require_started(node, step))
+            }
         }
-        self.mind(inquiry.command_at(0));
+        self.track_fatal_command(inquiry.command_at(0));
     }
 
     fn must_be_member(&mut self, node: NodeNo, label: &str, step: &PlannedStep) {
         if !self.roster.is_member(node) {
             let message = format!("{} is not in cluster mode", self.roster.name(node));
-            self.complain(message, step, label);
+            self.report(message, step, label);
         }
     }
 
-    fn somebody_must_have_run(&mut self, step: &PlannedStep) {
+    fn require_any_started(&mut self, step: &PlannedStep) {
         if self.status.iter().all(|status| *status == KnownStatus::NeverStarted) {
-            let message = "no node was started yet";
-            let mistake = Diagnostic::new(message, step.span.clone(), "no node can answer")
-                .about(Topic::NeverStarted);
-            self.mistakes.push(mistake.hint(
-                "start nodes first: `start all`; a `[cluster]` with `formed = true` runs from the beginning",
-            ));
+            let message = "no node has been started yet";
+            let error =
+                Diagnostic::new(message, step.span.clone(), "this step needs a running node")
+                    .about(Topic::NeverStarted);
+            self.errors.push(
+                error.hint(
+                    "add `start all` before this step, or set `formed = true` in `[cluster]`",
+                ),
+            );
         }
     }
 
-    fn must_have_run(&mut self, node: NodeNo, step: &PlannedStep) {
+    fn require_started(&mut self, node: NodeNo, step: &PlannedStep) {
         if self.status[node.index()] == KnownStatus::NeverStarted {
-            self.mistakes.push(self.never_started(node, step, "it cannot answer"));
+            self.errors.push(self.never_started(
+                node,
+                step,
+                "this step needs the node to be running",
+            ));
         }
     }
 
@@ -502,23 +525,24 @@ impl ScriptCheck<'_> {
         let message = format!("node {name} was never started");
         let hint = match self.formed {
             0 => format!(
-                "start it first: `start {name}`; a `[cluster]` with `formed = true` runs from the beginning"
+                "add `start {name}` before this step, or set `formed = true` in `[cluster]`"
             ),
-            _ => format!("start it first: `start {name}`"),
+            _ => format!("add `start {name}` before this step"),
         };
         Diagnostic::new(message, step.span.clone(), label).hint(hint).about(Topic::NeverStarted)
     }
 }
 
-/// Why something cannot be done to a process, and the step that it is because of.
+/// Checks whether `action` is valid for a process with this status. If not, returns the reason and
+/// the span of the step responsible.
 fn impossible(
     action: ProcessAction,
     status: &KnownStatus,
-) -> Option<(&'static str, Option<Bytes>)> {
+) -> Option<(&'static str, Option<ByteSpan>)> {
     match (action, status) {
-        // A machine can be started anew whatever has become of its server.
-        (ProcessAction::Restart | ProcessAction::Reboot, _) | (_, KnownStatus::Unclear) => None,
-        (ProcessAction::Start, KnownStatus::Runs(since)) => {
+        // Restarting and rebooting are valid in any state.
+        (ProcessAction::Restart | ProcessAction::Reboot, _) | (_, KnownStatus::Unknown) => None,
+        (ProcessAction::Start, KnownStatus::Running(since)) => {
             Some(("is already running", since.clone()))
         }
         (ProcessAction::Start, KnownStatus::Paused(since)) => {
@@ -530,7 +554,9 @@ fn impossible(
         (ProcessAction::Pause, KnownStatus::Paused(by)) => {
             Some(("is already paused", Some(by.clone())))
         }
-        (ProcessAction::Resume, KnownStatus::Runs(since)) => Some(("is not paused", since.clone())),
+        (ProcessAction::Resume, KnownStatus::Running(since)) => {
+            Some(("is not paused", since.clone()))
+        }
         _ => None,
     }
 }

@@ -1,51 +1,51 @@
-//! `include conf.d/*.conf`: the files that a pattern names, as since Redis 7.0.
+//! Expands glob patterns such as `include conf.d/*.conf`, which Redis supports since 7.0.
 
 use sim_store::text::glob;
 
 /// Lists a directory, as described for [`Files`](crate::Files).
 type ListDirectory<'a> = &'a mut dyn FnMut(&str) -> Result<Vec<u8>, String>;
 
-/// Whether a name is a pattern.
+/// Returns true if `name` contains glob characters.
 pub(super) fn is_pattern(name: &str) -> bool {
     name.contains(['*', '?', '['])
 }
 
-/// The files that fit a pattern, by name. That there are none is no mistake.
+/// Returns the files that match `pattern`, sorted by name. The result may be empty.
 pub(super) fn matching(pattern: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
     let mut parts = pattern.split('/').peekable();
-    let mut folders = vec![String::new()];
+    let mut directories = vec![String::new()];
     while let Some(part) = parts.next_if(|part| !is_pattern(part)) {
-        folders[0].push_str(part);
-        folders[0].push('/');
+        directories[0].push_str(part);
+        directories[0].push('/');
     }
     while let Some(part) = parts.next() {
         let mut found = Vec::new();
-        for folder in &folders {
-            for entry in entries(folder, files)? {
-                let (name, is_folder) = match entry.strip_suffix('/') {
+        for directory in &directories {
+            for entry in entries(directory, files)? {
+                let (name, is_directory) = match entry.strip_suffix('/') {
                     Some(name) => (name, true),
                     None => (entry.as_str(), false),
                 };
-                if fits(part, name) && is_folder == parts.peek().is_some() {
-                    found.push(format!("{folder}{entry}"));
+                if fits(part, name) && is_directory == parts.peek().is_some() {
+                    found.push(format!("{directory}{entry}"));
                 }
             }
         }
-        folders = found;
+        directories = found;
     }
-    Ok(folders)
+    Ok(directories)
 }
 
-/// What is in a folder, by name.
-fn entries(folder: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
-    let listed = files(if folder.is_empty() { "./" } else { folder })?;
+/// Returns the entries of a directory, sorted by name.
+fn entries(directory: &str, files: ListDirectory<'_>) -> Result<Vec<String>, String> {
+    let listed = files(if directory.is_empty() { "./" } else { directory })?;
     let mut names: Vec<String> =
         String::from_utf8_lossy(&listed).lines().map(str::to_owned).collect();
     names.sort_unstable();
     Ok(names)
 }
 
-/// Whether a name fits a pattern as a shell sees it, which does not find hidden files with `*`.
+/// Matches a name against a shell glob. As in a shell, `*` does not match hidden files.
 fn fits(pattern: &str, name: &str) -> bool {
     let is_shown = !name.starts_with('.') || pattern.starts_with('.');
     is_shown && glob::matches(pattern.replace("[!", "[^").as_bytes(), name.as_bytes())
@@ -62,13 +62,13 @@ mod tests {
             "more.d/" => Ok(b"30-c.conf\n".to_vec()),
             "/etc/redis/" => Ok(b"a.conf\n".to_vec()),
             "nowhere/" => Ok(Vec::new()),
-            _ => Err(format!("{name} was not asked for")),
+            _ => Err(format!("unexpected read of {name}")),
         };
         matching(pattern, &mut files).unwrap()
     }
 
     #[test]
-    fn files_that_fit_a_pattern_are_found_by_name() {
+    fn globs_match_in_name_order() {
         assert_eq!(found("conf.d/*.conf"), ["conf.d/10-a.conf", "conf.d/20-b.conf"]);
         assert_eq!(found("conf.d/[!1]*.conf"), ["conf.d/20-b.conf"]);
         assert_eq!(found("conf.d/.*"), ["conf.d/.hidden.conf"]);

@@ -1,14 +1,15 @@
-//! Lines of a redis.conf that say nothing to virtual nodes, and how they are told from slips.
+//! Identifies redis.conf lines that the simulator ignores, and distinguishes them from typos.
 //!
-//! Each version of Redis and Valkey has new directives, and modules have their own. No list can know them all,
-//! so an unknown name is one of those, unless it is nearly a known one.
+//! Every Redis and Valkey release adds directives, and modules define their own, so no list can be
+//! complete. An unknown name is therefore assumed to be valid unless it closely resembles a known
+//! one.
 
 use crate::suggest;
 use sim_node::config::setting::SettingKind;
 use sim_node::config::{self, Directive};
 
-/// What concerns one node's own addresses and files.
-pub(super) const OF_ONE_NODE: [&str; 24] = [
+/// Directives that set the addresses and file names of an individual node.
+pub(super) const NODE_SPECIFIC: [&str; 24] = [
     "bind",
     "bind-source-addr",
     "cluster-announce-bus-port",
@@ -35,30 +36,30 @@ pub(super) const OF_ONE_NODE: [&str; 24] = [
     "unixsocketperm",
 ];
 
-/// Virtual clients know no passwords.
-pub(super) const OF_SECRETS: [&str; 3] = ["masterauth", "masteruser", "requirepass"];
+/// Authentication directives, which are ignored because simulated clients do not authenticate.
+pub(super) const CREDENTIALS: [&str; 3] = ["masterauth", "masteruser", "requirepass"];
 
-/// Values of later versions, of directives that virtual nodes act on.
+/// Values of supported directives that are only valid in later versions.
 const LATER_VALUES: [(&str, &str); 3] = [
     ("loglevel", "nothing"),
     ("repl-diskless-load", "flush-before-load"),
     ("repl-diskless-load", "flushdb"),
 ];
 
-/// Whether this can be the name of a directive, of whatever version or module.
+/// Returns true if `word` is syntactically valid as a directive name.
 pub(super) fn is_name(word: &str) -> bool {
     word.starts_with(|first: char| first.is_ascii_alphabetic())
         && word.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'))
 }
 
-/// The known directive that an unknown name is a slip of.
-pub(super) fn slip_of(name: &str) -> Option<&'static str> {
-    /// No known name is nearly as long.
+/// Returns the known directive that `name` is probably a typo of.
+pub(super) fn typo_of(name: &str) -> Option<&'static str> {
+    /// An upper bound on the length of known directive names.
     const LETTERS_MAX: usize = 50;
     if name.len() > LETTERS_MAX || config::later(name).is_some() {
         return None;
     }
-    let known = config::directives().flat_map(Directive::names).chain(OF_ONE_NODE);
+    let known = config::directives().flat_map(Directive::names).chain(NODE_SPECIFIC);
     suggest::nearest(
         name,
         known.filter(|known| is_near(name, known) && is_same_word_by_word(name, known)),
@@ -69,15 +70,17 @@ fn is_near(word: &str, known: &str) -> bool {
     word == known || suggest::nearest(word, [known]).is_some()
 }
 
-/// Whether each word of a name is nearly that of the other. `hash-min-entries` is no slip of `hash-max-entries`.
-/// Names of unlike numbers of words may be slips of each other: a hyphen was forgotten.
+/// Returns true if each word of `name` is close to the corresponding word of `known`. This prevents
+/// `hash-min-entries` from being treated as a typo of `hash-max-entries`. Also returns true if the
+/// word counts differ, since a hyphen may be missing.
 fn is_same_word_by_word(name: &str, known: &str) -> bool {
     let words = |name: &str| name.split('-').count();
     words(name) != words(known)
         || name.split('-').zip(known.split('-')).all(|(word, known)| is_near(word, known))
 }
 
-/// Whether a value that Redis 6.2 refuses may be that of a later version, and makes no difference here.
+/// Returns true if a value that Redis 6.2 rejects could be valid in a later version and is safe to
+/// ignore.
 pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
     let is_word = !value.is_empty() && !value.contains(char::is_whitespace);
     let is_listed = LATER_VALUES
@@ -90,7 +93,7 @@ pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
         SettingKind::Integer(..) => is_number(),
         _ => false,
     };
-    is_word && (is_listed || (may_grow && !directive.is_acted_on()))
+    is_word && (is_listed || (may_grow && !directive.is_modelled()))
 }
 
 #[cfg(test)]
@@ -98,8 +101,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slip_is_told_from_the_name_of_another_version() {
-        for (slip, meant) in [
+    fn typos_are_distinguished_from_newer_directives() {
+        for (typo, expected) in [
             ("clutser-node-timeout", "cluster-node-timeout"),
             ("cluster-node-timeouts", "cluster-node-timeout"),
             ("clusternode-timeout", "cluster-node-timeout"),
@@ -108,7 +111,7 @@ mod tests {
             ("min-replica-to-write", "min-replicas-to-write"),
             ("replicaoff", "replicaof"),
         ] {
-            assert_eq!(slip_of(slip), Some(meant));
+            assert_eq!(typo_of(typo), Some(expected));
         }
         for other in [
             "active-defrag-cycle-us",
@@ -122,12 +125,12 @@ mod tests {
             "tcp-keepalive-probes",
         ] {
             assert!(is_name(other) && config::find(other).is_none(), "{other}");
-            assert_eq!(slip_of(other), None, "{other}");
+            assert_eq!(typo_of(other), None, "{other}");
         }
     }
 
     #[test]
-    fn what_is_no_word_is_no_name() {
+    fn invalid_names_are_rejected() {
         for wrong in ["{", "\"port\":", "port=7000", "port:", "07c37df", "[config]", "-p", ""] {
             assert!(!is_name(wrong), "{wrong}");
         }

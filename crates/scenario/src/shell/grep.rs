@@ -1,4 +1,4 @@
-//! `grep`, as GNU's does it in a UTF-8 locale.
+//! `grep`, matching the behaviour of GNU grep in a UTF-8 locale.
 
 use std::io::Write as _;
 
@@ -6,9 +6,9 @@ use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 use regex_automata::{Anchored, Input, MatchKind};
 
-use super::options::{self, Given, KnownOption, NUMBER, OptionValue, flag, number, value};
+use super::options::{self, KnownOption, NUMBER, OptionValue, ParsedArg, flag, number, value};
 use super::pattern::{self, Syntax};
-use super::{Ended, RefusedCommand, lines};
+use super::{FilterOutput, RefusedCommand, lines};
 use sim_engine::admin::ExitCode;
 
 const OPTIONS: [KnownOption; 23] = [
@@ -30,7 +30,7 @@ const OPTIONS: [KnownOption; 23] = [
     value('B', "before-context"),
     value('C', "context"),
     flag(' ', NUMBER),
-    // Nothing comes of these: there are no files, and a pipe gets no colours.
+    // These options are accepted but have no effect, since there are no files and no terminal.
     flag('h', "no-filename"),
     flag('s', "no-messages"),
     flag('a', "text"),
@@ -38,20 +38,20 @@ const OPTIONS: [KnownOption; 23] = [
     KnownOption { letter: ' ', name: "color", takes: OptionValue::AttachedValue },
 ];
 
-/// More memory than this is not spent on a pattern.
+/// The memory limit for a compiled pattern.
 const PATTERN_BYTES_MAX: usize = 10 << 20;
 
-/// A `grep`, ready to read.
+/// A parsed `grep` command.
 #[derive(Debug, Clone)]
 pub(super) struct Grep {
-    /// Finds where a match begins.
+    /// Finds the start of the leftmost match.
     first: Regex,
-    /// Finds the longest match that begins at a place.
+    /// Finds the longest match at a given start, as POSIX requires.
     longest: Regex,
     style: Style,
 }
 
-/// What is searched for, and how it is shown.
+/// The matching and output options of `grep`.
 #[derive(Debug, Clone, Default)]
 struct Style {
     syntax: Syntax,
@@ -63,13 +63,13 @@ struct Style {
     only_matching: bool,
     quiet: bool,
     numbers: bool,
-    most: Option<usize>,
+    max_count: Option<usize>,
     before: Option<usize>,
     after: Option<usize>,
 }
 
 impl Grep {
-    /// The words, the program's name being the first. `grep`, `egrep` or `fgrep`.
+    /// Parses a command line that starts with `grep`, `egrep` or `fgrep`.
     pub(super) fn parse(words: &[String]) -> Result<Grep, RefusedCommand> {
         let syntax = match words[0].as_str() {
             "egrep" => Syntax::Extended,
@@ -80,18 +80,22 @@ impl Grep {
         let (mut patterns, mut operands) = (Vec::new(), Vec::new());
         for (at, given) in options::read(words, &OPTIONS)? {
             match given {
-                Given::Option("regexp", pattern) => patterns.push((at, pattern)),
-                Given::Option("color", "always") => {
-                    let problem = "colours are not simulated behind a pipe";
-                    return Err(RefusedCommand::new(at, problem, "leave it out"));
+                ParsedArg::Option("regexp", pattern) => patterns.push((at, pattern)),
+                ParsedArg::Option("color", "always") => {
+                    let problem = "coloured output is not supported in a pipeline";
+                    return Err(RefusedCommand::new(at, problem, "remove this option"));
                 }
-                Given::Option(name, value) => style.set(at, name, value)?,
-                Given::Operand(word) => operands.push((at, word)),
+                ParsedArg::Option(name, value) => style.set(at, name, value)?,
+                ParsedArg::Operand(word) => operands.push((at, word)),
             }
         }
         if patterns.is_empty() {
             if operands.is_empty() {
-                return Err(RefusedCommand::new(0, "`grep` needs a pattern", "none follows"));
+                return Err(RefusedCommand::new(
+                    0,
+                    "`grep` needs a pattern",
+                    "expected a pattern after the options",
+                ));
             }
             patterns.push(operands.remove(0));
         }
@@ -101,11 +105,11 @@ impl Grep {
         let mut either = Vec::new();
         for &(at, pattern) in &patterns {
             let translated = pattern::translate(pattern, style.syntax);
-            let wrong = |problem: &str| {
-                RefusedCommand::new(at, "this pattern is none that grep could use here", problem)
-            };
+            let wrong =
+                |problem: &str| RefusedCommand::new(at, "invalid or unsupported pattern", problem);
             let translated = format!("(?:{})", translated.map_err(wrong)?);
-            regex(&translated, MatchKind::All).map_err(|_| wrong("it is too large, or wrong"))?;
+            regex(&translated, MatchKind::All)
+                .map_err(|_| wrong("the pattern is malformed or too large"))?;
             either.push(translated);
         }
         let mut all = either.join("|");
@@ -117,22 +121,21 @@ impl Grep {
         if style.ignore_case {
             all = format!("(?i:{all})");
         }
-        let too_large = |_| RefusedCommand::new(0, "these patterns are too large together", "");
+        let too_large = |_| RefusedCommand::new(0, "the combined patterns are too large", "");
         let first = regex(&all, MatchKind::LeftmostFirst).map_err(too_large)?;
         let longest = regex(&all, MatchKind::All).map_err(too_large)?;
         Ok(Grep { first, longest, style })
     }
 
-    /// Reads everything and ends.
-    pub(super) fn run(&self, input: &[u8]) -> Ended {
+    pub(super) fn run(&self, input: &[u8]) -> FilterOutput {
         let style = &self.style;
         let mut page = GrepOutput { style, out: Vec::new(), shown: 0 };
         let lines = lines(input);
         let (mut selected, mut pending) = (0, 0);
         for (at, line) in lines.iter().enumerate() {
             let is_selected = self.first.is_match(*line) != style.invert;
-            if style.most.is_some_and(|most| selected >= most) {
-                // What follows the last one is still shown.
+            if style.max_count.is_some_and(|most| selected >= most) {
+                // Like GNU grep, keep printing trailing context after the `-m` limit is reached.
                 if pending == 0 {
                     break;
                 }
@@ -156,7 +159,7 @@ impl Grep {
             (false, true) => format!("{selected}\n").into_bytes(),
             (false, false) => page.out,
         };
-        Ended { output, code: ExitCode(u8::from(selected == 0)) }
+        FilterOutput { output, code: ExitCode(u8::from(selected == 0)) }
     }
 
     fn show(&self, page: &mut GrepOutput<'_>, at: usize, line: &[u8]) {
@@ -198,7 +201,7 @@ impl Style {
             "only-matching" => self.only_matching = true,
             "quiet" | "silent" => self.quiet = true,
             "line-number" => self.numbers = true,
-            "max-count" => self.most = lines()?,
+            "max-count" => self.max_count = lines()?,
             "after-context" => self.after = lines()?,
             "before-context" => self.before = lines()?,
             "context" | NUMBER => (self.before, self.after) = (lines()?, lines()?),
@@ -208,16 +211,16 @@ impl Style {
     }
 }
 
-/// What is printed.
 struct GrepOutput<'a> {
     style: &'a Style,
     out: Vec<u8>,
-    /// How many lines of the input are shown or behind what is.
+    /// The index just past the last input line that was printed.
     shown: usize,
 }
 
 impl GrepOutput<'_> {
-    /// The lines before one that was found, and what parts them from those that were found before.
+    /// Prints the context before a match, preceded by `--` if it is not adjacent to the previous
+    /// output.
     fn before(&mut self, lines: &[&[u8]], at: usize) {
         let first = at.saturating_sub(self.style.before.unwrap_or(0)).max(self.shown);
         let has_context = self.style.before.is_some() || self.style.after.is_some();
@@ -239,7 +242,7 @@ impl GrepOutput<'_> {
     fn line(&mut self, at: usize, mark: u8, line: &[u8]) {
         self.shown = at + 1;
         if self.style.numbers {
-            // A vector takes everything.
+            // Writing to a `Vec` cannot fail.
             let _ = write!(self.out, "{}{}", at + 1, char::from(mark));
         }
         self.out.extend(line);

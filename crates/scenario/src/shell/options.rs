@@ -1,34 +1,34 @@
-//! Options of the programs behind a pipe, read as GNU's `getopt_long` does: letters together, values
-//! attached or in the next word, options behind operands, and long names that need not be complete.
+//! Option parsing in the style of GNU `getopt_long`: combined short options, attached or separate
+//! values, options after operands, and abbreviated long names.
 
 use super::RefusedCommand;
 
-/// An option that a program knows.
+/// An option that a program accepts.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct KnownOption {
-    /// Its letter, or a space.
+    /// The short option, or a space if there is none.
     pub(super) letter: char,
-    /// Its long name, by which it is told.
+    /// The long name, which also identifies the option.
     pub(super) name: &'static str,
     pub(super) takes: OptionValue,
 }
 
-/// Whether an option has a value.
+/// Whether an option takes a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum OptionValue {
     Nothing,
     Value,
-    /// Only one that is attached to it.
+    /// An optional value that must be attached, as in `--color=never`.
     AttachedValue,
 }
 
-/// The name of an option that is a number alone, as in `head -5`.
+/// The name of the pseudo-option for a bare number, as in `head -5`.
 pub(super) const NUMBER: &str = "a number";
 
-/// A word of a command line, or a part of one.
+/// A parsed option or operand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Given<'w> {
-    /// An option by its long name, and its value; empty if it has none.
+pub(super) enum ParsedArg<'w> {
+    /// An option's long name and its value, which is empty for a flag.
     Option(&'static str, &'w str),
     Operand(&'w str),
 }
@@ -41,25 +41,29 @@ pub(super) const fn value(letter: char, name: &'static str) -> KnownOption {
     KnownOption { letter, name, takes: OptionValue::Value }
 }
 
-/// Reads the words behind a program's name. Each thing found comes with the number of its word, the
-/// program's being 0.
+/// Parses the arguments after the program name. Each parsed argument is returned with its index in
+/// `words`, where index 0 is the program name.
 ///
 /// # Errors
-/// If the program has no such option, or it is not simulated.
+/// Fails if an option is unknown or lacks its value.
 pub(super) fn read<'w>(
     words: &'w [String],
     known: &[KnownOption],
-) -> Result<Vec<(usize, Given<'w>)>, RefusedCommand> {
+) -> Result<Vec<(usize, ParsedArg<'w>)>, RefusedCommand> {
     let mut found = Vec::new();
     let mut rest = words.iter().map(String::as_str).enumerate().skip(1);
     let mut only_operands = false;
     while let Some((at, word)) = rest.next() {
         let mut next_word = || match rest.next() {
             Some((_, value)) => Ok(value),
-            None => Err(RefusedCommand::new(at, format!("`{word}` needs a value"), "none follows")),
+            None => Err(RefusedCommand::new(
+                at,
+                format!("`{word}` needs a value"),
+                "expected a value after this option",
+            )),
         };
         if only_operands || word == "-" || !word.starts_with('-') {
-            found.push((at, Given::Operand(word)));
+            found.push((at, ParsedArg::Operand(word)));
         } else if word == "--" {
             only_operands = true;
         } else if let Some(long) = word.strip_prefix("--") {
@@ -73,22 +77,22 @@ pub(super) fn read<'w>(
                 (OptionValue::Value, None) => next_word()?,
                 (_, attached) => attached.unwrap_or_default(),
             };
-            found.push((at, Given::Option(option.name, value)));
+            found.push((at, ParsedArg::Option(option.name, value)));
         } else if word[1..].bytes().all(|byte| byte.is_ascii_digit())
             && known.iter().any(|option| option.name == NUMBER)
         {
-            found.push((at, Given::Option(NUMBER, &word[1..])));
+            found.push((at, ParsedArg::Option(NUMBER, &word[1..])));
         } else {
             for (letter_at, letter) in word.char_indices().skip(1) {
                 let option = known.iter().find(|option| option.letter == letter && letter != ' ');
                 let option = option.ok_or_else(|| unknown(at, &format!("-{letter}")))?;
                 if option.takes == OptionValue::Nothing {
-                    found.push((at, Given::Option(option.name, "")));
+                    found.push((at, ParsedArg::Option(option.name, "")));
                     continue;
                 }
                 let attached = &word[letter_at + letter.len_utf8()..];
                 let value = if attached.is_empty() { next_word()? } else { attached };
-                found.push((at, Given::Option(option.name, value)));
+                found.push((at, ParsedArg::Option(option.name, value)));
                 break;
             }
         }
@@ -96,7 +100,7 @@ pub(super) fn read<'w>(
     Ok(found)
 }
 
-/// The option of this name, or the only one that begins so.
+/// Finds an option by its exact name or by an unambiguous prefix.
 fn long_option(known: &[KnownOption], name: &str) -> Option<KnownOption> {
     let mut near = known.iter().filter(|option| option.name.starts_with(name));
     let exact = known.iter().find(|option| option.name == name);
@@ -104,17 +108,19 @@ fn long_option(known: &[KnownOption], name: &str) -> Option<KnownOption> {
 }
 
 fn unknown(at: usize, option: &str) -> RefusedCommand {
-    let label = if option == "-P" { "`-E` has most of it" } else { "not known here" };
-    RefusedCommand::new(at, format!("the option `{option}` is not simulated"), label)
+    let label = if option == "-P" { "use `-E` instead" } else { "not simulated" };
+    RefusedCommand::new(at, format!("unsupported option `{option}`"), label)
 }
 
-/// A number that an option has for a value.
-///
-/// # Errors
-/// If it is none.
+/// Parses the numeric value of an option.
 pub(super) fn number(at: usize, text: &str) -> Result<usize, RefusedCommand> {
-    text.parse()
-        .map_err(|_| RefusedCommand::new(at, format!("`{text}` is not a number"), "expected one"))
+    text.parse().map_err(|_| {
+        RefusedCommand::new(
+            at,
+            format!("invalid number `{text}`"),
+            "expected a non-negative integer",
+        )
+    })
 }
 
 #[cfg(test)]
@@ -133,14 +139,14 @@ mod tests {
         let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
         let found = read(&words, &KNOWN).map_err(|refused| refused.word)?;
         let shown = |(at, given)| match given {
-            Given::Option(name, value) => (at, format!("{name}={value}")),
-            Given::Operand(word) => (at, word.to_owned()),
+            ParsedArg::Option(name, value) => (at, format!("{name}={value}")),
+            ParsedArg::Operand(word) => (at, word.to_owned()),
         };
         Ok(found.into_iter().map(shown).collect())
     }
 
     #[test]
-    fn options_are_read_as_by_getopt() {
+    fn options_are_parsed_like_getopt() {
         let read = |line| {
             let found = read_line(line).unwrap().into_iter();
             found.map(|(at, given)| format!("{at}:{given}")).collect::<Vec<_>>().join(" ")
@@ -157,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_refused_at_its_word() {
+    fn invalid_option_is_reported_at_its_word() {
         assert_eq!(read_line("grep x -iZ"), Err(2));
         assert_eq!(read_line("grep --ignore=x"), Err(1));
         assert_eq!(read_line("grep --nothing"), Err(1));

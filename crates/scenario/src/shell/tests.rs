@@ -1,13 +1,15 @@
-//! What the real programs print: GNU grep 3.8, coreutils 9.1 and mawk 1.3.4 with `LC_ALL=C.UTF-8`.
+//! Compares the simulated programs with output recorded from GNU grep 3.8, coreutils 9.1 and mawk
+//! 1.3.4 under `LC_ALL=C.UTF-8`.
 
 use super::*;
 
 const NODES: &str = include_str!("../../tests/data/filters/nodes.txt");
 
-/// `$` and a command line that read [`NODES`], what it printed, and `=` and its exit code.
+/// The recorded test cases. Each case consists of a `$` line with a command that reads [`NODES`],
+/// the expected output, and a `=` line with the exit code.
 const RECORDED: &str = include_str!("../../tests/data/filters/recorded.txt");
 
-/// The programs of a line. Single quotes are all the quoting there is in it.
+/// Parses a pipeline. Only single quotes are supported.
 fn programs(line: &str) -> Vec<Filter> {
     let mut programs: Vec<Vec<String>> = vec![Vec::new()];
     let mut word: Option<String> = None;
@@ -32,23 +34,23 @@ fn refused(line: &str) -> usize {
 }
 
 #[test]
-fn every_program_prints_what_the_real_one_does() {
+fn output_matches_the_real_programs() {
     let mut count = 0;
     for block in RECORDED.strip_prefix("$ ").unwrap().split("\n$ ") {
         let (line, rest) = block.split_once('\n').unwrap();
         let (printed, code) = rest.trim_end().rsplit_once("= ").unwrap();
         let printed = printed.strip_suffix("\n(no newline)\n").unwrap_or(printed);
-        let first = Ended { output: NODES.into(), code: ExitCode(0) };
+        let first = FilterOutput { output: NODES.into(), code: ExitCode(0) };
         let ended = programs(line).iter().fold(first, |input, next| next.run(&input.output));
         assert_eq!(String::from_utf8(ended.output).unwrap(), printed, "{line}");
         assert_eq!(ended.code.0.to_string(), code, "{line}");
         count += 1;
     }
-    assert!(count > 100, "the recordings are there");
+    assert!(count > 100, "expected more than 100 recorded cases");
 }
 
 #[test]
-fn what_is_not_simulated_is_refused_at_its_word() {
+fn unsupported_usage_is_reported_at_its_word() {
     for (line, word) in [
         ("less", 0),
         ("", 0),
@@ -81,15 +83,15 @@ fn what_is_not_simulated_is_refused_at_its_word() {
 }
 
 #[test]
-fn lines_that_end_with_a_carriage_return_keep_it() {
+fn carriage_returns_are_preserved() {
     let run = |line| programs(line).pop().unwrap().run(b"cluster_state:ok\r\n").output;
-    assert_eq!(run("grep ok$"), b"", "as many have found out");
+    assert_eq!(run("grep ok$"), b"", "`$` does not match before a carriage return");
     assert_eq!(run("tr -d '\\r'"), b"cluster_state:ok\n");
     assert_eq!(run("grep -c state:ok"), b"1\n");
 }
 
 #[test]
-fn a_last_line_without_an_end_gets_one_from_grep_only() {
+fn only_grep_adds_a_final_newline() {
     let run = |line| programs(line).pop().unwrap().run(b"a\nb").output;
     assert_eq!(run("grep b"), b"b\n");
     assert_eq!(run("tail -1"), b"b");

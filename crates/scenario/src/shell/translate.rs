@@ -1,15 +1,15 @@
-//! `tr`: characters for others, or away with them. As GNU's, it knows bytes only.
+//! `tr`, which operates on bytes as the GNU version does.
 
 use super::RefusedCommand;
-use super::options::{self, Given, KnownOption, flag};
+use super::options::{self, KnownOption, ParsedArg, flag};
 
 const OPTIONS: [KnownOption; 2] = [flag('d', "delete"), flag('s', "squeeze-repeats")];
 
-/// A `tr`, ready to read: what becomes of each byte.
+/// A parsed `tr` command, with the replacement for each byte.
 #[derive(Debug, Clone)]
 pub(super) struct Translate {
     to: Vec<Option<u8>>,
-    /// Of those that follow one another one is left.
+    /// The bytes whose repeats are squeezed (`-s`).
     squeezed: Vec<u8>,
 }
 
@@ -19,20 +19,20 @@ impl Translate {
         let mut sets = Vec::new();
         for (at, given) in options::read(words, &OPTIONS)? {
             match given {
-                Given::Option("delete", _) => delete = true,
-                Given::Option(..) => squeeze = true,
-                Given::Operand(text) => sets.push(set(at, text)?),
+                ParsedArg::Option("delete", _) => delete = true,
+                ParsedArg::Option(..) => squeeze = true,
+                ParsedArg::Operand(text) => sets.push(set(at, text)?),
             }
         }
         let mut to: Vec<Option<u8>> = (0..=u8::MAX).map(Some).collect();
         let squeezed = match (sets.as_slice(), delete, squeeze) {
-            ([gone], true, false) => {
-                gone.iter().for_each(|&byte| to[usize::from(byte)] = None);
+            ([deleted], true, false) => {
+                deleted.iter().for_each(|&byte| to[usize::from(byte)] = None);
                 Vec::new()
             }
             ([set], false, true) => set.clone(),
             ([from, into], false, _) if !into.is_empty() => {
-                // A short set goes on with its last character.
+                // A shorter second set is padded with its last character.
                 let last = into.last().copied().unwrap_or_default();
                 let into_all = into.iter().copied().chain(std::iter::repeat(last));
                 for (&byte, into) in from.iter().zip(into_all) {
@@ -41,8 +41,8 @@ impl Translate {
                 if squeeze { into.clone() } else { Vec::new() }
             }
             _ => {
-                let label = "two sets of characters, or `-d` or `-s` and one";
-                return Err(RefusedCommand::new(0, "`tr` does not know what to do", label));
+                let label = "expected two sets, or one set with `-d` or `-s`";
+                return Err(RefusedCommand::new(0, "invalid arguments for `tr`", label));
             }
         };
         Ok(Translate { to, squeezed })
@@ -59,10 +59,12 @@ impl Translate {
     }
 }
 
-/// Characters one after another, ranges, and classes.
+/// Expands a `tr` set into bytes. The set is either a character class or a list of characters and
+/// ranges.
 fn set(at: usize, text: &str) -> Result<Vec<u8>, RefusedCommand> {
-    let refused =
-        |problem: &str| RefusedCommand::new(at, format!("`{text}`: {problem}"), "not simulated");
+    let refused = |problem: &str| {
+        RefusedCommand::new(at, format!("unsupported set `{text}`: {problem}"), "not simulated")
+    };
     let range = |low: u8, high: u8| (low..=high).collect::<Vec<u8>>();
     match text {
         "[:upper:]" => return Ok(range(b'A', b'Z')),
@@ -71,9 +73,9 @@ fn set(at: usize, text: &str) -> Result<Vec<u8>, RefusedCommand> {
         "[:space:]" => return Ok(b"\t\n\x0b\x0c\r ".to_vec()),
         "[:blank:]" => return Ok(b"\t ".to_vec()),
         _ if text.contains("[:") || text.contains("[=") || text.contains("*]") => {
-            return Err(refused("such sets have to stand alone"));
+            return Err(refused("a class must be the whole set"));
         }
-        _ if !text.is_ascii() => return Err(refused("`tr` knows characters of one byte only")),
+        _ if !text.is_ascii() => return Err(refused("`tr` only handles single-byte characters")),
         _ => {}
     }
     let mut bytes = text.bytes();
@@ -98,7 +100,7 @@ fn set(at: usize, text: &str) -> Result<Vec<u8>, RefusedCommand> {
                 set.extend(first..=*last);
                 rest = behind;
             }
-            [b'-', _, ..] => return Err(refused("a range runs backwards")),
+            [b'-', _, ..] => return Err(refused("the end of a range is before its start")),
             _ => set.push(first),
         }
     }

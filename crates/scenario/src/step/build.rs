@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 
 use crate::condition::Condition;
-use crate::inquiry::{Asked, Inquiry, Test};
-use crate::step::{Command, Manner, RedisCli, Step};
+use crate::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
+use crate::step::{CliRunMode, Command, RedisCli, Step};
 use crate::units::SpanRange;
-use crate::words::Counted;
+use crate::words::ArgTemplate;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_store::time::Span;
@@ -22,10 +22,12 @@ macro_rules! argv {
 pub struct TimedStep {
     /// The delay before the step executes. The script does not wait for it.
     pub after: Option<Span>,
-    /// The time after which the step is undone.
+    /// How long the step stays in effect before it is undone.
     pub lasts: Option<Span>,
-    /// The step. As in a file, `{7000.id}` in the arguments of redis-cli is a placeholder, and a partition with a
-    /// single group separates it from all other nodes.
+    /// The step to execute.
+    ///
+    /// As in a scenario file, `{7000.id}` in a redis-cli argument is a placeholder. A partition
+    /// with a single group separates that group from all other nodes.
     pub step: Step,
 }
 
@@ -48,44 +50,45 @@ impl From<RedisCli> for Step {
 }
 
 impl Step {
-    /// `STEP for 5s`
+    /// Builds `STEP for 5s`.
     #[must_use]
     pub fn lasting(self, span: Span) -> TimedStep {
         TimedStep { lasts: Some(span), ..self.into() }
     }
 
-    /// `wait 5s`
+    /// Builds `wait 5s`.
     #[must_use]
     pub const fn wait(span: Span) -> Step {
         Step::Wait(SpanRange { low: span, high: span })
     }
 
-    /// `wait until CONDITION within 1m`
+    /// Builds `wait until CONDITION within 1m`.
     #[must_use]
     pub const fn wait_until(condition: Condition, within: Span) -> Step {
         Step::WaitUntil(condition, Some(within))
     }
 
-    /// `wait until NODE info FIELD = VALUE within 1m`
+    /// Builds `wait until NODE info FIELD = VALUE within 1m`.
     #[must_use]
     pub fn wait_for_info(node: NodeNo, field: &str, value: &str, within: Span) -> Step {
-        let (field, test) = (Some(field.to_owned()), Test::Equal(Counted::plain(value.to_owned())));
-        let info = Inquiry::new(Asked::Nodes(vec![node]), argv!["info", "everything"]);
-        Step::WaitReply(Inquiry { field, test, ..info }, Some(within))
+        let (field, test) =
+            (Some(field.to_owned()), ReplyCheck::Equal(ArgTemplate::plain(value.to_owned())));
+        let info = ClientQuery::new(QueryTarget::Nodes(vec![node]), argv!["info", "everything"]);
+        Step::WaitReply(ClientQuery { field, test, ..info }, Some(within))
     }
 }
 
 impl RedisCli {
-    /// `redis-cli -h IP -p PORT COMMAND…`
+    /// Builds `redis-cli -h IP -p PORT COMMAND…`.
     #[must_use]
     pub fn to(address: SocketAddr, command: Vec<String>) -> RedisCli {
         let options = argv!["-h", address.ip(), "-p", address.port()];
-        RedisCli::new([options, command].concat(), Manner::Whole)
+        RedisCli::new([options, command].concat(), CliRunMode::Whole)
     }
 
-    /// `redis-cli --cluster COMMAND…`
+    /// Builds `redis-cli --cluster COMMAND…`.
     #[must_use]
     pub fn cluster_manager(command: Vec<String>) -> RedisCli {
-        RedisCli::new([argv!["--cluster"], command].concat(), Manner::Whole)
+        RedisCli::new([argv!["--cluster"], command].concat(), CliRunMode::Whole)
     }
 }

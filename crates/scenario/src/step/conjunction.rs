@@ -6,14 +6,16 @@ use crate::phrases::parse_condition;
 use crate::step::Step;
 use crate::words::{Cursor, Line, Word};
 
-/// Each conjunction costs one more attempt to parse the line.
+/// The maximum number of `and` and `or` split points to try. Each one costs another parse.
 const CONJUNCTIONS_MAX: usize = 32;
 
 type ParseStep = fn(&mut Cursor<'_>) -> Result<Step, Diagnostic>;
 
-/// Parses the rest of the line as one condition, or else as several that are tested at the same instant.
+/// Parses the rest of the line as a single condition. If that fails, parses it as several
+/// conditions that are checked at the same instant.
 ///
-/// `and` also separates the nodes of a list, so a part ends at the first `and` that follows a complete condition.
+/// `and` is also used in node lists, so split the line at an `and` only if the text before it is a
+/// complete condition.
 pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, Diagnostic> {
     let (line, roster) = (cursor.rest_of_line(), cursor.roster());
     let error = match parse_condition(cursor, parse) {
@@ -38,9 +40,9 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, D
             let error = Diagnostic::new(
                 "`and` and `or` cannot be mixed",
                 pair[0].span.clone(),
-                "ambiguous",
+                "ambiguous precedence",
             );
-            return Err(error.hint("split the step"));
+            return Err(error.hint("split the condition into separate steps"));
         }
         start = pair[1].at;
     }
@@ -63,7 +65,7 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, parse: ParseStep) -> Result<Step, D
 }
 
 fn cannot_combine(part: &Line) -> Diagnostic {
-    let label = "it sends a command, or has its own time limit";
+    let label = "sends a command or has its own timeout";
     Diagnostic::new("this condition cannot be combined with another", part.whole(), label)
         .hint("write a step for each condition")
 }

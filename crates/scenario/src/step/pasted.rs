@@ -1,43 +1,43 @@
-//! Lines as people paste them: behind the prompt of a shell or of redis-cli, with the dashes, quotes and
-//! arrows of a word processor. Where those can only mean the plain ones, they are read as such, and shown as
-//! such when the step is done.
+//! Normalises pasted steps: strips shell and redis-cli prompts, and replaces typographic dashes,
+//! quotes and arrows wherever the ASCII meaning is unambiguous. The transcript shows the normalised
+//! line.
 
 use crate::characters::{DOUBLE_QUOTES, SINGLE_QUOTES, is_dash};
 use crate::diagnostic::Diagnostic;
 use crate::phrases;
-use crate::source::Bytes;
+use crate::source::ByteSpan;
 use crate::spelling::plain_quote;
-use crate::step::{from_verb, is_remark, typed, verbs};
+use crate::step::{from_verb, is_comment, typed, verbs};
 use crate::words::Line;
 
-/// Programs that are typed behind the prompt of a shell.
-const TYPED: [&str; 6] = ["redis-cli", "redis-server", "cat", "vi", "mkdir", "cd"];
+/// Programs that are recognised after a shell prompt.
+const SHELL_PROGRAMS: [&str; 6] = ["redis-cli", "redis-server", "cat", "vi", "mkdir", "cd"];
 
-/// What a step about paths and clocks begins with. There are no texts in it.
+/// Verbs of steps that contain no free text, so their dashes and arrows can be normalised safely.
 const PLAIN: [&str; 8] = ["cut", "delay", "drop", "hold", "release", "heal", "clock", "power-off"];
 
-/// A line with the prompt of redis-cli before it: `127.0.0.1:7000> get key`.
+/// A line that starts with a redis-cli prompt, such as `127.0.0.1:7000> get key`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Prompted {
-    /// Where the server is to which it is said; none if the prompt does not tell.
+pub struct RedisPrompt {
+    /// The server's address, or `None` if the prompt does not show it.
     pub address: Option<(String, u16)>,
-    /// Where the address stands in the line.
-    pub prompt: Bytes,
-    /// Where in the line begins what was typed.
+    /// The range of the prompt within the line.
+    pub prompt: ByteSpan,
+    /// The start offset of the input within the line.
     pub typed: usize,
 }
 
-/// The line as it would have been typed, in the canonical wording of its step.
+/// Cleans up a pasted line and rewrites it in canonical form.
 ///
 /// # Errors
-/// If it has a typographic quote without a second one.
-pub fn as_typed(mut line: Line) -> Result<Line, Diagnostic> {
+/// Fails if a typographic quote is not closed.
+pub fn normalise_line(mut line: Line) -> Result<Line, Diagnostic> {
     join_lines(&mut line);
     if let Some(end) = shell_prompt(&line.text) {
         line = line.part(end..line.text.len());
     }
-    // What is typed into a program is a text as it is in a remark, but for its quotes.
-    if !is_remark(&line) {
+    // Comments are free text, so they are left unchanged.
+    if !is_comment(&line) {
         straighten_quotes(&mut line)?;
         straighten_verb(&mut line);
         line = phrases::normalise_step(line);
@@ -46,7 +46,7 @@ pub fn as_typed(mut line: Line) -> Result<Line, Diagnostic> {
     Ok(line)
 }
 
-/// A backslash at the end of a line continues it.
+/// Joins lines that are continued with a trailing backslash.
 fn join_lines(line: &mut Line) {
     for end in ["\\\r\n", "\\\n"] {
         while let Some(at) = line.text.find(end) {
@@ -55,7 +55,7 @@ fn join_lines(line: &mut Line) {
     }
 }
 
-/// Where the prompt of a shell ends that a line begins with.
+/// Returns the offset just past a leading shell prompt, if there is one.
 fn shell_prompt(text: &str) -> Option<usize> {
     let begin = text.len() - text.trim_start().len();
     let first = text.split_whitespace().next()?;
@@ -67,21 +67,22 @@ fn shell_prompt(text: &str) -> Option<usize> {
     if is_step || redis_prompt(text).is_some() {
         return None;
     }
-    // `user@host:~$ redis-cli …`, `[root@host ~]# redis-cli …`, `PS C:\> redis-cli …`
+    // Matches prompts such as `user@host:~$`, `[root@host ~]#` and `PS C:\>`.
     let ends = text.match_indices(['$', '#', '%', '>']).map(|(at, _)| at + 1);
     ends.into_iter().find_map(|end| {
         let command = text[end..].trim_start();
         let is_alone = text[..end - 1].ends_with(char::is_whitespace);
         let ends_prompt = !is_alone || text[..end].ends_with(['$', '%']);
-        let is_typed = command.split_whitespace().next().is_some_and(|word| TYPED.contains(&word));
+        let is_typed =
+            command.split_whitespace().next().is_some_and(|word| SHELL_PROGRAMS.contains(&word));
         (is_typed && ends_prompt && command.len() < text.len() - end)
             .then(|| text.len() - command.len())
     })
 }
 
-/// The prompt of redis-cli that a line begins with, if it does.
+/// Parses a redis-cli prompt at the start of `text`.
 #[must_use]
-pub fn redis_prompt(text: &str) -> Option<Prompted> {
+pub fn redis_prompt(text: &str) -> Option<RedisPrompt> {
     let begin = text.len() - text.trim_start().len();
     let end = begin + text[begin..].find('>')?;
     let typed = match &text[end + 1..] {
@@ -90,9 +91,9 @@ pub fn redis_prompt(text: &str) -> Option<Prompted> {
     };
     let prompt = text[begin..end].strip_prefix("redis ").unwrap_or(&text[begin..end]);
     if matches!(prompt, "not connected" | "redis") {
-        return Some(Prompted { address: None, prompt: begin..end, typed });
+        return Some(RedisPrompt { address: None, prompt: begin..end, typed });
     }
-    // `(TX)` stands behind it in a transaction, and `[1]` in another database.
+    // The prompt ends with `(TX)` in a transaction, and with `[1]` in a database other than 0.
     let address = prompt.strip_suffix("(TX)").unwrap_or(prompt);
     let database = address.strip_suffix(']').and_then(|address| address.rsplit_once('['));
     let database = database.filter(|(_, number)| number.parse::<u32>().is_ok());
@@ -101,10 +102,11 @@ pub fn redis_prompt(text: &str) -> Option<Prompted> {
     let host = host.trim_matches(['[', ']']);
     let is_host = !host.is_empty() && !host.contains([' ', '/', '\\', '"', '\'']);
     let port = port.parse().ok().filter(|_| is_host)?;
-    Some(Prompted { address: Some((host.to_owned(), port)), prompt: begin..end, typed })
+    Some(RedisPrompt { address: Some((host.to_owned(), port)), prompt: begin..end, typed })
 }
 
-/// Typographic quotes around words are plain ones. Within plain quotes, and within a word, they are text.
+/// Replaces typographic quotes around words with ASCII quotes. Typographic quotes inside a word or
+/// inside an ASCII-quoted string are left unchanged.
 fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
     let mut at = 0;
     let mut quote = None;
@@ -121,9 +123,9 @@ fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
             (Some(open), _) if open == c => quote = None,
             (None, _) if before.is_whitespace() && DOUBLE_QUOTES.contains(&c) => {
                 let Some(end) = closing(&line.text, next, &DOUBLE_QUOTES) else {
-                    let message = "this quote is not closed";
-                    return Err(Diagnostic::new(message, line.place(at..next), "opened here")
-                        .hint(format!("`{c}` stands for `\"` here; in plain quotes it is text")));
+                    let message = "unclosed quote";
+                    return Err(Diagnostic::new(message, line.source_span(at..next), "opened here")
+                        .hint(format!("`{c}` is treated as `\"`; close it, or enclose it in ASCII quotes to use it as text")));
                 };
                 at = enclose(line, at..next, end);
                 before = '"';
@@ -144,8 +146,8 @@ fn straighten_quotes(line: &mut Line) -> Result<(), Diagnostic> {
     Ok(())
 }
 
-/// The quote that ends a word, from an offset on.
-fn closing(text: &str, from: usize, quotes: &[char]) -> Option<Bytes> {
+/// Finds the first quote after `from` that ends a word.
+fn closing(text: &str, from: usize, quotes: &[char]) -> Option<ByteSpan> {
     let mut found = text[from..].char_indices().filter(|(_, c)| quotes.contains(c));
     found.find_map(|(at, c)| {
         let end = from + at + c.len_utf8();
@@ -154,8 +156,9 @@ fn closing(text: &str, from: usize, quotes: &[char]) -> Option<Bytes> {
     })
 }
 
-/// Puts plain quotes in the place of two others. Returns where the text behind them begins.
-fn enclose(line: &mut Line, opening: Bytes, closing: Bytes) -> usize {
+/// Replaces a pair of typographic quotes with ASCII quotes, and returns the offset after the
+/// closing quote.
+fn enclose(line: &mut Line, opening: ByteSpan, closing: ByteSpan) -> usize {
     let inner = &line.text[opening.end..closing.start];
     let quotes: &[char] = if line.text[opening.clone()].starts_with(SINGLE_QUOTES) {
         &SINGLE_QUOTES
@@ -170,7 +173,8 @@ fn enclose(line: &mut Line, opening: Bytes, closing: Bytes) -> usize {
     begin + length + 2
 }
 
-/// `power–off` is `power-off`, and `./src/redis-cli` is redis-cli.
+/// Normalises the verb, so that `power–off` becomes `power-off` and `./src/redis-cli` becomes
+/// `redis-cli`.
 fn straighten_verb(line: &mut Line) {
     let Some(verb) = from_verb(&line.text).next() else { return };
     let mut plain = with_hyphens(verb);
@@ -187,20 +191,20 @@ fn straighten_verb(line: &mut Line) {
 fn straighten_words(line: &mut Line) {
     let Ok(words) = line.words() else { return };
     let program = words.iter().position(|word| word.text == "redis-cli" && !word.quoted);
-    let mut changes: Vec<(Bytes, String)> = Vec::new();
+    let mut changes: Vec<(ByteSpan, String)> = Vec::new();
     let text = line.text.as_str();
     let mut change = |at: usize, word: &str, plain: String| {
-        // Where something is escaped, the word is not as it stands in the line.
+        // Skip words with escapes, whose parsed text differs from the text in the line.
         if plain != word && text[at..].starts_with(word) {
             changes.push((at..at + word.len(), plain));
         }
     };
     if let Some(program) = program {
-        let behind = &words[program + 1..];
-        let texts: Vec<String> = behind.iter().map(|word| plain_option(&word.text)).collect();
+        let args = &words[program + 1..];
+        let texts: Vec<String> = args.iter().map(|word| plain_option(&word.text)).collect();
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
-        for at in typed::option_places(&texts).into_iter().filter(|&at| !behind[at].quoted) {
-            change(behind[at].at, &behind[at].text, texts[at].to_owned());
+        for at in typed::option_places(&texts).into_iter().filter(|&at| !args[at].quoted) {
+            change(args[at].at, &args[at].text, texts[at].to_owned());
         }
     } else if from_verb(text).next().is_some_and(|verb| PLAIN.contains(&verb)) {
         for word in words.iter().filter(|word| !word.quoted) {
@@ -216,9 +220,9 @@ fn straighten_words(line: &mut Line) {
             }
         }
     }
-    // From the last one on, so that no place moves before its turn.
-    for (place, plain) in changes.into_iter().rev() {
-        line.replace(place, &plain);
+    // Apply the changes in reverse, so that earlier offsets stay valid.
+    for (range, plain) in changes.into_iter().rev() {
+        line.replace(range, &plain);
     }
 }
 
@@ -226,7 +230,7 @@ fn with_hyphens(word: &str) -> String {
     word.chars().map(|c| if is_dash(c) { '-' } else { c }).collect()
 }
 
-/// An option of redis-cli as it is typed. Word processors make one dash of two: `—cluster`.
+/// Restores the hyphens of a redis-cli option. Word processors turn `--cluster` into `—cluster`.
 fn plain_option(word: &str) -> String {
     let name = word.trim_start_matches(|c| c == '-' || is_dash(c));
     let dashes = &word[..word.len() - name.len()];
@@ -245,11 +249,11 @@ mod tests {
     fn typed(text: &str) -> String {
         let source = Source::new("a.toml", format!("'''{text}'''"));
         let line = Line::new(text.to_owned(), 0..text.len() + 6, &source);
-        as_typed(line).map_or_else(|mistake| mistake.message, |line| line.text)
+        normalise_line(line).map_or_else(|error| error.message, |line| line.text)
     }
 
     #[test]
-    fn the_prompt_of_a_shell_is_left_out() {
+    fn shell_prompts_are_stripped() {
         for prompt in [
             "$ ",
             "  $  ",
@@ -268,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn what_may_mean_something_else_stays() {
+    fn ambiguous_lines_are_unchanged() {
         for line in [
             "# redis-cli -p 7000 ping",
             "> redis-cli",
@@ -284,13 +288,13 @@ mod tests {
             "redis-cli -a –x –",
             "expect output contains –p",
         ] {
-            let same = if line.ends_with('“') { "this quote is not closed" } else { line };
+            let same = if line.ends_with('“') { "unclosed quote" } else { line };
             assert_eq!(typed(line), same);
         }
     }
 
     #[test]
-    fn dashes_quotes_and_arrows_are_plain_ones() {
+    fn dashes_quotes_and_arrows_are_normalised() {
         for (pasted, plain) in [
             ("redis-cli –p 7000 get a", "redis-cli -p 7000 get a"),
             (
@@ -313,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prompt_of_redis_cli_says_where_it_is() {
+    fn redis_cli_prompt_yields_its_address() {
         let at = |text| redis_prompt(text).and_then(|prompted| prompted.address);
         let address = |host: &str, port| Some((host.to_owned(), port));
         assert_eq!(at("127.0.0.1:7000> get key"), address("127.0.0.1", 7000));

@@ -1,27 +1,27 @@
-//! Words in which `{n}` counts how often a command was sent before.
+//! Command arguments that contain the repeat counter `{n}`.
 
 use crate::words::Word;
 
-/// What stands for how often a command was sent before.
+/// The placeholder for the repeat counter, which starts at 0.
 const NUMBER: &str = "{n}";
 
-/// A word of a command that may be sent several times.
+/// An argument of a repeated command, which may contain `{n}`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Counted {
-    /// What stands around the numbers.
+pub struct ArgTemplate {
+    /// The literal text between the `{n}` placeholders.
     parts: Vec<String>,
 }
 
-impl Counted {
-    /// A text without numbers.
+impl ArgTemplate {
+    /// Creates an argument without placeholders.
     #[must_use]
-    pub fn plain(text: String) -> Counted {
-        Counted { parts: vec![text] }
+    pub fn plain(text: String) -> ArgTemplate {
+        ArgTemplate { parts: vec![text] }
     }
 
-    /// A word in which each `{n}` stands for a number, unless its braces were doubled.
+    /// Creates an argument in which each unescaped `{n}` is a placeholder.
     #[must_use]
-    pub fn new(word: &Word) -> Counted {
+    pub fn new(word: &Word) -> ArgTemplate {
         let mut parts = Vec::new();
         let mut begin = 0;
         for (at, _) in word.text.match_indices(NUMBER) {
@@ -31,10 +31,10 @@ impl Counted {
             }
         }
         parts.push(word.text[begin..].to_owned());
-        Counted { parts }
+        ArgTemplate { parts }
     }
 
-    /// The word as it is written, and where in it each `{n}` stands that is a number.
+    /// Returns the argument's text and the offsets of its unescaped `{n}` placeholders.
     #[must_use]
     pub fn spelled(&self) -> (String, Vec<usize>) {
         let (mut text, mut numbers) = (String::new(), Vec::new());
@@ -48,7 +48,7 @@ impl Counted {
         (text, numbers)
     }
 
-    /// The word when it was sent `n` times before.
+    /// Expands the argument for repetition `n`, counted from 0.
     #[must_use]
     pub fn at(&self, n: u64) -> String {
         self.parts.join(&n.to_string())
@@ -60,12 +60,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_stands_where_braces_were_not_doubled() {
+    fn only_unescaped_counters_expand() {
         let text = "{n}:{n}{n}{m}".to_owned();
         let mut word = Word { text, span: 0..0, at: 0, quoted: true, meant: vec![4] };
-        assert_eq!(Counted::new(&word).at(7), "7:{n}7{m}");
+        assert_eq!(ArgTemplate::new(&word).at(7), "7:{n}7{m}");
         word.meant.clear();
-        assert_eq!(Counted::new(&word).at(12), "12:1212{m}");
-        assert_eq!(Counted::plain(word.text).at(7), "{n}:{n}{n}{m}");
+        assert_eq!(ArgTemplate::new(&word).at(12), "12:1212{m}");
+        assert_eq!(ArgTemplate::plain(word.text).at(7), "{n}:{n}{n}{m}");
     }
 }

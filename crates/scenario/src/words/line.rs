@@ -1,156 +1,158 @@
-//! The text of a step, and its words as a shell cuts them.
+//! The text of a step with its source positions, and shell-style word splitting.
 
 use std::iter::Peekable;
 use std::str::CharIndices;
 
 use crate::diagnostic::Diagnostic;
-use crate::source::{Bytes, Source};
+use crate::source::{ByteSpan, Source};
 use crate::template::Expanded;
 
-/// The text of a step and where each of its bytes stands in the file.
+/// The text of a step, with the source position of each byte.
 #[derive(Debug, Clone)]
 pub struct Line {
-    /// The text, escape sequences of TOML resolved.
+    /// The text, with TOML escapes resolved.
     pub text: String,
-    /// The whole string in the file, with its quotes.
-    pub span: Bytes,
-    /// Where each byte of `text` stands in the file, and where its end does.
-    places: Vec<usize>,
-    /// Where braces open in `text` that stand for themselves.
-    meant: Vec<usize>,
-    /// Whether names in it were replaced by examples, as long as it is not known what they stand for.
+    /// The span of the TOML string, including its quotes.
+    pub span: ByteSpan,
+    /// The source offset of each byte of `text`, plus one entry for its end.
+    offsets: Vec<usize>,
+    /// The offsets in `text` of literal opening braces.
+    literal_braces: Vec<usize>,
+    /// Whether placeholders were replaced with sample values for validation.
     pub(super) is_example: bool,
 }
 
-/// A word and its place in the file.
+/// A word of a step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Word {
-    /// The word, without the quotes of the shell.
+    /// The word without its shell quotes.
     pub text: String,
-    /// Its bytes in the file.
-    pub span: Bytes,
-    /// Where it begins in its line's text.
+    pub span: ByteSpan,
+    /// The offset of the word in its line's text.
     pub at: usize,
-    /// Whether any of it was quoted.
+    /// Whether any part of the word was quoted.
     pub quoted: bool,
-    /// Where braces open in it that stand for themselves.
+    /// The offsets in `text` of literal opening braces.
     pub meant: Vec<usize>,
 }
 
-/// What a backslash does in double quotes.
+/// The rules for backslashes inside double quotes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Escapes {
-    /// `\n` is a new line, as where redis-cli reads what is typed.
-    AsTyped,
-    /// Only what would mean something else is escaped.
-    OfAShell,
+    /// redis-cli rules: `\n` is a newline.
+    RedisCli,
+    /// POSIX shell rules: a backslash only escapes special characters.
+    Shell,
 }
 
 impl Line {
-    /// The line that a TOML string at `span` holds.
+    /// Creates a line from the TOML string at `span`.
     #[must_use]
-    pub fn new(text: String, span: Bytes, source: &Source) -> Line {
+    pub fn new(text: String, span: ByteSpan, source: &Source) -> Line {
         let places = places(&text, source.text(&span), span.start);
-        // Should the text not be found back in the file, every word points at the whole string.
+        // If the text cannot be mapped to the source, fall back to the span of the whole string.
         let places = places.unwrap_or_else(|| vec![span.start; text.len() + 1]);
-        Line { text, span, places, meant: Vec::new(), is_example: false }
+        Line { text, span, offsets: places, literal_braces: Vec::new(), is_example: false }
     }
 
-    /// The line that is left of a TOML string at `span` when its braces are replaced.
+    /// Creates a line from the TOML string at `span`, after its placeholders have been expanded.
     #[must_use]
-    pub fn expanded(expanded: Expanded, span: Bytes, source: &Source) -> Line {
+    pub fn expanded(expanded: Expanded, span: ByteSpan, source: &Source) -> Line {
         let Expanded { text, meant } = expanded;
-        Line { meant, ..Line::new(text, span, source) }
+        Line { literal_braces: meant, ..Line::new(text, span, source) }
     }
 
-    /// The same for a line in which names stand for nodes that are not known yet: two of them may have been
-    /// replaced by one node.
+    /// Like [`Line::expanded`], but for text in which the placeholders were replaced with sample
+    /// values. In such a line, two placeholders may resolve to the same node.
     #[must_use]
-    pub fn example(expanded: Expanded, span: Bytes, source: &Source) -> Line {
+    pub fn example(expanded: Expanded, span: ByteSpan, source: &Source) -> Line {
         Line { is_example: true, ..Line::expanded(expanded, span, source) }
     }
 
-    /// The place in the file of a range of the text.
+    /// Maps a range of the text to its source span.
     #[must_use]
-    pub fn place(&self, range: Bytes) -> Bytes {
-        let (start, end) = (self.places[range.start], self.places[range.end]);
+    pub fn source_span(&self, range: ByteSpan) -> ByteSpan {
+        let (start, end) = (self.offsets[range.start], self.offsets[range.end]);
         if start >= end && !range.is_empty() { self.span.clone() } else { start..end }
     }
 
-    /// The place of the whole text.
+    /// Returns the source span of the whole text.
     #[must_use]
-    pub fn whole(&self) -> Bytes {
-        self.place(0..self.text.len())
+    pub fn whole(&self) -> ByteSpan {
+        self.source_span(0..self.text.len())
     }
 
-    /// Puts other words in the place of some. They all stand where the first of those did.
-    pub fn replace(&mut self, range: Bytes, with: &str) {
-        let place = self.places[range.start];
-        self.places.splice(range.clone(), std::iter::repeat_n(place, with.len()));
+    /// Replaces a range of the text. The new text maps to the source position of the start of the
+    /// range.
+    pub fn replace(&mut self, range: ByteSpan, with: &str) {
+        let offset = self.offsets[range.start];
+        self.offsets.splice(range.clone(), std::iter::repeat_n(offset, with.len()));
         let by = |at: usize| if at < range.end { at } else { at - range.len() + with.len() };
-        self.meant = self.meant.iter().map(|&at| by(at)).collect();
+        self.literal_braces = self.literal_braces.iter().map(|&at| by(at)).collect();
         self.text.replace_range(range, with);
     }
 
-    /// A part of the line as a line of its own.
+    /// Returns a range of the line as a new line.
     #[must_use]
-    pub fn part(&self, range: Bytes) -> Line {
-        let meant = self.meant.iter().filter(|at| range.contains(at)).map(|at| at - range.start);
+    pub fn part(&self, range: ByteSpan) -> Line {
+        let meant =
+            self.literal_braces.iter().filter(|at| range.contains(at)).map(|at| at - range.start);
         Line {
             text: self.text[range.clone()].to_owned(),
-            span: self.place(range.clone()),
-            places: self.places[range.start..=range.end].to_vec(),
-            meant: meant.collect(),
+            span: self.source_span(range.clone()),
+            offsets: self.offsets[range.start..=range.end].to_vec(),
+            literal_braces: meant.collect(),
             is_example: self.is_example,
         }
     }
 
-    /// Returns text that is not in the file, located at an offset of this line.
+    /// Creates a line of synthetic text that maps to offset `at` in this line.
     pub(crate) fn inserted(&self, at: usize, text: &str) -> Line {
         let mut line = self.part(at..at);
         line.replace(0..0, text);
         line
     }
 
-    /// Concatenates parts of a line, each of which keeps its location. Returns `None` if there are none.
+    /// Concatenates parts of a line, preserving the source location of each part. Returns `None` if
+    /// `parts` is empty.
     pub(crate) fn join(parts: impl Iterator<Item = Line>, separator: &str) -> Option<Line> {
         parts.reduce(|mut line, part| {
             let end = line.text.len();
             line.replace(end..end, separator);
-            line.meant.extend(part.meant.iter().map(|at| at + line.text.len()));
+            line.literal_braces.extend(part.literal_braces.iter().map(|at| at + line.text.len()));
             line.text.push_str(&part.text);
-            line.places.pop();
-            line.places.extend(part.places);
+            line.offsets.pop();
+            line.offsets.extend(part.offsets);
             line
         })
     }
 
-    /// Gives another wording of this line the location of the whole line.
+    /// Returns a rewritten version of this line that has the same source span as the original.
     pub(crate) fn reworded(&self, wording: Option<Line>) -> Line {
         let mut line = wording.unwrap_or_else(|| self.part(0..0));
-        line.places[0] = self.places[0];
-        line.places[line.text.len()] = self.places[self.text.len()];
+        line.offsets[0] = self.offsets[0];
+        line.offsets[line.text.len()] = self.offsets[self.text.len()];
         Line { span: self.span.clone(), ..line }
     }
 
-    /// Cuts the line into words: `"…"` with backslash escapes, `'…'` as it is, as in a shell.
+    /// Splits the line into words. Double quotes support backslash escapes, and single quotes are
+    /// literal.
     ///
     /// # Errors
-    /// If a quote is not closed.
+    /// Fails if a quote is not closed.
     pub fn words(&self) -> Result<Vec<Word>, Diagnostic> {
-        self.cut(Escapes::AsTyped)
+        self.split(Escapes::RedisCli)
     }
 
-    /// The same for a program other than redis-cli, which gets what a shell leaves of a backslash in
-    /// double quotes: `"a\|b"` keeps it.
+    /// Like [`Line::words`], but with a shell's escaping rules, so `"a\|b"` keeps its backslash.
     ///
     /// # Errors
-    /// If a quote is not closed.
+    /// Fails if a quote is not closed.
     pub fn shell_words(&self) -> Result<Vec<Word>, Diagnostic> {
-        self.cut(Escapes::OfAShell)
+        self.split(Escapes::Shell)
     }
 
-    fn cut(&self, escapes: Escapes) -> Result<Vec<Word>, Diagnostic> {
+    fn split(&self, escapes: Escapes) -> Result<Vec<Word>, Diagnostic> {
         let mut words: Vec<Word> = Vec::new();
         let mut current: Option<Word> = None;
         let mut chars = self.text.char_indices().peekable();
@@ -170,12 +172,8 @@ impl Line {
                 '"' | '\'' => {
                     word.quoted = true;
                     if !self.unquote(c, escapes, &mut chars, word) {
-                        let span = self.place(at..self.text.len());
-                        return Err(Diagnostic::new(
-                            "this quote is not closed",
-                            span,
-                            "opened here",
-                        ));
+                        let span = self.source_span(at..self.text.len());
+                        return Err(Diagnostic::new("unclosed quote", span, "opened here"));
                     }
                 }
                 '\\' => word.text.extend(chars.next().map(|(_, c)| c)),
@@ -187,10 +185,10 @@ impl Line {
     }
 
     fn end_word(&self, word: Word, end: usize) -> Word {
-        Word { span: self.place(word.at..end), ..word }
+        Word { span: self.source_span(word.at..end), ..word }
     }
 
-    /// Reads up to the closing quote; false if there is none.
+    /// Consumes characters up to the closing quote. Returns false if there is none.
     fn unquote(
         &self,
         quote: char,
@@ -201,7 +199,7 @@ impl Line {
         while let Some((at, c)) = chars.next() {
             match c {
                 c if c == quote => return true,
-                '\\' if quote == '"' && escapes == Escapes::OfAShell => {
+                '\\' if quote == '"' && escapes == Escapes::Shell => {
                     let escaped = chars.next_if(|(_, c)| matches!(c, '$' | '`' | '"' | '\\'));
                     word.text.push(escaped.map_or('\\', |(_, c)| c));
                 }
@@ -218,17 +216,17 @@ impl Line {
         false
     }
 
-    /// Adds a letter of the line to a word.
+    /// Appends a character to `word`, tracking literal braces.
     fn push(&self, word: &mut Word, at: usize, letter: char) {
-        if self.meant.contains(&at) {
+        if self.literal_braces.contains(&at) {
             word.meant.push(word.text.len());
         }
         word.text.push(letter);
     }
 }
 
-/// Where each byte of a TOML string's text stands in the file, or `None` if `raw` is not how the
-/// text is spelled.
+/// Returns the source offset of each byte of a TOML string's value, or `None` if `text` cannot be
+/// aligned with `raw`.
 fn places(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
     let quote = ["\"\"\"", "'''", "\"", "'"].into_iter().find(|quote| raw.starts_with(quote))?;
     let escapes = quote.starts_with('"');
@@ -251,7 +249,7 @@ fn places(text: &str, raw: &str, start: usize) -> Option<Vec<usize>> {
     Some(places)
 }
 
-/// The length of an escape sequence behind its backslash.
+/// Returns the length of an escape sequence, excluding its backslash.
 fn escape_len(escape: &str) -> Option<usize> {
     Some(match escape.chars().next()? {
         'x' => 3,
@@ -266,7 +264,7 @@ fn escape_len(escape: &str) -> Option<usize> {
 mod tests {
     use super::*;
 
-    /// The words of a TOML string, and the file's text under each of them.
+    /// Splits a TOML string into words. Returns the parsed words and their source text.
     fn words(raw: &str) -> (Vec<String>, Vec<String>) {
         let source = Source::new("a.toml", format!("x = {raw}"));
         let table: toml::Table = source.file().text.parse().unwrap();
@@ -278,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_cut_as_a_shell_does() {
+    fn words_are_split_like_a_shell() {
         assert_eq!(words("'a  b\tc'").0, ["a", "b", "c"]);
         assert_eq!(words(r#"'set k "a b" e"x"f'"#).0, ["set", "k", "a b", "exf"]);
         assert_eq!(words(r#""'a \\b' a\\ b""#).0, [r"a \b", "a b"]);
@@ -287,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn every_word_knows_its_place_in_the_file() {
+    fn words_have_source_spans() {
         assert_eq!(words("'kill 7000'").1, ["kill", "7000"]);
         assert_eq!(words(r#""say \"ü b\" c""#).1, ["say", r#"\"ü b\""#, "c"]);
         assert_eq!(words("\"\"\"\nkill 7000\"\"\"").1, ["kill", "7000"]);
@@ -299,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn a_string_that_cannot_be_mapped_points_at_itself_as_a_whole() {
+    fn unmappable_string_uses_its_whole_span() {
         let raw = "\"\"\"a \\\n  b\"\"\"";
         let (text, places) = words(raw);
         assert_eq!(text, ["a", "b"]);

@@ -1,11 +1,11 @@
-//! BITFIELD: integers of any width in a string.
+//! BITFIELD and BITFIELD_RO.
 
-use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, offset, reaching, set_bit};
+use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, grow_to_bit, offset, set_bit};
 use crate::commands::{CommandError, CommandResult, Db, string};
 use crate::resp3::Reply;
 use crate::text::number;
 
-/// Where an integer is, and how it is read.
+/// The type and bit offset of an integer within a string.
 #[derive(Debug, Clone, Copy)]
 struct Bitfield {
     is_signed: bool,
@@ -13,7 +13,7 @@ struct Bitfield {
     at: usize,
 }
 
-/// What becomes of a result that a field has no room for.
+/// The OVERFLOW behaviour for results that do not fit in the field.
 #[derive(Debug, Clone, Copy, Default)]
 enum Overflow {
     #[default]
@@ -22,7 +22,7 @@ enum Overflow {
     Fail,
 }
 
-/// One thing that BITFIELD does.
+/// A BITFIELD subcommand.
 #[derive(Debug, Clone, Copy)]
 enum FieldAction {
     Get,
@@ -52,19 +52,19 @@ impl Bitfield {
     }
 
     fn set(self, bytes: &mut [u8], number: i128) {
-        for place in 0..self.width {
-            set_bit(bytes, self.at + place as usize, number >> (self.width - 1 - place) & 1 == 1);
+        for bit in 0..self.width {
+            set_bit(bytes, self.at + bit as usize, number >> (self.width - 1 - bit) & 1 == 1);
         }
     }
 
-    /// What is left of a number if its higher bits are lost.
+    /// Truncates a number to the field's width, sign-extending it if the field is signed.
     fn wrap(self, number: i128) -> i128 {
         let rest = number & ((1 << self.width) - 1);
         let is_negative = self.is_signed && rest >> (self.width - 1) == 1;
         if is_negative { rest - (1 << self.width) } else { rest }
     }
 
-    /// What is written instead of a number. None is a failure.
+    /// Applies the overflow behaviour. Returns `None` if the number overflows in FAIL mode.
     fn fit(self, number: i128, overflow: Overflow) -> Option<i128> {
         let (least, greatest) = match self.is_signed {
             true => (-(1 << (self.width - 1)), (1 << (self.width - 1)) - 1),
@@ -78,7 +78,7 @@ impl Bitfield {
         }
     }
 
-    /// The last bit that an action may write.
+    /// Returns the offset of the last bit that the action writes, or `None` for GET.
     fn last_written(self, action: FieldAction) -> Option<usize> {
         (!matches!(action, FieldAction::Get)).then_some(self.at + self.width as usize - 1)
     }
@@ -89,7 +89,7 @@ fn parse(db: &Db<'_>) -> Result<Vec<(Bitfield, FieldAction)>, CommandError> {
     while at < db.args.len() {
         let left = db.args.len() - at - 1;
         if db.is(at, "overflow") && left >= 1 {
-            overflow = match db.word(at + 1).to_ascii_lowercase().as_slice() {
+            overflow = match db.arg(at + 1).to_ascii_lowercase().as_slice() {
                 b"wrap" => Overflow::Wrap,
                 b"sat" => Overflow::Saturate,
                 b"fail" => Overflow::Fail,
@@ -104,7 +104,7 @@ fn parse(db: &Db<'_>) -> Result<Vec<(Bitfield, FieldAction)>, CommandError> {
         if !(is_get || is_set || is_increment) {
             return Err(CommandError::SYNTAX);
         }
-        let field = Bitfield::parse(db.word(at + 1), db.word(at + 2))?;
+        let field = Bitfield::parse(db.arg(at + 1), db.arg(at + 2))?;
         actions.push(match is_get {
             true => (field, FieldAction::Get),
             false if is_set => (field, FieldAction::Set(db.integer(at + 3)?, overflow)),
@@ -115,7 +115,7 @@ fn parse(db: &Db<'_>) -> Result<Vec<(Bitfield, FieldAction)>, CommandError> {
     Ok(actions)
 }
 
-/// Carries an action out; says what to answer, and whether anything was changed.
+/// Executes one subcommand. Returns its reply and whether the value changed.
 fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, bool) {
     let before = field.get(bytes);
     let (wanted, overflow, shows_old) = match action {
@@ -123,7 +123,7 @@ fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, bool) 
         FieldAction::Set(number, overflow) if field.is_signed => {
             (i128::from(number), overflow, true)
         }
-        // Below zero there is nothing: it is a great number.
+        // For an unsigned field, a negative value is reinterpreted as a large positive one.
         FieldAction::Set(number, overflow) => (i128::from(number as u64), overflow, true),
         FieldAction::Increment(step, overflow) => (before + i128::from(step), overflow, false),
     };
@@ -132,7 +132,7 @@ fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, bool) 
     (Reply::Int(if shows_old { before } else { after } as i64), before != after)
 }
 
-fn carry_out(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResult {
+fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResult {
     let key = db.key(1);
     let last_written = actions.iter().filter_map(|(field, action)| field.last_written(*action));
     let Some(last_written) = last_written.max() else {
@@ -141,7 +141,7 @@ fn carry_out(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandRes
         return Ok(Reply::Array(shown.collect()));
     };
     let always_counts = !SKIPS_UNCHANGED_BITS.is_in(db.release);
-    let (bytes, was_long) = reaching(db, key, last_written)?;
+    let (bytes, was_long) = grow_to_bit(db, key, last_written)?;
     let counts = always_counts || !was_long;
     let (replies, changes): (Vec<Reply>, Vec<bool>) =
         actions.iter().map(|(field, action)| act(bytes, *field, *action)).unzip();
@@ -150,17 +150,17 @@ fn carry_out(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandRes
     Ok(Reply::Array(replies))
 }
 
-/// `BITFIELD key [GET type offset] [[OVERFLOW WRAP|SAT|FAIL] SET|INCRBY type offset value] …`
+/// Implements BITFIELD.
 pub fn bitfield(db: &mut Db<'_>) -> CommandResult {
     let actions = parse(db)?;
-    carry_out(db, &actions)
+    execute(db, &actions)
 }
 
-/// `BITFIELD_RO key [GET type offset] …`
+/// Implements `BITFIELD_RO key [GET type offset] …`.
 pub fn bitfield_ro(db: &mut Db<'_>) -> CommandResult {
     let actions = parse(db)?;
     if actions.iter().any(|(field, action)| field.last_written(*action).is_some()) {
         return Err(CommandError::fixed("ERR BITFIELD_RO only supports the GET subcommand"));
     }
-    carry_out(db, &actions)
+    execute(db, &actions)
 }

@@ -1,4 +1,4 @@
-//! Strings as rows of bits, the highest of each byte first.
+//! Bitmap commands. Bit 0 is the most significant bit of the first byte.
 
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::string::{MAX_BYTES, read, write};
@@ -9,16 +9,18 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::rules::version::Release;
 
-/// A write that changes no bit is not counted or propagated.
+/// Since Redis 7.0, a write that does not change any bits is neither counted as a change nor
+/// propagated.
 pub(super) const SKIPS_UNCHANGED_BITS: Since = Since::redis(7, 0);
 const HAS_RANGE_UNITS: Since = Since::redis(7, 0);
-/// An invalid range is an error even if the key does not exist.
+/// Since Redis 7.2, an invalid range is an error even if the key does not exist.
 const CHECKS_RANGE_FIRST: Since = Since::redis(7, 2);
 const BITCOUNT_END_IS_OPTIONAL: Since = Since::VALKEY;
-/// BITOP has DIFF, DIFF1, ANDOR and ONE.
+/// Since Redis 8.2, BITOP has DIFF, DIFF1, ANDOR and ONE.
 const HAS_SET_OPERATORS: Since = Since::redis(8, 2);
 
-/// The place of a bit. `#3` is the fourth field of `width` bits.
+/// Parses a bit offset. If `width` is given, the offset may also be written as `#n`, which means
+/// `n * width`.
 pub(super) fn offset(word: &[u8], width: Option<u32>) -> Result<usize, CommandError> {
     let wrong = CommandError::fixed("ERR bit offset is not an integer or out of range");
     let (digits, unit) = match (word.strip_prefix(b"#"), width) {
@@ -42,8 +44,9 @@ pub(super) fn set_bit(bytes: &mut [u8], at: usize, on: bool) {
     }
 }
 
-/// A key's string, long enough to have this bit; says whether it was so before.
-pub(super) fn reaching<'c>(
+/// Zero-pads the string at `key` so that it includes `last_bit`. Returns the string and whether it
+/// was already long enough.
+pub(super) fn grow_to_bit<'c>(
     db: &'c mut Db<'_>,
     key: Key<'_>,
     last_bit: usize,
@@ -62,15 +65,15 @@ pub(super) fn reaching<'c>(
     Ok((bytes, is_long))
 }
 
-/// SETBIT key offset value
+/// Implements `SETBIT key offset value`.
 pub fn setbit(db: &mut Db<'_>) -> CommandResult {
-    let (key, at) = (db.key(1), offset(db.word(2), None)?);
-    let on = match integer(db.word(3)) {
+    let (key, at) = (db.key(1), offset(db.arg(2), None)?);
+    let on = match integer(db.arg(3)) {
         Ok(on @ 0..=1) => on == 1,
         _ => return Err(CommandError::fixed("ERR bit is not an integer or out of range")),
     };
     let always_counts = !SKIPS_UNCHANGED_BITS.is_in(db.release);
-    let (bytes, was_long) = reaching(db, key, at)?;
+    let (bytes, was_long) = grow_to_bit(db, key, at)?;
     let before = bit(bytes, at);
     set_bit(bytes, at, on);
     if always_counts || before != on || !was_long {
@@ -79,13 +82,13 @@ pub fn setbit(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(i64::from(before)))
 }
 
-/// GETBIT key offset
+/// Implements `GETBIT key offset`.
 pub fn getbit(db: &mut Db<'_>) -> CommandResult {
-    let (key, at) = (db.key(1), offset(db.word(2), None)?);
+    let (key, at) = (db.key(1), offset(db.arg(2), None)?);
     Ok(Reply::Int(i64::from(read(db, key)?.is_some_and(|bytes| bit(bytes, at)))))
 }
 
-/// A part of a string that BITCOUNT or BITPOS names.
+/// The range argument of BITCOUNT or BITPOS.
 #[derive(Debug, Clone, Copy, Default)]
 struct BitRange {
     start: i64,
@@ -94,7 +97,7 @@ struct BitRange {
 }
 
 impl BitRange {
-    /// Reads `[start [end [BYTE|BIT]]]`.
+    /// Parses `[start [end [BYTE|BIT]]]`.
     fn parse(words: &[Vec<u8>], release: Release) -> Result<BitRange, CommandError> {
         let in_bits = match words.get(2) {
             None => false,
@@ -110,8 +113,8 @@ impl BitRange {
         Ok(BitRange { start, end: words.get(1).map(|word| integer(word)).transpose()?, in_bits })
     }
 
-    /// The places of its bits in a string of so many bytes.
-    fn places(self, bytes: usize) -> std::ops::Range<usize> {
+    /// Resolves the range to bit offsets in a string of the given length.
+    fn bit_offsets(self, bytes: usize) -> std::ops::Range<usize> {
         let unit = if self.in_bits { 1 } else { 8 };
         let len = (bytes * 8 / unit) as i64;
         let from_end = |index: i64| if index < 0 { (len + index).max(0) } else { index };
@@ -125,18 +128,18 @@ impl BitRange {
     }
 }
 
-/// How many of these bits are set.
-fn ones(bytes: &[u8], places: std::ops::Range<usize>) -> u32 {
-    let whole = places.start.next_multiple_of(8)..places.end / 8 * 8;
+/// Counts the set bits in a range.
+fn ones(bytes: &[u8], range: std::ops::Range<usize>) -> u32 {
+    let whole = range.start.next_multiple_of(8)..range.end / 8 * 8;
     if whole.start >= whole.end {
-        return places.filter(|at| bit(bytes, *at)).count() as u32;
+        return range.filter(|at| bit(bytes, *at)).count() as u32;
     }
-    let edges = (places.start..whole.start).chain(whole.end..places.end);
+    let edges = (range.start..whole.start).chain(whole.end..range.end);
     let inner = bytes[whole.start / 8..whole.end / 8].iter().map(|byte| byte.count_ones());
     inner.sum::<u32>() + edges.filter(|at| bit(bytes, *at)).count() as u32
 }
 
-/// `BITCOUNT key [start end [BYTE|BIT]]`
+/// Implements `BITCOUNT key [start end [BYTE|BIT]]`.
 pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
     let (key, words, release) = (db.key(1), &db.args[2..], db.release);
     let range = || match words.len() {
@@ -147,10 +150,10 @@ pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
         range()?;
     }
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Int(0)) };
-    Ok(Reply::Int(ones(bytes, range()?.places(bytes.len())).into()))
+    Ok(Reply::Int(ones(bytes, range()?.bit_offsets(bytes.len())).into()))
 }
 
-/// `BITPOS key bit [start [end [BYTE|BIT]]]`
+/// Implements `BITPOS key bit [start [end [BYTE|BIT]]]`.
 pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
     let (key, words, release) = (db.key(1), &db.args[3..], db.release);
     let wanted = match db.integer(2)? {
@@ -162,11 +165,11 @@ pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
     }
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Int(if wanted { -1 } else { 0 })) };
     let range = BitRange::parse(words, release)?;
-    let places = range.places(bytes.len());
-    let boring = if wanted { 0 } else { 0xff };
-    let mut at = places.start;
-    while at < places.end {
-        if at % 8 == 0 && bytes[at / 8] == boring {
+    let offsets = range.bit_offsets(bytes.len());
+    let skip_byte = if wanted { 0 } else { 0xff };
+    let mut at = offsets.start;
+    while at < offsets.end {
+        if at % 8 == 0 && bytes[at / 8] == skip_byte {
             at += 8;
         } else if bit(bytes, at) == wanted {
             return Ok(Reply::Int(at as i64));
@@ -174,25 +177,24 @@ pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
             at += 1;
         }
     }
-    // Behind the string there are zeros, unless the end was named.
-    let goes_on = !wanted && range.end.is_none() && !places.is_empty();
-    Ok(Reply::Int(if goes_on { places.end as i64 } else { -1 }))
+    // Without an explicit end, the string is treated as padded with zeros on the right.
+    let is_zero_padded = !wanted && range.end.is_none() && !offsets.is_empty();
+    Ok(Reply::Int(if is_zero_padded { offsets.end as i64 } else { -1 }))
 }
 
-/// How BITOP puts the bytes of strings together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum BitOperation {
     And,
     Or,
     Xor,
     Not,
-    /// What the first string has and no other.
+    /// Bits set in the first string and in none of the others.
     Diff,
-    /// What another string has and not the first.
+    /// Bits set in any other string but not in the first.
     Diff1,
-    /// What the first string has and another one, too.
+    /// Bits set in the first string and in at least one other.
     AndOr,
-    /// What exactly one string has.
+    /// Bits set in exactly one string.
     One,
 }
 
@@ -212,8 +214,8 @@ impl BitOperation {
         })
     }
 
-    /// One byte of the result.
-    fn of(self, first: u8, others: impl Iterator<Item = u8>) -> u8 {
+    /// Computes one byte of the result.
+    fn apply(self, first: u8, others: impl Iterator<Item = u8>) -> u8 {
         match self {
             BitOperation::And => others.fold(first, |all, byte| all & byte),
             BitOperation::Or => others.fold(first, |all, byte| all | byte),
@@ -231,9 +233,9 @@ impl BitOperation {
     }
 }
 
-/// `BITOP operation destination key [key …]`
+/// Implements `BITOP operation destination key [key …]`.
 pub fn bitop(db: &mut Db<'_>) -> CommandResult {
-    let operation = BitOperation::parse(db.word(1), db.release)?;
+    let operation = BitOperation::parse(db.arg(1), db.release)?;
     let (target, keys) = (db.key(2), &db.args[3..]);
     if operation == BitOperation::Not && keys.len() > 1 {
         return Err(CommandError::fixed("ERR BITOP NOT must be called with a single source key."));
@@ -242,7 +244,7 @@ pub fn bitop(db: &mut Db<'_>) -> CommandResult {
     if needs_two.contains(&operation) && keys.len() < 2 {
         return Err(CommandError::err(format_args!(
             "BITOP {} must be called with at least two source keys.",
-            String::from_utf8_lossy(db.word(1)).to_uppercase()
+            String::from_utf8_lossy(db.arg(1)).to_uppercase()
         )));
     }
     let mut strings = Vec::new();
@@ -256,7 +258,7 @@ pub fn bitop(db: &mut Db<'_>) -> CommandResult {
     }
     let byte = |string: &Vec<u8>, at: usize| string.get(at).copied().unwrap_or(0);
     let result = (0..len).map(|at| {
-        operation.of(byte(&strings[0], at), strings[1..].iter().map(|string| byte(string, at)))
+        operation.apply(byte(&strings[0], at), strings[1..].iter().map(|string| byte(string, at)))
     });
     db.reserve_string(&target, len)?;
     db.put_string(target, &result.collect::<Vec<u8>>());

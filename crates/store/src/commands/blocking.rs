@@ -1,5 +1,6 @@
-//! The state of a blocked command. A handler only describes the wait: the server parks the client, and calls the
-//! `serve` function of the data type when one of the keys changes.
+//! State for blocked commands. A command handler only describes what the client is waiting for. The
+//! server then blocks the client, and calls the data type's `serve` function when one of the keys
+//! changes.
 
 use crate::commands::list::ListEnd;
 use crate::commands::sorted_set::ScoreEnd;
@@ -15,29 +16,23 @@ pub type BlockingResult = Result<BlockingOutcome, CommandError>;
 /// The outcome of the first attempt to execute a blocking command.
 #[derive(Debug)]
 pub enum BlockingOutcome {
-    /// The command has finished.
     Done(Reply),
-    /// The client has to wait.
     Blocked(KeyWait),
 }
 
 /// The data that a blocked client waits for.
 #[derive(Debug)]
 pub enum KeyWait {
-    /// Elements of a list.
-    List(Popping),
-    /// Members of a sorted set.
-    SortedSet(ScorePopping),
-    /// Entries of a stream.
-    Stream(Reading),
+    List(ListPop),
+    SortedSet(SortedSetPop),
+    Stream(StreamReadRequest),
 }
 
 /// A blocked XREAD or XREADGROUP.
 #[derive(Debug, Clone)]
-pub struct Reading {
-    /// The deadline, if there is one.
+pub struct StreamReadRequest {
+    /// The deadline, or `None` to block forever.
     pub until: Option<Millis>,
-    /// The streams.
     pub keys: Vec<Vec<u8>>,
     /// For each stream, the ID after which to read.
     pub after: Vec<StreamId>,
@@ -50,20 +45,17 @@ pub struct Reading {
 /// A consumer in a consumer group.
 #[derive(Debug, Clone)]
 pub struct GroupReader {
-    /// The name of the group.
     pub group: Vec<u8>,
-    /// The name of the consumer.
     pub consumer: Vec<u8>,
     /// NOACK: entries count as acknowledged on delivery.
     pub no_ack: bool,
 }
 
-/// A pop from the first of several lists that has elements.
+/// A request to pop from the first non-empty list in `keys`.
 #[derive(Debug, Clone)]
-pub struct Popping {
-    /// The deadline, if there is one.
+pub struct ListPop {
+    /// The deadline, or `None` to block forever.
     pub until: Option<Millis>,
-    /// The lists.
     pub keys: Vec<Vec<u8>>,
     pub(super) from: ListEnd,
     /// The destination of BLMOVE and BRPOPLPUSH.
@@ -72,19 +64,18 @@ pub struct Popping {
     pub count: Option<usize>,
 }
 
-/// A pop from the first of several sorted sets that has members.
+/// A request to pop from the first non-empty sorted set in `keys`.
 #[derive(Debug, Clone)]
-pub struct ScorePopping {
-    /// The deadline, if there is one.
+pub struct SortedSetPop {
+    /// The deadline, or `None` to block forever.
     pub until: Option<Millis>,
-    /// The sorted sets.
     pub keys: Vec<Vec<u8>>,
     pub(super) end: ScoreEnd,
     /// The COUNT of ZMPOP and BZMPOP.
     pub count: Option<usize>,
 }
 
-/// Parses a timeout in milliseconds and returns its deadline. A timeout of 0 has none.
+/// Parses a timeout in milliseconds and returns the deadline, or `None` for a timeout of 0.
 pub fn deadline_in_millis(timeout: &[u8], now: Millis) -> Result<Option<Millis>, CommandError> {
     let invalid = CommandError::fixed("ERR timeout is not an integer or out of range");
     deadline(number::parse(timeout).ok_or(invalid)?, now)
@@ -99,13 +90,14 @@ fn deadline(millis: i64, now: Millis) -> Result<Option<Millis>, CommandError> {
 }
 
 impl Db<'_> {
-    /// Parses an argument that is a timeout in seconds, and returns its deadline.
+    /// Parses the argument at index `at` as a timeout in seconds, and returns the deadline.
     pub(super) fn deadline_in_seconds(&self, at: usize) -> Result<Option<Millis>, CommandError> {
         let invalid = CommandError::fixed("ERR timeout is not a float or out of range");
-        deadline(number::millis_of_seconds(self.word(at)).ok_or(invalid)?, self.now)
+        deadline(number::millis_of_seconds(self.arg(at)).ok_or(invalid)?, self.now)
     }
 
-    /// Blocks the client, or replies `nothing` inside a transaction, which cannot block.
+    /// Blocks the client, or replies with `nothing` if blocking is not allowed, such as inside a
+    /// transaction.
     pub(super) fn block(&self, wait: KeyWait, nothing: Reply) -> BlockingOutcome {
         if self.server.may_block() {
             BlockingOutcome::Blocked(wait)
@@ -120,10 +112,10 @@ impl Db<'_> {
         first: usize,
         parse_end: fn(&[u8]) -> Result<End, CommandError>,
     ) -> Result<(Vec<Vec<u8>>, End, usize), CommandError> {
-        let keys = error::counted(self.word(first))?;
+        let keys = error::counted(self.arg(first))?;
         let at = keys.checked_add(first + 1).filter(|&at| at < self.args.len());
         let at = at.ok_or(CommandError::SYNTAX)?;
-        let end = parse_end(self.word(at))?;
+        let end = parse_end(self.arg(at))?;
         let count = match &self.args[at + 1..] {
             [] => 1,
             [keyword, count] if keyword.eq_ignore_ascii_case(b"count") => {

@@ -18,29 +18,30 @@ pub trait DbHost {
     fn keys_mut(&mut self) -> &mut Keyspace;
     /// Looks up a key for reading, and counts a hit or a miss.
     fn look_up(&mut self, key: Key<'_>) -> Option<&StoredValue>;
-    /// Returns true if the key has expired. A master also deletes it.
+    /// Returns true if the key has expired. On a master, this also deletes the key.
     fn expire_if_needed(&mut self, key: Key<'_>) -> bool;
-    /// Returns the slots whose keys KEYS, SCAN, RANDOMKEY and DBSIZE must skip.
+    /// Returns the slots that are hidden from KEYS, SCAN, RANDOMKEY and DBSIZE.
     fn hidden_slots(&self) -> SlotSet;
 
-    /// Notifies the clients that watch, track or are blocked on a key, and counts `changes` for save points.
-    /// A command that counts none is not propagated.
+    /// Notifies the clients that are watching, tracking or blocked on the key, and adds `changes`
+    /// to the dirty counter. A command that makes no changes is not propagated.
     fn touch(&mut self, key: &[u8], changes: usize);
 
-    /// Propagates a command at once.
+    /// Propagates a command immediately.
     fn propagate(&mut self, command: Args);
-    /// Propagates a command in place of the running one. Several of them form a transaction.
+    /// Propagates a command in place of the current command. If this is called more than once, the
+    /// commands are wrapped in a transaction.
     fn propagate_instead(&mut self, command: Args);
 
     /// Reserves memory for stored data.
     fn reserve(&mut self, bytes: u64) -> Result<(), CommandError>;
     /// Checks that a temporary buffer or a reply fits into the memory budget.
     fn check_buffer(&mut self, bytes: u64) -> Result<(), CommandError>;
-    /// Records work that is equivalent to allocating this many bytes. Scripts pay for it.
+    /// Charges the calling script for the equivalent of a `bytes`-byte allocation.
     fn note_work(&mut self, bytes: u64);
-    /// Returns the random numbers for commands such as SPOP.
-    fn draws(&mut self) -> &mut Stream;
-    /// Crashes the server as a failed assertion in Redis does.
+    /// Returns the random number generator for commands such as SPOP.
+    fn rng(&mut self) -> &mut Stream;
+    /// Crashes the server as a failed `serverAssert` would.
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str);
 
     /// Returns true if the server is a replica.
@@ -49,7 +50,7 @@ pub trait DbHost {
     fn is_from_master(&self) -> bool;
     /// Returns true if a command may only access keys in one slot of database 0.
     fn is_sharded(&self) -> bool;
-    /// Returns false inside a transaction or a script.
+    /// Returns true if the command may block. Blocking is not allowed in transactions or scripts.
     fn may_block(&self) -> bool;
 
     /// Returns the reply to the HELP subcommand.
@@ -57,18 +58,17 @@ pub trait DbHost {
     /// Returns the error for an unknown subcommand, or one with the wrong number of arguments.
     fn unknown_subcommand(&self) -> CommandError;
     /// Returns the error for a variadic subcommand with invalid arguments.
-    fn wrong_words(&self) -> CommandError;
+    fn subcommand_syntax_error(&self) -> CommandError;
 }
 
-/// A running command and the database that it works on.
+/// The command being executed and the database that it operates on.
 pub struct Db<'a> {
-    /// The server that executes the command.
     pub server: &'a mut dyn DbHost,
     /// The name of the command, in lowercase.
     pub name: &'static str,
     /// The arguments, starting with the name.
     pub args: &'a [Vec<u8>],
-    /// The slot of all keys, if it is known. This saves hashing them again.
+    /// The slot of the command's keys, if known. This avoids hashing the keys again.
     pub slot: Option<Slot>,
     /// The wall-clock time.
     pub now: Millis,
@@ -77,24 +77,24 @@ pub struct Db<'a> {
 }
 
 impl<'a> Db<'a> {
-    /// Returns an argument, which must exist.
-    pub(super) fn word(&self, at: usize) -> &'a [u8] {
+    /// Returns the argument at index `at`. Panics if the index is out of bounds.
+    pub(super) fn arg(&self, at: usize) -> &'a [u8] {
         &self.args[at]
     }
 
-    /// Returns an argument that is one of the command's keys.
+    /// Returns the argument at index `at` as a key.
     pub(super) fn key(&self, at: usize) -> Key<'a> {
-        let bytes = self.word(at);
+        let bytes = self.arg(at);
         self.slot.map_or_else(|| Key::from(bytes), |slot| Key { bytes, slot })
     }
 
-    /// Returns true if an argument is this keyword, ignoring case.
+    /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
     pub(super) fn is(&self, at: usize, keyword: &str) -> bool {
         self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
     }
 
     pub(super) fn integer(&self, at: usize) -> Result<i64, CommandError> {
-        error::integer(self.word(at))
+        error::integer(self.arg(at))
     }
 
     pub(super) fn keys(&self) -> &Keyspace {
@@ -121,12 +121,12 @@ impl<'a> Db<'a> {
         self.keys_mut().value_mut(key)
     }
 
-    /// Returns true if a key exists, for a command that writes.
+    /// Returns true if a key exists, without counting a keyspace hit or miss.
     pub fn exists<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
         self.write(key).is_some()
     }
 
-    /// Sets a key without a TTL, if the value fits into the memory budget.
+    /// Sets a key and clears its TTL. Fails if the value does not fit in the memory budget.
     pub fn put<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) -> Result<(), CommandError> {
         let key = key.into();
         self.server.reserve(value.footprint())?;
@@ -137,7 +137,8 @@ impl<'a> Db<'a> {
         Ok(())
     }
 
-    /// Stores a result of `len` elements and replies with that number. An empty result deletes the key.
+    /// Stores `value`, which has `len` elements, and replies with `len`. If the value is empty,
+    /// deletes the key instead.
     pub(super) fn store(&mut self, key: Key<'_>, len: usize, value: Value) -> CommandResult {
         if len == 0 {
             self.delete(key);
@@ -147,7 +148,7 @@ impl<'a> Db<'a> {
         Ok(Reply::Int(len as i64))
     }
 
-    /// Sets a key to a string without a TTL.
+    /// Sets a key to a string value and clears its TTL.
     pub(super) fn put_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
         let (key, keys) = (key.into(), self.keys_mut());
         keys.insert_string(key, string);
@@ -165,19 +166,19 @@ impl<'a> Db<'a> {
         deleted
     }
 
-    /// Reports one change to a key.
+    /// Records a single modification of a key.
     pub(super) fn touched(&mut self, key: &[u8]) {
         self.server.touch(key, 1);
     }
 
-    /// Reports the changes to a key, if there are any.
+    /// Records `changes` modifications of a key. Does nothing if `changes` is zero.
     pub(super) fn changed(&mut self, key: &[u8], changes: usize) {
         if changes > 0 {
             self.server.touch(key, changes);
         }
     }
 
-    /// Reports the changes to a set or a sorted set, if there are any, and deletes it if it is now empty.
+    /// Records modifications of a set or sorted set, and deletes the key if it is now empty.
     pub(super) fn set_changed(&mut self, key: Key<'_>, changes: usize) {
         if changes > 0 {
             self.remove_if_empty(key);
@@ -185,7 +186,7 @@ impl<'a> Db<'a> {
         }
     }
 
-    /// Deletes a list, a set or a sorted set that has lost its last element.
+    /// Deletes the key if it holds an empty list, set or sorted set.
     pub(super) fn remove_if_empty(&mut self, key: Key<'_>) {
         let is_empty = match self.keys().get(key).map(|entry| &entry.value) {
             Some(Value::List(list)) => list.is_empty(),
@@ -198,17 +199,17 @@ impl<'a> Db<'a> {
         }
     }
 
-    /// Reports that a key was modified, without counting a change.
+    /// Signals that a key was modified, without incrementing the dirty counter.
     pub(super) fn touch(&mut self, key: &[u8]) {
         self.server.touch(key, 0);
     }
 
-    /// Propagates this command in place of the running one.
+    /// Propagates the given command in place of the current one.
     pub fn propagate_instead<W: AsRef<[u8]>>(&mut self, words: impl IntoIterator<Item = W>) {
         self.server.propagate_instead(args(words));
     }
 
-    /// Executes and propagates another command in place of this one.
+    /// Executes and propagates a different command in place of the current one.
     pub(super) fn execute_as(
         &mut self,
         words: Args,
@@ -219,8 +220,9 @@ impl<'a> Db<'a> {
         reply
     }
 
-    /// Reserves memory for assigning stream entries to a consumer. Each gets a pending entry and is propagated as an
-    /// XCLAIM, with copies of the key, group and consumer names.
+    /// Reserves memory for assigning stream entries to a consumer. Each entry is added to the
+    /// pending list and propagated as an XCLAIM, so it needs its own copies of the key, group and
+    /// consumer names.
     pub(super) fn reserve_claims(
         &mut self,
         entries: usize,
@@ -230,7 +232,7 @@ impl<'a> Db<'a> {
         self.server.reserve(each.saturating_mul(entries as u64))
     }
 
-    /// Reserves memory for the string at a key to reach `length` bytes.
+    /// Reserves the memory needed to grow the string at `key` to `length` bytes.
     pub(super) fn reserve_string(&mut self, key: &[u8], length: usize) -> Result<(), CommandError> {
         let present = match self.keys().get(key).map(|entry| &entry.value) {
             Some(Value::String(bytes)) => bytes.len(),
@@ -242,7 +244,8 @@ impl<'a> Db<'a> {
         }
     }
 
-    /// Checks that a reply of `count` elements fits, none of which is longer than `longest`.
+    /// Checks that a reply with `count` elements of at most `longest` bytes each fits in the memory
+    /// budget.
     pub(super) fn check_elements(
         &mut self,
         count: u64,

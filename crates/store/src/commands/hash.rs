@@ -1,6 +1,6 @@
-//! Hashes.
+//! Hash commands.
 
-use crate::commands::draw::DrawQuestion;
+use crate::commands::random_member::SampleArgs;
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::value::Hash;
@@ -24,7 +24,7 @@ pub(super) fn replace(
     Ok(())
 }
 
-/// Sets fields, in a new hash if there is none; returns how many are new.
+/// Sets fields, creating the hash if needed. Returns the number of new fields.
 pub(super) fn put(db: &mut Db<'_>, key: Key<'_>, pairs: &[Vec<u8>]) -> Result<usize, CommandError> {
     let hash = write_or_create(db, key)?;
     let new = pairs.chunks_exact(2).filter(|pair| hash.insert(&pair[0], &pair[1])).count();
@@ -39,20 +39,20 @@ fn put_all(db: &mut Db<'_>) -> Result<usize, CommandError> {
     put(db, db.key(1), &db.args[2..])
 }
 
-/// `HSET key field value [field value …]`
+/// Implements `HSET key field value [field value …]`.
 pub fn hset(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(put_all(db)? as i64))
 }
 
-/// `HMSET key field value [field value …]`
+/// Implements `HMSET key field value [field value …]`.
 pub fn hmset(db: &mut Db<'_>) -> CommandResult {
     put_all(db)?;
     Ok(Reply::ok())
 }
 
-/// HSETNX key field value
+/// Implements `HSETNX key field value`.
 pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     if write(db, key)?.is_some_and(|hash| hash.fields.contains_key(field)) {
         return Ok(Reply::Int(0));
     }
@@ -60,9 +60,9 @@ pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// HGET key field
+/// Implements `HGET key field`.
 pub fn hget(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     Ok(field_of(read(db, key)?, field))
 }
 
@@ -70,12 +70,12 @@ fn field_of(hash: Option<&Hash>, field: &[u8]) -> Reply {
     hash.and_then(|hash| hash.fields.get(field)).map_or(Reply::Nil, Reply::bulk)
 }
 
-/// `HMGET key field [field …]`
+/// Implements `HMGET key field [field …]`.
 pub fn hmget(db: &mut Db<'_>) -> CommandResult {
     values(db, &db.args[2..])
 }
 
-/// Replies with the values of these fields, and nil for those that are missing.
+/// Replies with the value of each field, or nil if the field does not exist.
 pub(super) fn values(db: &mut Db<'_>, fields: &[Vec<u8>]) -> CommandResult {
     let key = db.key(1);
     check_fields(db, fields)?;
@@ -83,7 +83,7 @@ pub(super) fn values(db: &mut Db<'_>, fields: &[Vec<u8>]) -> CommandResult {
     Ok(Reply::Array(fields.iter().map(|field| field_of(hash, field)).collect()))
 }
 
-/// `HDEL key field [field …]`
+/// Implements `HDEL key field [field …]`.
 pub fn hdel(db: &mut Db<'_>) -> CommandResult {
     let (key, fields) = (db.key(1), &db.args[2..]);
     let Some(hash) = write(db, key)? else { return Ok(Reply::Int(0)) };
@@ -95,22 +95,21 @@ pub fn hdel(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(deleted as i64))
 }
 
-/// HLEN key
 pub fn hlen(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, |hash| hash.fields.len()) as i64))
 }
 
-/// HSTRLEN key field
+/// Implements `HSTRLEN key field`.
 pub fn hstrlen(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     let value = read(db, key)?.and_then(|hash| hash.fields.get(field));
     Ok(Reply::Int(value.map_or(0, Vec::len) as i64))
 }
 
-/// HEXISTS key field
+/// Implements `HEXISTS key field`.
 pub fn hexists(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     let found = read(db, key)?.is_some_and(|hash| hash.fields.contains_key(field));
     Ok(Reply::Int(i64::from(found)))
 }
@@ -126,24 +125,21 @@ fn all(db: &mut Db<'_>, fields: bool, values: bool) -> CommandResult {
     Ok(if fields && values { Reply::Map(shown.collect()) } else { Reply::Array(shown.collect()) })
 }
 
-/// HKEYS key
 pub fn hkeys(db: &mut Db<'_>) -> CommandResult {
     all(db, true, false)
 }
 
-/// HVALS key
 pub fn hvals(db: &mut Db<'_>) -> CommandResult {
     all(db, false, true)
 }
 
-/// HGETALL key
 pub fn hgetall(db: &mut Db<'_>) -> CommandResult {
     all(db, true, true)
 }
 
-/// HINCRBY key field increment
+/// Implements `HINCRBY key field increment`.
 pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
-    let (key, field) = (db.key(1), db.word(2));
+    let (key, field) = (db.key(1), db.arg(2));
     let step = db.integer(3)?;
     let before = match write(db, key)?.and_then(|hash| hash.fields.get(field)) {
         None => 0,
@@ -158,29 +154,30 @@ pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(after))
 }
 
-/// `HRANDFIELD key [count [WITHVALUES]]`: a negative count may repeat fields.
+/// Implements `HRANDFIELD key [count [WITHVALUES]]`. A negative count allows duplicates.
 pub fn hrandfield(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    let question = DrawQuestion::parse(db, "withvalues")?;
+    let options = SampleArgs::parse(db, "withvalues")?;
     let len = read(db, key)?.map_or(0, |hash| hash.fields.len());
-    let drawn = db.draw_places(len, question)?;
+    let drawn = db.sample_indices(len, options)?;
     let hash = match db.keys().get(key).map(|entry| &entry.value) {
         Some(Value::Hash(hash)) if len > 0 => hash,
-        _ => return Ok(question.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
+        _ => return Ok(options.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
     };
     let pairs = drawn.into_iter().filter_map(|at| hash.fields.get_index(at));
-    let mut shown = pairs.map(|(field, value)| match question.in_pairs {
+    let mut shown = pairs.map(|(field, value)| match options.in_pairs {
         true => Reply::Array(vec![Reply::bulk(field), Reply::bulk(value)]),
         false => Reply::bulk(field),
     });
-    Ok(match question.count {
+    Ok(match options.count {
         None => shown.next().unwrap_or(Reply::Nil),
-        Some(_) if question.in_pairs => Reply::Pairs(shown.collect()),
+        Some(_) if options.in_pairs => Reply::Pairs(shown.collect()),
         Some(_) => Reply::Array(shown.collect()),
     })
 }
 
-/// Checks that a reply with the values of these fields fits into memory. A field can be listed any number of times.
+/// Checks that a reply containing the values of `fields` fits in the memory budget. The same field
+/// may be requested any number of times.
 fn check_fields(db: &mut Db<'_>, fields: &[Vec<u8>]) -> Result<(), CommandError> {
     let Some(Value::Hash(hash)) = db.keys().get(db.key(1)).map(|entry| &entry.value) else {
         return Ok(());

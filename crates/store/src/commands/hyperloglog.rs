@@ -1,4 +1,4 @@
-//! PFADD, PFCOUNT and PFMERGE: counting different things, about.
+//! HyperLogLog commands: PFADD, PFCOUNT and PFMERGE.
 
 use crate::commands::string::{read, write};
 use crate::commands::{CommandError, CommandResult, Db};
@@ -16,7 +16,7 @@ fn parse(bytes: &[u8]) -> Result<HyperLogLog, CommandError> {
     })
 }
 
-/// `PFADD key [element …]`
+/// Implements `PFADD key [element …]`.
 pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
     let (key, elements) = (db.key(1), &db.args[2..]);
     let found = write(db, key)?.map(|bytes| parse(bytes)).transpose()?;
@@ -25,7 +25,7 @@ pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
     let raised = elements.iter().filter(|element| all.add(element)).count();
     let changes = raised + usize::from(is_new);
     if changes > 0 {
-        all.forget();
+        all.invalidate_cache();
         db.keys_mut().insert_string(key, &all.write());
         db.keys_mut().make_raw(key);
         db.server.touch(&key, changes);
@@ -33,7 +33,7 @@ pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(i64::from(changes > 0)))
 }
 
-/// `PFCOUNT key [key …]`
+/// Implements `PFCOUNT key [key …]`.
 pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
     let mut all = Vec::new();
     for key in &db.args[1..] {
@@ -46,13 +46,13 @@ pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
         return Ok(Reply::Int(sum.count() as i64));
     }
     let Some(mut one) = all.pop() else { return Ok(Reply::Int(0)) };
-    if let Some(count) = one.remembered() {
+    if let Some(count) = one.cached_count() {
         return Ok(Reply::Int(count as i64));
     }
     let count = one.count();
-    // The string of a replica changes with that of its master only.
+    // A replica only updates the cached cardinality when its master does.
     if !db.server.is_replica() || db.server.is_from_master() {
-        one.remember(count);
+        one.set_cached_count(count);
         let key = db.key(1);
         db.keys_mut().insert_string(key, &one.write());
         db.keys_mut().make_raw(key);
@@ -61,7 +61,7 @@ pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(count as i64))
 }
 
-/// `PFMERGE destination [source …]`
+/// Implements `PFMERGE destination [source …]`.
 pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let mut sum = HyperLogLog::default();
@@ -75,12 +75,12 @@ pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
     if all.iter().any(HyperLogLog::is_dense) {
         sum.make_dense();
     }
-    // One register after the other, so that the runs are those of a real server.
+    // Merge register by register so that the sparse encoding matches a real server's.
     let mut greatest = HyperLogLog::default();
     greatest.make_dense();
     all.iter().for_each(|one| greatest.merge(one));
     sum.merge(&greatest);
-    sum.forget();
+    sum.invalidate_cache();
     db.keys_mut().insert_string(key, &sum.write());
     db.keys_mut().make_raw(key);
     db.touched(&key);

@@ -1,4 +1,4 @@
-//! Keys whatever they hold: deleting, renaming, expiring, counting.
+//! Commands that work on keys of any type, such as DEL, RENAME and EXPIRE.
 
 use crate::commands::error::{self, CommandResult, text};
 use crate::commands::{CommandError, Db, TimeUnit};
@@ -10,10 +10,10 @@ use crate::slot::Slot;
 use crate::text::glob;
 use crate::time::Millis;
 
-/// Replicas receive a Unix time instead of a relative TTL.
+/// Since Redis 7.0, replicas receive a Unix time instead of a relative TTL.
 pub(super) const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);
 
-/// `DEL key [key …]`; from outside, UNLINK looks the same.
+/// Implements DEL and UNLINK, which are indistinguishable to clients.
 pub fn del(db: &mut Db<'_>) -> CommandResult {
     let mut deleted = 0;
     for key in &db.args[1..] {
@@ -23,40 +23,39 @@ pub fn del(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(deleted))
 }
 
-/// `EXISTS key [key …]` and `TOUCH key [key …]`
+/// Implements EXISTS and TOUCH.
 pub fn exists(db: &mut Db<'_>) -> CommandResult {
     let keys = &db.args[1..];
     Ok(Reply::Int(keys.iter().filter(|key| db.read(*key).is_some()).count() as i64))
 }
 
-/// KEYS pattern
+/// Implements `KEYS pattern`.
 pub fn keys(db: &mut Db<'_>) -> CommandResult {
-    let pattern = db.word(1);
+    let pattern = db.arg(1);
     let now = db.now;
     let hidden = db.server.hidden_slots();
-    let is_seen = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
+    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
     let matching = db.keys().iter().filter(|(key, entry)| {
         glob::matches(pattern, key)
             && entry.expires.is_none_or(|expires| now <= expires)
-            && is_seen(key)
+            && is_visible(key)
     });
     Ok(Reply::Array(matching.map(|(key, _)| Reply::bulk(key)).collect()))
 }
 
-/// RANDOMKEY
 pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
-    /// A replica that holds only expired keys gives up after this many attempts.
-    const DRAWS: u32 = 100;
+    /// The maximum number of random picks before giving up on finding an unexpired key.
+    const MAX_ATTEMPTS: u32 = 100;
     let hidden = db.server.hidden_slots();
-    let is_here = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
-    for _ in 0..DRAWS {
-        let Ok(len) = u32::try_from(count_seen(db)) else { break };
+    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
+    for _ in 0..MAX_ATTEMPTS {
+        let Ok(len) = u32::try_from(count_visible(db)) else { break };
         if len == 0 {
             return Ok(Reply::Nil);
         }
-        let drawn = db.server.draws().below(len) as usize;
+        let drawn = db.server.rng().below(len) as usize;
         let key = {
-            let mut seen = db.keys().iter().filter(|(key, _)| is_here(key));
+            let mut seen = db.keys().iter().filter(|(key, _)| is_visible(key));
             seen.nth(drawn).map(|(key, _)| key.to_vec())
         };
         let Some(key) = key else {
@@ -70,13 +69,12 @@ pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Nil)
 }
 
-/// DBSIZE
 pub fn dbsize(db: &mut Db<'_>) -> CommandResult {
-    Ok(Reply::Int(count_seen(db) as i64))
+    Ok(Reply::Int(count_visible(db) as i64))
 }
 
 /// Counts the keys outside hidden slots.
-fn count_seen(db: &Db<'_>) -> usize {
+fn count_visible(db: &Db<'_>) -> usize {
     let keys = db.keys();
     let hidden = db.server.hidden_slots();
     keys.len() - hidden.iter().map(|slot| keys.count_in_slot(slot)).sum::<usize>()
@@ -85,13 +83,13 @@ fn count_seen(db: &Db<'_>) -> usize {
 /// The conditions under which the EXPIRE commands change a TTL.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct ExpireOptions {
-    /// NX: it has none.
+    /// NX: only if there is no TTL.
     absent: bool,
-    /// XX: it has one.
+    /// XX: only if there is a TTL.
     present: bool,
-    /// GT: the new one is later. None is later than all.
+    /// GT: only if the new expiry is later. A missing TTL counts as infinite.
     later: bool,
-    /// LT: the new one is earlier.
+    /// LT: only if the new expiry is earlier.
     earlier: bool,
 }
 
@@ -131,9 +129,9 @@ impl ExpireOptions {
     }
 }
 
-/// `EXPIRE|PEXPIRE|EXPIREAT|PEXPIREAT key time [NX|XX|GT|LT]`
+/// Implements `EXPIRE|PEXPIRE|EXPIREAT|PEXPIREAT key time [NX|XX|GT|LT]`.
 pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
-    let key = db.word(1);
+    let key = db.arg(1);
     let time = db.integer(2)?;
     let options = ExpireOptions::parse(&db.args[3..])?;
     let Some(deadline) = unit.deadline(time, db.now) else {
@@ -159,9 +157,10 @@ pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// `TTL|PTTL|EXPIRETIME|PEXPIRETIME key`: -2 if the key does not exist, and -1 if it does not expire.
+/// Implements TTL, PTTL, EXPIRETIME and PEXPIRETIME. Replies -2 if the key does not exist and -1 if
+/// it has no TTL.
 pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
-    let key = db.word(1);
+    let key = db.arg(1);
     if db.read(key).is_none() {
         return Ok(Reply::Int(-2));
     }
@@ -177,9 +176,8 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     }))
 }
 
-/// PERSIST key
 pub fn persist(db: &mut Db<'_>) -> CommandResult {
-    let key = db.word(1);
+    let key = db.arg(1);
     let persisted = db.exists(key) && db.keys_mut().set_expiry(key, None).is_some();
     if persisted {
         db.touched(key);
@@ -187,26 +185,26 @@ pub fn persist(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(i64::from(persisted)))
 }
 
-/// TYPE key
 pub fn type_of(db: &mut Db<'_>) -> CommandResult {
-    let key = db.word(1);
+    let key = db.arg(1);
     Ok(Reply::Status(db.read(key).map_or("none", Value::type_name).to_owned()))
 }
 
-/// RENAME key newkey
+/// Implements `RENAME key newkey`.
 pub fn rename(db: &mut Db<'_>) -> CommandResult {
     rename_to(db, true)?;
     Ok(Reply::ok())
 }
 
-/// RENAMENX key newkey
+/// Implements `RENAMENX key newkey`.
 pub fn renamenx(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(i64::from(rename_to(db, false)?)))
 }
 
-/// Renames a key, over another if `overwrite`; says whether it did.
+/// Renames a key and returns true on success. An existing destination is only replaced if
+/// `overwrite` is set.
 fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
-    let (from, to) = (db.word(1), db.word(2));
+    let (from, to) = (db.arg(1), db.arg(2));
     if !db.exists(from) {
         return Err(CommandError::NO_SUCH_KEY);
     }
@@ -222,28 +220,28 @@ fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
     Ok(true)
 }
 
-/// `COPY source destination [DB 0] [REPLACE]`
+/// Implements `COPY source destination [DB 0] [REPLACE]`.
 pub fn copy(db: &mut Db<'_>) -> CommandResult {
-    let (from, to) = (db.word(1), db.word(2));
+    let (from, to) = (db.arg(1), db.arg(2));
     let mut replace = false;
-    let mut is_elsewhere = false;
+    let mut is_other_db = false;
     let mut at = 3;
     while at < db.args.len() {
         if db.is(at, "replace") {
             replace = true;
         } else if db.is(at, "db") && at + 1 < db.args.len() {
             at += 1;
-            let database = error::database(db.word(at))?;
-            is_elsewhere = !error::is_first_database(database)?;
+            let database = error::database(db.arg(at))?;
+            is_other_db = !error::is_first_database(database)?;
         } else {
             return Err(CommandError::SYNTAX);
         }
         at += 1;
     }
-    if is_elsewhere && !db.server.is_sharded() {
+    if is_other_db && !db.server.is_sharded() {
         return Err(CommandError::OTHER_DATABASE);
     }
-    if is_elsewhere {
+    if is_other_db {
         return Err(CommandError::fixed(
             "ERR Copying to another database is not allowed in cluster mode",
         ));
@@ -263,7 +261,7 @@ pub fn copy(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key
+/// Implements `OBJECT ENCODING|FREQ|IDLETIME|REFCOUNT key`.
 pub fn object(db: &mut Db<'_>) -> CommandResult {
     if db.args.len() == 2 && db.is(1, "help") {
         return Ok(db.server.help());
@@ -272,12 +270,12 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
     if db.args.len() != 3 || !known.iter().any(|name| db.is(1, name)) {
         return Err(db.server.unknown_subcommand());
     }
-    let key = db.word(2);
+    let key = db.arg(2);
     let release = db.release;
-    // It does not count as a lookup.
+    // OBJECT does not count as a keyspace hit or miss.
     let expired = db.expire_if_needed(key);
     let Some(entry) = db.keys().get(key).filter(|_| !expired) else { return Ok(Reply::Nil) };
-    match text(db.word(1)).to_ascii_lowercase().as_str() {
+    match text(db.arg(1)).to_ascii_lowercase().as_str() {
         "encoding" => Ok(Reply::bulk(entry.encoding_in(release))),
         "freq" => Err(CommandError::fixed(
             "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
@@ -289,7 +287,8 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
     }
 }
 
-/// Small numbers are shared by all keys that hold them and by the server itself.
+/// Returns the OBJECT REFCOUNT of a value. Small integers are shared objects, which report
+/// `i32::MAX`.
 pub fn references(entry: &StoredValue) -> i64 {
     const SHARED: std::ops::Range<i64> = 0..10_000;
     let Value::String(bytes) = &entry.value else { return 1 };

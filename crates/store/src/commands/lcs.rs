@@ -1,37 +1,36 @@
-//! LCS and STRALGO LCS: the longest text that two strings have in common, with gaps.
+//! LCS and STRALGO LCS, which compute the longest common subsequence of two strings.
 
 use crate::commands::string::MAX_BYTES;
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::keyspace::Value;
 use crate::resp3::Reply;
 
-/// What is wanted of the common text.
 #[derive(Debug, Clone, Copy, Default)]
 struct LcsOptions {
     only_length: bool,
-    /// Where its pieces are.
-    only_places: bool,
+    /// The IDX option: reply with the match positions.
+    with_indexes: bool,
     with_lengths: bool,
-    least_length: i64,
+    min_match_len: i64,
 }
 
-/// A piece of both strings: where it begins in each, and its length.
+/// A contiguous match, with its start offset in each string.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct CommonPiece {
+struct LcsMatch {
     first: usize,
     second: usize,
     len: usize,
 }
 
 impl LcsOptions {
-    /// Takes an option; says how many words it has, if it is one.
+    /// Parses one option and returns the number of arguments consumed.
     fn take(&mut self, db: &Db<'_>, at: usize) -> Result<usize, CommandError> {
-        match db.word(at).to_ascii_lowercase().as_slice() {
+        match db.arg(at).to_ascii_lowercase().as_slice() {
             b"len" => self.only_length = true,
-            b"idx" => self.only_places = true,
+            b"idx" => self.with_indexes = true,
             b"withmatchlen" => self.with_lengths = true,
             b"minmatchlen" if at + 1 < db.args.len() => {
-                self.least_length = db.integer(at + 1)?.max(0);
+                self.min_match_len = db.integer(at + 1)?.max(0);
                 return Ok(2);
             }
             _ => return Err(CommandError::SYNTAX),
@@ -40,7 +39,7 @@ impl LcsOptions {
     }
 
     fn answer(self, db: &mut Db<'_>, first: &[u8], second: &[u8]) -> CommandResult {
-        if self.only_length && self.only_places {
+        if self.only_length && self.with_indexes {
             return Err(CommandError::fixed(
                 "ERR If you want both the length and indexes, please just use IDX.",
             ));
@@ -52,18 +51,18 @@ impl LcsOptions {
             ));
         }
         db.server.check_buffer(table * size_of::<u32>() as u64)?;
-        // Filling the table is work for which a script has to pay.
+        // Charge the cost of filling the table to the calling script's budget.
         db.server.note_work(table * 32);
         let pieces = pieces(first, second);
         let len = Reply::Int(pieces.iter().map(|piece| piece.len).sum::<usize>() as i64);
         if self.only_length {
             return Ok(len);
         }
-        if !self.only_places {
+        if !self.with_indexes {
             let texts = pieces.iter().rev().map(|it| &first[it.first..it.first + it.len]);
             return Ok(Reply::Bulk(texts.collect::<Vec<_>>().concat()));
         }
-        let long = pieces.iter().filter(|piece| piece.len as i64 >= self.least_length);
+        let long = pieces.iter().filter(|piece| piece.len as i64 >= self.min_match_len);
         let shown = long.map(|piece| {
             let range = |start: usize| {
                 let end = start + piece.len - 1;
@@ -78,10 +77,10 @@ impl LcsOptions {
     }
 }
 
-/// The pieces of the common text, the last one first.
-fn pieces(first: &[u8], second: &[u8]) -> Vec<CommonPiece> {
+/// Returns the contiguous matches that make up the LCS, last one first.
+fn pieces(first: &[u8], second: &[u8]) -> Vec<LcsMatch> {
     let width = second.len() + 1;
-    // The length of the text that the beginnings of both strings have in common.
+    // The dynamic programming table of LCS lengths for every pair of prefixes.
     let mut lengths = vec![0_u32; (first.len() + 1) * width];
     for (row, one) in first.iter().enumerate() {
         for (column, other) in second.iter().enumerate() {
@@ -103,24 +102,24 @@ fn pieces(first: &[u8], second: &[u8]) -> Vec<CommonPiece> {
         }
         (i, j) = (i - 1, j - 1);
         match pieces.last_mut().filter(|_| is_open) {
-            Some(CommonPiece { first, second, len }) => (*first, *second, *len) = (i, j, *len + 1),
-            None => pieces.push(CommonPiece { first: i, second: j, len: 1 }),
+            Some(LcsMatch { first, second, len }) => (*first, *second, *len) = (i, j, *len + 1),
+            None => pieces.push(LcsMatch { first: i, second: j, len: 1 }),
         }
         is_open = true;
     }
     pieces
 }
 
-/// The string of a key; an empty one if it is not there.
+/// Returns the string at a key, treating a missing key as empty.
 fn string(db: &mut Db<'_>, at: usize) -> Result<Vec<u8>, CommandError> {
-    match db.read(db.word(at)) {
+    match db.read(db.arg(at)) {
         None => Ok(Vec::new()),
         Some(Value::String(bytes)) => Ok(bytes.clone()),
         Some(_) => Err(CommandError::fixed("ERR The specified keys must contain string values")),
     }
 }
 
-/// `LCS key key [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]`
+/// Implements `LCS key key [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]`.
 pub fn lcs(db: &mut Db<'_>) -> CommandResult {
     let (first, second) = (string(db, 1)?, string(db, 2)?);
     let (mut options, mut at) = (LcsOptions::default(), 3);
@@ -130,7 +129,7 @@ pub fn lcs(db: &mut Db<'_>) -> CommandResult {
     options.answer(db, &first, &second)
 }
 
-/// `STRALGO LCS KEYS key key|STRINGS text text [option …]`, the name of LCS before Redis 7
+/// Implements STRALGO LCS, which Redis 7 replaced with LCS.
 pub fn stralgo(db: &mut Db<'_>) -> CommandResult {
     if !db.is(1, "lcs") {
         return Err(CommandError::SYNTAX);
@@ -144,7 +143,7 @@ pub fn stralgo(db: &mut Db<'_>) -> CommandResult {
             }
             texts = Some(match is_keys {
                 true => (string(db, at + 1)?, string(db, at + 2)?),
-                false => (db.word(at + 1).to_vec(), db.word(at + 2).to_vec()),
+                false => (db.arg(at + 1).to_vec(), db.arg(at + 2).to_vec()),
             });
             at += 3;
         } else {

@@ -1,4 +1,4 @@
-//! Lists.
+//! List commands.
 
 use crate::commands::error::{self, CommandResult, integer};
 use crate::commands::{CommandError, Db};
@@ -6,12 +6,10 @@ use crate::keys::keyspace::{Key, Value};
 pub(super) use crate::keys::list::List;
 use crate::resp3::Reply;
 
-/// An end of a list.
+/// The LEFT (head) or RIGHT (tail) end of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ListEnd {
-    /// LEFT
     Head,
-    /// RIGHT
     Tail,
 }
 
@@ -26,15 +24,15 @@ impl ListEnd {
         }
     }
 
-    /// The command that pops from it.
-    pub(super) fn pop_word(self) -> &'static str {
+    /// Returns the name of the command that pops from this end.
+    pub(super) fn pop_command(self) -> &'static str {
         match self {
             ListEnd::Head => "LPOP",
             ListEnd::Tail => "RPOP",
         }
     }
 
-    /// The word for it.
+    /// Returns the LMOVE keyword for this end.
     pub(super) fn word(self) -> &'static str {
         match self {
             ListEnd::Head => "LEFT",
@@ -59,14 +57,14 @@ impl ListEnd {
 
 accessors!(List, List);
 
-/// Counts `changes` to a list, and deletes its key if nothing is left of it.
+/// Records `changes` to a list, and deletes the key if the list is now empty.
 pub(super) fn changed<'k>(db: &mut Db<'_>, key: impl Into<Key<'k>>, changes: usize) {
     let key = key.into();
     db.remove_if_empty(key);
     db.server.touch(&key, changes);
 }
 
-/// `LPUSH|RPUSH key element [element …]`
+/// Implements `LPUSH|RPUSH key element [element …]`.
 pub fn push(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     let key = db.key(1);
     let elements = &db.args[2..];
@@ -79,18 +77,18 @@ pub fn push(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     Ok(Reply::Int(len as i64))
 }
 
-/// `LPUSHX|RPUSHX key element [element …]`
+/// Implements `LPUSHX|RPUSHX key element [element …]`.
 pub fn push_existing(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     if write(db, db.key(1))?.is_none() { Ok(Reply::Int(0)) } else { push(db, end) }
 }
 
-/// LINSERT key BEFORE|AFTER pivot element
+/// Implements `LINSERT key BEFORE|AFTER pivot element`.
 pub fn linsert(db: &mut Db<'_>) -> CommandResult {
     let after = match (db.is(2, "after"), db.is(2, "before")) {
         (false, false) => return Err(CommandError::SYNTAX),
         (after, _) => usize::from(after),
     };
-    let (key, pivot, element) = (db.key(1), db.word(3), db.word(4));
+    let (key, pivot, element) = (db.key(1), db.arg(3), db.arg(4));
     let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
     let Some(at) = list.iter().position(|other| other == pivot) else { return Ok(Reply::Int(-1)) };
     list.insert(at + after, element.to_vec());
@@ -99,46 +97,45 @@ pub fn linsert(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(len as i64))
 }
 
-/// LLEN key
 pub fn llen(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, List::len) as i64))
 }
 
-/// The place that an index means; negative ones count from the tail.
-fn place(index: i64, len: usize) -> Option<usize> {
+/// Resolves an index, counting negative values from the tail. Returns `None` if it is out of range.
+fn resolve_index(index: i64, len: usize) -> Option<usize> {
     let index = if index < 0 { index + len as i64 } else { index };
     usize::try_from(index).ok().filter(|&index| index < len)
 }
 
-/// The places from `start` to `end`, both included; negative ones count from the tail.
-pub(super) fn places(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
+/// Resolves an inclusive index range, counting negative values from the tail.
+pub(super) fn resolve_range(start: i64, end: i64, len: usize) -> std::ops::Range<usize> {
     let from_tail = |index: i64| if index < 0 { index.saturating_add(len as i64) } else { index };
     let start = from_tail(start).max(0);
     let end = from_tail(end).min(len as i64 - 1);
     if start > end { 0..0 } else { start as usize..end as usize + 1 }
 }
 
-/// LINDEX key index
+/// Implements `LINDEX key index`.
 pub fn lindex(db: &mut Db<'_>) -> CommandResult {
-    let (key, index) = (db.key(1), db.word(2));
+    let (key, index) = (db.key(1), db.arg(2));
     let Some(list) = read(db, key)? else { return Ok(Reply::Nil) };
-    let at = place(integer(index)?, list.len());
+    let at = resolve_index(integer(index)?, list.len());
     Ok(at.and_then(|at| list.get(at)).map_or(Reply::Nil, Reply::bulk))
 }
 
-/// LSET key index element
+/// Implements `LSET key index element`.
 pub fn lset(db: &mut Db<'_>) -> CommandResult {
-    let (key, index, element) = (db.key(1), db.word(2), db.word(3));
+    let (key, index, element) = (db.key(1), db.arg(2), db.arg(3));
     let list = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
-    let at =
-        place(integer(index)?, list.len()).ok_or(CommandError::fixed("ERR index out of range"))?;
+    let at = resolve_index(integer(index)?, list.len())
+        .ok_or(CommandError::fixed("ERR index out of range"))?;
     list.set(at, element.to_vec());
     changed(db, key, 1);
     Ok(Reply::ok())
 }
 
-/// `LPOP|RPOP key [count]`
+/// Implements `LPOP|RPOP key [count]`.
 pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     let key = db.key(1);
     let count = match db.args {
@@ -159,28 +156,27 @@ pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
     })
 }
 
-/// LRANGE key start stop
+/// Implements `LRANGE key start stop`.
 pub fn lrange(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let (start, end) = (db.integer(2)?, db.integer(3)?);
     let Some(list) = read(db, key)? else { return Ok(Reply::Array(Vec::new())) };
-    let range = places(start, end, list.len());
+    let range = resolve_range(start, end, list.len());
     Ok(Reply::Array(list.range(range).map(Reply::bulk).collect()))
 }
 
-/// LTRIM key start stop
+/// Implements `LTRIM key start stop`.
 pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let (start, end) = (db.integer(2)?, db.integer(3)?);
     let Some(list) = write(db, key)? else { return Ok(Reply::ok()) };
-    let range = places(start, end, list.len());
+    let range = resolve_range(start, end, list.len());
     let removed = list.len() - range.len();
     list.trim(range);
     changed(db, key, removed);
     Ok(Reply::ok())
 }
 
-/// The options of LPOS.
 struct LposOptions {
     rank: i64,
     count: Option<usize>,
@@ -222,21 +218,21 @@ fn search(db: &Db<'_>) -> Result<LposOptions, CommandError> {
     Ok(search)
 }
 
-/// `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`
+/// Implements `LPOS key element [RANK rank] [COUNT count] [MAXLEN length]`.
 pub fn lpos(db: &mut Db<'_>) -> CommandResult {
     let search = search(db)?;
-    let (key, element) = (db.key(1), db.word(2));
+    let (key, element) = (db.key(1), db.arg(2));
     let Some(list) = read(db, key)? else {
         return Ok(search.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new())));
     };
     let forward = search.rank > 0;
-    let places: Vec<usize> = if forward {
+    let indices: Vec<usize> = if forward {
         (0..list.len()).take(search.limit).collect()
     } else {
         (0..list.len()).rev().take(search.limit).collect()
     };
     let skipped = usize::try_from(search.rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
-    let mut found = places
+    let mut found = indices
         .into_iter()
         .filter(|&at| list.get(at).is_some_and(|other| other == element))
         .skip(skipped)
@@ -248,9 +244,9 @@ pub fn lpos(db: &mut Db<'_>) -> CommandResult {
     })
 }
 
-/// LREM key count element
+/// Implements `LREM key count element`.
 pub fn lrem(db: &mut Db<'_>) -> CommandResult {
-    let (key, element) = (db.key(1), db.word(3));
+    let (key, element) = (db.key(1), db.arg(3));
     let count = db.integer(2)?;
     let limit = match usize::try_from(count.unsigned_abs()) {
         Ok(0) | Err(_) => usize::MAX,
@@ -258,18 +254,18 @@ pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     };
     let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
     let hits = list.iter().enumerate().filter(|(_, other)| *other == element).map(|(at, _)| at);
-    let mut doomed: Vec<usize> =
+    let mut to_remove: Vec<usize> =
         if count < 0 { hits.rev().take(limit).collect() } else { hits.take(limit).collect() };
-    doomed.sort_unstable();
-    if !doomed.is_empty() {
-        let is_kept = |(at, _): &(usize, &Vec<u8>)| doomed.binary_search(at).is_err();
+    to_remove.sort_unstable();
+    if !to_remove.is_empty() {
+        let is_kept = |(at, _): &(usize, &Vec<u8>)| to_remove.binary_search(at).is_err();
         *list = list.iter().enumerate().filter(is_kept).map(|(_, other)| other.clone()).collect();
-        changed(db, key, doomed.len());
+        changed(db, key, to_remove.len());
     }
-    Ok(Reply::Int(doomed.len() as i64))
+    Ok(Reply::Int(to_remove.len() as i64))
 }
 
-/// `RPOPLPUSH source destination`, and the common part of LMOVE and BLMOVE
+/// Implements RPOPLPUSH and the core of LMOVE and BLMOVE.
 pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResult {
     let (source, target) = (db.key(1), db.key(2));
     if write(db, source)?.is_none() {
@@ -285,8 +281,8 @@ pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResul
     Ok(Reply::Bulk(element))
 }
 
-/// LMOVE source destination LEFT|RIGHT LEFT|RIGHT
+/// Implements `LMOVE source destination LEFT|RIGHT LEFT|RIGHT`.
 pub fn lmove(db: &mut Db<'_>) -> CommandResult {
-    let (from, to) = (ListEnd::parse(db.word(3))?, ListEnd::parse(db.word(4))?);
+    let (from, to) = (ListEnd::parse(db.arg(3))?, ListEnd::parse(db.arg(4))?);
     move_element(db, from, to)
 }

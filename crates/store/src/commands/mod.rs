@@ -1,10 +1,10 @@
-//! The commands of the data types.
+//! Commands for the Redis data types.
 //!
-//! A handler gets a [`Db`]: its arguments, the keyspace, and the few services that it needs from the [`DbHost`]. The
-//! server has already checked arity, permissions and the slot of the keys.
+//! Each handler takes a [`Db`], which provides the arguments, the keyspace and the services of the
+//! [`DbHost`]. The server has already checked arity, permissions and key slots.
 
-/// Defines `read`, `write` and `write_or_create` for a data type: they return the value of a key, or WRONGTYPE for
-/// another type.
+/// Defines `read`, `write` and `write_or_create` for a data type. These functions return the key's
+/// value, or a WRONGTYPE error if the key holds a different type.
 macro_rules! accessors {
     ($variant:ident, $type:ty) => {
         pub(super) fn read<'d>(
@@ -45,7 +45,6 @@ pub mod bitfield;
 pub mod bits;
 pub mod blocking;
 mod db;
-mod draw;
 pub mod error;
 pub mod float_increment;
 pub mod geo;
@@ -56,6 +55,7 @@ pub mod key;
 pub mod lcs;
 pub mod list;
 pub mod list_pop;
+mod random_member;
 pub mod scan;
 pub mod set;
 pub mod sort;
@@ -68,11 +68,9 @@ pub use db::{Db, DbHost};
 pub use error::{CommandError, CommandResult};
 pub use time_unit::TimeUnit;
 
-/// The order in which a command goes through a sorted set or a stream.
+/// The iteration order over a sorted set or a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Direction {
-    /// Ascending.
     Forward,
-    /// Descending.
     Reverse,
 }

@@ -1,11 +1,11 @@
-//! SCAN and its like.
+//! SCAN, SSCAN, HSCAN and ZSCAN.
 //!
-//! The cursor of Redis is a position in a hash table; here it is a position in the order of keys. It is
-//! the number of keys that were passed, so a key that is added or deleted before it may be seen twice
-//! or not at all, while Redis only ever repeats.
+//! In Redis, the cursor identifies a hash table bucket. In the simulator, it is an index into the
+//! ordered keys, so adding or deleting a key before the cursor can make the scan repeat or skip a
+//! key. A real Redis scan may repeat keys but never skips them.
 
 use crate::commands::error::{CommandResult, integer};
-use crate::commands::sorted_set::printed;
+use crate::commands::sorted_set::format_score;
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
 use crate::keys::value::Set;
@@ -13,7 +13,6 @@ use crate::resp3::Reply;
 use crate::slot::Slot;
 use crate::text::glob;
 
-/// The options of SCAN and its like.
 struct ScanOptions<'a> {
     count: usize,
     pattern: Option<&'a [u8]>,
@@ -48,7 +47,7 @@ impl ScanOptions<'_> {
     }
 }
 
-/// A cursor; a negative one wraps around, as C reads it.
+/// Parses a cursor. Negative values wrap around, as with `strtoul`.
 fn cursor(word: &[u8]) -> Result<usize, CommandError> {
     let invalid = CommandError::fixed("ERR invalid cursor");
     let (digits, negative) = match word.strip_prefix(b"-") {
@@ -64,9 +63,9 @@ fn page(cursor: usize, elements: Vec<Reply>) -> Reply {
     Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(elements)])
 }
 
-/// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
+/// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 pub fn scan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.word(1))?;
+    let cursor = cursor(db.arg(1))?;
     let options = options(&db.args[2..], true)?;
     let now = db.now;
     let keys = db.keys();
@@ -78,14 +77,14 @@ pub fn scan(db: &mut Db<'_>) -> CommandResult {
         right_type && options.match_key(key) && entry.expires.is_none_or(|deadline| now <= deadline)
     });
     let hidden = db.server.hidden_slots();
-    let is_here = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
-    let seen = seen.filter(|(key, _)| is_here(key)).map(|(key, _)| Reply::bulk(key)).collect();
+    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
+    let seen = seen.filter(|(key, _)| is_visible(key)).map(|(key, _)| Reply::bulk(key)).collect();
     Ok(page(if next < keys.len() { next } else { 0 }, seen))
 }
 
-/// `SSCAN key cursor [MATCH pattern] [COUNT count]`
+/// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn sscan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.word(2))?;
+    let cursor = cursor(db.arg(2))?;
     let Some(value) = db.read(&db.args[1]) else { return Ok(page(0, Vec::new())) };
     let Value::Set(set) = value else { return Err(CommandError::WRONG_TYPE) };
     let (members, whole) = (set.members(), matches!(set, Set::Integers(_)));
@@ -95,9 +94,9 @@ pub fn sscan(db: &mut Db<'_>) -> CommandResult {
     Ok(page(next, seen.map(Reply::bulk).collect()))
 }
 
-/// `HSCAN key cursor [MATCH pattern] [COUNT count]`
+/// Implements `HSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn hscan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.word(2))?;
+    let cursor = cursor(db.arg(2))?;
     let args = db.args;
     let Some(value) = db.read(&args[1]) else { return Ok(page(0, Vec::new())) };
     let Value::Hash(hash) = value else { return Err(CommandError::WRONG_TYPE) };
@@ -110,9 +109,9 @@ pub fn hscan(db: &mut Db<'_>) -> CommandResult {
     Ok(page(next, seen.collect()))
 }
 
-/// `ZSCAN key cursor [MATCH pattern] [COUNT count]`
+/// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn zscan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.word(2))?;
+    let cursor = cursor(db.arg(2))?;
     let (args, release) = (db.args, db.release);
     let Some(value) = db.read(&args[1]) else { return Ok(page(0, Vec::new())) };
     let Value::SortedSet(set) = value else { return Err(CommandError::WRONG_TYPE) };
@@ -120,11 +119,12 @@ pub fn zscan(db: &mut Db<'_>) -> CommandResult {
     let (next, range) = window(cursor, options.count, set.len(), !set.is_large);
     let seen = set.range(range).filter(|it| options.match_key(&it.member));
     let seen =
-        seen.flat_map(|it| [Reply::bulk(&it.member), Reply::bulk(printed(it.score, release))]);
+        seen.flat_map(|it| [Reply::bulk(&it.member), Reply::bulk(format_score(it.score, release))]);
     Ok(page(next, seen.collect()))
 }
 
-/// Which elements one call shows, and the next cursor. Small encodings are shown whole.
+/// Returns the next cursor and the range of elements for this call. A collection with a compact
+/// encoding is returned in full by a single call.
 fn window(cursor: usize, count: usize, len: usize, whole: bool) -> (usize, std::ops::Range<usize>) {
     if whole {
         return (0, 0..len);

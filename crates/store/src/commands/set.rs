@@ -1,4 +1,4 @@
-//! Sets.
+//! Set commands.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::resp3::Reply;
 
 accessors!(Set, Set);
 
-/// `SADD key member [member …]`
+/// Implements `SADD key member [member …]`.
 pub fn sadd(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = write_or_create(db, key)?;
@@ -19,7 +19,7 @@ pub fn sadd(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(added as i64))
 }
 
-/// `SREM key member [member …]`
+/// Implements `SREM key member [member …]`.
 pub fn srem(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = write(db, key)?;
@@ -28,9 +28,9 @@ pub fn srem(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(removed as i64))
 }
 
-/// SMOVE source destination member
+/// Implements `SMOVE source destination member`.
 pub fn smove(db: &mut Db<'_>) -> CommandResult {
-    let (source, target, member) = (db.key(1), db.key(2), db.word(3));
+    let (source, target, member) = (db.key(1), db.key(2), db.arg(3));
     if !db.exists(source) {
         return Ok(Reply::Int(0));
     }
@@ -48,13 +48,13 @@ pub fn smove(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(1))
 }
 
-/// SISMEMBER key member
+/// Implements `SISMEMBER key member`.
 pub fn sismember(db: &mut Db<'_>) -> CommandResult {
-    let (key, member) = (db.key(1), db.word(2));
+    let (key, member) = (db.key(1), db.arg(2));
     Ok(Reply::Int(i64::from(read(db, key)?.is_some_and(|set| set.contains(member)))))
 }
 
-/// `SMISMEMBER key member [member …]`
+/// Implements `SMISMEMBER key member [member …]`.
 pub fn smismember(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = read(db, key)?;
@@ -62,13 +62,11 @@ pub fn smismember(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Array(members.iter().map(|member| Reply::Int(i64::from(found(member)))).collect()))
 }
 
-/// SCARD key
 pub fn scard(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, Set::len) as i64))
 }
 
-/// SMEMBERS key
 pub fn smembers(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Set(bulks(read(db, key)?.map(Set::members).unwrap_or_default())))
@@ -78,19 +76,19 @@ fn bulks(members: impl IntoIterator<Item = Vec<u8>>) -> Vec<Reply> {
     members.into_iter().map(Reply::Bulk).collect()
 }
 
-/// Draws different members.
-fn draw(db: &mut Db<'_>, mut members: Vec<Vec<u8>>, count: usize) -> Vec<Vec<u8>> {
+/// Picks up to `count` distinct members at random.
+fn sample(db: &mut Db<'_>, mut members: Vec<Vec<u8>>, count: usize) -> Vec<Vec<u8>> {
     let count = count.min(members.len());
     for at in 0..count {
         let left = (members.len() - at) as u32;
-        let drawn = at + db.server.draws().below(left) as usize;
+        let drawn = at + db.server.rng().below(left) as usize;
         members.swap(at, drawn);
     }
     members.truncate(count);
     members
 }
 
-/// `SPOP key [count]`
+/// Implements `SPOP key [count]`.
 pub fn spop(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let count = match db.args {
@@ -101,7 +99,7 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
     let members = write(db, key)?.map(|set| set.members()).unwrap_or_default();
     // Each member is propagated as an SREM with its own copy of the key.
     db.check_elements(count.unwrap_or(1).min(members.len()) as u64, key.len())?;
-    let mut popped = draw(db, members, count.unwrap_or(1));
+    let mut popped = sample(db, members, count.unwrap_or(1));
     if let Some(set) = write(db, key)? {
         for member in &popped {
             set.remove(member);
@@ -119,7 +117,7 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
     })
 }
 
-/// `SRANDMEMBER key [count]`: a negative count may repeat members.
+/// Implements `SRANDMEMBER key [count]`. A negative count allows duplicates.
 pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     let count = match db.args {
@@ -129,10 +127,10 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
     };
     let members = read(db, key)?.map(Set::members).unwrap_or_default();
     Ok(match count {
-        None => draw(db, members, 1).pop().map_or(Reply::Nil, Reply::Bulk),
-        Some(count @ 0..) => Reply::Array(bulks(draw(db, members, count as usize))),
+        None => sample(db, members, 1).pop().map_or(Reply::Nil, Reply::Bulk),
+        Some(count @ 0..) => Reply::Array(bulks(sample(db, members, count as usize))),
         Some(_) if members.is_empty() => Reply::Array(Vec::new()),
-        // The length of the reply would be negative.
+        // Negating this count overflows, which trips an assertion in Redis.
         Some(i64::MIN) => {
             db.server.fail_assertion("length >= 0", "networking.c:739");
             Reply::Nil
@@ -141,40 +139,42 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
             let longest = members.iter().map(Vec::len).max().unwrap_or(0);
             db.check_elements(count.unsigned_abs(), longest)?;
             let len = members.len() as u32;
-            let draws = db.server.draws();
-            let drawn = (0..count.unsigned_abs()).map(|_| draws.below(len) as usize);
+            let rng = db.server.rng();
+            let drawn = (0..count.unsigned_abs()).map(|_| rng.below(len) as usize);
             Reply::Array(bulks(drawn.map(|at| members[at].clone())))
         }
     })
 }
 
-/// How sets or sorted sets are combined.
+/// A set operation on sets or sorted sets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Combination {
-    /// The members of all sets.
+pub enum SetOperation {
     Intersection,
-    /// The members of any set.
     Union,
-    /// The members of the first set that no other has.
+    /// The members of the first set that are in none of the others.
     Difference,
 }
 
-/// Puts the sets of several keys together. The result is in the order of a set.
-fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Combination) -> Result<Set, CommandError> {
+/// Applies a set operation to the sets stored at `keys`.
+fn combine(
+    db: &mut Db<'_>,
+    keys: &[Vec<u8>],
+    operation: SetOperation,
+) -> Result<Set, CommandError> {
     let mut result: Option<BTreeSet<Vec<u8>>> = None;
     for key in keys {
         let set = read(db, key.into())?;
-        if set.is_none() && operation == Combination::Intersection {
-            // Redis does not look at the keys behind.
+        if set.is_none() && operation == SetOperation::Intersection {
+            // Like Redis, return early without type-checking the remaining keys.
             return Ok(Set::default());
         }
         let members: BTreeSet<Vec<u8>> =
             set.map(Set::members).unwrap_or_default().into_iter().collect();
         result = Some(match (result, operation) {
             (None, _) => members,
-            (Some(before), Combination::Intersection) => &before & &members,
-            (Some(before), Combination::Union) => &before | &members,
-            (Some(before), Combination::Difference) => &before - &members,
+            (Some(before), SetOperation::Intersection) => &before & &members,
+            (Some(before), SetOperation::Union) => &before | &members,
+            (Some(before), SetOperation::Difference) => &before - &members,
         });
     }
     let mut set = Set::default();
@@ -184,21 +184,21 @@ fn combine(db: &mut Db<'_>, keys: &[Vec<u8>], operation: Combination) -> Result<
     Ok(set)
 }
 
-/// `SINTER|SUNION|SDIFF key [key …]`
-pub fn combine_and_reply(db: &mut Db<'_>, operation: Combination) -> CommandResult {
+/// Implements `SINTER|SUNION|SDIFF key [key …]`.
+pub fn combine_and_reply(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
     Ok(Reply::Set(bulks(combine(db, &db.args[1..], operation)?.members())))
 }
 
-/// `SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key …]`
-pub fn combine_and_store(db: &mut Db<'_>, operation: Combination) -> CommandResult {
+/// Implements `SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key …]`.
+pub fn combine_and_store(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
     let target = db.key(1);
     let set = combine(db, &db.args[2..], operation)?;
     db.store(target, set.len(), Value::Set(set))
 }
 
-/// `SINTERCARD numkeys key [key …] [LIMIT limit]`
+/// Implements `SINTERCARD numkeys key [key …] [LIMIT limit]`.
 pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
-    let keys = error::counted(db.word(1))?;
+    let keys = error::counted(db.arg(1))?;
     let end = keys.checked_add(2).filter(|&end| end <= db.args.len());
     let end =
         end.ok_or(CommandError::fixed("ERR Number of keys can't be greater than number of args"))?;
@@ -210,6 +210,6 @@ pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
         }
         _ => return Err(CommandError::SYNTAX),
     };
-    let len = combine(db, &db.args[2..end], Combination::Intersection)?.len();
+    let len = combine(db, &db.args[2..end], SetOperation::Intersection)?.len();
     Ok(Reply::Int(if limit == 0 { len } else { len.min(limit) } as i64))
 }

@@ -1,4 +1,4 @@
-//! A fingerprint of keys and values that does not depend on the order of keys (DEBUG DIGEST).
+//! DEBUG DIGEST, a hash of the dataset that does not depend on key order.
 
 use std::fmt;
 
@@ -7,25 +7,25 @@ use sha1_smol::Sha1;
 use crate::keys::keyspace::{Keyspace, StoredValue, Value};
 use crate::text::float;
 
-/// 20 bytes that are different for different data.
+/// A 20-byte digest built from SHA-1 hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Digest([u8; 20]);
 
 impl Digest {
-    /// Adds something whose place does not matter.
+    /// XORs in the hash of `bytes`. The order of calls does not affect the result.
     fn xor(&mut self, bytes: &[u8]) {
-        for (mine, other) in self.0.iter_mut().zip(Sha1::from(bytes).digest().bytes()) {
-            *mine ^= other;
+        for (byte, other) in self.0.iter_mut().zip(Sha1::from(bytes).digest().bytes()) {
+            *byte ^= other;
         }
     }
 
-    /// Adds something whose place matters.
+    /// Mixes in the hash of `bytes`. The order of calls affects the result.
     fn mix(&mut self, bytes: &[u8]) {
         self.xor(bytes);
         self.0 = Sha1::from(self.0).digest().bytes();
     }
 
-    /// Adds two things that belong together, and whose place does not matter.
+    /// Adds a name-value pair. The order of the pairs does not affect the digest.
     fn add_pair(&mut self, name: &[u8], value: impl AsRef<[u8]>) {
         let mut pair = Digest::default();
         pair.mix(name);
@@ -69,7 +69,8 @@ fn type_number(value: &Value) -> u32 {
     }
 }
 
-/// The digest of a value and of whether it has a time to die; zero for none.
+/// Returns the digest of an entry, or all zeros for a missing key. The digest covers the value and
+/// the presence of a TTL.
 #[must_use]
 pub fn of_entry(entry: Option<&StoredValue>) -> Digest {
     let mut digest = Digest::default();
@@ -79,14 +80,14 @@ pub fn of_entry(entry: Option<&StoredValue>) -> Digest {
     digest
 }
 
-/// The digest of all keys; zero if there are none.
+/// Returns the digest of the whole keyspace, or all zeros if it is empty.
 #[must_use]
 pub fn of_keys(keys: &Keyspace) -> Digest {
     let mut all = Digest::default();
     if keys.is_empty() {
         return all;
     }
-    // The number of the database.
+    // Redis mixes in the database number first.
     all.mix(&0_u32.to_be_bytes());
     for (key, entry) in keys.iter() {
         let mut one = Digest::default();
@@ -103,7 +104,7 @@ impl fmt::Display for Digest {
     }
 }
 
-/// Returns the SHA-1 digest by which EVALSHA names a script.
+/// Returns the SHA-1 digest of a script, as used by EVALSHA.
 #[must_use]
 pub fn of_script(text: &[u8]) -> String {
     sha1_smol::Sha1::from(text).digest().to_string()
@@ -116,7 +117,7 @@ mod tests {
     use crate::keys::stream::{Stream, StreamId};
 
     #[test]
-    fn a_sorted_set_has_the_digest_that_a_real_server_gives_it() {
+    fn sorted_set_digest_matches_redis() {
         let mut set = SortedSet::default();
         for (member, score) in [("a", 1.1), ("b", -3.0), ("c", f64::INFINITY)] {
             set.insert(member.as_bytes(), score);
@@ -127,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_has_the_digest_that_a_real_server_gives_it() {
+    fn stream_digest_matches_redis() {
         let words = |words: &[&str]| words.iter().map(|word| word.as_bytes().to_vec()).collect();
         let mut stream = Stream::default();
         stream.add(StreamId { ms: 1, seq: 1 }, words(&["f", "v", "g", "17"]));

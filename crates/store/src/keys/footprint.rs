@@ -1,7 +1,7 @@
 //! Logical sizes for the memory budget.
 //!
-//! A size depends only on the content, never on the allocator or the platform. Copies count in full even while they
-//! share their storage, because any write can separate them.
+//! Sizes depend only on the content, never on the allocator or the platform. Copy-on-write clones
+//! are counted at full size, because any write can force a real copy.
 
 use std::sync::Arc;
 
@@ -16,21 +16,19 @@ pub const ELEMENT_BYTES: u64 = 64;
 /// A running total of logical sizes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MemoryTally {
-    /// The logical size.
     pub bytes: u64,
-    /// The number of objects visited, which is the cost of counting.
+    /// The number of objects visited. This indicates how expensive the traversal was.
     pub objects: u64,
 }
 
 impl MemoryTally {
-    /// Adds one object with a payload of this length.
+    /// Adds one object with a payload of `length` bytes.
     #[inline]
     pub fn object(&mut self, length: usize) {
         self.bytes += ELEMENT_BYTES + length as u64;
         self.objects += 1;
     }
 
-    /// Adds each of `items`.
     #[inline]
     pub fn all<'a, T: Footprint + ?Sized + 'a>(&mut self, items: impl IntoIterator<Item = &'a T>) {
         items.into_iter().for_each(|item| item.tally(self));
@@ -128,7 +126,7 @@ impl Footprint for Value {
             Value::SortedSet(set) => tally.all(set.iter().map(|scored| &scored.member)),
             Value::Hash(hash) => {
                 tally.all(hash.fields.iter().flat_map(|(field, value)| [field, value]));
-                tally.all(hash.mortal_fields().map(|(field, _)| field));
+                tally.all(hash.expiring_fields().map(|(field, _)| field));
             }
             Value::Stream(stream) => {
                 tally.all(stream.iter().map(|item| &item.words));
@@ -143,11 +141,11 @@ impl Footprint for Value {
     }
 }
 
-/// Strings up to this length keep the allocator's usual spare capacity.
+/// Strings up to this length use the default `Vec` growth strategy.
 const SMALL_STRING: usize = 1 << 12;
 
-/// Makes room for a string to reach `length`. A large string grows by an eighth instead of doubling, so that its
-/// allocation stays close to its logical size.
+/// Reserves capacity for `length` bytes. Large strings grow by 12.5% instead of doubling, which
+/// keeps the allocation close to the logical size.
 pub fn make_room(string: &mut Vec<u8>, length: usize) {
     if length > string.capacity().max(SMALL_STRING) {
         string.reserve_exact(length.max(string.len() + string.len() / 8) - string.len());
@@ -158,7 +156,7 @@ pub fn make_room(string: &mut Vec<u8>, length: usize) {
 pub fn zero_extend(string: &mut Vec<u8>, length: usize) {
     const ZEROS: [u8; SMALL_STRING] = [0; SMALL_STRING];
     make_room(string, length);
-    // Unlike `resize`, this is fast in a debug build, too.
+    // Unlike `resize`, this is also fast in debug builds.
     while string.len() < length {
         string.extend_from_slice(&ZEROS[..ZEROS.len().min(length - string.len())]);
     }

@@ -1,65 +1,63 @@
-//! Places on the earth as scores of sorted sets: longitude and latitude, bit by bit in turn.
+//! Geohash encoding, which interleaves longitude and latitude bits into a sorted set score.
 
 use std::ops::Range;
 
-/// The bits of longitude and of latitude in a score.
+/// The number of bits per coordinate in a score.
 const STEPS: u32 = 26;
-/// How far north and south places can be.
+/// The maximum latitude, as in the Web Mercator projection.
 const LATITUDE: f64 = 85.051_128_78;
 const LONGITUDE: f64 = 180.0;
-/// In metres.
+/// The Earth's radius in metres.
 const EARTH_RADIUS: f64 = 6_372_797.560_856;
-/// Half the way around the earth on its map, in metres.
-const HALF_WAY: f64 = 20_037_726.37;
+/// Half the Earth's circumference in the Mercator projection, in metres.
+const MERCATOR_MAX: f64 = 20_037_726.37;
 
-/// A place, in degrees.
+/// A position in degrees.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct GeoPoint {
-    /// To the east.
     pub longitude: f64,
-    /// To the north.
     pub latitude: f64,
 }
 
-/// What is around a place.
+/// A search area centred on a point.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum GeoShape {
-    /// With this radius, in metres.
+    /// A circle with the given radius in metres.
     Circle(f64),
-    /// With this width and height, in metres.
+    /// A box with the given width and height in metres.
     Box(f64, f64),
 }
 
 impl GeoPoint {
-    /// Whether it can be stored.
+    /// Returns true if the coordinates are within the supported range.
     #[must_use]
-    pub fn is_on_the_map(self) -> bool {
+    pub fn is_valid(self) -> bool {
         self.longitude.abs() <= LONGITUDE && self.latitude.abs() <= LATITUDE
     }
 
-    /// The score that stands for it.
+    /// Encodes the point as a 52-bit geohash score.
     #[must_use]
     pub fn score(self) -> u64 {
         GeoCell::of(self, LATITUDE, STEPS).bits()
     }
 
-    /// The place that a score stands for: the middle of all that have it.
+    /// Decodes a score to the centre of its geohash cell.
     #[must_use]
     pub fn of_score(score: f64) -> GeoPoint {
         GeoCell::of_bits(score as u64).middle()
     }
 
-    /// Its usual name of eleven letters.
+    /// Returns the standard 11-character geohash string.
     #[must_use]
-    pub fn name(self) -> String {
+    pub fn to_geohash_string(self) -> String {
         const LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = GeoCell::of(self, 90.0, STEPS).bits();
         let letters = (1..=10).map(|number| bits >> (2 * STEPS - 5 * number) & 0x1f);
-        // There are no bits for the last one.
+        // The 52-bit hash only covers ten full characters, so the eleventh is always zero.
         letters.chain([0]).map(|letter| char::from(LETTERS[letter as usize])).collect()
     }
 
-    /// How far it is to another place, in metres.
+    /// Returns the haversine distance to `other` in metres.
     #[must_use]
     pub fn distance(self, other: GeoPoint) -> f64 {
         let (latitude, other_latitude) = (self.latitude.to_radians(), other.latitude.to_radians());
@@ -69,7 +67,8 @@ impl GeoPoint {
         2.0 * EARTH_RADIUS * a.sqrt().asin()
     }
 
-    /// How far another place is, if it is in a shape around this one.
+    /// Returns the distance to `other`, or `None` if it is outside `shape`. The shape is centred on
+    /// this point.
     #[must_use]
     pub fn distance_within(self, shape: GeoShape, other: GeoPoint) -> Option<f64> {
         let distance = self.distance(other);
@@ -85,7 +84,8 @@ impl GeoPoint {
         is_within.then_some(distance)
     }
 
-    /// The scores that places in a shape around this one can have, in the order in which a server looks through them.
+    /// Returns the score ranges that cover `shape` around this point, in the order Redis searches
+    /// them.
     #[must_use]
     pub fn scores_around(self, shape: GeoShape) -> Vec<Range<f64>> {
         let (half_width, half_height, radius) = match shape {
@@ -94,7 +94,7 @@ impl GeoPoint {
                 (width / 2.0, height / 2.0, (width / 2.0).hypot(height / 2.0))
             }
         };
-        let limits = self.limits(half_width, half_height);
+        let limits = self.bounding_box(half_width, half_height);
         let mut cell = GeoCell::of(self, LATITUDE, steps(radius, self.latitude));
         if cell.steps > 1 && !cell.neighbours_reach(limits) {
             cell = GeoCell::of(self, LATITUDE, cell.steps - 1);
@@ -122,15 +122,16 @@ impl GeoPoint {
         ];
         let cells = neighbours.into_iter().filter(|(is_needed, ..)| *is_needed);
         let mut cells: Vec<GeoCell> = cells.map(|(_, x, y)| cell.neighbour(x, y)).collect();
-        // On a coarse map, neighbours in opposite directions are the same.
+        // At low precision, opposite neighbours wrap around to the same cell.
         cells.dedup();
         cells.into_iter().map(GeoCell::scores).collect()
     }
 
-    /// The corners in the south west and in the north east of what is so far away at most.
-    fn limits(self, half_width: f64, half_height: f64) -> (GeoPoint, GeoPoint) {
+    /// Returns the south-west and north-east corners of the bounding box.
+    fn bounding_box(self, half_width: f64, half_height: f64) -> (GeoPoint, GeoPoint) {
         let latitude = (half_height / EARTH_RADIUS).to_degrees();
-        // Of both parallels the one that is nearer to the pole reaches over more degrees.
+        // Use the edge that is closer to the pole, because the same width spans more degrees of
+        // longitude there.
         let parallel = self.latitude + if self.latitude < 0.0 { -latitude } else { latitude };
         let longitude = (half_width / EARTH_RADIUS / parallel.to_radians().cos()).to_degrees();
         let corner = |sign: f64| GeoPoint {
@@ -141,13 +142,13 @@ impl GeoPoint {
     }
 }
 
-/// How fine the map has to be so that a circle is in a cell and its neighbours.
+/// Estimates the precision at which a cell and its neighbours cover `radius`.
 fn steps(radius: f64, latitude: f64) -> u32 {
     if radius == 0.0 {
         return STEPS;
     }
     let (mut steps, mut radius) = (1, radius);
-    while radius < HALF_WAY {
+    while radius < MERCATOR_MAX {
         radius *= 2.0;
         steps += 1;
     }
@@ -155,7 +156,7 @@ fn steps(radius: f64, latitude: f64) -> u32 {
     (steps - 2 - near_the_pole).clamp(1, STEPS as i32) as u32
 }
 
-/// A cell of a map with two to the power of `steps` columns and rows.
+/// A cell in a grid of `2^steps` columns and rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct GeoCell {
     column: u32,
@@ -173,7 +174,7 @@ impl GeoCell {
         }
     }
 
-    /// Column and row, bit by bit in turn.
+    /// Interleaves the bits of the column and the row.
     fn bits(self) -> u64 {
         let bit = |number: u32, at: u32| u64::from(number >> at & 1);
         (0..=STEPS).fold(0, |bits, at| {
@@ -188,7 +189,7 @@ impl GeoCell {
         GeoCell { column: every_other(bits >> 1), row: every_other(bits), steps: STEPS }
     }
 
-    /// The corners in the south west and in the north east.
+    /// Returns the south-west and north-east corners.
     fn corners(self) -> (GeoPoint, GeoPoint) {
         let cells = f64::from(1 << self.steps);
         let corner = |more: u32| GeoPoint {
@@ -206,7 +207,8 @@ impl GeoCell {
         }
     }
 
-    /// The cell that is so many columns to the east and rows to the north, around the earth.
+    /// Returns the cell `columns` to the east and `rows` to the north, wrapping around at the
+    /// edges.
     fn neighbour(self, columns: i32, rows: i32) -> GeoCell {
         let last = (1 << self.steps) - 1;
         GeoCell {
@@ -216,7 +218,7 @@ impl GeoCell {
         }
     }
 
-    /// Whether the cells around it reach as far as this.
+    /// Returns true if the neighbouring cells cover the bounding box.
     fn neighbours_reach(self, (south_west, north_east): (GeoPoint, GeoPoint)) -> bool {
         let (west, _) = self.neighbour(-1, 0).corners();
         let (south, _) = self.neighbour(0, -1).corners();
@@ -228,7 +230,7 @@ impl GeoCell {
             && north.latitude >= north_east.latitude
     }
 
-    /// The scores of places in it.
+    /// Returns the range of scores within this cell.
     fn scores(self) -> Range<f64> {
         let unit = 2 * (STEPS - self.steps);
         (self.bits() << unit) as f64..((self.bits() + 1) << unit) as f64
@@ -242,16 +244,16 @@ mod tests {
 
     proptest! {
         #[test]
-        fn places_within_a_shape_are_found(
+        fn score_ranges_cover_the_shape(
             longitude in -170.0..170.0_f64, latitude in -60.0..60.0_f64,
             east in -2.0..2.0_f64, north in -2.0..2.0_f64, size in 0.1..300_000.0_f64,
         ) {
             let here = GeoPoint { longitude, latitude };
-            let there = GeoPoint { longitude: longitude + east, latitude: latitude + north };
-            let there = GeoPoint::of_score(there.score() as f64);
+            let target = GeoPoint { longitude: longitude + east, latitude: latitude + north };
+            let target = GeoPoint::of_score(target.score() as f64);
             for shape in [GeoShape::Circle(size), GeoShape::Box(size, size / 2.0)] {
-                if here.distance_within(shape, there).is_some() {
-                    let score = there.score() as f64;
+                if here.distance_within(shape, target).is_some() {
+                    let score = target.score() as f64;
                     prop_assert!(here.scores_around(shape).iter().any(|range| range.contains(&score)));
                 }
             }
@@ -259,10 +261,10 @@ mod tests {
     }
 
     #[test]
-    fn a_score_stands_for_a_place() {
+    fn score_round_trips() {
         let palermo = GeoPoint { longitude: 13.361_389, latitude: 38.115_556 };
         assert_eq!(palermo.score(), 3_479_099_956_230_698);
-        assert_eq!(palermo.name(), "sqc8b49rny0");
+        assert_eq!(palermo.to_geohash_string(), "sqc8b49rny0");
         assert!(GeoPoint::of_score(3_479_099_956_230_698.0).distance(palermo) < 1.0);
     }
 }

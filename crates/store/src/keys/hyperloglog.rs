@@ -1,28 +1,29 @@
-//! HyperLogLogs: strings that tell how many different things were added to them, about.
+//! The HyperLogLog cardinality estimator, byte-compatible with Redis.
 //!
-//! Each of 16,384 registers holds the longest row of zeros that a hash ended with. As long as few are set they are written
-//! as runs of equal registers, later with six bits each. The bytes are those of a real server, runs included.
+//! Each of the 16,384 registers records the longest run of trailing zeros among the hashes that map
+//! to it. The sparse encoding stores runs of equal registers. When it grows too large, it is
+//! converted to the dense encoding, which uses six bits per register.
 
 use std::iter::repeat_n;
 
 const REGISTERS: usize = 1 << REGISTER_BITS;
-/// So many bits of a hash choose the register.
+/// The number of hash bits that select the register.
 const REGISTER_BITS: u32 = 14;
-/// The bits of a hash that are left.
+/// The number of hash bits that are scanned for trailing zeros.
 const PATTERN_BITS: usize = 50;
 const HEADER_BYTES: usize = 16;
 const MAGIC: &[u8] = b"HYLL";
 const DENSE_BYTES: usize = REGISTERS * 6 / 8;
-/// Runs that take more bytes than this become dense (`hll-sparse-max-bytes`).
+/// The size above which the sparse encoding is converted to dense (`hll-sparse-max-bytes`).
 const SPARSE_BYTES: usize = 3_000;
-/// The greatest value of a run.
+/// The largest register value that the sparse encoding can hold.
 const SPARSE_VALUE: u8 = 32;
-/// The longest run of a value that is not zero.
+/// The maximum length of a run of non-zero registers.
 const SPARSE_RUN: usize = 4;
-/// The last byte of the remembered number has this bit if the number is old.
-const IS_OLD: u8 = 0x80;
+/// The stale flag, stored in the last byte of the cached cardinality.
+const CACHE_STALE: u8 = 0x80;
 
-/// Equal registers that follow each other.
+/// A run of consecutive registers with the same value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct RegisterRun {
     value: u8,
@@ -31,40 +32,37 @@ struct RegisterRun {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Registers {
-    /// Six bits each, the lowest first.
+    /// Six bits per register, least significant bit first.
     Dense(Vec<u8>),
     Sparse(Vec<RegisterRun>),
 }
 
-/// A string that was read.
+/// A decoded HyperLogLog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HyperLogLog {
     registers: Registers,
-    /// How many things there were when that was last asked, lowest byte first.
-    remembered: [u8; 8],
+    /// The cached cardinality, in little-endian order.
+    cache: [u8; 8],
 }
 
-/// Why a string cannot be read.
+/// The reason a string is not a valid HyperLogLog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BadHyperLogLog {
-    /// It is something else.
+    /// The header or the length is wrong.
     Other,
-    /// Its registers make no sense.
+    /// The sparse registers are corrupt.
     Corrupted,
 }
 
 impl Default for HyperLogLog {
     fn default() -> HyperLogLog {
         let registers = Registers::Sparse(vec![RegisterRun { value: 0, len: REGISTERS }]);
-        HyperLogLog { registers, remembered: [0; 8] }
+        HyperLogLog { registers, cache: [0; 8] }
     }
 }
 
 impl HyperLogLog {
-    /// Reads a string.
-    ///
-    /// # Errors
-    /// If it is none, or damaged.
+    /// Decodes a HyperLogLog from a string value.
     pub fn parse(bytes: &[u8]) -> Result<HyperLogLog, BadHyperLogLog> {
         let (header, body) = bytes.split_at_checked(HEADER_BYTES).ok_or(BadHyperLogLog::Other)?;
         let remembered = header[8..].try_into().map_err(|_| BadHyperLogLog::Other)?;
@@ -74,15 +72,15 @@ impl HyperLogLog {
             1 => Registers::Sparse(parse_runs(body).ok_or(BadHyperLogLog::Corrupted)?),
             _ => return Err(BadHyperLogLog::Other),
         };
-        Ok(HyperLogLog { registers, remembered })
+        Ok(HyperLogLog { registers, cache: remembered })
     }
 
-    /// The string.
+    /// Encodes the HyperLogLog as a string value.
     #[must_use]
     pub fn write(&self) -> Vec<u8> {
         let mut out = MAGIC.to_vec();
         out.extend([u8::from(matches!(self.registers, Registers::Sparse(_))), 0, 0, 0]);
-        out.extend(self.remembered);
+        out.extend(self.cache);
         match &self.registers {
             Registers::Dense(bytes) => out.extend(bytes),
             Registers::Sparse(runs) => runs.iter().for_each(|run| run.write(&mut out)),
@@ -90,21 +88,21 @@ impl HyperLogLog {
         out
     }
 
-    /// Whether registers have six bits each.
     #[must_use]
     pub fn is_dense(&self) -> bool {
         matches!(self.registers, Registers::Dense(_))
     }
 
-    /// Adds a thing; says whether a register has changed.
-    pub fn add(&mut self, thing: &[u8]) -> bool {
-        let hash = hash(thing);
+    /// Adds an element. Returns true if a register changed.
+    pub fn add(&mut self, element: &[u8]) -> bool {
+        let hash = hash(element);
         let register = hash as usize % REGISTERS;
         let pattern = hash >> REGISTER_BITS | 1 << PATTERN_BITS;
         self.raise(register, pattern.trailing_zeros() as u8 + 1)
     }
 
-    /// Gives a register at least this value; says whether it was less.
+    /// Sets a register to `value` if its current value is lower. Returns true if the register
+    /// changed.
     fn raise(&mut self, register: usize, value: u8) -> bool {
         if let Registers::Sparse(runs) = &mut self.registers {
             let Some(is_changed) = raise_in_runs(runs, register, value) else {
@@ -128,7 +126,7 @@ impl HyperLogLog {
         is_less
     }
 
-    /// Gives each register six bits.
+    /// Converts to the dense encoding.
     pub fn make_dense(&mut self) {
         if self.is_dense() {
             return;
@@ -151,7 +149,7 @@ impl HyperLogLog {
         }
     }
 
-    /// Adds all that was added to another one.
+    /// Merges `other` by taking the maximum of each register.
     pub fn merge(&mut self, other: &HyperLogLog) {
         for (register, value) in other.registers().into_iter().enumerate() {
             if value > 0 {
@@ -160,42 +158,41 @@ impl HyperLogLog {
         }
     }
 
-    /// The number that was found when that was last asked, if nothing has changed since.
+    /// Returns the cached cardinality, if it is still valid.
     #[must_use]
-    pub fn remembered(&self) -> Option<u64> {
-        (self.remembered[7] & IS_OLD == 0).then(|| u64::from_le_bytes(self.remembered))
+    pub fn cached_count(&self) -> Option<u64> {
+        (self.cache[7] & CACHE_STALE == 0).then(|| u64::from_le_bytes(self.cache))
     }
 
-    /// Something was added: the number is old.
-    pub fn forget(&mut self) {
-        self.remembered[7] |= IS_OLD;
+    /// Marks the cached cardinality as stale.
+    pub fn invalidate_cache(&mut self) {
+        self.cache[7] |= CACHE_STALE;
     }
 
-    /// Remembers the number.
-    pub fn remember(&mut self, count: u64) {
-        self.remembered = count.to_le_bytes();
+    pub fn set_cached_count(&mut self, count: u64) {
+        self.cache = count.to_le_bytes();
     }
 
-    /// How many different things were added, about.
+    /// Estimates the number of distinct elements.
     #[must_use]
     pub fn count(&self) -> u64 {
-        /// Half the inverse of the natural logarithm of two.
+        /// The constant `1 / (2 ln 2)`.
         const ALPHA: f64 = 0.721_347_520_444_481_7;
-        let mut with_value = [0_u32; 64];
-        self.registers().into_iter().for_each(|value| with_value[usize::from(value)] += 1);
+        let mut histogram = [0_u32; 64];
+        self.registers().into_iter().for_each(|value| histogram[usize::from(value)] += 1);
         let all = REGISTERS as f64;
-        let full = f64::from(with_value[PATTERN_BITS + 1]);
+        let full = f64::from(histogram[PATTERN_BITS + 1]);
         let mut sum = all * tau((all - full) / all);
         for value in (1..=PATTERN_BITS).rev() {
-            sum = (sum + f64::from(with_value[value])) * 0.5;
+            sum = (sum + f64::from(histogram[value])) * 0.5;
         }
-        sum += all * sigma(f64::from(with_value[0]) / all);
+        sum += all * sigma(f64::from(histogram[0]) / all);
         (ALPHA * all * all / sum).round() as u64
     }
 }
 
 impl RegisterRun {
-    /// How many bytes it takes.
+    /// Returns the encoded size of the run.
     fn bytes(self) -> usize {
         if self.value == 0 && self.len > 64 { 2 } else { 1 }
     }
@@ -225,10 +222,11 @@ fn parse_runs(bytes: &[u8]) -> Option<Vec<RegisterRun>> {
     (runs.iter().map(|run| run.len).sum::<usize>() == REGISTERS).then_some(runs)
 }
 
-/// Gives a register at least this value; says whether it was less, or nothing if runs do not suffice any more.
+/// Sets a register in the sparse encoding to `value` if its current value is lower. Returns whether
+/// the register changed, or `None` if the update requires the dense encoding.
 fn raise_in_runs(runs: &mut Vec<RegisterRun>, register: usize, value: u8) -> Option<bool> {
-    /// So many runs are looked at for equal neighbours.
-    const LOOKED_AT: usize = 5;
+    /// The number of runs to scan when merging adjacent equal values, as in Redis.
+    const MERGE_SCAN_LEN: usize = 5;
     if value > SPARSE_VALUE {
         return None;
     }
@@ -252,7 +250,7 @@ fn raise_in_runs(runs: &mut Vec<RegisterRun>, register: usize, value: u8) -> Opt
     }
     runs.splice(at..=at, cut);
     let mut at = at.saturating_sub(1);
-    for _ in 0..LOOKED_AT {
+    for _ in 0..MERGE_SCAN_LEN {
         let [one, next] = runs.get(at..at + 2).unwrap_or_default() else { break };
         let len = one.len + next.len;
         if one.value > 0 && one.value == next.value && len <= SPARSE_RUN {
@@ -271,7 +269,7 @@ fn dense_register(bytes: &[u8], register: usize) -> u8 {
     (two >> shift & 0x3f) as u8
 }
 
-/// What registers with the value zero add to the estimate.
+/// The correction term for registers that are zero.
 fn sigma(mut x: f64) -> f64 {
     if x >= 1.0 {
         return f64::INFINITY;
@@ -288,7 +286,7 @@ fn sigma(mut x: f64) -> f64 {
     }
 }
 
-/// What registers with the greatest value add to it.
+/// The correction term for registers at their maximum value.
 fn tau(mut x: f64) -> f64 {
     if x <= 0.0 || x >= 1.0 {
         return 0.0;
@@ -305,7 +303,7 @@ fn tau(mut x: f64) -> f64 {
     }
 }
 
-/// MurmurHash64A.
+/// Computes MurmurHash64A with the seed that Redis uses.
 fn hash(bytes: &[u8]) -> u64 {
     const SEED: u64 = 0xadc8_3b19;
     const FACTOR: u64 = 0xc6a4_a793_5bd1_e995;
@@ -340,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn the_estimate_is_near_and_dense_ones_are_read_again() {
+    fn estimate_is_accurate_and_encoding_round_trips() {
         for count in [0, 1, 100, 1_000, 50_000] {
             let all = with(count);
             assert_eq!(HyperLogLog::parse(&all.write()), Ok(all.clone()));
@@ -354,7 +352,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_merged_was_added() {
+    fn merge_takes_the_union() {
         let (mut some, all) = (with(300), with(700));
         some.merge(&all);
         assert_eq!(some.registers(), all.registers());

@@ -1,8 +1,9 @@
-//! The data set: values of every type, kept by slot, and the form in which they lie in a file.
+//! The dataset: value types, the keyspace and the RDB format.
 //!
-//! What is decided here: what a key holds, when it dies, and how many bytes it takes in an RDB file.
-//! What must not be known here: clients, other nodes.
+//! This module covers values, expiry and serialised sizes. It has no dependency on clients or other
+//! nodes.
 
+pub mod chunked_vec;
 pub mod digest;
 pub mod dump;
 pub mod footprint;
@@ -13,7 +14,6 @@ pub mod library;
 pub mod list;
 pub mod position;
 pub mod rdb;
-pub mod row;
 pub mod sorted_set;
 pub mod stream;
 pub mod stream_group;

@@ -1,4 +1,4 @@
-//! Streams: items in the order of their ids, to which only newer ones are added.
+//! Streams: append-only sequences of entries with increasing IDs.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -6,25 +6,22 @@ use std::fmt;
 use crate::keys::rdb::item_bytes;
 use crate::keys::stream_group::StreamGroup;
 
-/// A node of a real stream has no more items than this (`stream-node-max-entries`), …
+/// The maximum number of entries in a node (`stream-node-max-entries`).
 pub(crate) const NODE_ITEMS: usize = 100;
-/// … and gets no more once it has this many bytes (`stream-node-max-bytes`).
+/// The maximum size of a stream node in bytes (`stream-node-max-bytes`).
 const NODE_BYTES: usize = 4_096;
 
-/// The id of an item: a time in milliseconds and a number within it.
+/// A stream entry ID: a timestamp in milliseconds and a sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct StreamId {
-    /// The time.
     pub ms: u64,
-    /// The number.
     pub seq: u64,
 }
 
 impl StreamId {
-    /// The greatest of all.
     pub const MAX: StreamId = StreamId { ms: u64::MAX, seq: u64::MAX };
 
-    /// Reads `ms-seq`, or `ms` alone.
+    /// Parses `ms-seq`, or `ms` alone with `missing_seq` as the sequence number.
     #[must_use]
     pub fn parse(text: &[u8], missing_seq: u64) -> Option<StreamId> {
         let text = std::str::from_utf8(text).ok()?;
@@ -39,7 +36,7 @@ impl StreamId {
         Some(StreamId { ms: number(ms)?, seq: seq.map_or(Some(missing_seq), number)? })
     }
 
-    /// The one behind it, if there is one.
+    /// Returns the next ID, or `None` on overflow.
     #[must_use]
     pub fn next(self) -> Option<StreamId> {
         match self.seq.checked_add(1) {
@@ -48,7 +45,7 @@ impl StreamId {
         }
     }
 
-    /// The one before it, if there is one.
+    /// Returns the previous ID, or `None` for `0-0`.
     #[must_use]
     pub fn previous(self) -> Option<StreamId> {
         match self.seq.checked_sub(1) {
@@ -57,7 +54,7 @@ impl StreamId {
         }
     }
 
-    /// Its bytes in the order in which they are compared.
+    /// Encodes the ID in big-endian order, so that the bytes sort like the IDs.
     #[must_use]
     pub fn bytes(self) -> [u8; 16] {
         let mut bytes = [0; 16];
@@ -66,7 +63,7 @@ impl StreamId {
         bytes
     }
 
-    /// Reads these bytes.
+    /// Decodes the output of [`StreamId::bytes`].
     #[must_use]
     pub fn of_bytes(bytes: &[u8]) -> Option<StreamId> {
         let ([ms, seq], []) = bytes.as_chunks::<8>() else { return None };
@@ -80,44 +77,42 @@ impl fmt::Display for StreamId {
     }
 }
 
-/// An item.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Item {
-    /// Its id.
+pub struct StreamEntry {
     pub id: StreamId,
-    /// Its fields and values, in turn.
+    /// Alternating field names and values.
     pub words: Vec<Vec<u8>>,
 }
 
-/// What a real stream keeps together: some neighbours. Where a stream is trimmed to about a length, only whole nodes go.
+/// Metadata for a listpack node of a stream. The simulator tracks nodes because approximate
+/// trimming only removes whole nodes.
 #[derive(Debug, Clone)]
 pub struct StreamNode {
-    /// The first item that there was in it.
-    pub master: Item,
-    /// How many of its items are still there.
+    /// The master entry, which is the first one added to the node.
+    pub master: StreamEntry,
+    /// The number of live entries.
     pub items: usize,
-    /// How many there were.
+    /// The number of entries ever added, including deleted ones.
     added: usize,
     bytes: usize,
 }
 
-/// A stream.
 #[derive(Debug, Clone, Default)]
 pub struct Stream {
-    /// The items, oldest first.
-    items: VecDeque<Item>,
+    /// The entries, oldest first.
+    items: VecDeque<StreamEntry>,
     nodes: VecDeque<StreamNode>,
-    /// The greatest id that there ever was.
+    /// The highest ID ever added.
     pub last_id: StreamId,
-    /// The greatest id of an item that was deleted by itself.
+    /// The highest ID removed by XDEL.
     pub last_deleted: StreamId,
-    /// How many items were ever added.
+    /// The total number of entries ever added.
     pub added: u64,
-    /// The groups of readers, by name.
+    /// The consumer groups, by name.
     pub groups: BTreeMap<Vec<u8>, StreamGroup>,
 }
 
-// How the items are kept, and what was once there, is not what is there.
+// Equality ignores the node layout and the deletion counters.
 impl PartialEq for Stream {
     fn eq(&self, other: &Stream) -> bool {
         self.last_id == other.last_id && self.items == other.items && self.groups == other.groups
@@ -126,37 +121,34 @@ impl PartialEq for Stream {
 
 impl Eq for Stream {}
 
-/// Which items are cut off at the old end of a stream.
+/// The trimming strategy of XADD and XTRIM.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StreamLimit {
-    /// All but the newest so many.
+    /// MAXLEN: keep this many of the newest entries.
     Length(usize),
-    /// Those before this id.
+    /// MINID: remove the entries before this ID.
     Id(StreamId),
 }
 
 impl Stream {
-    /// How many items it has.
     #[must_use]
     pub fn len(&self) -> usize {
         self.items.len()
     }
 
-    /// Whether it has no items.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
-    /// All items, oldest first.
-    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Item> + ExactSizeIterator {
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &StreamEntry> + ExactSizeIterator {
         self.items.iter()
     }
 
-    /// Its nodes, each with its items.
+    /// Iterates over the nodes and their entries.
     pub fn nodes(
         &self,
-    ) -> impl ExactSizeIterator<Item = (&StreamNode, impl Iterator<Item = &Item>)> {
+    ) -> impl ExactSizeIterator<Item = (&StreamNode, impl Iterator<Item = &StreamEntry>)> {
         let mut start = 0;
         self.nodes.iter().map(move |node| {
             start += node.items;
@@ -164,7 +156,7 @@ impl Stream {
         })
     }
 
-    /// The id of an item that is added now without one; none if there are no ids left.
+    /// Returns the ID that `XADD *` would generate, or `None` if the IDs are exhausted.
     #[must_use]
     pub fn next_id(&self, now_ms: u64) -> Option<StreamId> {
         match now_ms > self.last_id.ms {
@@ -173,19 +165,19 @@ impl Stream {
         }
     }
 
-    /// Adds an item; says whether its id is great enough.
+    /// Appends an entry. Returns false if `id` is not greater than the stream's last ID.
     pub fn add(&mut self, id: StreamId, words: Vec<Vec<u8>>) -> bool {
         let newer = id > self.last_id;
         if newer {
             self.last_id = id;
             self.added += 1;
-            self.push(Item { id, words });
+            self.push(StreamEntry { id, words });
         }
         newer
     }
 
-    /// Puts an item behind the others: into the last node if that has room.
-    fn push(&mut self, item: Item) {
+    /// Appends an entry, starting a new node if the last one is full.
+    fn push(&mut self, item: StreamEntry) {
         let has_room = |node: &&mut StreamNode| node.added < NODE_ITEMS && node.bytes < NODE_BYTES;
         match self.nodes.back_mut().filter(has_room) {
             Some(node) => {
@@ -206,8 +198,13 @@ impl Stream {
         self.items.push_back(item);
     }
 
-    /// Puts a node behind the others, as it was read. Says whether its items follow those that are there.
-    pub(crate) fn push_node(&mut self, items: Vec<Item>, added: usize, bytes: usize) -> bool {
+    /// Appends a node loaded from an RDB payload. Returns false if its IDs are out of order.
+    pub(crate) fn push_node(
+        &mut self,
+        items: Vec<StreamEntry>,
+        added: usize,
+        bytes: usize,
+    ) -> bool {
         let Some(master) = items.first().cloned() else { return true };
         let follows = self.items.back().is_none_or(|last| last.id < master.id);
         let is_sorted = items.is_sorted_by(|one, next| one.id < next.id);
@@ -216,8 +213,9 @@ impl Stream {
         follows && is_sorted
     }
 
-    /// How many items there had ever been up to this id, if that is certain.
-    fn place_of_all(&self, id: StreamId) -> Option<u64> {
+    /// Returns the total number of entries added up to `id`, or `None` if deletions make it
+    /// impossible to tell.
+    fn entries_added_up_to(&self, id: StreamId) -> Option<u64> {
         let (len, first) = (self.items.len() as u64, self.items.front().map(|item| item.id));
         match first {
             _ if self.added == 0 => Some(0),
@@ -231,57 +229,61 @@ impl Stream {
         }
     }
 
-    /// Whether an item behind this one was deleted by itself.
-    fn has_gap_behind(&self, id: StreamId) -> bool {
+    /// Returns true if XDEL has removed an entry at or after `id`.
+    fn has_tombstone_from(&self, id: StreamId) -> bool {
         !self.items.is_empty() && self.last_deleted > StreamId::default() && self.last_deleted >= id
     }
 
-    /// How many items there had ever been up to one that a group reads now as the last of `count`.
+    /// Returns the group's new `entries-read` value after reading `count` more entries, ending at
+    /// `id`.
     #[must_use]
     pub fn count_up_to(&self, id: StreamId, group: &StreamGroup, count: u64) -> Option<u64> {
         match group.read {
-            Some(read) if !self.has_gap_behind(group.last_id) => Some(read + count),
-            _ => self.place_of_all(id),
+            Some(read) if !self.has_tombstone_from(group.last_id) => Some(read + count),
+            _ => self.entries_added_up_to(id),
         }
     }
 
-    /// How many items a group has not read yet, if that is certain.
+    /// Returns the number of entries the group has not read, or `None` if that is unknown.
     #[must_use]
     pub fn lag(&self, group: &StreamGroup) -> Option<u64> {
         let read = match group.read {
             _ if self.added == 0 => return Some(0),
-            Some(read) if !self.has_gap_behind(group.last_id) => Some(read),
-            _ => self.place_of_all(group.last_id),
+            Some(read) if !self.has_tombstone_from(group.last_id) => Some(read),
+            _ => self.entries_added_up_to(group.last_id),
         };
         read.map(|read| self.added.saturating_sub(read))
     }
 
-    /// How many items are in front of this id.
-    fn place(&self, id: StreamId) -> usize {
+    /// Returns the index of the first entry with an ID of at least `id`.
+    fn lower_bound(&self, id: StreamId) -> usize {
         self.items.partition_point(|item| item.id < id)
     }
 
-    /// The item of this id.
     #[must_use]
-    pub fn get(&self, id: StreamId) -> Option<&Item> {
-        self.items.get(self.place(id)).filter(|item| item.id == id)
+    pub fn get(&self, id: StreamId) -> Option<&StreamEntry> {
+        self.items.get(self.lower_bound(id)).filter(|item| item.id == id)
     }
 
-    /// The items from one id to another, both included.
-    pub fn range(&self, from: StreamId, to: StreamId) -> impl DoubleEndedIterator<Item = &Item> {
-        let start = self.place(from);
+    /// Iterates over the entries in `from..=to`.
+    pub fn range(
+        &self,
+        from: StreamId,
+        to: StreamId,
+    ) -> impl DoubleEndedIterator<Item = &StreamEntry> {
+        let start = self.lower_bound(from);
         let end = self.items.partition_point(|item| item.id <= to);
         self.items.range(start..end.max(start))
     }
 
-    /// The items behind this id.
-    pub fn items_behind(&self, id: StreamId) -> impl DoubleEndedIterator<Item = &Item> {
+    /// Iterates over the entries with IDs greater than `id`.
+    pub fn entries_after(&self, id: StreamId) -> impl DoubleEndedIterator<Item = &StreamEntry> {
         self.items.range(self.items.partition_point(|item| item.id <= id)..)
     }
 
-    /// Deletes an item; says whether it was there.
+    /// Deletes an entry. Returns true if it existed.
     pub fn delete(&mut self, id: StreamId) -> bool {
-        let at = self.place(id);
+        let at = self.lower_bound(id);
         if self.items.get(at).is_none_or(|item| item.id != id) {
             return false;
         }
@@ -301,23 +303,24 @@ impl Stream {
         true
     }
 
-    /// Cuts old items off, or only whole nodes of them, and then at most so many. Returns how many.
+    /// Removes the oldest entries and returns how many were removed. If `only_nodes` is `Some(n)`,
+    /// only whole nodes are removed, up to a total of `n` entries. `Some(0)` means no limit.
     pub fn trim(&mut self, limit: StreamLimit, only_nodes: Option<usize>) -> usize {
-        let doomed = match limit {
+        let excess = match limit {
             StreamLimit::Length(length) => self.items.len().saturating_sub(length),
-            StreamLimit::Id(id) => self.place(id),
+            StreamLimit::Id(id) => self.lower_bound(id),
         };
         let mut cut = 0;
         while let Some(node) = self.nodes.front_mut() {
             let fits = only_nodes.is_none_or(|most| most == 0 || cut + node.items <= most);
-            if cut + node.items <= doomed && fits {
+            if cut + node.items <= excess && fits {
                 cut += node.items;
                 self.nodes.pop_front();
                 continue;
             }
             if only_nodes.is_none() {
-                node.items -= doomed - cut;
-                cut = doomed;
+                node.items -= excess - cut;
+                cut = excess;
             }
             break;
         }
@@ -364,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_is_trimmed_to_about_a_length_loses_whole_nodes() {
+    fn approximate_trim_removes_whole_nodes() {
         let trimmed = |length, most| stream(250).trim(StreamLimit::Length(length), Some(most));
         assert_eq!((trimmed(100, 0), trimmed(50, 0), trimmed(0, 0)), (100, 200, 250));
         assert_eq!((trimmed(0, 99), trimmed(0, 150)), (0, 100));

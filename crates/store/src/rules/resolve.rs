@@ -1,4 +1,5 @@
-//! Maps a real release of Redis or Valkey, or a user's spelling of one, to a modelled version.
+//! Maps a real Redis or Valkey release, or a version string entered by the user, to a modelled
+//! version.
 
 use std::cmp::Reverse;
 
@@ -10,48 +11,49 @@ use crate::rules::version::Release::{self, Redis, Valkey};
 
 /// Redis Cluster first shipped in Redis 3.0.
 const FIRST_REDIS: u8 = 3;
-/// Valkey is a fork of Redis 7.2.
+/// Valkey was forked from Redis 7.2.
 const FIRST_VALKEY: u8 = 7;
-/// No major release has come near this many minor releases.
+/// A sanity limit on the minor version, far above that of any real release.
 const MINOR_MAX: u8 = 40;
 
-/// The modelled version that a user's text selects.
+/// The result of resolving a version string.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResolvedVersion {
     /// The canonical name, one of [`Version::ALL`].
     pub name: &'static str,
-    /// The modelled version.
     pub version: Version,
-    /// A sentence that names the model for the user. `None` if the text is the canonical name.
+    /// A note that tells the user which modelled version was chosen. This is `None` if the input
+    /// was already a canonical name.
     pub note: Option<String>,
 }
 
-/// A text that names no release with Redis Cluster.
+/// The error returned when a version is unknown or predates Redis Cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum UnknownVersion {
-    /// Not a version number, or one that no release has.
+    /// The input is not a version number, or no such release exists.
     #[error("unknown version `{0}`")]
     NoSuchRelease(String),
-    /// A release from before Redis Cluster.
+    /// The release predates Redis Cluster.
     #[error("version `{0}` has no cluster mode: Redis Cluster first shipped in Redis 3.0")]
     BeforeCluster(String),
 }
 
 impl UnknownVersion {
-    /// Describes the accepted spellings.
+    /// Returns a hint that describes the accepted version formats.
     #[must_use]
     pub fn hint(&self) -> String {
         let names = Version::ALL.map(|(name, _)| name).join(", ");
-        format!("write a release such as `7.2` or `valkey-8.0.2`; the models are {names}")
+        format!("use a release such as `7.2` or `valkey-8.0.2`; the modelled versions are {names}")
     }
 }
 
 impl Version {
-    /// Resolves a version as users write it (`6.2`, `redis-7.4`, `v7.2.4`, `7`, `valkey:8.0.2-alpine`) to the modelled
-    /// version with the nearest number. A major number alone selects the newest model of that major release.
+    /// Resolves a user-supplied version string, such as `6.2`, `redis-7.4`, `v7.2.4`, `7` or
+    /// `valkey:8.0.2-alpine`, to the closest modelled version. A bare major version resolves to the
+    /// newest modelled version in that series.
     ///
     /// # Errors
-    /// If the text names no release of Redis or Valkey that has a cluster mode.
+    /// Fails if `text` is not a Redis or Valkey release that supports cluster mode.
     pub fn resolve(text: &str) -> Result<ResolvedVersion, UnknownVersion> {
         if let Some(&(name, version)) = Version::ALL.iter().find(|(name, _)| *name == text) {
             return Ok(ResolvedVersion { name, version, note: None });
@@ -61,14 +63,14 @@ impl Version {
         Ok(ResolvedVersion { name, version, note: Some(note(text, release, name, version)) })
     }
 
-    /// Returns the model for a release that was detected in a server's output: the model with the nearest number,
-    /// unless another one has exactly the release's cluster rules.
+    /// Returns the modelled version that best matches a real server's release. Prefers a version
+    /// with identical cluster rules, and falls back to the closest version number.
     #[must_use]
     pub fn nearest(release: Release) -> (&'static str, Version) {
         with_same_rules(release).unwrap_or_else(|| nearest_by_number(release))
     }
 
-    /// The name of the newest version of Redis.
+    /// Returns the name of the newest modelled Redis version.
     #[must_use]
     pub fn newest() -> &'static str {
         newest_of(false).0
@@ -79,7 +81,7 @@ fn is_valkey(release: Release) -> bool {
     matches!(release, Valkey(..))
 }
 
-/// The major and minor number. Patch releases do not change the cluster protocol.
+/// Returns the major and minor version. Patch releases do not change the cluster protocol.
 fn series(release: Release) -> (u8, u8) {
     let (major, minor, _) = release.number();
     (major, minor)
@@ -99,10 +101,11 @@ fn is_newer_than_models(release: Release) -> bool {
     series(release) > series(newest_of(is_valkey(release)).1.release())
 }
 
-/// A tie goes to the newer model.
+/// Returns the modelled version with the closest version number. In case of a tie, the newer
+/// version wins.
 fn nearest_by_number(release: Release) -> (&'static str, Version) {
     let (major, minor) = series(release);
-    // Valkey 7.2 is Redis 7.2 under another name.
+    // Valkey 7.2 behaves like Redis 7.2, so match it against the modelled Redis versions.
     let candidates = models(is_valkey(release) && major > FIRST_VALKEY);
     let nearest = candidates.min_by_key(|(_, version)| {
         let model = series(version.release());
@@ -116,7 +119,8 @@ fn nearest_by_number(release: Release) -> (&'static str, Version) {
     nearest.unwrap_or(Version::ALL[0])
 }
 
-/// The rules of releases after the newest model are unknown, so no model matches those.
+/// Finds a modelled version with the same cluster rules as `release`. Returns `None` for releases
+/// newer than all modelled versions, since their rules are unknown.
 fn with_same_rules(release: Release) -> Option<(&'static str, Version)> {
     let has_same_rules = |(_, model): &(&str, Version)| model.has_rules_of(release);
     let mut candidates = std::iter::once(nearest_by_number(release)).chain(Version::ALL);
@@ -129,7 +133,7 @@ fn parse(text: &str) -> Result<Release, UnknownVersion> {
     let digits = lowercase.find(|c: char| c.is_ascii_digit()).ok_or_else(unknown)?;
     let (product, number) = lowercase.split_at(digits);
     let product = product.strip_suffix('v').unwrap_or(product);
-    // A suffix names a build of the same release: `7.2.4-alpine`, `8.0-rc1`.
+    // Ignore build suffixes, as in `7.2.4-alpine` or `8.0-rc1`.
     let number = number.split_once('-').map_or(number, |(number, _)| number);
     let number = number.strip_suffix(".x").unwrap_or(number);
     let parts: Result<Vec<u8>, _> = number.split('.').map(str::parse).collect();
@@ -146,7 +150,7 @@ fn parse(text: &str) -> Result<Release, UnknownVersion> {
     let valkey = match product.trim_end_matches(['-', '_', ':', ' ']) {
         "redis" => false,
         "valkey" => true,
-        // Only Valkey has released 8.1 and 9.x.
+        // Versions 8.1 and 9.x only exist in Valkey.
         "" => !is_modelled(false) && (is_modelled(true) || major > newest_major(false)),
         _ => return Err(unknown()),
     };
@@ -155,7 +159,7 @@ fn parse(text: &str) -> Result<Release, UnknownVersion> {
     }
     let first_major = if valkey { FIRST_VALKEY } else { FIRST_REDIS };
     let minor = minor.or_else(|| of_major(valkey).next_back().map(|it| it.1)).unwrap_or(0);
-    // The next major release may be out by the time that this program runs.
+    // Also accept the next major version, which may have been released since this binary was built.
     if !(first_major..=newest_major(valkey) + 1).contains(&major) || minor > MINOR_MAX {
         return Err(unknown());
     }
@@ -220,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_an_error() {
+    fn invalid_versions_are_rejected() {
         for text in
             ["redis-99", "banana", "", "7.", "7.2.4.1", "valkey-6", "mysql-8", "7.999", "0", "ü7"]
         {

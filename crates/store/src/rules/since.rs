@@ -1,19 +1,20 @@
 //! Differences between releases that are not [rules](crate::rules::Rule): commands, options, wording and defaults.
 //!
-//! Code does not compare version numbers. It declares a [`Since`] constant named after the behaviour, or a
-//! [`ByRelease`] table for a value that varies, at the top of the file that needs it.
+//! Code should not compare version numbers directly. Instead, declare a [`Since`] constant named
+//! after the behaviour at the top of the file that needs it. For a value that varies between
+//! releases, declare a [`ByRelease`] table.
 
 use std::fmt;
 
 use crate::rules::version::Release;
 
-/// A major and a minor version.
 type Number = (u8, u8);
 
 /// Valkey was forked from Redis 7.2.
 const FIRST_VALKEY: Number = (7, 2);
 
-/// The first Redis and Valkey releases with some behaviour. Later releases keep it.
+/// The first Redis and Valkey releases with a given behaviour. All later releases are assumed to
+/// have it too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Since {
     redis: Option<Number>,
@@ -21,13 +22,14 @@ pub struct Since {
 }
 
 impl Since {
-    /// Every release of Redis and none of Valkey.
+    /// Matches every Redis release and no Valkey release.
     pub const REDIS: Since = Since::redis_only(0, 0);
 
-    /// Every release of Valkey and none of Redis.
+    /// Matches every Valkey release and no Redis release.
     pub const VALKEY: Since = Since::valkey(FIRST_VALKEY.0, FIRST_VALKEY.1);
 
-    /// Added in this Redis release. Valkey inherits it if that was before the fork.
+    /// A behaviour introduced in the given Redis release. Valkey inherits it if the release
+    /// predates the fork.
     #[must_use]
     pub const fn redis(major: u8, minor: u8) -> Since {
         let valkey =
@@ -35,25 +37,26 @@ impl Since {
         Since { redis: Some((major, minor)), valkey }
     }
 
-    /// Added in this Redis release and absent from Valkey, even if that was before the fork.
+    /// A behaviour introduced in the given Redis release. Valkey does not have it, even if the
+    /// release predates the fork.
     #[must_use]
     pub const fn redis_only(major: u8, minor: u8) -> Since {
         Since { redis: Some((major, minor)), valkey: None }
     }
 
-    /// Added in this Valkey release and absent from Redis.
+    /// A behaviour introduced in the given Valkey release. Redis does not have it.
     #[must_use]
     pub const fn valkey(major: u8, minor: u8) -> Since {
         Since { redis: None, valkey: Some((major, minor)) }
     }
 
-    /// Also added in this Valkey release.
+    /// Marks the behaviour as also present in Valkey, starting with the given release.
     #[must_use]
     pub const fn and_valkey(self, major: u8, minor: u8) -> Since {
         Since { valkey: Some((major, minor)), ..self }
     }
 
-    /// Returns true if `release` has the behaviour.
+    /// Returns true if the behaviour is present in `release`.
     #[must_use]
     #[inline]
     pub const fn is_in(self, release: Release) -> bool {
@@ -70,19 +73,20 @@ const fn is_at_least(number: Number, first: Number) -> bool {
     number.0 > first.0 || (number.0 == first.0 && number.1 >= first.1)
 }
 
-/// A value that varies between releases: the value in Redis 6.2, then its changes, oldest first.
+/// A value that varies between releases. The first field is the value in Redis 6.2. The second
+/// field lists the later changes, oldest first.
 #[derive(Debug, Clone, Copy)]
 pub struct ByRelease<T: 'static>(pub T, pub &'static [(Since, T)]);
 
 impl<T: Copy> ByRelease<T> {
-    /// Returns the value of the last change that `release` has.
+    /// Returns the value that applies to `release`.
     #[must_use]
     pub fn get(&self, release: Release) -> T {
         self.1.iter().rfind(|(since, _)| since.is_in(release)).map_or(self.0, |&(_, value)| value)
     }
 }
 
-/// `in Redis 7.4 and Valkey 9.0 and later`
+/// Formats the releases as a phrase such as `in Redis 7.4 and Valkey 9.0 and later`.
 impl fmt::Display for Since {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let number = |(major, minor): Number| format!("{major}.{minor}");
@@ -105,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_redis_had_before_valkey_began_is_in_valkey() {
+    fn valkey_inherits_pre_fork_behaviour() {
         let old = Since::redis(7, 0);
         assert!(old.is_in(Release::Valkey(8, 1, 8)) && old.is_in(Release::Redis(7, 0, 15)));
         assert!(!old.is_in(Release::Redis(6, 2, 3)));

@@ -1,7 +1,7 @@
 //! The work and memory limits of one script run.
 //!
-//! Work is counted in units of about one VM instruction. Native code charges for its own work at the rates below, so
-//! that the budget bounds CPU time without reading a clock.
+//! One unit of work is roughly one VM instruction. Native code is charged at the rates below, so
+//! the budget limits CPU time without using a clock.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -10,14 +10,14 @@ use mlua::{FromLuaMulti, Function, HookTriggers, IntoLuaMulti, Lua, MultiValue, 
 
 use super::error::ScriptError;
 
-/// A script that needs more work than this counts as endless.
+/// The work budget of a script. A script that exceeds it is treated as an infinite loop.
 pub const WORK_MAX: u64 = 400_000_000;
-/// The largest Lua heap. It also keeps every token below the 1 GB at which the lexer's counters overflow
-/// (CVE-2025-46819).
+/// The maximum Lua heap size. This also keeps tokens below the 1 GB at which the lexer's counters
+/// overflow (CVE-2025-46819).
 pub(super) const HEAP_MAX: usize = 512 << 20;
-/// The deepest recursion of native code: nested JSON or MessagePack, or a backtracking pattern.
+/// The recursion limit for native code, such as nested JSON, MessagePack or pattern backtracking.
 pub(super) const DEPTH_MAX: usize = 2_000;
-/// The number of values that a C function of Lua can return (`LUAI_MAXCSTACK`).
+/// The maximum number of values that a Lua C function can return (`LUAI_MAXCSTACK`).
 pub(super) const RESULTS_MAX: usize = 8_000;
 /// Lua's message for a failed allocation.
 pub(super) const OUT_OF_MEMORY: &str = "not enough memory";
@@ -32,20 +32,20 @@ pub(super) const VALUE_COST: usize = 40;
 pub(super) const TABLE_COST: usize = 200;
 /// The base cost of a command, a log line or a caught error.
 pub(super) const COMMAND_COST: usize = 200;
-/// The cost of the traceback that mlua builds for each error of a Rust function.
+/// The cost of the traceback that mlua builds whenever a Rust function returns an error.
 pub(super) const TRACEBACK_COST: usize = 800;
 /// The cost of compiling one byte of source.
 pub(super) const SOURCE_BYTE_COST: usize = 10;
-/// The number of bytes that one unit copies. Parsing or hashing costs one unit per byte.
+/// The number of bytes copied per unit of work. Parsing and hashing cost one unit per byte.
 pub(super) const COPIED_BYTES: usize = 32;
 
-/// The remaining work and the heap limit of a script.
+/// A script's remaining work budget and heap limit.
 #[derive(Debug)]
 pub(super) struct ScriptBudget {
     left: Cell<u64>,
     heap_limit: Cell<usize>,
     is_out_of_memory: Cell<bool>,
-    /// The error of a killed script.
+    /// The error message for a killed script.
     kill_message: &'static str,
 }
 
@@ -59,7 +59,8 @@ impl ScriptBudget {
         }
     }
 
-    /// Charges the instructions of an interpreter to this budget, and makes it available to [`ScriptBudget::of`].
+    /// Installs the instruction hook that charges this budget, and registers the budget for
+    /// [`ScriptBudget::of`].
     pub(super) fn install(self: &Rc<Self>, lua: &Lua) -> Result<()> {
         lua.set_app_data(Rc::clone(self));
         let budget = Rc::clone(self);
@@ -72,7 +73,8 @@ impl ScriptBudget {
         Rc::clone(&lua.app_data_ref().expect("the budget is installed before any Lua code runs"))
     }
 
-    /// Charges for work. Once either limit is exceeded every call fails, so a script cannot catch the error and continue.
+    /// Deducts `units` from the work budget. Once the work or memory limit is exceeded, every later
+    /// call fails too, so a script cannot catch the error and keep running.
     pub(super) fn spend(&self, units: usize) -> Result<()> {
         if self.is_out_of_memory.get() {
             return Err(ScriptError::plain(OUT_OF_MEMORY));
@@ -96,7 +98,7 @@ impl ScriptBudget {
         lua.set_memory_limit(limit).map(drop)
     }
 
-    /// Checks that a buffer outside the Lua heap fits into the heap limit, too.
+    /// Checks that a buffer outside the Lua heap also fits within the heap limit.
     pub(super) fn check_buffer(&self, lua: &Lua, bytes: usize) -> Result<()> {
         match lua.used_memory().saturating_add(bytes) <= self.heap_limit.get() {
             true => Ok(()),
@@ -120,7 +122,7 @@ impl ScriptBudget {
     }
 }
 
-/// Creates a Lua function that charges for each call and its arguments.
+/// Creates a Lua function whose calls and arguments are charged to the budget.
 pub(super) fn function<A: FromLuaMulti, R: IntoLuaMulti>(
     lua: &Lua,
     body: impl Fn(&Lua, A) -> Result<R> + 'static,
@@ -132,7 +134,7 @@ pub(super) fn function<A: FromLuaMulti, R: IntoLuaMulti>(
     })
 }
 
-/// The cost of passing these arguments to a Rust function.
+/// Returns the cost of passing these arguments to a Rust function.
 pub(super) fn call_cost(args: &MultiValue) -> usize {
     CALL_COST + args.len() * VALUE_COST / 4
 }

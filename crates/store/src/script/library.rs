@@ -1,38 +1,40 @@
-//! Libraries of functions. What a library does when it is loaded is to register them, and it can do little else.
+//! Loading of function libraries. While a library is being loaded, its code has access to a
+//! restricted API that mainly allows registering functions.
 //!
-//! As each run has an interpreter of its own, a library is loaded again whenever one of its functions is called.
+//! Because every call gets a fresh interpreter, the library is loaded again for each FCALL.
 
 use mlua::{Function, Lua, MultiValue, Result, Scope, Table, Value};
 
 use super::budget::{CALL_COST, COMMAND_COST};
 use super::error::ScriptError;
-use super::{Release, ScriptRun, TextUse, server};
+use super::{Release, ScriptMode, ScriptRun, server};
 use crate::keys::library::{FLAGS, LibraryFunction};
 use crate::rules::{ByRelease, Since};
 
 const INVALID_NAME_SUBJECT: ByRelease<&str> = ByRelease("Library", &[(Since::VALKEY, "Function")]);
-/// Registered functions are validated after the library code has run.
+/// In Valkey, registered functions are validated after the library code has run.
 const VALIDATES_AFTER_LOADING: Since = Since::VALKEY;
 
-/// Whether a library or a function can have this name.
+/// Returns true if `name` is a valid library or function name.
 pub fn is_name(name: &str) -> bool {
     let is_good = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     !name.is_empty() && name.bytes().all(is_good)
 }
 
-/// Why a function is not registered.
-fn refusal(name: &str, is_there: bool, release: Release) -> Option<String> {
+/// Returns an error message if the function name is invalid or already taken.
+fn refusal(name: &str, is_duplicate: bool, release: Release) -> Option<String> {
     let what = INVALID_NAME_SUBJECT.get(release);
     match is_name(name) {
         false => Some(format!(
             "ERR {what} names can only contain letters, numbers, or underscores(_) and must be at least one character long"
         )),
-        true => is_there.then(|| "ERR Function already exists in the library".to_owned()),
+        true => is_duplicate.then(|| "ERR Function already exists in the library".to_owned()),
     }
 }
 
 impl ScriptRun<'_> {
-    /// What a library finds while it is loaded: `redis` with a few members. What is registered goes into `callbacks`.
+    /// Builds the restricted `redis` table that a library sees while loading. Registered functions
+    /// are stored in `callbacks`.
     pub(super) fn library_api<'scope, 'env: 'scope>(
         &'env self,
         lua: &Lua,
@@ -46,8 +48,8 @@ impl ScriptRun<'_> {
             let mut registered = self.registered.borrow_mut();
             let bytes = function.name.len() + function.description.as_ref().map_or(0, Vec::len);
             self.budget.spend(COMMAND_COST + bytes * (4 + registered.len()))?;
-            let is_there = registered.iter().any(|other| other.name == function.name);
-            if let Some(refusal) = refusal(&function.name, is_there, self.call.release) {
+            let is_duplicate = registered.iter().any(|other| other.name == function.name);
+            if let Some(refusal) = refusal(&function.name, is_duplicate, self.call.release) {
                 return match VALIDATES_AFTER_LOADING.is_in(self.call.release) {
                     true => {
                         self.refusal.borrow_mut().get_or_insert(refusal);
@@ -61,8 +63,8 @@ impl ScriptRun<'_> {
             Ok(())
         };
         redis.raw_set("register_function", scope.create_function(register)?)?;
-        // What a library logs it logs once, when it is loaded by a client.
-        let is_loaded_by_client = self.call.goal == TextUse::Library;
+        // Only log during FUNCTION LOAD, not when the library is reloaded for a call.
+        let is_loaded_by_client = self.call.mode == ScriptMode::Library;
         let log = move |lua: &Lua, args: MultiValue| match is_loaded_by_client {
             true => self.log(lua, args),
             false => self.budget.spend(CALL_COST).map(|()| Value::Nil),
@@ -72,9 +74,9 @@ impl ScriptRun<'_> {
         Ok(redis)
     }
 
-    /// `redis.register_function(name, callback)`, or with a table of named arguments.
+    /// Parses the arguments of `redis.register_function`, either positional or as a table.
     fn registration(&self, args: MultiValue) -> Result<(LibraryFunction, Function)> {
-        let own = format!("{}.register_function", self.own_name());
+        let own = format!("{}.register_function", self.api_name());
         let wrong = |text: String| Err(ScriptError::coded(format!("ERR {text}")));
         let args: Vec<Value> = args.into_iter().collect();
         let (function, callback) = match &args[..] {
@@ -137,7 +139,7 @@ fn named_arguments(named: &Table, own: &str) -> Result<(LibraryFunction, Functio
     Ok((LibraryFunction { name, description, flags }, callback))
 }
 
-/// A text, or a number as text.
+/// Converts a Lua string or number to bytes.
 fn text(value: &Value) -> Option<Vec<u8>> {
     match value {
         Value::String(text) => Some(text.as_bytes().to_vec()),

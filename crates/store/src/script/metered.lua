@@ -1,7 +1,8 @@
--- Wraps the C functions of Lua whose cost depends on their arguments, so that they charge the script's budget.
--- Returns the meters that instrumented code calls (bytecode.rs).
+-- Wraps the variable-cost C functions in Lua's standard library so that they are charged to the
+-- script's budget. Returns the metering functions for instrumented code (see bytecode.rs).
 --
--- Scripts can change the libraries and, in Redis 6.2, the environment of a function. So the wrappers use only upvalues.
+-- The wrappers only use upvalues, because scripts can modify the libraries. In Redis 6.2, they can
+-- also change a function's environment.
 local native = ...
 local error, next, pcall, rawget, select, tonumber, type = error, next, pcall, rawget, select, tonumber, type
 local spend, locate, to_int, COPIED_BYTES = native.spend, native.locate, native.to_int, native.COPIED_BYTES
@@ -17,7 +18,8 @@ local function charge(units)
     end
 end
 
--- Takes the results of a `pcall` of a C function. Rethrows an error as if the script had called the function itself.
+-- Handles the results of calling a C function through `pcall`. An error is rethrown as if the
+-- script had called the function directly.
 local function check(ok, ...)
     if ok then
         return ...
@@ -34,7 +36,8 @@ local function is_text(value)
     return kind == "string" or kind == "number"
 end
 
--- Converts an argument like `luaL_optint`. An invalid one also gives the default: the C function rejects it.
+-- Converts an argument to an integer, like `luaL_optint`. Returns the default for invalid
+-- arguments, since the C function will reject them anyway.
 local function int(value, default)
     value = tonumber(value)
     if not value then
@@ -45,8 +48,8 @@ local function int(value, default)
     return to_int(value)
 end
 
--- Replaces a function with one that first calls `meter` with the same arguments. `select(1, ...)` avoids a tail call,
--- which would drop the frame that `locate` needs.
+-- Replaces a function with a wrapper that first calls `meter` with the same arguments.
+-- `select(1, ...)` prevents a tail call, which would drop the stack frame that `locate` needs.
 local function wrap(library, name, meter)
     local original = library[name]
     library[name] = function(...)
@@ -153,9 +156,9 @@ function string.gsub(...)
     local text, pattern, replacement, most = ...
     if is_text(text) and is_text(pattern) and (most == nil or tonumber(most)) then
         local matches, matched = charge_gsub(text, pattern, int(most, 2 ^ 31))
-        -- Every two bytes of a replacement string can stand for the whole match.
+        -- Each `%0` in the replacement takes two bytes and expands to the whole match.
         charge(length(text) / COPIED_BYTES + length(replacement) * (matches + matched / COPIED_BYTES / 2))
-        -- Callbacks run without `pcall`, so that their errors keep their own line.
+        -- Callbacks are called without `pcall`, so that their errors keep the original line number.
         if type(replacement) == "function" then
             return gsub(text, pattern, function(...)
                 return (copied((replacement(...))))
@@ -235,7 +238,8 @@ wrap(table, "maxn", function(list)
     end
 end)
 
--- These C loops are metered by the instructions of their callback, which therefore has to be a Lua function.
+-- These functions loop in C, so they can only be metered through their callback. Wrap it in a Lua
+-- function so that the instruction hook fires.
 local function in_lua(callback)
     return function(a, b)
         return (callback(a, b))
@@ -270,7 +274,7 @@ function table.sort(...)
     sort(list, less and in_lua(less) or type(rawget(list, 1)) == "number" and numbers_ascending or ascending)
 end
 
--- Each coroutine has its own instruction counter, and may end before the hook has seen it.
+-- Each coroutine has its own instruction counter and may finish before the hook fires.
 local function new_counter()
     charge(native.HOOK_PERIOD)
 end

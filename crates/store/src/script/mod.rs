@@ -1,7 +1,7 @@
-//! The interpreter of scripts.
+//! The Lua interpreter for scripts and functions.
 //!
-//! Each run gets a new one, so nothing of an earlier run can change a later one. What scripts can see does not depend on
-//! the machine: there are no clocks, files and addresses.
+//! Every call gets a fresh interpreter, so no state leaks between calls. Scripts have no access to
+//! clocks, files or memory addresses, which keeps them deterministic.
 
 mod bits;
 mod budget;
@@ -44,104 +44,102 @@ use crate::rules::version::Release;
 use crate::text::log::Level;
 
 const STRICT_SANDBOX: Since = Since::redis(7, 0);
-/// Errors are tables with an `err` field, and their text starts with an error code.
+/// Since Redis 7.0, errors are tables with an `err` field, and their text starts with an error
+/// code.
 const STRUCTURED_ERRORS: Since = Since::redis(7, 0);
-/// Errors omit the digest, and name the command that killed the script.
+/// Since Valkey 9.0, script errors omit the digest, and the error for a killed script names the
+/// command that killed it.
 const REWORDED_ERRORS: Since = Since::valkey(9, 0);
 
-/// What a script asks the server for.
+/// The server interface available to a running script.
 pub trait ScriptHost {
-    /// Carries out a command. An error says why the script must not do that.
+    /// Executes a command. Returns an error if the script is not allowed to run it.
     fn call(&mut self, command: Args) -> Result<Reply, String>;
     /// Returns an estimate of the bytes that commands have scanned or allocated since the last call.
     fn take_processed_bytes(&mut self) -> u64;
-    /// Reports the size of the Lua heap, and returns the size to which it may grow.
+    /// Reports the current size of the Lua heap to the host, and returns the new heap limit.
     fn heap_allowance(&mut self, heap: u64) -> u64;
-    /// Returns true if the memory budget has refused a command of this script.
+    /// Returns true if one of the script's commands was rejected for exceeding the memory budget.
     fn is_out_of_memory(&self) -> bool;
-    /// Whether the client may say this command.
+    /// Returns true if the client's ACL user may run `command`.
     fn allows(&self, command: &Args) -> Result<bool, String>;
-    /// Writes a line into the log.
     fn log(&mut self, level: Level, text: &[u8]);
-    /// What follows goes to the replicas, or does not.
-    fn set_replication(&mut self, goes: bool);
+    /// Enables or disables replication of the script's subsequent writes.
+    fn set_replication(&mut self, enabled: bool);
 }
 
-/// What is to be done with a text.
+/// The execution mode of a script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TextUse {
-    /// It is a script that is carried out.
+pub enum ScriptMode {
+    /// Run the source as an EVAL script.
     Script,
-    /// It is a library, whose functions are of interest.
+    /// Load the source as a library and collect the functions it registers.
     Library,
-    /// It is a library, of which a function is called.
+    /// Load the source as a library and call one of its functions.
     Function,
 }
 
-/// A script with what it is given.
+/// A script invocation with its keys and arguments.
 #[derive(Debug, Clone, Copy)]
 pub struct ScriptCall<'a> {
-    /// How the text is used.
-    pub goal: TextUse,
-    /// The Lua source.
+    pub mode: ScriptMode,
     pub text: &'a [u8],
-    /// Its digest, by which errors name it; or the name of the function that is called.
+    /// The SHA1 digest shown in error messages, or the function name for FCALL.
     pub digest: &'a str,
-    /// KEYS
     pub keys: &'a [Vec<u8>],
-    /// ARGV
     pub arguments: &'a [Vec<u8>],
     /// The release whose API and errors are modelled.
     pub release: Release,
-    /// The work budget, in units of about one instruction.
+    /// The script's work budget. One unit corresponds to roughly one Lua instruction.
     pub work: u64,
 }
 
-/// How a script has ended.
+/// The outcome of a script.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScriptEnding {
-    /// It returned a value or raised an error.
+    /// The script returned a value or raised an error.
     Finished,
-    /// It spent its work budget. The reply is that of a killed script.
+    /// The script exhausted its work budget. The client gets the same reply as for a killed script.
     Endless,
-    /// It exceeded the memory budget of the run.
+    /// The script exceeded the simulation's memory budget.
     OutOfMemory,
 }
 
-/// Scripts run on their own stack, so that the depth limits of Lua and of [`budget`] are safe on any thread.
+/// The size of the dedicated script stack. Using a separate stack makes the recursion limits in Lua
+/// and [`budget`] safe on any thread.
 const STACK_BYTES: usize = 32 << 20;
 
 static METERED: SandboxChunk = SandboxChunk::new(include_str!("metered.lua"));
 static SANDBOX: SandboxChunk = SandboxChunk::new(include_str!("sandbox.lua"));
 
-/// A run of a script, as the functions of the server see it.
+/// The state of a running script, shared with the `redis.*` callbacks.
 struct ScriptRun<'a> {
     call: ScriptCall<'a>,
     host: RefCell<&'a mut dyn ScriptHost>,
     random: &'a Cell<ScriptRandom>,
-    /// Replies have the types of RESP3.
-    has_types: Cell<bool>,
+    /// True if the script has switched to RESP3 replies.
+    uses_resp3: Cell<bool>,
     budget: Rc<ScriptBudget>,
-    /// The tables that no script can change.
+    /// Addresses of the read-only tables.
     protected: RefCell<BTreeSet<usize>>,
-    /// The functions that a library has registered.
+    /// The functions registered by the library being loaded.
     registered: RefCell<Vec<LibraryFunction>>,
-    /// Why the library is refused although nothing in it has failed.
+    /// The validation error, if the library ran successfully but was rejected.
     refusal: RefCell<Option<String>>,
 }
 
 /// Checks the syntax of a script, and returns the compiler's message if it is invalid.
 pub fn check(text: &[u8]) -> Result<(), String> {
-    compile::check_syntax(text, TextUse::Script.chunk_name())
+    compile::check_syntax(text, ScriptMode::Script.chunk_name())
 }
 
-impl TextUse {
+impl ScriptMode {
     fn chunk_name(self) -> &'static str {
-        if self == TextUse::Script { "@user_script" } else { "@user_function" }
+        if self == ScriptMode::Script { "@user_script" } else { "@user_function" }
     }
 }
 
-/// Runs a script whose syntax is valid.
+/// Runs a script. Its syntax must already have been checked.
 pub fn run(
     call: ScriptCall<'_>,
     host: &mut dyn ScriptHost,
@@ -151,7 +149,8 @@ pub fn run(
     (run.reply(), run.ending())
 }
 
-/// Loads a library and returns its functions, or the error for the client.
+/// Loads a library and returns its functions. On failure, returns the error message to send to the
+/// client.
 pub fn functions_of(
     call: ScriptCall<'_>,
     host: &mut dyn ScriptHost,
@@ -171,8 +170,8 @@ impl<'a> ScriptRun<'a> {
         host: &'a mut dyn ScriptHost,
         random: &'a Cell<ScriptRandom>,
     ) -> ScriptRun<'a> {
-        let kill_message = match (REWORDED_ERRORS.is_in(call.release), call.goal) {
-            (true, TextUse::Script) => "Script killed by user with SCRIPT KILL.",
+        let kill_message = match (REWORDED_ERRORS.is_in(call.release), call.mode) {
+            (true, ScriptMode::Script) => "Script killed by user with SCRIPT KILL.",
             (true, _) => "Script killed by user with FUNCTION KILL.",
             (false, _) => "Script killed by user with SCRIPT KILL...",
         };
@@ -180,7 +179,7 @@ impl<'a> ScriptRun<'a> {
             call,
             host: RefCell::new(host),
             random,
-            has_types: Cell::new(false),
+            uses_resp3: Cell::new(false),
             budget: Rc::new(ScriptBudget::new(call.work, kill_message)),
             protected: RefCell::default(),
             registered: RefCell::default(),
@@ -191,9 +190,10 @@ impl<'a> ScriptRun<'a> {
 
 impl ScriptRun<'_> {
     fn reply(&self) -> Reply {
-        stacker::grow(STACK_BYTES, || self.carry_out()).unwrap_or_else(|error| {
+        stacker::grow(STACK_BYTES, || self.execute()).unwrap_or_else(|error| {
             let error = ScriptError::from(&error);
-            // Outside of a protected call, only a limit or a failed allocation raises an error.
+            // Outside a protected call, an error can only come from an exceeded limit or a failed
+            // allocation.
             let _ = self.check_limits(error.text.as_bytes());
             Reply::err(error.text)
         })
@@ -210,7 +210,7 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// Reports the size of the heap to the host, and limits it to the rest of the run's memory budget.
+    /// Reports the heap size to the host, and caps the heap at the run's remaining memory budget.
     fn share_memory(&self, lua: &Lua) -> mlua::Result<()> {
         let mut host = self.host.borrow_mut();
         if host.is_out_of_memory() {
@@ -219,14 +219,14 @@ impl ScriptRun<'_> {
         self.budget.limit_heap(lua, host.heap_allowance(lua.used_memory() as u64))
     }
 
-    fn carry_out(&self) -> mlua::Result<Reply> {
+    fn execute(&self) -> mlua::Result<Reply> {
         let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
         let lua = Lua::new_with(libraries, LuaOptions::new())?;
         self.budget.install(&lua)?;
         self.share_memory(&lua)?;
         lua.scope(|scope| {
             let native = lua.create_table()?;
-            self.set_words(&lua, &native)?;
+            self.set_sandbox_options(&lua, &native)?;
             let locate = |lua: &Lua, error: Value| {
                 let message: LuaString = lua.unpack(self.caught(lua, error)?)?;
                 lua.create_string(stack::locate(lua, &message.as_bytes()))
@@ -256,19 +256,19 @@ impl ScriptRun<'_> {
             native.raw_set("setmetatable", set_metatable)?;
             native.raw_set("globals", server::globals(self, &lua, scope)?)?;
 
-            let goal = self.call.goal;
+            let mode = self.call.mode;
             let mut script =
-                match compile::metered(&lua, self.call.text, goal.chunk_name(), meters)? {
+                match compile::metered(&lua, self.call.text, mode.chunk_name(), meters)? {
                     Ok(script) => script,
-                    Err(mistake) if goal == TextUse::Script => return Ok(Reply::err(mistake)),
-                    Err(mistake) => {
-                        return Ok(Reply::err(format!("Error compiling function: {mistake}")));
+                    Err(error) if mode == ScriptMode::Script => return Ok(Reply::err(error)),
+                    Err(error) => {
+                        return Ok(Reply::err(format!("Error compiling function: {error}")));
                     }
                 };
             let (protected_call, open): (Function, Function) = SANDBOX.load(&lua)?.call(native)?;
             let describe = |lua: &Lua, error: Value| Ok(self.describe(lua, &error));
             let describe = scope.create_function(describe)?;
-            if goal != TextUse::Script {
+            if mode != ScriptMode::Script {
                 let callbacks = lua.create_table()?;
                 let api = self.library_api(&lua, scope, &callbacks)?;
                 let load = open.call((script, api, callbacks, self.call.digest))?;
@@ -281,7 +281,7 @@ impl ScriptRun<'_> {
             }
             Ok(match outcome {
                 (true, value) => {
-                    values::reply(&lua, &value, self.call.release, self.has_types.get())?
+                    values::reply(&lua, &value, self.call.release, self.uses_resp3.get())?
                 }
                 _ if self.budget.is_out_of_memory() => Reply::err(OUT_OF_MEMORY),
                 (false, Value::String(error)) => {
@@ -292,7 +292,7 @@ impl ScriptRun<'_> {
         })
     }
 
-    /// Fails if the script has exceeded a limit, given the message of an error that it has raised.
+    /// Checks the script's limits after an error. `message` is the error text.
     fn check_limits(&self, message: &[u8]) -> mlua::Result<()> {
         match message == OUT_OF_MEMORY.as_bytes() {
             true => Err(self.budget.run_out_of_memory()),
@@ -300,7 +300,7 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// `string.rep(text, times)`, which can take long with a single instruction.
+    /// Implements `string.rep`, which must be metered because one call can do unbounded work.
     fn repeat(&self, lua: &Lua, (text, times): (LuaString, f64)) -> mlua::Result<LuaString> {
         let times = usize::try_from(numbers::truncated(times)).unwrap_or_default();
         let length = text.as_bytes().len().saturating_mul(times);
@@ -310,22 +310,22 @@ impl ScriptRun<'_> {
         lua.create_string(text.as_bytes().repeat(times))
     }
 
-    /// What depends on the release, and what the script is given.
-    fn set_words(&self, lua: &Lua, native: &Table) -> mlua::Result<()> {
+    /// Passes the release-specific settings and the call's arguments to the sandbox.
+    fn set_sandbox_options(&self, lua: &Lua, native: &Table) -> mlua::Result<()> {
         let release = self.call.release;
         let mut removed = vec!["dofile", "loadfile", "require", "module", "package"];
         if STRICT_SANDBOX.is_in(release) {
             removed.extend(["getfenv", "setfenv", "newproxy", "print"]);
         }
         native.raw_set("removed", removed)?;
-        if self.call.goal == TextUse::Function {
+        if self.call.mode == ScriptMode::Function {
             native.raw_set("keys", server::sequence(lua, self.call.keys)?)?;
             native.raw_set("arguments", server::sequence(lua, self.call.arguments)?)?;
         }
         native.raw_set("null", Value::NULL)
     }
 
-    /// `math.random([from,] [to])`
+    /// Implements `math.random([from,] [to])`.
     fn random(&self, lua: &Lua, args: &mlua::Variadic<f64>) -> mlua::Result<f64> {
         self.budget.spend(CALL_COST * (1 + args.len()))?;
         let mut random = self.random.get();
@@ -343,7 +343,7 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// What a script gets that has caught an error.
+    /// Converts an error to the value that `pcall` returns to the script.
     fn caught(&self, lua: &Lua, error: Value) -> mlua::Result<Value> {
         let error = match (ScriptError::of(&error), &error) {
             (Some(error), _) => {
@@ -396,9 +396,9 @@ impl ScriptRun<'_> {
         Ok(table)
     }
 
-    /// What a client is told of an error that the script has not caught.
+    /// Formats an uncaught script error for the client.
     fn describe(&self, lua: &Lua, error: &Value) -> String {
-        let place = stack::error_place(lua);
+        let location = stack::error_location(lua);
         let text = match (ScriptError::of(error), error) {
             (Some(own), _) => own,
             (None, Value::String(text)) => {
@@ -411,15 +411,15 @@ impl ScriptRun<'_> {
         };
         let _ = self.check_limits(text.text.as_bytes());
         let digest = self.call.digest;
-        if self.call.goal == TextUse::Library {
+        if self.call.mode == ScriptMode::Library {
             let code = if text.is_coded { "" } else { "ERR " };
             return format!("ERR Error registering functions: {code}{}", text.text);
         }
         if !STRUCTURED_ERRORS.is_in(self.call.release) {
-            let place =
-                if matches!(error, Value::Table(_) | Value::Nil) { HANDLER } else { &place };
+            let location =
+                if matches!(error, Value::Table(_) | Value::Nil) { HANDLER } else { &location };
             return format!(
-                "ERR Error running script (call to f_{digest}): {place}: {}",
+                "ERR Error running script (call to f_{digest}): {location}: {}",
                 text.text
             );
         }
@@ -428,10 +428,10 @@ impl ScriptRun<'_> {
             true => String::new(),
             false => format!("{digest}, "),
         };
-        format!("{code}{} script: {script}on {place}.", text.text)
+        format!("{code}{} script: {script}on {location}.", text.text)
     }
 
-    /// An error that is no text.
+    /// Formats an error value that is not a string.
     fn describe_value(&self, error: &Value) -> ScriptError {
         if !STRUCTURED_ERRORS.is_in(self.call.release) {
             let kind = error.type_name();
@@ -449,10 +449,11 @@ impl ScriptRun<'_> {
     }
 }
 
-/// Where Redis 6.2 itself stumbles over errors that are no text.
+/// The location that Redis 6.2 reports when its error handler fails on a non-string error.
 const HANDLER: &str = "@err_handler_def:9";
 
-/// Wraps Lua's library functions so that they charge the budget, and returns the meters for instrumented code.
+/// Wraps Lua's library functions so that their cost is charged to the script's budget. Returns the
+/// metering functions that instrumented code calls.
 fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
     native.raw_set("COPIED_BYTES", COPIED_BYTES)?;
     native.raw_set("HOOK_PERIOD", budget::HOOK_PERIOD)?;
@@ -465,16 +466,16 @@ fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
     let shared = meters.clone();
     let compile = move |lua: &Lua, (text, name): (LuaString, LuaString)| {
         let name = name.to_string_lossy();
-        // A chunk name is a C string.
+        // Lua treats the chunk name as a C string, so truncate it at the first NUL.
         let name = name.split('\0').next().unwrap_or_default();
-        // A syntax error becomes `nil, message`.
+        // A syntax error is returned to the script as `nil, message`.
         compile::metered(lua, &text.as_bytes(), name, shared.clone())
     };
     native.raw_set("compile", budget::function(lua, compile)?)?;
     Ok(meters)
 }
 
-/// A library that is made when a script asks for it.
+/// Builds a library (`bit`, `cjson`, `cmsgpack` or `struct`) on first use.
 fn library(lua: &Lua, name: Value) -> mlua::Result<Option<Table>> {
     let Value::String(name) = name else { return Ok(None) };
     let make = match &*name.as_bytes() {

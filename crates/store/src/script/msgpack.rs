@@ -1,4 +1,4 @@
-//! The library `cmsgpack`: MessagePack.
+//! The Lua `cmsgpack` library, which implements MessagePack.
 
 use mlua::{Lua, MultiValue, Result, Table, Value};
 
@@ -7,7 +7,7 @@ use super::budget::{
 };
 use super::error::{self, ScriptError};
 
-/// What stands deeper in tables is packed as nothing.
+/// Tables nested deeper than this are encoded as nil.
 const NESTING_MAX: usize = 16;
 
 pub(super) fn library(lua: &Lua) -> Result<Table> {
@@ -42,7 +42,9 @@ fn pack_all(lua: &Lua, values: MultiValue) -> Result<mlua::LuaString> {
     lua.create_string(out)
 }
 
-/// The head of something with a length: three forms with one, two and four bytes, the first of which may be missing.
+/// Writes a length header. `short` is the tag and length limit of the fix format, which stores the
+/// length in the tag byte. `forms` lists the tags for 1-, 2- and 4-byte lengths, with 0 if there is
+/// no 1-byte format.
 fn head(length: usize, short: (u8, usize), forms: [u8; 3], out: &mut Vec<u8>) {
     match length {
         _ if length < short.1 => out.push(short.0 | length as u8),
@@ -96,7 +98,7 @@ fn pack_integer(number: i64, out: &mut Vec<u8>) {
     }
 }
 
-/// Four bytes if they are as exact.
+/// Encodes a float as `f32` if that is lossless, and as `f64` otherwise.
 fn pack_number(number: f64, out: &mut Vec<u8>) {
     if f64::from(number as f32) == number {
         out.push(0xCA);
@@ -128,7 +130,8 @@ fn pack_table(lua: &Lua, table: &Table, nesting: usize, out: &mut Vec<u8>) -> Re
     })
 }
 
-/// The values behind a place; if there is a limit, the place behind them comes first, -1 at the end.
+/// Decodes values starting at offset `from`. If `limit` is set, the first return value is the
+/// offset of the next value, or -1 at the end of the input.
 fn unpack(lua: &Lua, text: &mlua::LuaString, from: i64, limit: Option<i64>) -> Result<MultiValue> {
     let text = text.as_bytes();
     let begin = usize::try_from(from).ok().filter(|from| *from <= text.len());
@@ -168,7 +171,7 @@ impl<'a> PackReader<'a> {
         Ok(taken)
     }
 
-    /// A number of so many bytes.
+    /// Reads a big-endian unsigned integer.
     fn number(&mut self, bytes: usize) -> Result<u64> {
         Ok(self.take(bytes)?.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
     }
@@ -178,7 +181,7 @@ impl<'a> PackReader<'a> {
         ScriptError::located(self.lua, text)
     }
 
-    /// Creates a table and fills it one level deeper.
+    /// Creates a table and calls `fill` to populate it, with the nesting depth increased by one.
     fn table(&mut self, fill: impl FnOnce(&mut Self, &Table) -> Result<()>) -> Result<Value> {
         self.budget.spend(TABLE_COST)?;
         if self.depth == DEPTH_MAX {

@@ -1,11 +1,11 @@
-//! The library `redis`, by which a script talks to the server. Valkey calls it `server`, too.
+//! The `redis` table that scripts use to call the server. Valkey also exposes it as `server`.
 
 use mlua::{Lua, MultiValue, Result, Scope, Table, Value};
 
 use super::budget::{self, COMMAND_COST, COPIED_BYTES, VALUE_COST};
 use super::error::ScriptError;
 use super::numbers::general;
-use super::{Release, STRUCTURED_ERRORS, ScriptRun, TextUse, values};
+use super::{Release, STRUCTURED_ERRORS, ScriptMode, ScriptRun, values};
 use crate::keys::footprint::Footprint;
 use crate::resp::Args;
 use crate::resp3::Reply;
@@ -30,7 +30,7 @@ const INVALID_ARGUMENT: ByRelease<&str> = ByRelease(
         (Since::VALKEY, "Command arguments must be strings or integers"),
     ],
 );
-/// The API is also available as `server`, and reports the Valkey version.
+/// In Valkey, the API is also available as `server`, and reports the Valkey version.
 const HAS_SERVER_API: Since = Since::VALKEY;
 const HAS_OS_CLOCK: Since = Since::redis(8, 0).and_valkey(8, 0);
 
@@ -60,15 +60,15 @@ const FUNCTIONS: [(&str, NativeFunction); 11] = [
     ("debug", |_, _, _| Ok(Value::Nil)),
 ];
 
-/// What scripts find beside the libraries of Lua.
+/// Builds the globals that are added to the standard Lua environment.
 pub(super) fn globals<'scope, 'env: 'scope>(
     run: &'env ScriptRun<'_>,
     lua: &Lua,
     scope: &'scope Scope<'scope, 'env>,
 ) -> Result<Table> {
     let globals = lua.create_table()?;
-    // Functions get these as arguments.
-    if run.call.goal == TextUse::Script {
+    // Functions receive their keys and arguments as parameters instead of globals.
+    if run.call.mode == ScriptMode::Script {
         globals.raw_set("KEYS", sequence(lua, run.call.keys)?)?;
         globals.raw_set("ARGV", sequence(lua, run.call.arguments)?)?;
     }
@@ -101,7 +101,7 @@ pub(super) fn globals<'scope, 'env: 'scope>(
     Ok(globals)
 }
 
-/// The cost of building a reply and converting it to a Lua value.
+/// Returns the cost of building a reply and converting it to a Lua value.
 fn conversion_cost(reply: &Reply) -> usize {
     match reply {
         Reply::Array(items)
@@ -114,7 +114,7 @@ fn conversion_cost(reply: &Reply) -> usize {
     }
 }
 
-/// Some words, one behind the other.
+/// Converts byte strings to a Lua array.
 pub(super) fn sequence(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
     let table = lua.create_table_with_capacity(words.len(), 0)?;
     for (at, word) in words.iter().enumerate() {
@@ -123,7 +123,7 @@ pub(super) fn sequence(lua: &Lua, words: &[Vec<u8>]) -> Result<Table> {
     Ok(table)
 }
 
-/// The levels of log lines and the versions of the server.
+/// Defines the constants for the log levels and the server version.
 pub(super) fn set_constants(redis: &Table, release: Release) -> Result<()> {
     for (at, (name, _)) in LEVELS.iter().enumerate() {
         redis.raw_set(*name, at)?;
@@ -147,31 +147,33 @@ fn set_versions(redis: &Table, release: Release) -> Result<()> {
 }
 
 impl ScriptRun<'_> {
-    /// An error of one of these functions. Redis 6.2 names the line instead of a code.
+    /// Formats an API error. Redis 6.2 prefixes the message with the source line, while later
+    /// releases prefix it with `ERR`.
     fn refusal(&self, lua: &Lua, text: &str) -> String {
         if STRUCTURED_ERRORS.is_in(self.call.release) {
             return format!("ERR {text}");
         }
-        let place = lua.inspect_stack(1, |frame| {
+        let location = lua.inspect_stack(1, |frame| {
             let line = frame.current_line().map_or(-1, |line| line as i64);
             format!("{}: {line}: ", frame.source().source.unwrap_or_default())
         });
-        place.unwrap_or_default() + text
+        location.unwrap_or_default() + text
     }
 
-    /// An error that Redis 6.2 raises without the line.
-    fn mistake(&self, text: &str) -> mlua::Error {
+    /// Creates an API error without a line number, even in Redis 6.2.
+    fn api_error(&self, text: &str) -> mlua::Error {
         match STRUCTURED_ERRORS.is_in(self.call.release) {
             true => ScriptError::coded(format!("ERR {text}")),
             false => ScriptError::plain(text),
         }
     }
 
-    /// `redis.call` and `redis.pcall`
+    /// Implements `redis.call` and `redis.pcall`.
     fn call(&self, lua: &Lua, args: MultiValue, raises: bool) -> Result<Value> {
         self.charge_copy(lua, &args)?;
-        let command = self.words(&args);
-        // mlua can refer to only 8,000 values at once, and the reply needs some of them.
+        let command = self.command_args(&args);
+        // mlua can only hold references to 8,000 values at once, so release the arguments before
+        // converting the reply.
         drop(args);
         self.share_memory(lua)?;
         let reply = command.and_then(|command| self.host.borrow_mut().call(command));
@@ -183,7 +185,7 @@ impl ScriptRun<'_> {
         }
         let (error, is_coded) = match reply {
             Ok(Reply::Error(error)) => (error, true),
-            Ok(reply) if self.has_types.get() => return values::to_lua(lua, reply, &Value::Nil),
+            Ok(reply) if self.uses_resp3.get() => return values::to_lua(lua, reply, &Value::Nil),
             Ok(reply) => {
                 return values::to_lua(lua, reply.into_resp2().into(), &Value::Boolean(false));
             }
@@ -195,7 +197,8 @@ impl ScriptRun<'_> {
         }
     }
 
-    /// Charges for a command or log line that copies these arguments, before they are copied.
+    /// Charges the script for copying these arguments into a command or a log line. Call this
+    /// before making the copy.
     fn charge_copy(&self, lua: &Lua, args: &MultiValue) -> Result<usize> {
         let lengths = args.iter().filter_map(Value::as_string).map(|text| text.as_bytes().len());
         let bytes = lengths.fold(0, usize::saturating_add);
@@ -203,15 +206,15 @@ impl ScriptRun<'_> {
         self.budget.check_buffer(lua, bytes).map(|()| bytes)
     }
 
-    /// The words of a command.
-    fn words(&self, args: &MultiValue) -> std::result::Result<Args, String> {
+    /// Converts Lua arguments to a command.
+    fn command_args(&self, args: &MultiValue) -> std::result::Result<Args, String> {
         let release = self.call.release;
         if args.is_empty() {
             return Err(NO_ARGUMENTS.get(release).to_owned());
         }
         let word = |value: &Value| match value {
             Value::Number(number) => Ok(general(*number, 17).into_bytes()),
-            // Lua writes numbers above 2^53 as inexactly as it stores them.
+            // Format integers as doubles, which is how Lua 5.1 stores them.
             Value::Integer(number) => Ok(general(*number as f64, 17).into_bytes()),
             Value::String(text) => Ok(text.as_bytes().to_vec()),
             _ => Err(INVALID_ARGUMENT.get(release).to_owned()),
@@ -219,7 +222,7 @@ impl ScriptRun<'_> {
         args.iter().map(word).collect()
     }
 
-    /// `redis.error_reply(text)` and `redis.status_reply(text)`
+    /// Implements `redis.error_reply` and `redis.status_reply`.
     fn single(&self, lua: &Lua, args: &MultiValue, name: &str) -> Result<Value> {
         let (Some(Value::String(text)), 1) = (args.front(), args.len()) else {
             let text = self.refusal(lua, "wrong number or type of arguments");
@@ -231,7 +234,7 @@ impl ScriptRun<'_> {
         self.budget.spend(text.as_bytes().len())?;
         let text = text.to_string_lossy();
         let text = text.strip_prefix('-').unwrap_or(&text);
-        // A single word is no code.
+        // A single word is treated as a message without an error code.
         let code = if text.contains(' ') { "" } else { "ERR " };
         values::field(lua, name, format!("{code}{text}"))
     }
@@ -240,21 +243,21 @@ impl ScriptRun<'_> {
         let text =
             args.front().map(|value| lua.coerce_string(value.clone())).transpose()?.flatten();
         let (Some(text), 1) = (text, args.len()) else {
-            return Err(self.mistake("wrong number of arguments"));
+            return Err(self.api_error("wrong number of arguments"));
         };
         self.budget.spend(COMMAND_COST + text.as_bytes().len())?;
         let digest = crate::keys::digest::of_script(&text.as_bytes());
         Ok(Value::String(lua.create_string(digest)?))
     }
 
-    /// What the library is called in errors.
-    pub(super) fn own_name(&self) -> &'static str {
+    /// Returns the name that error messages use for the API table.
+    pub(super) fn api_name(&self) -> &'static str {
         if HAS_SERVER_API.is_in(self.call.release) { "server" } else { "redis" }
     }
 
-    /// `redis.log(level, text, …)`
+    /// Implements `redis.log(level, text, …)`.
     pub(super) fn log(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
-        // The line stays in memory until the run ends, so it costs more than a copy.
+        // Log lines stay in memory until the simulation ends, so they cost more than a plain copy.
         let bytes = self.charge_copy(lua, &args)?;
         self.budget.spend(COMMAND_COST + 2 * bytes)?;
         let args: Vec<Value> = args.into_iter().collect();
@@ -263,11 +266,11 @@ impl ScriptRun<'_> {
             return Err(self.log_needs_more());
         }
         let Some(level) = lua.coerce_integer(level.clone())? else {
-            return Err(self.mistake("First argument must be a number (log level)."));
+            return Err(self.api_error("First argument must be a number (log level)."));
         };
         let Some((_, level)) = usize::try_from(level).ok().and_then(|level| LEVELS.get(level))
         else {
-            return Err(self.mistake(INVALID_LEVEL.get(self.call.release)));
+            return Err(self.api_error(INVALID_LEVEL.get(self.call.release)));
         };
         let words = words.iter().filter_map(|word| lua.coerce_string(word.clone()).ok().flatten());
         let words: Vec<Vec<u8>> = words.map(|word| word.as_bytes().to_vec()).collect();
@@ -276,23 +279,23 @@ impl ScriptRun<'_> {
     }
 
     fn log_needs_more(&self) -> mlua::Error {
-        self.mistake(&format!("{}.log() requires two arguments or more.", self.own_name()))
+        self.api_error(&format!("{}.log() requires two arguments or more.", self.api_name()))
     }
 
-    /// `redis.setresp(3)`
+    /// Implements `redis.setresp`.
     fn set_protocol(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
         let (Some(version), 1) = (args.front(), args.len()) else {
-            let text = format!("{}.setresp() requires one argument.", self.own_name());
-            return Err(self.mistake(&text));
+            let text = format!("{}.setresp() requires one argument.", self.api_name());
+            return Err(self.api_error(&text));
         };
         match lua.coerce_integer(version.clone())? {
-            Some(version @ (2 | 3)) => self.has_types.set(version == 3),
-            _ => return Err(self.mistake("RESP version must be 2 or 3.")),
+            Some(version @ (2 | 3)) => self.uses_resp3.set(version == 3),
+            _ => return Err(self.api_error("RESP version must be 2 or 3.")),
         }
         Ok(Value::Nil)
     }
 
-    /// `redis.set_repl(redis.REPL_NONE)`
+    /// Implements `redis.set_repl`.
     fn set_replication(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
         let flags = args.front().map(|flags| lua.coerce_integer(flags.clone())).transpose()?;
         match flags.flatten() {
@@ -300,18 +303,18 @@ impl ScriptRun<'_> {
                 self.host.borrow_mut().set_replication(flags & 2 != 0);
                 Ok(Value::Nil)
             }
-            _ => Err(self.mistake(
+            _ => Err(self.api_error(
                 "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
             )),
         }
     }
 
-    /// `redis.acl_check_cmd(command, …)`
+    /// Implements `redis.acl_check_cmd`.
     fn allows(&self, lua: &Lua, args: &MultiValue) -> Result<bool> {
         self.budget.spend(budget::call_cost(args))?;
         self.charge_copy(lua, args)?;
-        let command = self.words(args);
+        let command = self.command_args(args);
         let allowed = command.and_then(|command| self.host.borrow().allows(&command));
-        allowed.map_err(|text| self.mistake(&text))
+        allowed.map_err(|text| self.api_error(&text))
     }
 }

@@ -1,18 +1,18 @@
-//! Finds the script's position on the call stack, and keeps the sandbox's own frames out of error messages.
+//! Finds the script's current source location by inspecting the call stack. The sandbox's own stack
+//! frames are hidden from error messages.
 
 use mlua::Lua;
 
 use super::compile::SANDBOX;
 
-/// A frame of the call stack.
 struct CallFrame {
-    /// `Lua`, `main`, `C` or `tail`.
+    /// The frame type: `Lua`, `main`, `C` or `tail`.
     kind: &'static str,
     source: String,
     /// The prefix that Lua gives to an error raised here, such as `user_script:1: `.
     prefix: String,
     line: Option<usize>,
-    /// The name under which the function was called.
+    /// The function's name at the call site.
     name: Option<String>,
     is_method: bool,
 }
@@ -29,7 +29,8 @@ impl CallFrame {
 
 /// Returns the callers of the running native function, innermost first.
 fn frames(lua: &Lua) -> impl Iterator<Item = CallFrame> {
-    /// Lua counts each tail call as a frame, so a stack can have billions.
+    /// The maximum number of frames to inspect. Lua counts each tail call as a frame, so a stack
+    /// can have billions of frames.
     const FRAMES_MAX: usize = 32;
     (1..FRAMES_MAX).map_while(|level| {
         lua.inspect_stack(level, |frame| {
@@ -47,8 +48,8 @@ fn frames(lua: &Lua) -> impl Iterator<Item = CallFrame> {
     })
 }
 
-/// Returns the source and line at which the error that is being handled was raised.
-pub(super) fn error_place(lua: &Lua) -> String {
+/// Returns the source and line where the current error was raised.
+pub(super) fn error_location(lua: &Lua) -> String {
     let (mut may_be_native, mut in_sandbox) = (true, false);
     for frame in frames(lua) {
         in_sandbox |= frame.is_sandbox();
@@ -61,8 +62,9 @@ pub(super) fn error_place(lua: &Lua) -> String {
     "@user_script:-1".to_owned()
 }
 
-/// Rewrites the error of a C function that a sandbox wrapper has called through `pcall`. The result has the position,
-/// function name and argument number that Lua would report without the wrapper.
+/// Rewrites an error from a wrapped C function to hide the sandbox wrapper and its `pcall`. The
+/// source location, function name and argument number are changed to what Lua would normally
+/// report.
 pub(super) fn locate(lua: &Lua, message: &[u8]) -> Vec<u8> {
     let mut frames = frames(lua).peekable();
     let wrapper = std::iter::from_fn(|| frames.next_if(CallFrame::is_sandbox)).last();
@@ -79,13 +81,14 @@ pub(super) fn locate(lua: &Lua, message: &[u8]) -> Vec<u8> {
     [prefix.as_bytes(), renamed.as_ref().map_or(message, String::as_bytes)].concat()
 }
 
-/// Replaces a position in the sandbox at the start of an error message with the script's current position. Returns
-/// `None` if the message has no such position.
+/// If an error message starts with a source location inside the sandbox, replaces that location
+/// with the script's current location. Otherwise returns `None`.
 pub(super) fn without_sandbox(lua: &Lua, message: &[u8]) -> Option<Vec<u8>> {
     let rest = message.strip_prefix(&SANDBOX.as_bytes()[1..])?.strip_prefix(b":")?;
     let digits = rest.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let rest = rest[digits..].strip_prefix(b": ")?;
-    // On a real server `table.sort` compares in C, where errors have no position.
+    // On a real server, `table.sort` compares elements in C code, so its comparison errors have no
+    // source location.
     let caller = frames(lua).find(CallFrame::is_script);
     let caller = caller.filter(|_| !rest.starts_with(b"attempt to compare"));
     Some([caller.map(|caller| caller.prefix).unwrap_or_default().as_bytes(), rest].concat())

@@ -1,3 +1,5 @@
+//! Tests of the script sandbox and its resource limits.
+
 use super::*;
 
 /// Replies to every command with its arguments.
@@ -40,8 +42,9 @@ const REDIS_7: Release = Release::Redis(7, 0, 15);
 const WORK: u64 = 5_000_000;
 
 fn execute(text: &str, release: Release, work: u64, heap: u64) -> (Reply, ScriptEnding) {
-    let (goal, text) = (TextUse::Script, text.as_bytes());
-    let call = ScriptCall { goal, text, digest: "", keys: &[], arguments: &[], release, work };
+    let (goal, text) = (ScriptMode::Script, text.as_bytes());
+    let call =
+        ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
     run(call, &mut Echo { heap_allowance: heap }, &Cell::new(ScriptRandom::seeded(0)))
 }
 
@@ -84,13 +87,14 @@ fn a_script_cannot_catch_the_kill_and_continue() {
             "local function spin() while true do end end while true do {body} end"
         ));
     }
-    // No single coroutine runs long enough for the hook.
+    // None of the coroutines runs long enough to trigger the instruction hook.
     assert_endless(
         "local function f(n) if n > 0 then for i = 1, 9 do coroutine.wrap(f)(n - 1) end end end f(30)",
     );
 }
 
-/// Each loop has too few instructions to spend the budget, so it ends only if the operation itself is charged.
+/// The loops are too short to exhaust the budget on instruction count alone, so this only passes if
+/// the operations themselves are charged.
 #[test]
 fn operations_on_large_values_are_charged() {
     const SETUP: &str = "local s = ('1'):rep(400000) local z = s .. 'z' \
@@ -177,8 +181,9 @@ fn a_single_expensive_operation_is_endless() {
 #[test]
 fn a_library_body_has_the_same_budget() {
     let text = b"local s = 'a' s = s:rep(60) s:find(('a*'):rep(30) .. 'b')";
-    let (goal, release, work) = (TextUse::Library, REDIS_7, WORK);
-    let call = ScriptCall { goal, text, digest: "", keys: &[], arguments: &[], release, work };
+    let (goal, release, work) = (ScriptMode::Library, REDIS_7, WORK);
+    let call =
+        ScriptCall { mode: goal, text, digest: "", keys: &[], arguments: &[], release, work };
     let random = Cell::new(ScriptRandom::seeded(0));
     let (functions, ending) = functions_of(call, &mut Echo { heap_allowance: u64::MAX }, &random);
     assert_eq!((functions.is_err(), ending), (true, ScriptEnding::Endless));
@@ -224,7 +229,7 @@ fn the_heap_and_native_buffers_are_limited() {
         let expected = (Reply::err(OUT_OF_MEMORY), ScriptEnding::OutOfMemory);
         assert_eq!(execute(text, REDIS_7, WORK_MAX, 4 << 20), expected, "{text}");
     }
-    // The interpreter's own limit fails only the script.
+    // Hitting the interpreter's own memory limit is just an ordinary script error.
     let own_limit = execute("return ('x'):rep(1e9)", REDIS_7, WORK_MAX, u64::MAX);
     assert_eq!(own_limit, (Reply::err(OUT_OF_MEMORY), ScriptEnding::Finished));
 }
@@ -241,7 +246,7 @@ fn many_values_cross_between_lua_and_rust() {
     );
     let packed = format!("{set} return cmsgpack.unpack(cmsgpack.pack(t)).k20000");
     assert_eq!(eval(&packed), Reply::bulk("v"));
-    // More strings than mlua can refer to.
+    // Pass more strings than mlua's reference limit allows.
     let more = format!(
         "{LIST} local function f(...) redis.call('a', 'b', ...) end \
         local function h(n, ...) if n == 0 then return f(...) end return h(n - 1, 'x', ...) end h(500, unpack(t))"
@@ -259,13 +264,14 @@ fn instrumented_code_computes_the_same() {
         local a, b = setmetatable({}, meta), setmetatable({}, meta) \
         return join(a .. b, tostring(a < b), tostring(up > up), unpack(parts))";
     assert_eq!(eval(text), Reply::bulk("catutrueufalseulowuhighuhighu3uu2uu"));
-    // A constructor this long stores its batch number in a word that is not an instruction.
+    // A very long table constructor makes Lua store the batch number in an extra bytecode word.
+    // That word must not be decoded as an instruction.
     let long =
         format!("local a = 'a' local t = {{{} a .. a}} return #t .. t[#t]", "1,".repeat(30_000));
     assert_eq!(eval(&long), Reply::bulk("30001aa"));
 }
 
-/// The expected messages are those of Redis 7.0.15.
+/// The expected messages come from Redis 7.0.15.
 #[test]
 fn wrappers_and_meters_leave_error_messages_unchanged() {
     for (text, message, line) in [
@@ -359,29 +365,29 @@ fn bytecode_is_never_loaded() {
 
 #[test]
 fn extreme_arguments_of_the_bundled_libraries_are_safe() {
-    // CVE-2024-31449
+    // Regression test for CVE-2024-31449.
     assert_eq!(eval("return bit.tohex(65535, -2147483648)"), Reply::bulk("0000FFFF"));
-    // CVE-2015-8080, CVE-2018-11219
+    // Regression tests for CVE-2015-8080 and CVE-2018-11219.
     assert_error("return struct.pack('>I2147483648', 1)", "integral size overflow");
     assert_error("return struct.size(('c99999999999999999999'):rep(9))", "integral size overflow");
     assert_error("return struct.unpack('b', 'x', -2^63)", "data string too short");
-    // CVE-2022-24834
+    // Regression test for CVE-2022-24834.
     assert_error("return cmsgpack.unpack('\\219\\255\\255\\255\\255')", "Missing bytes in input");
     assert_eq!(
         eval("cjson.encode_number_precision(1e9) return cjson.encode(0.5)"),
         Reply::bulk("0.5")
     );
-    // CVE-2014-5461
+    // Regression test for CVE-2014-5461.
     let parameters: Vec<String> = (0..190).map(|number| format!("p{number}")).collect();
     let vararg = format!("local function f({}, ...) return p189 end", parameters.join(","));
     assert_eq!(eval(&format!("{vararg} return coroutine.wrap(f)()")), Reply::Nil);
 }
 
 #[test]
-fn scripts_see_nothing_of_the_machine() {
+fn scripts_cannot_observe_the_host() {
     let text = "local a, b = {}, {} \
         return {tostring(a), tostring(b), tostring(a), collectgarbage('count')}";
-    let Reply::Array(parts) = eval(text) else { panic!("it returns a table") };
+    let Reply::Array(parts) = eval(text) else { panic!("expected an array") };
     assert_eq!(parts[0], Reply::bulk("table: 0x7f0000000040"));
     assert_eq!((parts[1] == parts[0], parts[2] == parts[0]), (false, true));
     assert_eq!(eval(text), Reply::Array(parts));

@@ -1,4 +1,4 @@
-//! Replies as values of Lua, and values of Lua as replies.
+//! Conversions between replies and Lua values.
 
 use std::collections::BTreeMap;
 
@@ -14,10 +14,11 @@ use crate::text::float;
 const PRINTS_SHORTEST_DOUBLES: Since = Since::redis(7, 2);
 const HAS_BIG_NUMBERS_AND_VERBATIM: Since = Since::redis(7, 0);
 
-/// Tables can contain themselves.
+/// The nesting limit for replies, needed because tables can be cyclic.
 const DEPTH_MAX: usize = 500;
 
-/// Converts a command's reply for a script. `null` is `nil` in RESP3 and `false` in RESP2.
+/// Converts a command's reply to a Lua value. `null` is the value to use for null replies, which is
+/// `nil` in RESP3 and `false` in RESP2.
 pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
     let convert = |reply| to_lua(lua, reply, null);
     match reply {
@@ -36,7 +37,7 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
             field(lua, "verbatim_string", parts)
         }
         Reply::Array(items) | Reply::Pairs(items) | Reply::Push(items) => {
-            // One at a time: mlua can refer to only 8,000 values at once.
+            // Convert one element at a time, because mlua can only hold 8,000 references at once.
             let values = lua.create_table_with_capacity(items.len(), 0)?;
             for (at, item) in items.into_iter().enumerate() {
                 values.raw_set(at + 1, convert(item)?)?;
@@ -58,17 +59,19 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply, null: &Value) -> Result<Value> {
     }
 }
 
-/// A table with this field alone.
+/// Creates a table with a single field.
 pub(super) fn field(lua: &Lua, name: &str, value: impl mlua::IntoLua) -> Result<Value> {
     let table = lua.create_table()?;
     table.raw_set(name, value)?;
     Ok(Value::Table(table))
 }
 
-/// Converts the value that a script returns to its reply. `is_resp3` is set by `redis.setresp(3)`.
+/// Converts a script's return value to a reply. `is_resp3` is true if the script has called
+/// `redis.setresp(3)`.
 pub(super) fn reply(lua: &Lua, value: &Value, release: Release, is_resp3: bool) -> Result<Reply> {
     let budget = ScriptBudget::of(lua);
-    // Shared and cyclic tables expand exponentially, so the size is computed before anything is built.
+    // Shared or cyclic tables can make the reply exponentially large, so compute its size before
+    // building it.
     let size = ReplySizer { budget: &budget, release, known: BTreeMap::new() }.size(value, 0)?;
     budget
         .spend(size.values.saturating_mul(VALUE_COST).saturating_add(size.bytes / COPIED_BYTES))?;
@@ -86,7 +89,7 @@ struct ReplySize {
 struct ReplySizer<'a> {
     budget: &'a ScriptBudget,
     release: Release,
-    /// The sizes of tables, by identity and depth.
+    /// The sizes computed so far, keyed by table address and nesting depth.
     known: BTreeMap<(usize, usize), ReplySize>,
 }
 
@@ -148,8 +151,8 @@ fn convert(value: &Value, release: Release, is_resp3: bool, depth: usize) -> Res
     })
 }
 
-/// Returns the reply that a table stands for. An array, map or set is returned empty, and `each` is called with its
-/// elements.
+/// Converts a table to a reply. For arrays, maps and sets, this passes each element to `each` and
+/// returns an empty collection.
 fn visit(
     table: &Table,
     release: Release,
@@ -204,7 +207,7 @@ fn visit(
     }
 }
 
-/// Text that stands on one line.
+/// Replaces line breaks with spaces.
 fn line(text: &[u8]) -> String {
     String::from_utf8_lossy(text).replace(['\r', '\n'], " ")
 }

@@ -1,4 +1,4 @@
-//! A file's text that is made when it is read.
+//! File contents that are generated lazily.
 
 use std::fmt;
 use std::ops::Deref;
@@ -6,15 +6,15 @@ use std::sync::{Arc, LazyLock};
 
 type Maker = Box<dyn FnOnce() -> Arc<str> + Send>;
 
-/// The text of a nodes.conf. Most of them are replaced before they are read: the writer hands over what it takes to
-/// make the text. Copies share it.
+/// The contents of a nodes.conf file, shared between clones. The file is usually overwritten before
+/// it is read, so the text is only generated on first access.
 #[derive(Clone)]
 pub struct FileText(Arc<LazyLock<Arc<str>, Maker>>);
 
 impl FileText {
-    /// What `make` makes, once it is read.
+    /// Creates a `FileText` that calls `make` on first access.
     #[must_use]
-    pub fn later(make: impl FnOnce() -> String + Send + 'static) -> FileText {
+    pub fn lazy(make: impl FnOnce() -> String + Send + 'static) -> FileText {
         FileText(Arc::new(LazyLock::new(Box::new(|| make().into()))))
     }
 }
@@ -65,11 +65,11 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
 
     #[test]
-    fn a_text_is_made_once_and_only_if_somebody_reads_it() {
+    fn text_is_generated_lazily_and_once() {
         let made = Arc::new(AtomicU32::new(0));
         let text = || {
             let made = Arc::clone(&made);
-            FileText::later(move || format!("text {}", made.fetch_add(1, Ordering::Relaxed)))
+            FileText::lazy(move || format!("text {}", made.fetch_add(1, Ordering::Relaxed)))
         };
         let (unread, read) = (text(), text());
         let copy = read.clone();

@@ -1,12 +1,13 @@
-//! Glob patterns as KEYS, SCAN, CONFIG GET and PSUBSCRIBE understand them.
+//! Glob matching as used by KEYS, SCAN, CONFIG GET and PSUBSCRIBE.
 
-/// Whether `text` matches `pattern`: `*`, `?`, `[a-z]`, `[^a]`, and `\` to take a character as it is.
+/// Returns true if `text` matches `pattern`, which supports `*`, `?`, `[a-z]`, `[^a]` and `\`
+/// escapes.
 ///
-/// Where the text does not go on as the pattern does, only the last `*` is tried with one more character.
-/// An earlier one could only leave less of the text to the same rest of the pattern.
+/// On a mismatch, the matcher only backtracks to the most recent `*`. Backtracking to an earlier
+/// `*` could not produce a new match, so matching never takes exponential time.
 #[must_use]
 pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
-    // What stands behind the last `*`, and the text that is tried there.
+    // The backtrack point: the pattern and text positions to resume from after the last `*`.
     let mut last_star: Option<(&[u8], &[u8])> = None;
     loop {
         if let Some(rest) = pattern.strip_prefix(b"*") {
@@ -15,18 +16,18 @@ pub fn matches(mut pattern: &[u8], mut text: &[u8]) -> bool {
             continue;
         }
         let Some((&byte, tail)) = text.split_first() else { return pattern.is_empty() };
-        if let Some(rest) = one(pattern, byte) {
+        if let Some(rest) = match_one(pattern, byte) {
             (pattern, text) = (rest, tail);
             continue;
         }
-        let Some((behind, [_, tail @ ..])) = last_star else { return false };
-        (pattern, text) = (behind, tail);
+        let Some((after_star, [_, tail @ ..])) = last_star else { return false };
+        (pattern, text) = (after_star, tail);
         last_star = Some((pattern, text));
     }
 }
 
-/// What follows the first character of a pattern, if that stands for `byte`.
-fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
+/// Matches `byte` against the first element of the pattern, and returns the rest of the pattern.
+fn match_one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     let (hit, rest) = match pattern {
         [] => (false, pattern),
         [b'[', rest @ ..] => class(rest, byte),
@@ -37,8 +38,9 @@ fn one(pattern: &[u8], byte: u8) -> Option<&[u8]> {
     hit.then_some(rest)
 }
 
-/// Whether `byte` is in the class that starts at `pattern` (behind the bracket), and what follows the
-/// class. A class that is not closed ends with the pattern.
+/// Matches `byte` against a character class whose opening `[` has already been consumed. Returns
+/// whether the byte matches, along with the rest of the pattern. An unclosed class extends to the
+/// end of the pattern.
 fn class(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
     let (negated, mut rest) = match pattern.strip_prefix(b"^") {
         Some(rest) => (true, rest),
@@ -65,7 +67,7 @@ fn class(pattern: &[u8], byte: u8) -> (bool, &[u8]) {
     }
 }
 
-/// The same without regard to the case of letters.
+/// Like [`matches()`], but ignores ASCII case.
 #[must_use]
 pub fn matches_ignoring_case(pattern: &[u8], text: &[u8]) -> bool {
     matches(&pattern.to_ascii_lowercase(), &text.to_ascii_lowercase())
@@ -76,7 +78,7 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    /// The definition: a `*` stands for any number of characters, and all numbers are tried.
+    /// A reference implementation that tries every length for each `*`.
     fn matches_by_trying_all(pattern: &[u8], text: &[u8]) -> bool {
         match (pattern, text) {
             ([], _) => text.is_empty(),
@@ -85,7 +87,7 @@ mod tests {
             }
             (_, []) => false,
             (_, [byte, tail @ ..]) => {
-                one(pattern, *byte).is_some_and(|rest| matches_by_trying_all(rest, tail))
+                match_one(pattern, *byte).is_some_and(|rest| matches_by_trying_all(rest, tail))
             }
         }
     }
@@ -93,7 +95,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(2_000))]
         #[test]
-        fn a_pattern_matches_what_its_definition_says(
+        fn matches_agrees_with_reference(
             pattern in "[ab*?\\[\\]^\\\\-]{0,9}",
             text in "[ab*\\]-]{0,9}",
         ) {
@@ -103,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn many_stars_take_no_longer_than_one() {
+    fn many_stars_do_not_backtrack_exponentially() {
         let text = "master ".repeat(1_000);
         assert!(!matches("*master".repeat(50).as_bytes(), (text.clone() + "fail").as_bytes()));
         assert!(matches(("*master".repeat(50) + "*").as_bytes(), text.as_bytes()));

@@ -1,63 +1,65 @@
-//! What helps, for each trouble. Nothing is named here that did not help simulated nodes.
+//! Selects and tests a remedy for each kind of problem. Only remedies that work in simulation are
+//! returned.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use crate::diagnosis::layout::FEWEST_MASTERS;
+use crate::diagnosis::layout::MIN_MASTERS;
 use crate::diagnosis::spread;
 use crate::diagnosis::trial::{MINUTE, RemedyTrial, Tested, either, wait_or};
-use crate::diagnosis::{Diagnosis, Move, Remedy, Trouble, Way};
+use crate::diagnosis::{Diagnosis, OpenSlotMove, Problem, Remedy, RemedyKind};
 use sim_scenario::argv;
-use sim_scenario::condition::{Comparison, Condition, Field, Operand, Sight};
+use sim_scenario::condition::{Comparison, Condition, Field, Operand, PeerStatus};
 use sim_scenario::listing::{ListedCluster, ListedNode, ListedRole};
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 
-/// The seconds until a forgotten node can be met again.
-const FORGOTTEN: u64 = 61;
-/// The seconds until all nodes know a new one.
-const SETTLED: u64 = 5;
-/// Where a server is that has yet to be bought.
+/// The number of seconds to wait for the CLUSTER FORGET blacklist to expire.
+const BLACKLIST_SECS: u64 = 61;
+/// The number of seconds to wait for all nodes to learn about a new node through gossip.
+const GOSSIP_SECS: u64 = 5;
+/// The placeholder address for a new server that the operator must add.
 const NEWCOMER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(198, 19, 255, 1)), 6_379);
 
 impl Diagnosis {
-    pub(super) fn remedy(&self, trouble: &Trouble) -> Tested {
+    pub(super) fn remedy(&self, trouble: &Problem) -> Tested {
         match trouble {
-            Trouble::NoMajority { down, of } => {
+            Problem::NoMajority { down, of } => {
                 let missing = majority(*of) - (of - down.len());
                 let all = || self.take_over(down, down.len());
                 either(either(self.take_over(down, missing), all), || self.start(down))
             }
-            Trouble::NoHeir(masters) => self.start(&self.with_dead_replicas(masters)),
-            Trouble::Down(down) => self.start(down),
-            Trouble::NotReplacedYet(down) => {
-                let by_itself = self.after_loss_of(down, Way::Wait, &[]);
+            Problem::NoHeir(masters) => self.start(&self.with_dead_replicas(masters)),
+            Problem::Down(down) => self.start(down),
+            Problem::NotReplacedYet(down) => {
+                let by_itself = self.after_loss_of(down, RemedyKind::Wait, &[]);
                 wait_or(by_itself, self.take_over(down, down.len()))
             }
-            Trouble::HeldBack(down) => {
-                self.after_loss_of(down, Way::Promote, &self.failovers(down, "force"))
+            Problem::HeldBack(down) => {
+                self.after_loss_of(down, RemedyKind::Promote, &self.failovers(down, "force"))
             }
-            Trouble::LostAddress(id) => self.find_again(*id),
-            Trouble::Unowned(slots) => self.add_slots(slots),
-            Trouble::Suspected { asked, suspects } => self.ask_another(*asked, suspects),
-            Trouble::TwoOwners { slots, .. } => self.agree(slots),
-            Trouble::Stranger { asked, unknown } => self.meet(*asked, unknown),
-            Trouble::OpenSlots(moves) => self.fix(moves),
-            Trouble::OneHost(_) | Trouble::CutLink { .. } => None,
-            Trouble::FewMasters(masters) => self.more_masters(masters),
-            Trouble::MastersOnOneHost { host, of, .. } => self.spread(*host, *of),
-            Trouble::NoReplica(masters) if self.may_hide_replicas() => {
+            Problem::LostAddress(id) => self.find_again(*id),
+            Problem::Unowned(slots) => self.add_slots(slots),
+            Problem::Suspected { asked, suspects } => self.ask_another(*asked, suspects),
+            Problem::TwoOwners { slots, .. } => self.agree(slots),
+            Problem::Stranger { asked, unknown } => self.meet(*asked, unknown),
+            Problem::OpenSlots(moves) => self.fix(moves),
+            Problem::OneHost(_) | Problem::CutLink { .. } => None,
+            Problem::FewMasters(masters) => self.more_masters(masters),
+            Problem::MastersOnOneHost { host, of, .. } => self.spread(*host, *of),
+            Problem::NoReplica(masters) if self.may_hide_replicas() => {
                 self.ask_another(None, masters)
             }
-            Trouble::NoReplica(masters) => self.give_replicas(masters),
-            Trouble::NoFailover(masters) => self.allow_failover(masters),
-            Trouble::ReplicasOnItsHost(master) => self.swap_replicas(*master),
-            Trouble::Empty(masters) => self.employ(masters),
-            Trouble::Leftovers(nodes) => self.forget(nodes),
+            Problem::NoReplica(masters) => self.give_replicas(masters),
+            Problem::NoFailover(masters) => self.allow_failover(masters),
+            Problem::ReplicasOnItsHost(master) => self.swap_replicas(*master),
+            Problem::Empty(masters) => self.use_empty_masters(masters),
+            Problem::Leftovers(nodes) => self.forget(nodes),
         }
     }
 
-    /// The cluster with this trouble alone: other masters run, and all replicas that do.
+    /// Returns a copy of the cluster in which the nodes in `down` are down and every other slot
+    /// owner is up. This allows one problem to be tested in isolation.
     fn with_down(&self, down: &[NodeId]) -> ListedCluster {
         let mut cluster = self.cluster().clone();
         for node in &mut cluster.nodes {
@@ -67,7 +69,7 @@ impl Diagnosis {
         cluster
     }
 
-    /// The cluster with all of its nodes running.
+    /// Returns a copy of the cluster with every node up.
     pub(super) fn healthy(&self) -> ListedCluster {
         let mut cluster = self.cluster().clone();
         cluster.nodes.iter_mut().for_each(|node| node.is_up = true);
@@ -78,14 +80,14 @@ impl Diagnosis {
     pub(super) fn printed(&self, command: &str) -> String {
         let mut command = command.replace(&NEWCOMER.ip().to_string(), "NEW-HOST");
         let mut named: Vec<&ListedNode> = self.cluster().nodes.iter().collect();
-        // The longer address first: another one may be its beginning.
+        // Replace longer addresses first, since a short address may be a prefix of a longer one.
         named.sort_by_key(|node| std::cmp::Reverse(node.address.ip().to_string().len()));
         for node in named {
-            let called = self.name(node.id);
+            let label = self.name(node.id);
             let name = if self.survey.lost.contains(&node.id) {
                 "ADDRESS"
             } else {
-                called.rsplit_once(':').map_or("", |(host, _)| host)
+                label.rsplit_once(':').map_or("", |(host, _)| host)
             };
             command =
                 command.replace(&node.address.ip().to_string(), name.trim_matches(['[', ']']));
@@ -97,8 +99,8 @@ impl Diagnosis {
         self.node(id).filter(|node| node.is_up)
     }
 
-    /// The replica that is to be promoted: one that takes over by itself, if there is one.
-    fn heir(&self, master: NodeId) -> Option<&ListedNode> {
+    /// Returns the replica to promote. Replicas with automatic failover enabled are preferred.
+    fn replica_to_promote(&self, master: NodeId) -> Option<&ListedNode> {
         self.replicas(master).filter(|node| node.is_up).min_by_key(|node| node.never_takes_over)
     }
 
@@ -106,78 +108,87 @@ impl Diagnosis {
         ids.iter().filter_map(|id| self.node(*id)).map(|node| node.address).collect()
     }
 
-    /// Tests whether all slots are served again if these commands follow the death of some masters.
-    fn after_loss_of(&self, down: &[NodeId], way: Way, commands: &[RedisCli]) -> Tested {
-        self.test(way, &self.with_down(&[]), &|trial| {
+    /// Kills the given masters, runs `commands`, and checks that all slots become available again.
+    fn after_loss_of(&self, down: &[NodeId], kind: RemedyKind, commands: &[RedisCli]) -> Tested {
+        self.test(kind, &self.with_down(&[]), &|trial| {
             trial.kill(&self.addresses(down));
             commands.iter().for_each(|command| trial.fix(command.clone()));
             trial.wait_until_served();
         })
     }
 
-    /// `CLUSTER FAILOVER OPTION` on one replica of each master that has any.
+    /// Builds `CLUSTER FAILOVER OPTION` for one live replica of each master.
     fn failovers(&self, masters: &[NodeId], option: &str) -> Vec<RedisCli> {
-        let heirs = masters.iter().filter_map(|master| self.heir(*master));
-        heirs.map(|heir| RedisCli::to(heir.address, argv!["cluster", "failover", option])).collect()
+        let replicas = masters.iter().filter_map(|master| self.replica_to_promote(*master));
+        replicas
+            .map(|replica| RedisCli::to(replica.address, argv!["cluster", "failover", option]))
+            .collect()
     }
 
-    /// Lets replicas take over by themselves. It is tried with one master, if the others are a majority without it.
+    /// Tests a remedy that enables automatic failover. If the cluster has enough masters, the test
+    /// also kills one to check that failover works.
     fn allow_failover(&self, masters: &[NodeId]) -> Tested {
-        self.test(Way::Allow, &self.healthy(), &|trial| {
+        self.test(RemedyKind::Allow, &self.healthy(), &|trial| {
             for replica in self.addresses(&self.held_back(masters)) {
                 let allow = argv!["config", "set", "cluster-replica-no-failover", "no"];
                 trial.fix(RedisCli::to(replica, allow));
             }
-            if let Some(first) = masters.first().filter(|_| self.shards().count() >= FEWEST_MASTERS)
-            {
+            if let Some(first) = masters.first().filter(|_| self.shards().count() >= MIN_MASTERS) {
                 trial.kill(&self.addresses(&[*first]));
             }
             trial.wait_until_served();
         })
     }
 
-    /// Promotes as many replicas as it takes to have a majority of masters again.
+    /// Promotes enough replicas with TAKEOVER to restore a quorum of masters.
     fn take_over(&self, down: &[NodeId], missing: usize) -> Tested {
-        self.after_loss_of(down, Way::TakeOver, self.failovers(down, "takeover").get(..missing)?)
+        self.after_loss_of(
+            down,
+            RemedyKind::TakeOver,
+            self.failovers(down, "takeover").get(..missing)?,
+        )
     }
 
     fn start(&self, down: &[NodeId]) -> Tested {
         let addresses = self.addresses(down);
-        self.test(Way::Start, &self.with_down(down), &|trial| {
+        self.test(RemedyKind::Start, &self.with_down(down), &|trial| {
             trial.process(ProcessAction::Start, &addresses);
             for &address in &addresses {
-                trial.wait_until_all_see(address, Sight::Ok, MINUTE.times(2));
+                trial.wait_until_all_see(address, PeerStatus::Ok, MINUTE.times(2));
             }
             trial.wait_until_served();
         })
     }
 
-    /// Asks a node that has not been asked yet: a master, or else one that is suspected itself.
-    fn ask_another(&self, asked: Option<NodeId>, suspects: &[NodeId]) -> Tested {
+    /// Suggests getting the listing from another node, preferably a master that is not flagged as
+    /// PFAIL.
+    fn ask_another(&self, queried: Option<NodeId>, suspects: &[NodeId]) -> Tested {
         let others =
-            self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != asked);
+            self.cluster().nodes.iter().filter(|node| node.is_up && Some(node.id) != queried);
         let other =
             others.min_by_key(|node| (suspects.contains(&node.id), node.slots().is_none()))?;
         let command = RedisCli::to(other.address, argv!["cluster", "nodes"]);
-        Some(Ok(Remedy { way: Way::Ask, commands: vec![self.printed(&command.line)] }))
+        Some(Ok(Remedy { way: RemedyKind::Ask, commands: vec![self.printed(&command.line)] }))
     }
 
-    /// Introduces a node again whose address was lost.
+    /// Suggests CLUSTER MEET for a node whose address was lost.
     fn find_again(&self, id: NodeId) -> Tested {
-        let speaker =
+        let myself =
             self.views.iter().flat_map(|view| &view.entries).find(|entry| entry.flags.myself);
-        self.meet(speaker.map(|entry| entry.id), &[id])
+        self.meet(myself.map(|entry| entry.id), &[id])
     }
 
-    /// Introduces nodes that do not know each other. All that the one knows are on its side.
-    fn meet(&self, asked: Option<NodeId>, unknown: &[NodeId]) -> Tested {
-        let asked = self.node(asked?)?;
-        let (there, here): (Vec<&ListedNode>, Vec<&ListedNode>) =
+    /// Tests whether CLUSTER MEET repairs a split cluster. The nodes known to `queried` are on one
+    /// side, and the rest are on the other.
+    fn meet(&self, queried: Option<NodeId>, unknown: &[NodeId]) -> Tested {
+        let queried = self.node(queried?)?;
+        let (far_side, near_side): (Vec<&ListedNode>, Vec<&ListedNode>) =
             self.cluster().nodes.iter().partition(|node| unknown.contains(&node.id));
-        let other = there.first()?;
-        self.test(Way::Meet, &self.healthy(), &|trial| {
-            // A replica cannot forget its master, so both are on the same side, or the problem is a different one.
-            for (side, forgotten) in [(&here, &there), (&there, &here)] {
+        let other = far_side.first()?;
+        self.test(RemedyKind::Meet, &self.healthy(), &|trial| {
+            // A replica cannot forget its master, so this only works if no shard spans both sides
+            // of the split.
+            for (side, forgotten) in [(&near_side, &far_side), (&far_side, &near_side)] {
                 for node in side {
                     for ListedNode { id, .. } in forgotten {
                         trial
@@ -186,19 +197,19 @@ impl Diagnosis {
                     }
                 }
             }
-            trial.wait(FORGOTTEN);
+            trial.wait(BLACKLIST_SECS);
             let meet = argv!["cluster", "meet", other.address.ip(), other.address.port()];
-            trial.fix(RedisCli::to(asked.address, meet));
-            for node in &there {
-                let [asked, node] = [asked, node].map(|node| trial.node(node.address));
-                trial.wait_until(Condition::Sees(asked, node, Sight::Ok), MINUTE.times(2));
+            trial.fix(RedisCli::to(queried.address, meet));
+            for node in &far_side {
+                let [asked, node] = [queried, node].map(|node| trial.node(node.address));
+                trial.wait_until(Condition::Sees(asked, node, PeerStatus::Ok), MINUTE.times(2));
             }
         })
     }
 
-    fn fix(&self, moves: &[Move]) -> Tested {
+    fn fix(&self, moves: &[OpenSlotMove]) -> Tested {
         let mut trouble = Vec::new();
-        for Move { slot, from, to } in moves {
+        for OpenSlotMove { slot, from, to } in moves {
             let id = |id: &Option<NodeId>| id.and_then(|id| self.node(id));
             let (from, to) = (id(from), id(to));
             let other = |known: &ListedNode| self.shards().find(|node| node.id != known.id);
@@ -215,26 +226,27 @@ impl Diagnosis {
                 ));
             }
         }
-        let asked = self.shards().find(|node| node.is_up)?.address;
-        self.test(Way::Fix, &self.healthy(), &|trial| {
+        let entry_node = self.shards().find(|node| node.is_up)?.address;
+        self.test(RemedyKind::Fix, &self.healthy(), &|trial| {
             trouble.iter().for_each(|command| trial.script.push(command.clone()));
-            trial.fix(RedisCli::cluster_manager(argv!["fix", asked]));
+            trial.fix(RedisCli::cluster_manager(argv!["fix", entry_node]));
             trial.wait_until_served();
             trial.wait_until(Condition::NodesAgree, MINUTE);
-            trial.script.push(RedisCli::cluster_manager(argv!["check", asked]));
+            trial.script.push(RedisCli::cluster_manager(argv!["check", entry_node]));
             let is_open = Condition::Output("slots are open".to_owned());
             trial.script.push(Step::Expect(Condition::Not(Box::new(is_open))));
         })
     }
 
-    /// Moves so many masters to other hosts that a majority survives the loss of any.
+    /// Tests a remedy that fails over masters to other hosts, so that the cluster keeps its quorum
+    /// if any one host fails.
     fn spread(&self, host: IpAddr, of: usize) -> Tested {
-        let heirs = spread::heirs(self, of - majority(of))?;
+        let replicas = spread::promotions(self, of - majority(of))?;
         let addresses = self.cluster().nodes.iter().map(|node| node.address);
         let on_host: Vec<SocketAddr> = addresses.filter(|address| address.ip() == host).collect();
-        self.test(Way::FailOver, &self.healthy(), &|trial| {
-            for heir in &heirs {
-                trial.fix(RedisCli::to(heir.address, argv!["cluster", "failover"]));
+        self.test(RemedyKind::FailOver, &self.healthy(), &|trial| {
+            for replica in &replicas {
+                trial.fix(RedisCli::to(replica.address, argv!["cluster", "failover"]));
             }
             trial.wait(20);
             trial.kill(&on_host);
@@ -242,9 +254,10 @@ impl Diagnosis {
         })
     }
 
-    /// Gives slots to masters that have none, or to a server that is not there yet.
+    /// Tests a remedy that assigns slots to empty masters. Adds a new server if there are not
+    /// enough of them.
     fn more_masters(&self, masters: &[NodeId]) -> Tested {
-        let asked = self.node(*masters.first()?)?.address;
+        let entry_node = self.node(*masters.first()?)?.address;
         let idle = self
             .cluster()
             .nodes
@@ -252,30 +265,31 @@ impl Diagnosis {
             .filter(|node| node.is_up && node.master().is_none() && node.slots().is_none());
         let size = masters.len() + idle.count();
         let rebalance = |trial: &mut RemedyTrial| {
-            let command = argv!["rebalance", asked, "--cluster-use-empty-masters"];
+            let command = argv!["rebalance", entry_node, "--cluster-use-empty-masters"];
             trial.fix(RedisCli::cluster_manager(command));
-            let (node, field) = (trial.node(asked), Field("cluster_size".to_owned()));
-            let size = Operand::Number(size.max(FEWEST_MASTERS) as u64);
+            let (node, field) = (trial.node(entry_node), Field("cluster_size".to_owned()));
+            let size = Operand::Number(size.max(MIN_MASTERS) as u64);
             trial.wait_until(Condition::Field(node, field, Comparison::Equal, size), MINUTE);
             trial.wait_until_served();
         };
-        if size >= FEWEST_MASTERS {
-            return self.test(Way::Rebalance, &self.healthy(), &rebalance);
+        if size >= MIN_MASTERS {
+            return self.test(RemedyKind::Rebalance, &self.healthy(), &rebalance);
         }
-        if size + 1 < FEWEST_MASTERS {
+        if size + 1 < MIN_MASTERS {
             return None;
         }
         let write = |trial: &mut RemedyTrial| {
-            trial.fix(RedisCli::cluster_manager(argv!["add-node", NEWCOMER, asked]));
-            // The new node has to be known to all before slots are moved.
-            trial.wait(SETTLED);
-            trial.commands.push(format!("sleep {SETTLED}"));
+            trial.fix(RedisCli::cluster_manager(argv!["add-node", NEWCOMER, entry_node]));
+            // All nodes must learn about the new node before slots can be moved.
+            trial.wait(GOSSIP_SECS);
+            trial.commands.push(format!("sleep {GOSSIP_SECS}"));
             rebalance(trial);
         };
-        self.test_with(Some(NEWCOMER), Way::AddMaster, &self.healthy(), &write).transpose()
+        self.test_with(Some(NEWCOMER), RemedyKind::AddMaster, &self.healthy(), &write).transpose()
     }
 
-    /// Nodes that have nothing to do, or a master has more than one of, copy the masters without replicas.
+    /// Tests a remedy that assigns empty masters and spare replicas to the masters that have no
+    /// replica.
     fn give_replicas(&self, bare: &[NodeId]) -> Tested {
         let is_idle = |node: &&ListedNode| match &node.role {
             ListedRole::Master(slots) => slots.is_empty() && self.replicas(node.id).count() == 0,
@@ -288,24 +302,27 @@ impl Diagnosis {
             let at = idle.iter().position(|node| node.address.ip() != master.address.ip());
             let Some(at) = at else { continue };
             let replica = idle.remove(at);
-            // Of the replicas of a master one stays.
+            // Take at most one replica from each master.
             idle.retain(|node| node.master().is_none() || node.master() != replica.master());
             pairs.push((replica, master));
         }
         if pairs.is_empty() {
-            return either(self.welcome_back(bare), || self.add_node(self.node(*bare.first()?)?));
+            return either(self.restart_old_masters(bare), || {
+                self.add_node(self.node(*bare.first()?)?)
+            });
         }
         self.replicate(&pairs)
     }
 
-    /// A master that is down and has no slots had some before a replica took over. It comes back as a replica.
-    fn welcome_back(&self, bare: &[NodeId]) -> Tested {
+    /// Tests a remedy that restarts failed masters with no slots. They were replaced in a failover,
+    /// so they will rejoin as replicas.
+    fn restart_old_masters(&self, bare: &[NodeId]) -> Tested {
         let mut cluster = self.healthy();
         let mut start = Vec::new();
-        let is_gone = |node: &&mut ListedNode| {
+        let is_stale = |node: &&mut ListedNode| {
             node.master().is_none() && node.slots().is_none() && self.up(node.id).is_none()
         };
-        for (node, master) in cluster.nodes.iter_mut().filter(is_gone).zip(bare) {
+        for (node, master) in cluster.nodes.iter_mut().filter(is_stale).zip(bare) {
             node.role = ListedRole::ReplicaOf(*master);
             node.is_up = false;
             start.push(node.address);
@@ -313,14 +330,14 @@ impl Diagnosis {
         if start.len() < bare.len() {
             return None;
         }
-        self.test(Way::Start, &cluster, &|trial| {
+        self.test(RemedyKind::Start, &cluster, &|trial| {
             trial.process(ProcessAction::Start, &start);
             start.iter().for_each(|&replica| trial.wait_until_linked(replica, MINUTE.times(2)));
         })
     }
 
     fn replicate(&self, pairs: &[(&ListedNode, &ListedNode)]) -> Tested {
-        self.test(Way::Replicate, &self.healthy(), &|trial| {
+        self.test(RemedyKind::Replicate, &self.healthy(), &|trial| {
             for (replica, master) in pairs {
                 trial.fix(RedisCli::to(replica.address, argv!["cluster", "replicate", master.id]));
             }
@@ -337,10 +354,11 @@ impl Diagnosis {
             trial.wait_until_linked(NEWCOMER, MINUTE);
             trial.wait_until_served();
         };
-        self.test_with(Some(NEWCOMER), Way::AddNode, &self.healthy(), &write).transpose()
+        self.test_with(Some(NEWCOMER), RemedyKind::AddNode, &self.healthy(), &write).transpose()
     }
 
-    /// A replica of another master on another host changes places with one of its own.
+    /// Tests a remedy that separates `master` from a replica on the same host, by swapping replicas
+    /// with another master.
     fn swap_replicas(&self, master: NodeId) -> Tested {
         let master = self.node(master)?;
         let own = self.replicas(master.id).find(|node| node.is_up)?;
@@ -355,10 +373,11 @@ impl Diagnosis {
         }
     }
 
-    /// Lets masters without slots be replicas, or gives them slots if there are too few others.
-    fn employ(&self, empty: &[NodeId]) -> Tested {
+    /// Tests a remedy that turns empty masters into replicas. If the cluster has too few masters,
+    /// they get slots instead.
+    fn use_empty_masters(&self, empty: &[NodeId]) -> Tested {
         let masters: Vec<NodeId> = self.shards().map(|node| node.id).collect();
-        if masters.len() < FEWEST_MASTERS {
+        if masters.len() < MIN_MASTERS {
             return self.more_masters(&masters);
         }
         let few = |master: &&ListedNode| self.replicas(master.id).count();
@@ -376,12 +395,12 @@ impl Diagnosis {
     }
 
     fn forget(&self, nodes: &[NodeId]) -> Tested {
-        let asked = self.shards().find(|node| node.is_up)?;
+        let entry_node = self.shards().find(|node| node.is_up)?;
         let mut cluster = self.healthy();
         for (id, port) in nodes.iter().zip(7_001..) {
             let address = SocketAddr::new(NEWCOMER.ip(), port);
             let role = ListedRole::Master(Box::default());
-            let like = asked.clone();
+            let like = entry_node.clone();
             cluster.nodes.push(ListedNode {
                 id: *id,
                 address,
@@ -391,13 +410,13 @@ impl Diagnosis {
                 ..like
             });
         }
-        self.test(Way::Forget, &cluster, &|trial| {
+        self.test(RemedyKind::Forget, &cluster, &|trial| {
             for id in nodes {
-                let forget = argv!["call", asked.address, "cluster", "forget", id];
+                let forget = argv!["call", entry_node.address, "cluster", "forget", id];
                 trial.fix(RedisCli::cluster_manager(forget));
             }
             for leftover in &cluster.nodes[self.cluster().nodes.len()..] {
-                trial.wait_until_all_see(leftover.address, Sight::Unknown, MINUTE);
+                trial.wait_until_all_see(leftover.address, PeerStatus::Unknown, MINUTE);
             }
         })
     }

@@ -1,12 +1,13 @@
-//! Tests a remedy: simulated nodes are given the problem, then the commands, and must reach a goal.
+//! Tests a remedy by reproducing the problem in a simulated cluster, running the commands and
+//! checking for recovery.
 
 use std::net::SocketAddr;
 
-use crate::diagnosis::{Diagnosis, Remedy, Way};
+use crate::diagnosis::{Diagnosis, Remedy, RemedyKind};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::runner::{self, Options};
-use sim_scenario::condition::{Condition, Sight, State};
+use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ClusterTable, NodeTable, ScenarioFile};
 use sim_scenario::listing::ListedCluster;
@@ -21,7 +22,7 @@ const SEEDS: u64 = 3;
 
 pub(super) const MINUTE: Span = Span::secs(60);
 
-/// A remedy could not be tested, because its scenario is invalid. Whether it works is unknown.
+/// The error returned when a remedy cannot be tested because its test scenario is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {}", .0.message, .0.label)]
 pub struct RemedyError(pub Diagnostic);
@@ -32,10 +33,10 @@ impl From<Box<Rejected>> for RemedyError {
     }
 }
 
-/// The outcome of the search for a remedy; `None` if none applies or none has worked.
+/// The result of a remedy search. `None` if no working remedy was found.
 pub(super) type Tested = Option<Result<Remedy, RemedyError>>;
 
-/// The script of a test.
+/// Builds the scenario that tests a remedy.
 pub(super) struct RemedyTrial {
     pub(super) script: ScriptBuilder,
     /// The command lines of the remedy.
@@ -43,7 +44,8 @@ pub(super) struct RemedyTrial {
 }
 
 impl RemedyTrial {
-    /// Returns the node at an address. For an unknown address it is one that validation rejects.
+    /// Returns the node at an address. If the address is unknown, returns an invalid node number,
+    /// which makes the scenario fail validation.
     pub(super) fn node(&self, address: SocketAddr) -> NodeNo {
         self.script.plan.roster.at(address).unwrap_or(NodeNo(u32::MAX))
     }
@@ -59,7 +61,8 @@ impl RemedyTrial {
         self.script.push(Step::Process(action, nodes));
     }
 
-    /// Kills nodes, and waits until the others have noticed. Replicas keep their data, as in a real cluster.
+    /// Kills nodes and waits for the failure to be detected. Replicas keep their data, as in a real
+    /// cluster.
     pub(super) fn kill(&mut self, addresses: &[SocketAddr]) {
         self.process(ProcessAction::Kill, addresses);
         self.wait(20);
@@ -77,9 +80,14 @@ impl RemedyTrial {
         self.wait_until(Condition::Cluster(State::Ok), MINUTE.times(3));
     }
 
-    pub(super) fn wait_until_all_see(&mut self, address: SocketAddr, sight: Sight, within: Span) {
+    pub(super) fn wait_until_all_see(
+        &mut self,
+        address: SocketAddr,
+        status: PeerStatus,
+        within: Span,
+    ) {
         let seen = self.node(address);
-        let view = |node| (node, Condition::Sees(node, seen, sight));
+        let view = |node| (node, Condition::Sees(node, seen, status));
         let views = self.script.plan.roster.members().map(view).collect();
         self.wait_until(Condition::Every(views), within);
     }
@@ -91,21 +99,22 @@ impl RemedyTrial {
 }
 
 impl Diagnosis {
-    /// Returns the remedy if the script that `write` adds runs to its end with every seed.
+    /// Simulates the steps that `write` adds, and returns the remedy if they succeed for every
+    /// seed.
     pub(super) fn test(
         &self,
-        way: Way,
+        kind: RemedyKind,
         cluster: &ListedCluster,
         write: &dyn Fn(&mut RemedyTrial),
     ) -> Tested {
-        self.test_with(None, way, cluster, write).transpose()
+        self.test_with(None, kind, cluster, write).transpose()
     }
 
-    /// Like [`Diagnosis::test`], with an optional server that runs outside of the cluster.
+    /// Like [`Diagnosis::test`], but can also start a server that is not yet part of the cluster.
     pub(super) fn test_with(
         &self,
         newcomer: Option<SocketAddr>,
-        way: Way,
+        kind: RemedyKind,
         cluster: &ListedCluster,
         write: &dyn Fn(&mut RemedyTrial),
     ) -> Result<Option<Remedy>, RemedyError> {
@@ -135,11 +144,11 @@ impl Diagnosis {
             runner::run(&plan, &options, &mut Silence).summary.ending == Ending::Done
         });
         let commands = trial.commands.iter().map(|command| self.printed(command)).collect();
-        Ok(works.then_some(Remedy { way, commands }))
+        Ok(works.then_some(Remedy { way: kind, commands }))
     }
 }
 
-/// Returns the first remedy that works, or else the first error.
+/// Returns the first remedy that works. If neither works, returns the first error.
 pub(super) fn either(first: Tested, second: impl FnOnce() -> Tested) -> Tested {
     match first {
         Some(Err(_)) => second().filter(Result::is_ok).or(first),
@@ -147,7 +156,8 @@ pub(super) fn either(first: Tested, second: impl FnOnce() -> Tested) -> Tested {
     }
 }
 
-/// Combines the test of doing nothing with that of a remedy, which becomes the fallback if waiting is enough.
+/// Chooses between waiting and an active remedy. If waiting is enough, the remedy's commands are
+/// kept as a fallback.
 pub(super) fn wait_or(by_itself: Tested, fallback: Tested) -> Tested {
     match (by_itself, fallback) {
         (Some(Ok(wait)), Some(Ok(Remedy { commands, .. }))) => {

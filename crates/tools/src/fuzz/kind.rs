@@ -1,133 +1,130 @@
-//! What can be done to a cluster in a plan.
+//! The kinds of fault and admin command that the fuzzer can generate.
 
 use std::fmt;
 
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 
-/// What does something: chance, or an administrator.
+/// The source of a fault.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Doer {
-    /// The network loses, holds up or parts.
+pub enum FaultSource {
     Network,
-    /// A process, a disk or a clock fails.
+    /// A process, disk or clock failure.
     Machine,
-    /// An administrator types a command.
     Administrator,
 }
 
-/// The name, doer, default weight and description of a kind.
-type Facts = (FaultKind, &'static str, Doer, u32, &'static str);
+/// A fault kind with its name, source, default weight and description.
+type KindInfo = (FaultKind, &'static str, FaultSource, u32, &'static str);
 
-/// Declares [`FaultKind`] and its facts from one list, so that they have the same order.
+/// Declares [`FaultKind`] and `FACTS` from a single list, which keeps their order in sync.
 macro_rules! fault_kinds {
     ($($kind:ident($name:literal, $doer:ident, $weight:literal): $sentence:literal,)+) => {
-        /// A kind of fault, or of an order that an administrator gives.
+        /// A kind of fault or admin command.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum FaultKind {
             $(#[doc = concat!("`", $name, "`: ", $sentence, ".")] $kind,)+
         }
 
-        const FACTS: &[Facts] = &[$((FaultKind::$kind, $name, Doer::$doer, $weight, $sentence),)+];
+        const FACTS: &[KindInfo] = &[$((FaultKind::$kind, $name, FaultSource::$doer, $weight, $sentence),)+];
     };
 }
 
 fault_kinds! {
-    Partition("partition", Network, 8): "some nodes are cut off from the others",
-    Split("split", Network, 3): "the nodes fall into three parts",
-    Isolate("isolate", Network, 6): "a node is cut off from all others",
-    OneWay("one-way", Network, 4): "nothing gets from a node to some others",
-    Flap("flap", Network, 4): "some nodes are cut off again and again",
-    Swizzle("swizzle", Network, 2): "nodes are cut off one by one, and come back so",
-    // TCP loses no single message: a profile that wants to see what would come of it has to say so.
-    LoseMessage("lose-message", Network, 0): "messages of a type are lost on a path",
-    HoldMessage("hold-message", Network, 4): "a message of a type is held on a path",
-    SlowPath("slow-path", Network, 4): "a path becomes slow",
-    LossyPath("lossy-path", Network, 2): "a path loses segments",
-    Kill("kill", Machine, 10): "a process is killed and started again",
-    KillForGood("kill-for-good", Machine, 4): "a process is killed for good",
-    Segfault("segfault", Machine, 2): "a process crashes and is started again",
-    Power("power", Machine, 3): "a machine loses its power and gets it back",
+    Partition("partition", Network, 8): "partitions some nodes from the rest",
+    Split("split", Network, 3): "splits the cluster into three partitions",
+    Isolate("isolate", Network, 6): "cuts one node off from all others",
+    OneWay("one-way", Network, 4): "drops traffic from one node to some others, in one direction only",
+    Flap("flap", Network, 4): "repeatedly partitions and reconnects some nodes",
+    Swizzle("swizzle", Network, 2): "disconnects nodes one by one, then reconnects them one by one",
+    // Disabled by default, because TCP never drops individual messages.
+    LoseMessage("lose-message", Network, 0): "drops a few bus messages of one type between two nodes",
+    HoldMessage("hold-message", Network, 4): "holds back a bus message of one type between two nodes",
+    SlowPath("slow-path", Network, 4): "adds latency between two nodes",
+    LossyPath("lossy-path", Network, 2): "adds packet loss between two nodes",
+    Kill("kill", Machine, 10): "kills a process and restarts it later",
+    KillForGood("kill-for-good", Machine, 4): "kills a process permanently",
+    Segfault("segfault", Machine, 2): "crashes a process and restarts it later",
+    Power("power", Machine, 3): "powers a machine off and back on",
     CrashPoint("crash-point", Machine, 3):
-        "a process dies at some point of its work and is started again",
-    Pause("pause", Machine, 6): "a process stands still for some time",
-    SlowDisk("slow-disk", Machine, 2): "syncing takes long at a node",
-    LoseDisk("lose-disk", Machine, 1): "a node is started again with an empty disk",
-    LoseConfig("lose-config", Machine, 1): "a node is started again without nodes.conf",
+        "crashes a process at a chosen point, such as before an fsync, and restarts it",
+    Pause("pause", Machine, 6): "pauses a process for a while",
+    SlowDisk("slow-disk", Machine, 2): "slows down fsync on one node",
+    LoseDisk("lose-disk", Machine, 1): "restarts a node with an empty disk",
+    LoseConfig("lose-config", Machine, 1): "restarts a node without its nodes.conf",
     TearConfig("tear-config", Machine, 1):
-        "a failure of the power tears nodes.conf, which is then removed",
+        "corrupts nodes.conf in a power failure, then deletes it",
     ReuseAddress("reuse-address", Machine, 2):
-        "a node comes up at the address of one that has died",
-    Clock("clock", Machine, 1): "a clock jumps, and back",
-    Failover("failover", Administrator, 6): "a replica is told to take over",
-    Force("force", Administrator, 4): "the same with FORCE",
-    Takeover("takeover", Administrator, 6): "the same with TAKEOVER",
-    Reshard("reshard", Administrator, 5): "redis-cli moves slots to another master",
-    AbortReshard("abort-reshard", Administrator, 3): "redis-cli dies while it moves slots",
-    SetSlot("setslot", Administrator, 3): "an empty slot is given away by hand",
-    BumpEpoch("bump-epoch", Administrator, 3): "a node is told to take a new epoch",
-    Replicate("replicate", Administrator, 4): "a replica is told to follow another master",
-    Forget("forget", Administrator, 1): "all others are told to forget a node",
-    Meet("meet", Administrator, 1): "a node is told to meet another one",
-    Reset("reset", Administrator, 1): "a replica is reset, and meets the others again",
-    AddReplica("add-replica", Administrator, 2): "a new node becomes a replica",
-    AddMaster("add-master", Administrator, 1): "a new master gets some slots",
-    RemoveNode("remove-node", Administrator, 1): "redis-cli removes a node from the cluster",
+        "restarts a node at the address of a dead node",
+    Clock("clock", Machine, 1): "makes a node's clock jump, then sets it back",
+    Failover("failover", Administrator, 6): "runs CLUSTER FAILOVER on a replica",
+    Force("force", Administrator, 4): "runs CLUSTER FAILOVER FORCE on a replica",
+    Takeover("takeover", Administrator, 6): "runs CLUSTER FAILOVER TAKEOVER on a replica",
+    Reshard("reshard", Administrator, 5): "moves slots to another master with redis-cli",
+    AbortReshard("abort-reshard", Administrator, 3): "kills redis-cli in the middle of a reshard",
+    SetSlot("setslot", Administrator, 3): "reassigns a slot with CLUSTER SETSLOT, without migrating keys",
+    BumpEpoch("bump-epoch", Administrator, 3): "runs CLUSTER BUMPEPOCH on a node",
+    Replicate("replicate", Administrator, 4): "points a replica at another master with CLUSTER REPLICATE",
+    Forget("forget", Administrator, 1): "kills a node and runs CLUSTER FORGET on all others",
+    Meet("meet", Administrator, 1): "runs CLUSTER MEET between two nodes",
+    Reset("reset", Administrator, 1): "runs CLUSTER RESET HARD on a replica, then adds it back",
+    AddReplica("add-replica", Administrator, 2): "adds a new node as a replica",
+    AddMaster("add-master", Administrator, 1): "adds a new master and moves some slots to it",
+    RemoveNode("remove-node", Administrator, 1): "removes a node with redis-cli",
     RollingRestart("rolling-restart", Administrator, 1):
-        "all nodes are restarted, one after the other",
-    Upgrade("upgrade", Administrator, 1): "the same, and they are another version from then on",
+        "restarts all nodes one at a time",
+    Upgrade("upgrade", Administrator, 1): "restarts all nodes one at a time with a newer version",
     MoveSlots("move-slots", Administrator, 4):
-        "slots go to another master with all their keys at once, if the nodes can do that",
+        "runs an atomic slot migration, on versions that support it",
 }
 
-/// The last of the kinds that version 0.1.0 had at first. Its profiles name all kinds up to this one.
-const LAST_AT_FIRST: FaultKind = FaultKind::Reset;
+/// The last fault kind that existed in the first 0.1.0 release. Profiles written by that release
+/// list every kind up to and including this one.
+const LAST_ORIGINAL_KIND: FaultKind = FaultKind::Reset;
 
 impl FaultKind {
-    /// The kinds that there were at first. A profile that weighs each of them was written by `sim fuzz --out`.
-    pub(in crate::fuzz) fn first() -> impl Iterator<Item = FaultKind> {
-        FaultKind::all().take_while(|&kind| kind <= LAST_AT_FIRST)
+    /// Returns the fault kinds that existed in the first release. If a profile has a weight for
+    /// each of these kinds, it is assumed to have been written by `sim fuzz --out`.
+    pub(in crate::fuzz) fn original() -> impl Iterator<Item = FaultKind> {
+        FaultKind::all().take_while(|&kind| kind <= LAST_ORIGINAL_KIND)
     }
 
-    /// All kinds.
     pub fn all() -> impl ExactSizeIterator<Item = FaultKind> {
         FACTS.iter().map(|(kind, ..)| *kind)
     }
 
-    fn facts(self) -> &'static Facts {
+    fn info(self) -> &'static KindInfo {
         &FACTS[self as usize]
     }
 
-    /// What profiles call it.
+    /// Returns the name used in profiles.
     #[must_use]
     pub fn name(self) -> &'static str {
-        self.facts().1
+        self.info().1
     }
 
-    /// What does it.
     #[must_use]
-    pub fn doer(self) -> Doer {
-        self.facts().2
+    pub fn source(self) -> FaultSource {
+        self.info().2
     }
 
-    /// How often it is drawn, compared with others, unless a profile says otherwise.
+    /// Returns the relative frequency of this kind in the default profile.
     #[must_use]
-    pub fn usual_weight(self) -> u32 {
-        self.facts().3
+    pub fn default_weight(self) -> u32 {
+        self.info().3
     }
 
-    /// What it does.
     #[must_use]
-    pub fn sentence(self) -> &'static str {
-        self.facts().4
+    pub fn description(self) -> &'static str {
+        self.info().4
     }
 
-    /// The kind of this name.
     #[must_use]
     pub fn named(name: &str) -> Option<FaultKind> {
         FaultKind::all().find(|kind| kind.name() == name)
     }
 
-    /// The kind that it is once it stands in a script: however many sides a partition has, it is one.
+    /// Returns the kind that `FaultKind::of` would report for this fault. All partition kinds
+    /// generate the same step, so they cannot be told apart.
     #[must_use]
     pub fn in_a_script(self) -> FaultKind {
         match self {
@@ -136,9 +133,9 @@ impl FaultKind {
         }
     }
 
-    /// The kind that stands for all those with which a weakness is still the same one: a node that does not
-    /// answer, whatever the reason, or a replica that takes over in good order or by force.
-    fn alike(self) -> FaultKind {
+    /// Maps similar kinds to one representative for deduplicating findings. For example, it rarely
+    /// matters why a node is unresponsive.
+    fn representative(self) -> FaultKind {
         match self {
             FaultKind::KillForGood
             | FaultKind::Segfault
@@ -151,17 +148,17 @@ impl FaultKind {
             FaultKind::RemoveNode => FaultKind::Forget,
             FaultKind::Force => FaultKind::Failover,
             FaultKind::Meet => FaultKind::Reset,
-            network if network.doer() == Doer::Network => FaultKind::Partition,
+            network if network.source() == FaultSource::Network => FaultKind::Partition,
             other => other,
         }
     }
 
-    /// What a line of a script does to the cluster, if it does anything.
+    /// Classifies a script line, or returns `None` if the line is not a fault.
     #[must_use]
     pub fn of(line: &str) -> Option<FaultKind> {
         let words: Vec<&str> = line.split(' ').collect();
         let words = match &words[..] {
-            ["after", _, rest @ ..] => rest,
+            ["after", _, tail @ ..] => tail,
             all => all,
         };
         Some(match words {
@@ -196,7 +193,7 @@ impl FaultKind {
             ["redis-cli", "--cluster", "del-node", ..] => FaultKind::RemoveNode,
             ["redis-cli", "--cluster", "reshard", ..] => FaultKind::Reshard,
             ["abort", ..] => FaultKind::AbortReshard,
-            ["redis-cli", "-p", _, "cluster", order @ ..] => match order {
+            ["redis-cli", "-p", _, "cluster", command @ ..] => match command {
                 ["failover"] => FaultKind::Failover,
                 ["failover", "force"] => FaultKind::Force,
                 ["failover", ..] => FaultKind::Takeover,
@@ -220,12 +217,12 @@ impl fmt::Display for FaultKind {
     }
 }
 
-/// Some of the kinds.
+/// A set of fault kinds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Kinds(u64);
 
 impl Kinds {
-    /// What is done in a plan.
+    /// Returns the fault kinds used in a scenario's script.
     #[must_use]
     pub fn of(file: &ScenarioFile) -> Kinds {
         let kind = |step: &ScriptStep| match step {
@@ -235,32 +232,29 @@ impl Kinds {
         file.script.value.steps.iter().filter_map(|step| kind(&step.value)).collect()
     }
 
-    /// How many they are.
     #[must_use]
     pub fn len(self) -> u32 {
         self.0.count_ones()
     }
 
-    /// Whether there is none.
     #[must_use]
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// Whether all of these others are among them.
+    /// Returns true if this set is a superset of `others`.
     #[must_use]
     pub fn include(self, others: Kinds) -> bool {
         others.0 & !self.0 == 0
     }
 
-    /// Whether something like each of these others is among them, so that what it breaks may be the same.
+    /// Like `include`, but treats similar kinds as equal.
     #[must_use]
     pub fn resemble(self, others: Kinds) -> bool {
-        let alike = |kinds: Kinds| kinds.iter().map(FaultKind::alike).collect::<Kinds>();
+        let alike = |kinds: Kinds| kinds.iter().map(FaultKind::representative).collect::<Kinds>();
         alike(self).include(alike(others))
     }
 
-    /// The kinds.
     pub fn iter(self) -> impl Iterator<Item = FaultKind> {
         FaultKind::all().filter(move |&kind| self.0 & (1 << kind as u64) != 0)
     }
@@ -274,8 +268,8 @@ impl FromIterator<FaultKind> for Kinds {
 
 impl fmt::Display for Kinds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, kind) in self.iter().enumerate() {
-            write!(f, "{}{kind}", if place == 0 { "" } else { ", " })?;
+        for (index, kind) in self.iter().enumerate() {
+            write!(f, "{}{kind}", if index == 0 { "" } else { ", " })?;
         }
         Ok(())
     }
@@ -286,7 +280,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_weakness_is_the_same_whatever_keeps_a_node_from_answering() {
+    fn similar_kinds_resemble_each_other() {
         let kinds = |all: &[FaultKind]| all.iter().copied().collect::<Kinds>();
         assert!(kinds(&[FaultKind::Power, FaultKind::Force]).resemble(kinds(&[FaultKind::Kill])));
         assert!(kinds(&[FaultKind::Swizzle]).resemble(kinds(&[FaultKind::OneWay])));
@@ -297,9 +291,9 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_stands_at_its_place() {
-        for (place, kind) in FaultKind::all().enumerate() {
-            assert_eq!(kind as usize, place);
+    fn kinds_are_listed_in_declaration_order() {
+        for (index, kind) in FaultKind::all().enumerate() {
+            assert_eq!(kind as usize, index);
             assert_eq!(FaultKind::named(kind.name()), Some(kind));
         }
     }

@@ -1,57 +1,60 @@
-//! Weaknesses that are known, so that they can be told from new ones.
+//! The catalogue of known weaknesses, loaded from `known.toml`.
 
 use std::sync::LazyLock;
 
 use serde::Deserialize;
 
 use crate::fuzz::campaign::Finding;
-use crate::fuzz::cause::{BreachCause, RuleChange};
+use crate::fuzz::cause::{RuleChange, ViolationCause};
 use crate::fuzz::signature::Signature;
 use sim_engine::invariants::Invariant;
 
-/// A weakness of the real protocol that has been reported or explained.
+/// A weakness of the real protocol that has been reported upstream or analysed here.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Weakness {
-    /// What it is, in a sentence.
+    /// A stable identifier. Entries for alternative fixes of one weakness share an ID.
+    pub id: String,
+    /// A one-sentence description.
     pub name: String,
-    /// Where one can read about it: a public report, or the scenario that shows it.
+    /// The URL of an upstream report, or the path of a scenario or manual page.
     pub link: String,
-    /// What ends it; nothing, for a limit of the protocol.
+    /// The rule change that fixes the weakness, or `None` for a protocol limitation.
     pub ends: Option<RuleChange>,
-    /// What it can break. If its rule ends another breach, the rule has only changed the course of the run, or there is
-    /// something new.
+    /// The violations that this weakness can cause. Any other violation that its fix removes is
+    /// either timing-sensitive or caused by a new weakness.
     #[serde(default)]
-    can_break: Vec<Breakable>,
-    /// Whether it can happen only after a rare event, so that it is looked for before all others.
+    can_break: Vec<SignaturePattern>,
+    /// Whether the weakness is only triggered by a rare event. These weaknesses are checked first.
     #[serde(default)]
     is_special: bool,
-    /// By what a limit is recognised.
+    /// Signatures to attribute to this protocol limitation when no rule change fixes the violation.
     #[serde(default)]
     breaks: Vec<Signature>,
-    /// By what it is recognised even if a rule ends that.
+    /// Signatures to attribute to this protocol limitation even when an unrelated rule change
+    /// removes the violation.
     #[serde(default)]
     always: Vec<Signature>,
 }
 
-/// An invariant that is broken in any way, or in one.
+/// Matches either all violations of an invariant or a single signature.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(untagged)]
-enum Breakable {
+enum SignaturePattern {
     AnyWay(Invariant),
     OneWay(Signature),
 }
 
-impl Breakable {
+impl SignaturePattern {
     fn includes(&self, signature: &Signature) -> bool {
         match self {
-            Breakable::AnyWay(invariant) => *invariant == signature.invariant,
-            Breakable::OneWay(own) => own == signature,
+            SignaturePattern::AnyWay(invariant) => *invariant == signature.invariant,
+            SignaturePattern::OneWay(own) => own == signature,
         }
     }
 }
 
-/// All of them; the first that fits counts.
+/// All known weaknesses in priority order.
 static ALL: LazyLock<Vec<Weakness>> = LazyLock::new(|| {
     #[derive(Deserialize)]
     struct KnownFile {
@@ -62,57 +65,58 @@ static ALL: LazyLock<Vec<Weakness>> = LazyLock::new(|| {
 });
 
 impl Weakness {
-    /// All of them, in the order in which they are looked for.
+    /// Returns all known weaknesses in priority order.
     #[must_use]
     pub fn all() -> &'static [Weakness] {
         &ALL
     }
 
-    /// The one that a change of a rule ends.
+    /// Returns the weakness that `change` fixes.
     #[must_use]
-    pub fn that_ends(change: RuleChange) -> Option<&'static Weakness> {
+    pub fn fixed_by(change: RuleChange) -> Option<&'static Weakness> {
         ALL.iter().find(|weakness| weakness.ends == Some(change))
     }
 
-    /// The changes of rules that end one, each weakness in its turn.
-    pub(super) fn remedies() -> impl Iterator<Item = RuleChange> {
+    /// Returns the fixes for all known weaknesses in priority order.
+    pub(super) fn fixes() -> impl Iterator<Item = RuleChange> {
         ALL.iter().filter_map(|weakness| weakness.ends)
     }
 
-    /// Those of them that end a weakness which can break this.
-    pub(super) fn remedies_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
-        Weakness::that_can_break(signature).filter_map(|weakness| weakness.ends)
+    /// Returns the fixes for the weaknesses that can cause `signature`.
+    pub(super) fn fixes_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
+        Weakness::candidates_for(signature).filter_map(|weakness| weakness.ends)
     }
 
-    /// Those of them that are looked for first.
-    pub(super) fn special_remedies_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
-        let special = Weakness::that_can_break(signature).filter(|weakness| weakness.is_special);
+    /// Like `fixes_for`, but limited to weaknesses that are triggered by a rare event.
+    pub(super) fn special_fixes_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
+        let special = Weakness::candidates_for(signature).filter(|weakness| weakness.is_special);
         special.filter_map(|weakness| weakness.ends)
     }
 
-    fn that_can_break(signature: &Signature) -> impl Iterator<Item = &'static Weakness> {
+    fn candidates_for(signature: &Signature) -> impl Iterator<Item = &'static Weakness> {
         ALL.iter().filter(|weakness| weakness.can_break.iter().any(|it| it.includes(signature)))
     }
 
-    /// The limit of the protocol that breaks this.
+    /// Returns the protocol limitation that explains `signature`.
     #[must_use]
-    pub fn that_breaks(signature: &Signature) -> Option<&'static Weakness> {
+    pub fn limitation_for(signature: &Signature) -> Option<&'static Weakness> {
         let breaks = |it: &&Weakness| it.breaks.contains(signature);
-        Weakness::that_always_breaks(signature).or_else(|| ALL.iter().find(breaks))
+        Weakness::certain_limitation_for(signature).or_else(|| ALL.iter().find(breaks))
     }
 
-    /// The limit of the protocol that breaks this whatever rule may end it.
+    /// Returns the protocol limitation that always explains `signature`, even if a rule change
+    /// removes the violation.
     #[must_use]
-    pub fn that_always_breaks(signature: &Signature) -> Option<&'static Weakness> {
+    pub fn certain_limitation_for(signature: &Signature) -> Option<&'static Weakness> {
         ALL.iter().find(|weakness| weakness.always.contains(signature))
     }
 
-    /// The one that a finding is, if it is known.
+    /// Returns the known weakness that caused a finding. If there are several, returns the first.
     #[must_use]
     pub fn of(finding: &Finding) -> Option<&'static Weakness> {
         match &finding.cause {
-            BreachCause::Known(weakness) => Some(weakness),
-            BreachCause::Several(weaknesses) => weaknesses.first().copied(),
+            ViolationCause::Known(weakness) => Some(weakness),
+            ViolationCause::Several(weaknesses) => weaknesses.first().copied(),
             _ => None,
         }
     }
@@ -126,32 +130,48 @@ mod tests {
     use sim_store::rules::Version;
 
     #[test]
-    fn the_list_can_be_read() {
+    fn known_toml_is_valid() {
         let file: toml::Table = include_str!("known.toml").parse().unwrap();
         assert_eq!(ALL.len(), file["weakness"].as_array().unwrap().len());
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        for (place, weakness) in ALL.iter().enumerate() {
+        for (index, weakness) in ALL.iter().enumerate() {
             let Weakness { link, ends, can_break, breaks, always, .. } = weakness;
             assert_eq!(ends.is_some(), !can_break.is_empty(), "{link}");
             assert!(link.starts_with("https://") || root.join(link).exists(), "{link}");
             assert_eq!(ends.is_none(), !breaks.is_empty() || !always.is_empty(), "{link}");
-            let is_new = ends.is_none() || ALL[..place].iter().all(|before| before.ends != *ends);
-            assert!(is_new, "{ends:?} stands twice");
+            let is_new = ends.is_none() || ALL[..index].iter().all(|before| before.ends != *ends);
+            assert!(is_new, "{ends:?} is listed twice");
         }
     }
 
     #[test]
-    fn the_remedies_of_a_version_can_be_followed_together() {
+    fn ids_are_consistent() {
+        for weakness in Weakness::all() {
+            let Weakness { id, name, can_break, breaks, always, .. } = weakness;
+            assert!(id.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{id}");
+            assert!(ALL.iter().all(|other| (other.id == *id) == (other.name == *name)), "{id}");
+            let specific = can_break.iter().filter_map(|breakable| match breakable {
+                SignaturePattern::AnyWay(_) => None,
+                SignaturePattern::OneWay(signature) => Some(signature),
+            });
+            for signature in specific.chain(breaks).chain(always) {
+                assert_ne!(signature.id(), signature.way, "unknown violation ID in {id}");
+            }
+        }
+    }
+
+    #[test]
+    fn fixes_for_a_version_are_compatible() {
         for (name, version) in Version::ALL {
-            let remedies = RuleChange::remedies(version);
-            let rules: BTreeSet<&str> = remedies.iter().map(|change| change.rule.name()).collect();
-            assert_eq!(rules.len(), remedies.len(), "{name}: a rule is changed twice");
+            let fixes = RuleChange::fixes(version);
+            let rules: BTreeSet<&str> = fixes.iter().map(|change| change.rule.name()).collect();
+            assert_eq!(rules.len(), fixes.len(), "{name}: a rule is changed twice");
             let apply = |version: Version, change: &RuleChange| match change.has {
                 true => version.with(change.rule),
                 false => version.without(change.rule),
             };
-            let mended = remedies.iter().fold(version, apply);
-            assert!(mended.contradiction().is_none(), "{name}");
+            let fixed = fixes.iter().fold(version, apply);
+            assert!(fixed.contradiction().is_none(), "{name}");
         }
     }
 }

@@ -1,7 +1,8 @@
-//! Servers, clients and `redis-cli` for input that comes from a scenario.
+//! Wrappers for servers, clients and `redis-cli` that validate input from a scenario.
 //!
-//! *Architecture invariant:* outside this module and its tests, the program uses real processes only through these
-//! types, which pass every byte through an [`Allowlist`] first. `tests/all/allowlist.rs` enforces that.
+//! *Architecture invariant:* outside this module and its tests, real processes are only accessed
+//! through these types, which check all input against an [`Allowlist`] first. This is enforced by
+//! `tests/all/allowlist.rs`.
 
 use std::fs;
 use std::io::{self, ErrorKind, Read as _, Write as _};
@@ -21,24 +22,24 @@ use crate::real::terminal::TerminalProgram;
 use sim_engine::codec::{Replies, write_command};
 use sim_store::resp::{Args, Reply};
 
-/// On loopback, connecting takes time only if the listen backlog of a paused server is full.
+/// The connection timeout. It can be short, because a loopback connection is only delayed if the
+/// server is paused and its listen backlog is full.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The files that a server starts with.
 #[derive(Debug, Clone, Copy)]
 pub struct ServerFiles<'a> {
-    /// The name of the server's directory within that of the run.
+    /// The name of the server's subdirectory in the run directory.
     pub name: &'a str,
-    /// The text of redis.conf.
     pub config: &'a str,
-    /// The text of nodes.conf, if there is one.
     pub nodes_conf: Option<&'a str>,
 }
 
-/// Writes a server's files and returns the server, not yet started. `settings` must not come from a scenario.
+/// Writes a server's files and returns the server without starting it. `settings` must not come
+/// from a scenario.
 ///
 /// # Errors
-/// If a line of the files is not allowed, or if they cannot be written.
+/// Fails if a file contains a line that is not allowed, or if the files cannot be written.
 pub fn prepare_server(
     allowlist: &Allowlist,
     group: &ProcessGroup,
@@ -50,8 +51,8 @@ pub fn prepare_server(
     files.config.lines().try_for_each(|line| allowlist.config_line(line))?;
     let mut nodes = files.nodes_conf.unwrap_or_default().lines();
     nodes.try_for_each(|line| allowlist.nodes_conf_line(line))?;
-    let folder = group.folder().join(directory_name(files.name));
-    let server = Server::new(program, folder, port, files.config, settings)?;
+    let directory = group.directory().join(directory_name(files.name));
+    let server = Server::new(program, directory, port, files.config, settings)?;
     if let Some(text) = files.nodes_conf {
         let path = server.file("nodes.conf");
         fs::write(&path, text).map_err(RealError::refused(format!("write {}", path.display())))?;
@@ -59,16 +60,15 @@ pub fn prepare_server(
     Ok(server)
 }
 
-/// Turns a node's name, which may be any hostname of a listing, into a single path component.
+/// Turns a node's name, which may be an arbitrary hostname, into a single path component.
 fn directory_name(name: &str) -> String {
     let is_plain = |at: usize, c: char| c.is_ascii_alphanumeric() || c == '_' || c == '.' && at > 0;
     name.char_indices().map(|(at, c)| if is_plain(at, c) { c } else { '-' }).collect()
 }
 
-/// The reason why a [`CheckedClient`] has no connection or no reply.
+/// An error from a [`CheckedClient`].
 #[derive(Debug, thiserror::Error)]
 pub enum CheckedError {
-    /// Nothing was sent.
     #[error(transparent)]
     NotAllowed(#[from] NotAllowed),
     /// The connection failed or timed out.
@@ -76,7 +76,7 @@ pub enum CheckedError {
     Io(#[from] io::Error),
 }
 
-/// A connection to a node of the run.
+/// A blocking connection that checks every command against the allow-list.
 #[derive(Debug)]
 pub struct CheckedClient {
     client: RespClient,
@@ -84,10 +84,8 @@ pub struct CheckedClient {
 }
 
 impl CheckedClient {
-    /// Connects to a node. The timeout also applies to each reply.
-    ///
-    /// # Errors
-    /// If the address is not that of a node, or if the node does not accept the connection.
+    /// Connects to a node. Fails if the address is not on the allowlist, or if the connection
+    /// cannot be established.
     pub fn connect(
         allowlist: &Allowlist,
         address: SocketAddr,
@@ -101,7 +99,7 @@ impl CheckedClient {
     /// Sends a command and waits for its reply.
     ///
     /// # Errors
-    /// If the command is not allowed, the connection is lost, or the reply times out.
+    /// Fails if the command is not allowed, the connection is lost, or the reply times out.
     pub fn call(&mut self, command: &Args) -> Result<Reply, CheckedError> {
         self.allowlist.command(command)?;
         Ok(self.client.call(command)?)
@@ -130,7 +128,8 @@ impl CheckedConnection {
         Ok(CheckedConnection { stream, allowlist, unsent: Vec::new(), replies })
     }
 
-    /// Sends as much of a command as the socket takes. [`CheckedConnection::exchange`] sends the rest, and reports errors.
+    /// Queues a command and writes as much as the socket accepts. [`CheckedConnection::exchange`]
+    /// writes the remainder and reports I/O errors.
     pub(crate) fn send(&mut self, command: &Args) -> Result<(), NotAllowed> {
         self.allowlist.command(command)?;
         write_command(command, &mut self.unsent);
@@ -146,7 +145,8 @@ impl CheckedConnection {
         }
     }
 
-    /// Sends pending bytes, and passes on the replies that have arrived. Fails if the connection is lost.
+    /// Flushes pending output and passes each complete reply to `receive`. Fails if the connection
+    /// is lost.
     pub(crate) fn exchange(&mut self, mut receive: impl FnMut(Reply)) -> io::Result<()> {
         self.flush();
         let mut buffer = [0; 16 << 10];
@@ -163,19 +163,19 @@ impl CheckedConnection {
         Ok(())
     }
 
-    /// Sleeps until one of the connections is ready, or until the timeout.
+    /// Blocks until a connection is ready or the timeout expires.
     pub(crate) fn wait_for_any<'c>(all: impl Iterator<Item = &'c Self>, timeout: Duration) {
         let interest = |it: &'c Self| {
             let writes = if it.unsent.is_empty() { PollFlags::empty() } else { PollFlags::OUT };
             PollFd::new(&it.stream, PollFlags::IN | writes)
         };
         let timeout = Timespec::try_from(timeout).unwrap_or_default();
-        // After an interruption the caller polls again.
+        // EINTR can be ignored, because the caller polls in a loop.
         let _ = poll(&mut all.map(interest).collect::<Vec<_>>(), Some(&timeout));
     }
 }
 
-/// A running `redis-cli` with a terminal of its own.
+/// A running `redis-cli` attached to its own pseudo-terminal.
 #[derive(Debug)]
 pub struct CheckedCli {
     terminal: TerminalProgram,
@@ -184,10 +184,11 @@ pub struct CheckedCli {
 }
 
 impl CheckedCli {
-    /// Starts redis-cli in the run's directory. With `is_piped`, its standard output is a pipe.
+    /// Starts redis-cli in the run's directory. If `is_piped` is true, its standard output is
+    /// redirected to a pipe.
     ///
     /// # Errors
-    /// If the arguments are not allowed, or if the program cannot be run.
+    /// Fails if the arguments are not allowed, or if the program cannot be run.
     pub fn start(
         allowlist: &Allowlist,
         group: &ProcessGroup,
@@ -197,15 +198,16 @@ impl CheckedCli {
     ) -> Result<CheckedCli, RealError> {
         let input = allowlist.cli_arguments(arguments)?;
         let cannot = |cause| RealError::CannotRun { program: program.to_owned(), cause };
-        // A bare name is looked up in PATH. A relative path must survive the change of directory.
+        // A bare name is looked up in PATH. Other paths are made absolute, because the child runs
+        // in a different directory.
         let path = match program.components().count() {
             1 => PathBuf::from(program),
             _ => std::path::absolute(program).map_err(cannot)?,
         };
         let mut command = Command::new(path);
-        command.args(arguments).current_dir(group.folder()).env("HOME", group.folder());
+        command.args(arguments).current_dir(group.directory()).env("HOME", group.directory());
         for brand in ["REDISCLI", "VALKEYCLI"] {
-            // The user's history and preferences must neither affect the run nor be changed by it.
+            // Isolate the run from the user's history and preference files.
             command.env(format!("{brand}_HISTFILE"), "/dev/null");
             command.env(format!("{brand}_RCFILE"), "/dev/null");
             command.env_remove(format!("{brand}_AUTH"));
@@ -215,25 +217,26 @@ impl CheckedCli {
         Ok(CheckedCli { terminal, allowlist: allowlist.clone(), input })
     }
 
-    /// Types a line. If the program has exited, [`CheckedCli::exit_code`] reports that.
+    /// Writes a line to the terminal. Write errors are ignored; use [`CheckedCli::exit_code`] to
+    /// detect that the program has exited.
     ///
     /// # Errors
-    /// If the line is not allowed.
+    /// Fails if the allow-list rejects the line.
     pub fn type_line(&mut self, line: &str) -> Result<(), NotAllowed> {
         self.allowlist.cli_input(self.input, line)?;
         let _ = self.terminal.type_line(line);
         Ok(())
     }
 
-    /// Ends the input, as Ctrl-D does.
+    /// Signals the end of input by sending Ctrl-D.
     pub fn end_input(&mut self) {
         let _ = self.terminal.end_input();
     }
 
     /// Returns the text on the terminal so far, including typed lines.
     #[must_use]
-    pub fn shown(&self) -> String {
-        self.terminal.shown()
+    pub fn screen_text(&self) -> String {
+        self.terminal.screen_text()
     }
 
     /// Returns the exit code, once the program has exited.
@@ -241,12 +244,11 @@ impl CheckedCli {
         self.terminal.exit_code()
     }
 
-    /// Kills the program.
     pub fn kill(&mut self) {
         self.terminal.kill();
     }
 
-    /// Waits for the program, and returns its output on the terminal and in the pipe.
+    /// Waits for the program to exit, and returns its terminal output and its piped output.
     #[must_use]
     pub fn into_output(self) -> (String, String) {
         self.terminal.into_output()
@@ -263,7 +265,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(20);
 
     #[test]
-    fn a_client_sends_no_byte_of_a_refused_command() {
+    fn refused_command_is_not_sent() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let foreign = CheckedClient::connect(&Allowlist::new([]), address, TIMEOUT);
@@ -279,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn redis_cli_receives_neither_refused_arguments_nor_refused_lines() {
+    fn refused_input_never_reaches_redis_cli() {
         let (allowlist, group) = (Allowlist::loopback([7000]), ProcessGroup::new(None).unwrap());
         let start = |line: &str| {
             let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
@@ -292,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_gets_only_allowed_files_inside_the_directory_of_the_run() {
+    fn server_files_are_checked_and_stay_in_the_run_directory() {
         let (allowlist, group) = (Allowlist::loopback([7000]), ProcessGroup::new(None).unwrap());
         let prepare = |config, nodes_conf| {
             let files = ServerFiles { name: "../a:7000", config, nodes_conf };
@@ -301,8 +303,8 @@ mod tests {
         assert!(matches!(prepare("hz 10\ndir ..\n", None), Err(RealError::NotAllowed(_))));
         let foreign = Some("id 127.0.0.1:7001@17001 master");
         assert!(matches!(prepare("", foreign), Err(RealError::NotAllowed(_))));
-        assert_eq!(fs::read_dir(group.folder()).unwrap().count(), 0);
+        assert_eq!(fs::read_dir(group.directory()).unwrap().count(), 0);
         let server = prepare("hz 10\n", None).unwrap();
-        assert_eq!(server.file("redis.conf"), group.folder().join("-.-a-7000/redis.conf"));
+        assert_eq!(server.file("redis.conf"), group.directory().join("-.-a-7000/redis.conf"));
     }
 }

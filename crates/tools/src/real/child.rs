@@ -1,7 +1,9 @@
-//! A command of the user that runs beside this process, and whose descendants do not outlive it.
+//! Runs a user's command as a child process, and ensures that its descendants do not outlive this
+//! process.
 //!
-//! The command runs in a `GuardedGroup`, so a signal reaches all its processes exactly once, and they are killed
-//! even if this process is. On Linux this process is also a subreaper, and so finds daemons that left the group.
+//! The command runs in a `GuardedGroup`. This ensures that a signal reaches each of its processes
+//! exactly once, and that they are killed even if this process is killed. On Linux, this process
+//! also acts as a subreaper, so it can find daemons that have left the group.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -15,30 +17,31 @@ use rustix::process::{self, Pid, Signal, WaitOptions};
 use rustix::termios::{tcgetpgrp, tcsetpgrp};
 
 use crate::real::group::GuardedGroup;
-use crate::real::{GLANCE, RealError};
+use crate::real::{POLL_INTERVAL, RealError};
 
-/// The time between a forwarded signal and SIGKILL.
+/// The grace period between forwarding a signal and sending SIGKILL.
 pub const GRACE: Duration = Duration::from_secs(10);
-/// The time between SIGTERM and SIGKILL for the processes that a command leaves behind.
+/// The grace period between SIGTERM and SIGKILL for processes that outlive the command.
 const LEFTOVER_GRACE: Duration = Duration::from_secs(2);
-/// A shell adds this to the number of the signal that killed a program.
+/// Shells report death by a signal as 128 plus the signal number.
 const SIGNAL_BASE: i32 = 128;
 
-/// A running command. It reaps every child of this process, so no other code may wait for one meanwhile.
+/// A running command. This type reaps every child of the current process, so no other code may wait
+/// for a child while the command is running.
 #[derive(Debug)]
 pub struct SupervisedCommand {
-    /// The group, until it is killed.
+    /// The command's process group, or `None` once it has been killed.
     group: Option<GuardedGroup>,
     pid: Pid,
     exit_code: Option<u8>,
-    /// Children of this process that are not the command's: the guard, and any inherited through `exec`.
+    /// Unrelated child processes: the guard process and any children inherited through `exec`.
     unrelated: BTreeSet<i32>,
-    /// The signal that asked the command to end, and the time of SIGKILL.
-    ending: Option<(Signal, Instant)>,
-    /// The processes outside the group that have received that signal.
+    /// The termination signal that was sent, and the deadline for SIGKILL.
+    termination: Option<(Signal, Instant)>,
+    /// The processes outside the group that have already been sent the termination signal.
     signalled: BTreeSet<i32>,
     terminal: Option<File>,
-    /// The group that is stopped until it gets the terminal.
+    /// A process group that is waiting to be moved to the foreground.
     wants_terminal: Option<Pid>,
     has_terminal: bool,
 }
@@ -47,20 +50,21 @@ impl SupervisedCommand {
     /// Starts a command.
     ///
     /// # Errors
-    /// If the program cannot be run.
+    /// Fails if the program cannot be run.
     pub fn spawn(command: &mut Command) -> Result<SupervisedCommand, RealError> {
-        // Without it, only the group is cleaned up.
+        // If this call fails, processes that leave the group are not cleaned up.
         #[cfg(target_os = "linux")]
         let _ = process::set_child_subreaper(Some(process::getpid()));
         let group = GuardedGroup::new(Path::new(""))?;
         let mut supervised = SupervisedCommand {
             pid: group.id(),
-            // A command that ignores SIGTTIN, as within `$(...)`, would get an error instead of being stopped.
+            // If SIGTTIN is ignored, as it is within `$(...)`, reading from the terminal would fail
+            // instead of stopping the command. In that case, hand over the terminal right away.
             wants_terminal: is_ignored(Signal::TTIN).unwrap_or(false).then(|| group.id()),
             group: None,
             exit_code: None,
             unrelated: children().into_iter().map(Pid::as_raw_pid).collect(),
-            ending: None,
+            termination: None,
             signalled: BTreeSet::new(),
             terminal: File::open("/dev/tty").ok(),
             has_terminal: false,
@@ -82,10 +86,10 @@ impl SupervisedCommand {
     }
 
     fn end_within(&mut self, signal: Signal, grace: Duration) {
-        if self.ending.is_none() {
-            self.ending = Some((signal, Instant::now() + grace));
+        if self.termination.is_none() {
+            self.termination = Some((signal, Instant::now() + grace));
             self.signal_group(signal);
-            // A stopped process handles no signal.
+            // A stopped process cannot handle the signal until it is continued.
             self.signal_group(Signal::CONT);
         }
     }
@@ -97,7 +101,7 @@ impl SupervisedCommand {
         if self.exit_code.is_some() {
             self.end_within(Signal::TERM, LEFTOVER_GRACE);
         }
-        let (signal, deadline) = self.ending?;
+        let (signal, deadline) = self.termination?;
         let alive = self.alive();
         if alive.is_empty() || Instant::now() >= deadline {
             self.kill();
@@ -117,20 +121,23 @@ impl SupervisedCommand {
     pub fn kill(&mut self) {
         self.take_back_terminal();
         self.group = None;
-        // Each round orphans the next generation. A process of another user may be impossible to kill.
+        // Killing a process reparents its children to the current process, so repeat until there is
+        // nothing left to kill. Processes that belong to other users may survive.
         loop {
             self.reap();
             let is_killed = |&pid: &Pid| process::kill_process(pid, Signal::KILL).is_ok();
             if self.alive().into_iter().filter(is_killed).count() == 0 {
                 return;
             }
-            std::thread::sleep(GLANCE);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
-    /// Stops the command and this process, as Ctrl-Z asks, and returns when both are continued.
+    /// Handles Ctrl-Z by stopping the command and this process. Returns once both have been
+    /// resumed.
     pub fn suspend(&mut self) {
-        // Without a job-control shell, nothing would continue them.
+        // Only stop when running under a shell with job control, since nothing else would send
+        // SIGCONT.
         if process::getsid(None).ok() != Some(process::getpgrp()) {
             self.signal_group(Signal::TSTP);
             self.take_back_terminal();
@@ -145,7 +152,8 @@ impl SupervisedCommand {
         }
     }
 
-    /// Returns the command and its orphans. Every living descendant is below one of them.
+    /// Returns the command's process and its orphaned descendants. All of the command's other
+    /// processes descend from these.
     fn alive(&self) -> Vec<Pid> {
         let mut alive = children();
         alive.retain(|pid| *pid != self.pid && !self.unrelated.contains(&pid.as_raw_pid()));
@@ -161,7 +169,8 @@ impl SupervisedCommand {
                 Some(Signal::TTIN | Signal::TTOU) => {
                     self.wants_terminal = process::getpgid(Some(pid)).ok();
                 }
-                // Ctrl-Z has reached only the command. The shell waits for this process to stop.
+                // Only the command received the Ctrl-Z. Stop this process too, because the shell is
+                // waiting for it.
                 Some(Signal::TSTP) if self.has_terminal => {
                     self.take_back_terminal();
                     let _ = process::kill_current_process_group(Signal::TSTP);
@@ -176,8 +185,8 @@ impl SupervisedCommand {
         }
     }
 
-    /// Makes the command the foreground job once it uses the terminal. Until then the rest of this process's job, such
-    /// as a pager or a calling script, keeps the terminal and receives Ctrl-C.
+    /// Makes the command the foreground job once it tries to use the terminal. Until then, this
+    /// process's job keeps the terminal, so a pager or calling script still receives Ctrl-C.
     fn hand_over_terminal(&mut self) {
         let (Some(terminal), Some(group)) = (&self.terminal, self.wants_terminal) else { return };
         let is_foreground = self.has_terminal || tcgetpgrp(terminal) == Ok(process::getpgrp());
@@ -201,7 +210,8 @@ impl Drop for SupervisedCommand {
     }
 }
 
-/// Sets the terminal's foreground group. SIGTTOU would stop a background process that does so.
+/// Sets the terminal's foreground process group. SIGTTOU is blocked during the call, because it
+/// would stop a background process.
 fn set_foreground(terminal: &File, group: Pid) -> io::Result<()> {
     let mask = SigSet::from(nix::sys::signal::SIGTTOU).thread_swap_mask(SigmaskHow::SIG_BLOCK)?;
     let result = tcsetpgrp(terminal, group);
@@ -209,7 +219,8 @@ fn set_foreground(terminal: &File, group: Pid) -> io::Result<()> {
     Ok(result?)
 }
 
-/// Returns whether this process ignores a signal, as `nohup` arranges for SIGHUP. `None` without Linux's `/proc`.
+/// Returns whether this process ignores a signal. For example, SIGHUP is ignored under `nohup`.
+/// Returns `None` if Linux's `/proc` is not available.
 #[must_use]
 pub fn is_ignored(signal: Signal) -> Option<bool> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
@@ -217,13 +228,14 @@ pub fn is_ignored(signal: Signal) -> Option<bool> {
     Some(u128::from_str_radix(mask.trim(), 16).ok()? >> (signal.as_raw() - 1) & 1 == 1)
 }
 
-/// Returns the children of this process. Without Linux's `/proc` the list is empty.
+/// Returns the children of this process. The list is empty if Linux's `/proc` is not available.
 fn children() -> Vec<Pid> {
     let own = process::getpid().as_raw_pid().to_string();
     let child = |entry: fs::DirEntry| {
         let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
         let stat = fs::read(entry.path().join("stat")).ok()?;
-        // The name in parentheses may contain anything. The state and the parent follow it.
+        // The command name in parentheses can contain any character, so split at the last `)`. The
+        // next two fields are the state and the parent PID.
         let stat = String::from_utf8_lossy(&stat);
         (stat.rsplit_once(") ")?.1.split(' ').nth(1)? == own).then_some(pid)
     };

@@ -1,32 +1,27 @@
-//! Which server a program is.
+//! Detects the product and version of a server executable.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::real::{GLANCE, RealError};
+use crate::real::{POLL_INTERVAL, RealError};
 
-/// A program that does not say its version in this time is no server.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long to wait for `--version` before concluding that the program is not a server.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A program that serves.
+/// A `redis-server` or `valkey-server` executable.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerProgram {
-    /// Where it is.
     pub path: PathBuf,
-    /// Whose it is.
     pub brand: Brand,
-    /// Its version, `8.2.3`.
+    /// The version number, such as `8.2.3`.
     pub version: String,
 }
 
-/// Whose a server is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Brand {
-    /// Redis.
     Redis,
-    /// Valkey.
     Valkey,
 }
 
@@ -41,13 +36,13 @@ impl fmt::Display for ServerProgram {
 }
 
 impl ServerProgram {
-    /// Asks a program which server it is.
+    /// Identifies a server by running it with `--version`.
     ///
     /// # Errors
-    /// If it cannot be run, or is none.
-    pub fn ask(path: &Path) -> Result<ServerProgram, RealError> {
-        let says = version_text(path)?;
-        let first = says.lines().next().unwrap_or_default().trim();
+    /// Fails if the program cannot be run, or is neither Redis nor Valkey.
+    pub fn detect(path: &Path) -> Result<ServerProgram, RealError> {
+        let output = version_text(path)?;
+        let first = output.lines().next().unwrap_or_default().trim();
         let brand = [("Redis server", Brand::Redis), ("Valkey server", Brand::Valkey)];
         let brand = brand.into_iter().find(|(begin, _)| first.starts_with(begin));
         let version = first.split_whitespace().find_map(|word| word.strip_prefix("v="));
@@ -62,7 +57,7 @@ impl ServerProgram {
         }
     }
 
-    /// The client that lies beside the server.
+    /// Returns the `redis-cli` or `valkey-cli` in the same directory as the server, if any.
     #[must_use]
     pub fn client(&self) -> Option<PathBuf> {
         let names = ["redis-cli", "valkey-cli"];
@@ -70,7 +65,7 @@ impl ServerProgram {
     }
 }
 
-/// What a program prints when it is asked for its version.
+/// Returns the output of `--version`.
 fn version_text(path: &Path) -> Result<String, RealError> {
     let cannot = |cause| RealError::CannotRun { program: path.to_owned(), cause };
     let mut child = Command::new(path)
@@ -82,12 +77,12 @@ fn version_text(path: &Path) -> Result<String, RealError> {
         .map_err(cannot)?;
     let begin = Instant::now();
     while child.try_wait().map_err(cannot)?.is_none() {
-        if begin.elapsed() > PATIENCE {
+        if begin.elapsed() > VERSION_TIMEOUT {
             let _ = child.kill();
             let _ = child.wait();
             return Err(RealError::NoServer { program: path.to_owned(), says: String::new() });
         }
-        std::thread::sleep(GLANCE);
+        std::thread::sleep(POLL_INTERVAL);
     }
     let output = child.wait_with_output().map_err(cannot)?;
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
@@ -98,10 +93,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_program_is_no_server() {
-        let error = ServerProgram::ask(Path::new("/bin/echo")).unwrap_err();
+    fn other_programs_are_rejected() {
+        let error = ServerProgram::detect(Path::new("/bin/echo")).unwrap_err();
         assert!(matches!(error, RealError::NoServer { .. }), "{error}");
-        let error = ServerProgram::ask(Path::new("/no/such/redis-server")).unwrap_err();
+        let error = ServerProgram::detect(Path::new("/no/such/redis-server")).unwrap_err();
         assert!(matches!(error, RealError::CannotRun { .. }), "{error}");
     }
 }

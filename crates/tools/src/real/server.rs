@@ -1,4 +1,4 @@
-//! One server: its folder, its port and its process.
+//! Starts, signals and stops a single real server process.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,26 +12,28 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::real::client::RespClient;
 use crate::real::group::ProcessGroup;
-use crate::real::{GLANCE, RealError, last_lines};
+use crate::real::{POLL_INTERVAL, RealError, last_lines};
 use sim_store::resp::args;
 
-/// How long a server may take to start, or to end in order.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
-/// How long a server that has crashed may write its report. A signal in the middle of an allocation makes it hang for ever.
-pub(crate) const CRASH_REPORT: Duration = Duration::from_secs(3);
-/// How many of its last lines tell why it has ended.
+/// The timeout for a server to start or to shut down cleanly.
+pub(crate) const SERVER_TIMEOUT: Duration = Duration::from_secs(40);
+/// The time allowed for writing a crash report. The crash handler can deadlock if the signal
+/// arrives during an allocation.
+pub(crate) const CRASH_REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The number of log lines to show when a server exits unexpectedly.
 const LAST_LINES: usize = 6;
-/// The name of the log in a server's folder.
+/// The name of the log file in a server's directory.
 pub const LOG: &str = "redis.log";
-/// What a server prints before it opens its log.
-const PRINTED: &str = "printed.txt";
+/// The file that captures stdout and stderr. The server prints errors there before it has opened
+/// its log.
+const OUTPUT_FILE: &str = "printed.txt";
 
-/// A server that was started here.
+/// A real server and its data directory. The process is killed on drop.
 #[derive(Debug)]
 pub struct Server {
     program: PathBuf,
     port: u16,
-    folder: PathBuf,
+    directory: PathBuf,
     settings: Vec<String>,
     process: Option<Child>,
     is_paused: AtomicBool,
@@ -39,27 +41,27 @@ pub struct Server {
 }
 
 impl Server {
-    /// A server that has not been started. Its folder gets a configuration file with this text; `settings` are given
-    /// to the program, as `--hz 50` is.
+    /// Creates the server's directory and writes `config` to its redis.conf. The server is not
+    /// started. `settings` are extra command-line arguments, such as `--hz 50`.
     ///
     /// # Errors
-    /// If the file cannot be written.
+    /// Fails if the file cannot be written.
     pub fn new(
         program: &Path,
-        folder: PathBuf,
+        directory: PathBuf,
         port: u16,
         config: &str,
         settings: Vec<String>,
     ) -> Result<Server, RealError> {
-        let here = folder.display().to_string();
-        let cannot = || RealError::refused(format!("write into {here}"));
-        fs::create_dir_all(&folder).map_err(cannot())?;
-        fs::write(folder.join("redis.conf"), config).map_err(cannot())?;
+        let here = directory.display().to_string();
+        let cannot = || RealError::refused(format!("write to {here}"));
+        fs::create_dir_all(&directory).map_err(cannot())?;
+        fs::write(directory.join("redis.conf"), config).map_err(cannot())?;
         let program = program.to_owned();
         Ok(Server {
             program,
             port,
-            folder,
+            directory,
             settings,
             process: None,
             is_paused: AtomicBool::new(false),
@@ -67,42 +69,40 @@ impl Server {
         })
     }
 
-    /// The port for clients.
     #[must_use]
     pub fn port(&self) -> u16 {
         self.port
     }
 
-    /// The address for clients.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         SocketAddr::from((Ipv4Addr::LOCALHOST, self.port))
     }
 
-    /// A file of the server, such as `nodes.conf`.
+    /// Returns the path of a file in the server's directory, such as `nodes.conf`.
     #[must_use]
     pub fn file(&self, name: &str) -> PathBuf {
-        self.folder.join(name)
+        self.directory.join(name)
     }
 
-    /// Changes what it is given when it is started the next time.
+    /// Returns the extra command-line arguments. Changes take effect on the next launch.
     pub fn settings_mut(&mut self) -> &mut Vec<String> {
         &mut self.settings
     }
 
-    /// Starts the process and does not wait for it.
+    /// Spawns the process without waiting for it to become ready.
     ///
     /// # Errors
-    /// If the program cannot be run.
+    /// Fails if the program cannot be run.
     pub fn launch(&mut self, group: &ProcessGroup) -> Result<(), RealError> {
         let cannot = |cause| RealError::CannotRun { program: self.program.clone(), cause };
-        let printed = File::create(self.file(PRINTED)).map_err(cannot)?;
+        let printed = File::create(self.file(OUTPUT_FILE)).map_err(cannot)?;
         let mut command = Command::new(&self.program);
         command
             .arg(self.file("redis.conf"))
             .args(["--port", &self.port.to_string(), "--bind", "127.0.0.1"])
             .arg("--dir")
-            .arg(&self.folder)
+            .arg(&self.directory)
             .args(["--logfile", LOG, "--daemonize", "no"])
             .args(&self.settings)
             .env("TZ", "UTC")
@@ -115,41 +115,41 @@ impl Server {
         Ok(())
     }
 
-    /// Waits until it answers.
+    /// Waits until the server accepts commands.
     ///
     /// # Errors
-    /// If it ends instead, or takes too long.
+    /// Fails if the process exits or the wait times out.
     pub fn wait_until_ready(&mut self) -> Result<(), RealError> {
         let begin = Instant::now();
-        while !self.answers() {
+        while !self.is_ready() {
             if !self.is_running() {
-                return Err(RealError::Died { last: self.last_words() });
+                return Err(RealError::Died { last: self.last_output() });
             }
-            if begin.elapsed() > PATIENCE {
+            if begin.elapsed() > SERVER_TIMEOUT {
                 let what = format!("the server on port {} to start", self.port);
-                return Err(RealError::InVain { what, waited: PATIENCE });
+                return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
             }
-            thread::sleep(GLANCE);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }
 
-    /// Whether it takes commands: it has loaded its data.
-    pub(crate) fn answers(&self) -> bool {
+    /// Returns true if the server replies to PING and has finished loading its dataset.
+    pub(crate) fn is_ready(&self) -> bool {
         let client = RespClient::connect_within(self.address(), Duration::from_secs(1));
         let reply = client.and_then(|mut client| client.call(&args(["PING"])));
         reply.is_ok_and(|reply| !reply.error().is_some_and(|error| error.starts_with("LOADING")))
     }
 
-    /// The last lines of its log, or what it has printed if it wrote no log.
+    /// Returns the last lines of the server's stdout and stderr, or of its log if both are empty.
     #[must_use]
-    pub fn last_words(&self) -> Vec<String> {
-        let printed = last_lines(&self.file(PRINTED), LAST_LINES);
+    pub fn last_output(&self) -> Vec<String> {
+        let printed = last_lines(&self.file(OUTPUT_FILE), LAST_LINES);
         let logged = last_lines(&self.file(LOG), LAST_LINES);
         if printed.is_empty() { logged } else { printed }
     }
 
-    /// Whether its process exists.
+    /// Returns true if the process has been spawned and has not exited.
     pub fn is_running(&mut self) -> bool {
         let has_ended = |child: &mut Child| !matches!(child.try_wait(), Ok(None));
         if self.process.as_mut().is_some_and(has_ended) {
@@ -158,28 +158,27 @@ impl Server {
         self.process.is_some()
     }
 
-    /// Whether it has never had a process.
+    /// Returns true if the server has never been launched.
     #[must_use]
     pub fn was_never_started(&self) -> bool {
-        !self.file(PRINTED).exists()
+        !self.file(OUTPUT_FILE).exists()
     }
 
-    /// Whether it stands still.
     #[must_use]
     pub fn is_paused(&self) -> bool {
         self.is_paused.load(Ordering::Relaxed)
     }
 
-    /// Its process id, while it runs.
+    /// Returns the process ID, or `None` if the server is not running.
     #[must_use]
     pub fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Child::id)
     }
 
-    /// Sends its process a signal. Without a process nothing happens.
+    /// Sends a signal to the process. Does nothing if the server is not running.
     pub fn signal(&self, signal: Signal) {
         let Some(process) = &self.process else { return };
-        // It may just have ended by itself.
+        // Ignore errors, since the process may have just exited.
         let _ = kill_process(Pid::from_child(process), signal);
         match signal {
             Signal::SEGV => self.has_crashed.store(true, Ordering::Relaxed),
@@ -189,7 +188,6 @@ impl Server {
         }
     }
 
-    /// Kills its process.
     pub fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             let _ = process.kill();
@@ -197,21 +195,21 @@ impl Server {
         }
     }
 
-    /// Waits until its process has ended.
+    /// Waits for the process to exit, killing it if it hangs in its crash handler.
     ///
     /// # Errors
-    /// If that takes too long.
+    /// Fails if the wait times out.
     pub fn wait_until_ended(&mut self) -> Result<(), RealError> {
         let begin = Instant::now();
         while self.is_running() {
-            if self.has_crashed.load(Ordering::Relaxed) && begin.elapsed() > CRASH_REPORT {
+            if self.has_crashed.load(Ordering::Relaxed) && begin.elapsed() > CRASH_REPORT_TIMEOUT {
                 self.kill();
             }
-            if begin.elapsed() > PATIENCE {
-                let what = format!("the server on port {} to end", self.port);
-                return Err(RealError::InVain { what, waited: PATIENCE });
+            if begin.elapsed() > SERVER_TIMEOUT {
+                let what = format!("the server on port {} to exit", self.port);
+                return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
             }
-            thread::sleep(GLANCE);
+            thread::sleep(POLL_INTERVAL);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What a comparison with real servers has come to: a table for people, an object for programs.
+//! The output of `sim verify`, as a table or as JSON.
 
 use std::fmt::{self, Display, Formatter};
 use std::io;
@@ -6,25 +6,24 @@ use std::io;
 use serde_json::{Value, json};
 
 use crate::verify::evidence::Topic;
-use crate::verify::significance::Likeness;
-use crate::verify::{Comparison, SaidDifference, TextRow, TimeRow};
+use crate::verify::significance::Significance;
+use crate::verify::{Comparison, LineDifference, TextRow, TimeRow};
 use sim_runner::sweep::Distribution;
 use sim_scenario::visible::Visible;
 use sim_store::time::Span;
 
-/// How many differing lines of a topic are shown.
+/// The maximum number of differing lines to show per topic.
 const LINES_MAX: usize = 12;
 
-/// A comparison and what it was made of.
+/// Formats a comparison between real and simulated runs.
 #[derive(Debug, Clone, Copy)]
 pub struct VerifyReport<'a> {
-    /// What the scenario shows.
+    /// The scenario's title, which may be empty.
     pub title: &'a str,
-    /// The server: `Valkey 9.1.2`.
+    /// The real server's product and version, such as `Valkey 9.1.2`.
     pub server: &'a str,
-    /// The one that was simulated: `Redis 6.2.3`.
+    /// The simulated product and version, such as `Redis 6.2.3`.
     pub rules: &'a str,
-    /// What has come out.
     pub comparison: &'a Comparison,
 }
 
@@ -34,31 +33,29 @@ impl Display for VerifyReport<'_> {
         if !self.title.is_empty() {
             writeln!(f, "{}", Visible(self.title))?;
         }
-        let several = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
+        let run_count = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
         let rules = self.rules;
         writeln!(
             f,
-            "{}: {several} of {} s, beside {seeds} simulated ones (rules of {rules})\n",
+            "{}: {run_count} of up to {} s, against {seeds} simulated runs of {rules}\n",
             self.server,
             took.as_secs().max(1)
         )?;
         let mut rows =
             vec![[String::new(), "real".to_owned(), "simulated".to_owned(), String::new()]];
-        rows.extend(
-            times.iter().map(|row| {
-                [row.name.clone(), shown(&row.real), shown(&row.simulated), verdict(row)]
-            }),
-        );
+        rows.extend(times.iter().map(|row| {
+            [row.name.clone(), format_times(&row.real), format_times(&row.simulated), verdict(row)]
+        }));
         let done = |done: usize, of: usize| format!("{done} of {of}");
         let (real, simulated) = (done(ended.real, *runs), done(ended.simulated, *seeds));
-        rows.push(["done".to_owned(), real, simulated, word(ended.likeness).to_owned()]);
+        rows.push(["completed".to_owned(), real, simulated, word(ended.likeness).to_owned()]);
         let width = rows.iter().map(|row| row[0].len()).max().unwrap_or(0);
         for [name, real, simulated, verdict] in &rows {
             let line = format!("{name:<width$}  {real:<22}  {simulated:<22}  {verdict}");
             writeln!(f, "{}", line.trim_end())?;
         }
-        for (name, is_one) in KINDS {
-            let rows: Vec<&TextRow> = texts.iter().filter(|row| is_one(&row.topic)).collect();
+        for (name, is_kind) in KINDS {
+            let rows: Vec<&TextRow> = texts.iter().filter(|row| is_kind(&row.topic)).collect();
             let differing = rows.iter().filter(|row| !row.differences.is_empty()).count();
             let verdict = match (rows.len(), differing) {
                 (0, _) => continue,
@@ -81,25 +78,25 @@ impl Display for VerifyReport<'_> {
     }
 }
 
-/// Whether a topic is of a kind.
+/// A predicate that selects the topics of one kind.
 type IsKind = fn(&Topic) -> bool;
 
-/// What is compared as text.
+/// The categories of output to compare, with their row labels.
 const KINDS: [(&str, IsKind); 3] = [
-    ("what commands print", |topic| matches!(topic, Topic::Output(..))),
-    ("what nodes say in the end", |topic| matches!(topic, Topic::Nodes(_))),
-    ("what nodes log", |topic| matches!(topic, Topic::Log(_))),
+    ("command output", |topic| matches!(topic, Topic::Output(..))),
+    ("final cluster state", |topic| matches!(topic, Topic::Nodes(_))),
+    ("node logs", |topic| matches!(topic, Topic::Log(_))),
 ];
 
 impl VerifyReport<'_> {
     fn differences(&self, f: &mut Formatter<'_>, row: &TextRow) -> fmt::Result {
         let topic = match &row.topic {
             Topic::Output(_, command) => format!("$ {command}"),
-            Topic::Nodes(node) => format!("{node}, in the end"),
+            Topic::Nodes(node) => format!("final state of {node}"),
             Topic::Log(node) => format!("log of {node}"),
         };
         writeln!(f, "\n{}", Visible(&topic))?;
-        for SaidDifference { line, real, simulated } in row.differences.iter().take(LINES_MAX) {
+        for LineDifference { line, real, simulated } in row.differences.iter().take(LINES_MAX) {
             let Comparison { runs, seeds, .. } = self.comparison;
             let sign = if real * seeds > simulated * runs { "real     " } else { "simulated" };
             let share =
@@ -117,10 +114,10 @@ impl VerifyReport<'_> {
         }
     }
 
-    /// Writes it as one JSON object.
+    /// Writes the report as one line of JSON.
     ///
     /// # Errors
-    /// If it cannot be written.
+    /// Fails if writing to `out` fails.
     pub fn json(&self, out: &mut dyn io::Write) -> io::Result<()> {
         let Comparison { runs, seeds, ended, times, texts, .. } = self.comparison;
         let micros =
@@ -162,8 +159,8 @@ impl VerifyReport<'_> {
     }
 }
 
-/// The least, the middle and the greatest, in seconds.
-fn shown(times: &Distribution) -> String {
+/// Formats the minimum, median and maximum in seconds.
+fn format_times(times: &Distribution) -> String {
     let seconds = |span: Option<Span>| {
         let tenths = span.map(|span| (span.as_millis() + 5) / 10);
         tenths.map_or("-".to_owned(), |it| format!("{}.{:02}", it / 100, it % 100))
@@ -181,7 +178,7 @@ fn shown(times: &Distribution) -> String {
 fn verdict(row: &TimeRow) -> String {
     let (real, simulated) = (row.real.median(), row.simulated.median());
     match (row.likeness, real, simulated) {
-        (Likeness::Differs, Some(real), Some(simulated)) => {
+        (Significance::Differs, Some(real), Some(simulated)) => {
             let apart = real.0.abs_diff(simulated.0) / 100_000;
             let word = if real < simulated { "earlier" } else { "later" };
             let apart = format!("{}.{} s", apart / 10, apart % 10);
@@ -191,19 +188,19 @@ fn verdict(row: &TimeRow) -> String {
     }
 }
 
-fn word(likeness: Likeness) -> &'static str {
+fn word(likeness: Significance) -> &'static str {
     match likeness {
-        Likeness::Same => "same",
-        Likeness::Differs => "DIFFERS",
-        Likeness::TooFewRuns => "too few runs",
+        Significance::Same => "same",
+        Significance::Differs => "DIFFERS",
+        Significance::TooFewRuns => "too few runs",
     }
 }
 
-fn json_word(likeness: Likeness) -> &'static str {
+fn json_word(likeness: Significance) -> &'static str {
     match likeness {
-        Likeness::Same => "same",
-        Likeness::Differs => "differs",
-        Likeness::TooFewRuns => "too-few-runs",
+        Significance::Same => "same",
+        Significance::Differs => "differs",
+        Significance::TooFewRuns => "too-few-runs",
     }
 }
 
@@ -212,31 +209,31 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::verify::EndedRow;
+    use crate::verify::CompletionRow;
 
     #[test]
-    fn a_table_has_a_verdict_in_each_row() {
+    fn table_has_a_verdict_in_each_row() {
         let times = |times: [u64; 3]| times.into_iter().map(Span::millis).collect();
         let comparison = Comparison {
             runs: 3,
             took: Duration::from_secs(5),
             seeds: 200,
-            ended: EndedRow {
+            ended: CompletionRow {
                 real: 3,
                 simulated: 200,
                 real_failure: None,
                 simulated_failure: None,
-                likeness: Likeness::Same,
+                likeness: Significance::Same,
             },
             times: vec![TimeRow {
                 name: "promotion".to_owned(),
                 real: times([3_000, 3_100, 3_400]),
                 simulated: times([2_800, 3_800, 4_800]),
-                likeness: Likeness::Differs,
+                likeness: Significance::Differs,
             }],
             texts: vec![TextRow {
                 topic: Topic::Nodes("7000".to_owned()),
-                differences: vec![SaidDifference {
+                differences: vec![LineDifference {
                     line: "7001 master".to_owned(),
                     real: 3,
                     simulated: 0,
@@ -246,14 +243,14 @@ mod tests {
         let (server, rules) = ("Valkey 9.1.2", "Redis 6.2.3");
         let report = VerifyReport { title: "", server, rules, comparison: &comparison };
         let expected = "\
-Valkey 9.1.2: 3 runs of 5 s, beside 200 simulated ones (rules of Redis 6.2.3)
+Valkey 9.1.2: 3 runs of up to 5 s, against 200 simulated runs of Redis 6.2.3
 
            real                    simulated
 promotion  3.00   3.10   3.40 s    2.80   3.80   4.80 s    DIFFERS: real servers are 0.7 s earlier
-done       3 of 3                  200 of 200              same
-what nodes say in the end                                  DIFFERS in 1 of 1
+completed  3 of 3                  200 of 200              same
+final cluster state                                        DIFFERS in 1 of 1
 
-7000, in the end
+final state of 7000
   real      | 7001 master
 ";
         assert_eq!(report.to_string(), expected);

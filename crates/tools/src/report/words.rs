@@ -1,7 +1,7 @@
-//! Parts of sentences that all reports are made of.
+//! Text helpers shared by the reports.
 
-/// `a`, `a and b`, `a, b and c`; beyond that the rest is counted.
-pub(super) fn listed(names: &[String]) -> String {
+/// Joins names as `a, b and c`. Lists of more than four are shortened to `a, b and 3 more`.
+pub(super) fn join_names(names: &[String]) -> String {
     match names {
         [] => String::new(),
         [one] => one.clone(),
@@ -10,8 +10,8 @@ pub(super) fn listed(names: &[String]) -> String {
     }
 }
 
-/// `Slots 0-5460`
-pub(super) fn capital(text: &str) -> String {
+/// Converts the first character to uppercase.
+pub(super) fn capitalize(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
 }

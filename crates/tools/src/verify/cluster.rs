@@ -1,4 +1,4 @@
-//! The nodes of a scenario as real servers.
+//! Sets up a real server for each node of a scenario.
 
 mod faults;
 
@@ -14,10 +14,10 @@ use crate::real::group::ProcessGroup;
 use crate::real::network::ProxyNetwork;
 use crate::real::program::{Brand, ServerProgram};
 use crate::real::server::{LOG, Server};
-use crate::real::{GLANCE, RealError, ports};
+use crate::real::{POLL_INTERVAL, RealError, ports};
 use crate::verify::Verification;
 use crate::verify::addresses::AddressBook;
-use crate::verify::impossible::{is_slow, needs_proxies};
+use crate::verify::unsupported::{is_slow, needs_proxies};
 use crate::verify::view::NodeSnapshot;
 use sim_engine::network::graph::{Delay, Paths};
 use sim_engine::network::{NodeNo, Site};
@@ -25,7 +25,7 @@ use sim_engine::world::{ProcessStatus, Start, World};
 use sim_node::config::Mode;
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::setup;
-use sim_scenario::files::DocumentFile;
+use sim_scenario::files::NodeFile;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
@@ -33,14 +33,14 @@ use sim_store::id::NodeId;
 use sim_store::resp::{Reply, args};
 use sim_store::time::Wall;
 
-/// How long a node may take to answer a question.
-const ANSWER: Duration = Duration::from_secs(1);
-/// How long a cluster may take to be well before the script begins.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How long a settled cluster has been well when the script begins.
-const CALM: Duration = Duration::from_secs(2);
+/// The timeout for a query to a node.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long to wait for the cluster to become healthy before starting the script.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The minimum time that a settled cluster stays idle before the script starts.
+const QUIET_PERIOD: Duration = Duration::from_secs(2);
 
-/// Real servers that stand for the nodes of a scenario.
+/// The real servers of one run, with their proxies and files.
 #[derive(Debug)]
 pub(super) struct RealCluster<'a> {
     pub(super) plan: &'a Plan,
@@ -51,16 +51,17 @@ pub(super) struct RealCluster<'a> {
     network: Option<ProxyNetwork>,
     texts: Vec<InitialTexts>,
     servers: Vec<Server>,
-    /// The state of each process at the last [`poll`](RealCluster::poll), and since when it has been so.
+    /// The state of each process at the last [`poll`](RealCluster::poll), and when it entered that
+    /// state.
     phases: Vec<(ProcessStatus, Instant)>,
-    /// A paused node cannot answer, and its state does not change. This is its state just before the pause.
+    /// Snapshots taken just before each pause, since a paused node cannot be queried.
     paused: BTreeMap<NodeNo, NodeSnapshot>,
-    // Behind the servers, which write into its folder.
+    // Declared after `servers`, so that the servers are killed before their directory is removed.
     pub(super) group: ProcessGroup,
 }
 
 impl<'a> RealCluster<'a> {
-    /// Prepares the servers. None is started. Their files are kept in `keep`, if that is given.
+    /// Writes the servers' files without starting them. The files go into `keep` if it is given.
     pub(super) fn new(job: &Verification<'a>, keep: Option<&Path>) -> Result<Self, RealError> {
         let Verification { plan, program, client, .. } = *job;
         let has_proxies = needs_proxies(plan);
@@ -82,9 +83,9 @@ impl<'a> RealCluster<'a> {
             plan.roster.all().map(|node| files.texts(plan, node)).collect();
         let servers = plan.roster.all().map(|node| {
             let (announced, real) = both[node.index()];
-            let mut settings = usual_settings(plan, node, program);
+            let mut settings = base_arguments(plan, node, program);
             if has_proxies {
-                settings.extend(announcing(announced));
+                settings.extend(announce_arguments(announced));
             }
             let nodes_conf = files.nodes_conf(plan, node, &addresses);
             let files = ServerFiles {
@@ -110,7 +111,7 @@ impl<'a> RealCluster<'a> {
         })
     }
 
-    /// Starts what runs before the script begins, and waits until it is well.
+    /// Starts the initial nodes and waits for the cluster to converge.
     pub(super) fn settle(&mut self) -> Result<(), RealError> {
         let Some(formation) = self.plan.formation else { return Ok(()) };
         let begun = Instant::now();
@@ -121,19 +122,20 @@ impl<'a> RealCluster<'a> {
         self.poll()?;
         let absent = self.plan.absent();
         if absent.is_empty() {
-            self.wait("a cluster that serves", |cluster| cluster.is_healthy(&running))?;
+            self.wait("the cluster to become healthy", |cluster| cluster.is_healthy(&running))?;
         } else {
-            // It finds out which nodes are missing, and replaces the masters that it can.
-            self.wait("the failure of missing nodes", |cluster| {
-                cluster.all_miss(&running, &absent)
+            // Wait until every running node has marked the absent nodes as FAIL.
+            self.wait("the absent nodes to be marked as FAIL", |cluster| {
+                cluster.all_marked_failed(&running, &absent)
             })?;
         }
         if formation.start == Start::Settled {
-            self.wait("replicas with their data", |cluster| cluster.is_copied(&running))?;
-            // Masters ping their replicas every ten seconds. The script begins at any moment between two pings.
+            self.wait("the replicas to finish syncing", |cluster| cluster.is_synced(&running))?;
+            // Masters ping their replicas every ten seconds. Start the script at a random point in
+            // that cycle.
             let has_replicas = self.plan.masters.iter().any(|master| !master.replicas.is_empty());
-            let lot = Duration::from_nanos(u64::from(begun.elapsed().subsec_nanos()) * 10);
-            thread::sleep(CALM + if has_replicas { lot } else { Duration::ZERO });
+            let jitter = Duration::from_nanos(u64::from(begun.elapsed().subsec_nanos()) * 10);
+            thread::sleep(QUIET_PERIOD + if has_replicas { jitter } else { Duration::ZERO });
         }
         Ok(())
     }
@@ -148,12 +150,12 @@ impl<'a> RealCluster<'a> {
             if let Some(dead) = self.servers.iter_mut().find_map(|server| {
                 (server.pid().is_some() && !server.is_running()).then_some(server)
             }) {
-                return Err(RealError::Died { last: dead.last_words() });
+                return Err(RealError::Died { last: dead.last_output() });
             }
-            if begin.elapsed() > PATIENCE {
-                return Err(RealError::InVain { what: what.to_owned(), waited: PATIENCE });
+            if begin.elapsed() > SETTLE_TIMEOUT {
+                return Err(RealError::InVain { what: what.to_owned(), waited: SETTLE_TIMEOUT });
             }
-            thread::sleep(GLANCE * 4);
+            thread::sleep(POLL_INTERVAL * 4);
         }
         Ok(())
     }
@@ -167,7 +169,7 @@ impl<'a> RealCluster<'a> {
         })
     }
 
-    fn all_miss(&self, nodes: &[NodeNo], absent: &[NodeNo]) -> bool {
+    fn all_marked_failed(&self, nodes: &[NodeNo], absent: &[NodeNo]) -> bool {
         let is_absent = |port| absent.iter().any(|&node| self.addresses.port(node) == port);
         let is_known = |line: &NodeLine| !is_absent(line.port) || line.flags.any(Flags::FAIL);
         nodes
@@ -175,7 +177,7 @@ impl<'a> RealCluster<'a> {
             .all(|&node| self.snapshot(node).is_some_and(|it| it.lines.iter().all(is_known)))
     }
 
-    fn is_copied(&mut self, nodes: &[NodeNo]) -> bool {
+    fn is_synced(&mut self, nodes: &[NodeNo]) -> bool {
         nodes.iter().all(|&node| {
             let info =
                 self.connect(node).and_then(|mut it| it.call(&args(["INFO", "replication"])).ok());
@@ -184,7 +186,7 @@ impl<'a> RealCluster<'a> {
         })
     }
 
-    /// The port on which the server itself listens.
+    /// Returns the port that the server itself listens on, as opposed to its proxy.
     pub(super) fn direct_port(&self, node: NodeNo) -> u16 {
         self.servers[node.index()].port()
     }
@@ -193,10 +195,10 @@ impl<'a> RealCluster<'a> {
     pub(super) fn connect(&self, node: NodeNo) -> Option<CheckedClient> {
         let runs = self.status(node) == ProcessStatus::Running;
         let address = runs.then(|| self.servers[node.index()].address())?;
-        CheckedClient::connect(&self.allowlist, address, ANSWER).ok()
+        CheckedClient::connect(&self.allowlist, address, QUERY_TIMEOUT).ok()
     }
 
-    /// Returns the cluster state of a node that runs or is paused.
+    /// Returns the cluster state of a running or paused node.
     pub(super) fn snapshot(&self, node: NodeNo) -> Option<NodeSnapshot> {
         match self.status(node) {
             ProcessStatus::Paused => self.paused.get(&node).cloned(),
@@ -206,7 +208,7 @@ impl<'a> RealCluster<'a> {
 
     /// Returns the ID in a node's nodes.conf.
     pub(super) fn saved_id(&self, node: NodeNo) -> Option<NodeId> {
-        let text = fs::read_to_string(self.path(node, DocumentFile::Nodes)).ok()?;
+        let text = fs::read_to_string(self.path(node, NodeFile::Nodes)).ok()?;
         text.lines().find(|line| line.contains("myself"))?.split(' ').next()?.parse().ok()
     }
 
@@ -216,73 +218,73 @@ impl<'a> RealCluster<'a> {
     }
 
     pub(super) fn last_log_line(&self, node: NodeNo) -> String {
-        self.servers[node.index()].last_words().pop().unwrap_or_default()
+        self.servers[node.index()].last_output().pop().unwrap_or_default()
     }
 
-    /// The lines of a node's log, with the addresses of the scenario.
+    /// Returns the lines of a node's log, translated to the scenario's addresses.
     pub(super) fn log(&self, node: NodeNo) -> Vec<String> {
-        let text = self.file(node, DocumentFile::Log).unwrap_or_default();
+        let text = self.file(node, NodeFile::Log).unwrap_or_default();
         text.lines().map(str::to_owned).collect()
     }
 
-    /// Starts the real redis-cli at a terminal of its own.
+    /// Starts the real redis-cli on a pseudo-terminal.
     pub(super) fn start_client(&self, cli: &RedisCli) -> Result<CheckedCli, RealError> {
         let is_piped = !cli.filters.is_empty();
         CheckedCli::start(&self.allowlist, &self.group, self.client, &cli.words, is_piped)
     }
 
-    /// A file of a node, with the addresses of the scenario.
-    pub(super) fn file(&self, node: NodeNo, file: DocumentFile) -> Option<String> {
+    /// Reads one of a node's files, translated to the scenario's addresses.
+    pub(super) fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
         let text = String::from_utf8_lossy(&fs::read(self.path(node, file)).ok()?).into_owned();
         let InitialTexts { shown, written, has_id_only } = &self.texts[node.index()];
         match file {
-            // As long as no CONFIG REWRITE has changed it.
-            DocumentFile::Config if text == *written => Some(shown.clone()),
-            // The file that only gives the node its id is no part of the scenario.
-            DocumentFile::Nodes
-                if *has_id_only && self.servers[node.index()].was_never_started() =>
-            {
+            // Show the scenario's version of the file unless CONFIG REWRITE has changed it.
+            NodeFile::Config if text == *written => Some(shown.clone()),
+            // Hide the stub nodes.conf that only exists to set the node's ID.
+            NodeFile::Nodes if *has_id_only && self.servers[node.index()].was_never_started() => {
                 None
             }
             _ => Some(self.addresses.text(&text)),
         }
     }
 
-    fn path(&self, node: NodeNo, file: DocumentFile) -> PathBuf {
+    fn path(&self, node: NodeNo, file: NodeFile) -> PathBuf {
         self.servers[node.index()].file(match file {
-            DocumentFile::Config => "redis.conf",
-            DocumentFile::Nodes => "nodes.conf",
-            DocumentFile::Log => LOG,
+            NodeFile::Config => "redis.conf",
+            NodeFile::Nodes => "nodes.conf",
+            NodeFile::Log => LOG,
         })
     }
 }
 
-/// The texts of a node's files before it was started.
+/// The initial contents of a node's configuration files.
 #[derive(Debug)]
 struct InitialTexts {
-    /// redis.conf as the scenario has it.
+    /// The redis.conf as written in the scenario.
     shown: String,
-    /// The same without what belongs to another machine.
+    /// The redis.conf written to disk. It omits the directives that are set automatically for each
+    /// run.
     written: String,
-    /// Its nodes.conf says only which id it has.
+    /// True if nodes.conf is either absent or just a stub that sets the node's ID.
     has_id_only: bool,
 }
 
-/// What every server is told besides what the scenario says.
-fn usual_settings(plan: &Plan, node: NodeNo, program: &ServerProgram) -> Vec<String> {
+/// Returns the command-line arguments that every server gets in addition to the scenario's
+/// configuration.
+fn base_arguments(plan: &Plan, node: NodeNo, program: &ServerProgram) -> Vec<String> {
     let mode = plan.nodes[node.index()].config.mode;
     let enabled = if mode == Mode::Cluster { "yes" } else { "no" };
     let mut settings = vec!["--cluster-enabled", enabled, "--protected-mode", "no"];
     let is_old = program.brand == Brand::Redis && program.version.starts_with("6.");
     if !is_old {
-        // Scenarios may use DEBUG, which later versions allow only if they are told to.
+        // Scenarios may use DEBUG, which is disabled by default since Redis 7.
         settings.extend(["--enable-debug-command", "yes"]);
     }
     settings.into_iter().map(str::to_owned).collect()
 }
 
-/// A node is reached through its proxies.
-fn announcing(port: u16) -> Vec<String> {
+/// Returns the arguments that make a server announce its proxy's ports.
+fn announce_arguments(port: u16) -> Vec<String> {
     let bus = port + ports::BUS_OFFSET;
     [
         ("--cluster-announce-ip", "127.0.0.1".to_owned()),
@@ -295,7 +297,7 @@ fn announcing(port: u16) -> Vec<String> {
     .collect()
 }
 
-/// Everything takes longer, in each direction.
+/// Applies `delay` to every path, in both directions.
 fn slow_down(paths: &mut Paths, plan: &Plan, delay: Delay) {
     let sites = || plan.roster.all().map(Site::Node).chain([Site::Clients]);
     for (from, to) in sites().flat_map(|from| sites().map(move |to| (from, to))) {
@@ -303,14 +305,14 @@ fn slow_down(paths: &mut Paths, plan: &Plan, delay: Delay) {
     }
 }
 
-/// The files with which the virtual nodes begin, which real ones understand as well.
+/// Uses a simulated cluster to generate the initial configuration files for the real servers.
 struct InitialFiles(World);
 
 impl InitialFiles {
     fn of(plan: &Plan, ports: &[u16]) -> InitialFiles {
         let mut setup = setup::of(plan, plan.header.seed);
         for (node, &port) in setup.nodes.iter_mut().zip(ports) {
-            node.ip = sim_scenario::roster::HOME;
+            node.ip = sim_scenario::roster::DEFAULT_IP;
             node.config.port = port;
             node.config.announce_ip = None;
         }
@@ -318,35 +320,36 @@ impl InitialFiles {
     }
 
     fn texts(&self, plan: &Plan, node: NodeNo) -> InitialTexts {
-        let its = &plan.nodes[node.index()];
+        let node_plan = &plan.nodes[node.index()];
         InitialTexts {
-            shown: its.config.lines.iter().map(|line| format!("{line}\n")).collect(),
+            shown: node_plan.config.lines.iter().map(|line| format!("{line}\n")).collect(),
             written: self.config(node),
-            has_id_only: its.nodes_conf.is_none() && self.0.nodes_conf(node).is_none(),
+            has_id_only: node_plan.nodes_conf.is_none() && self.0.nodes_conf(node).is_none(),
         }
     }
 
-    /// redis.conf, without what belongs to another machine.
+    /// Returns the node's redis.conf without the directives that are set automatically for each
+    /// run.
     fn config(&self, node: NodeNo) -> String {
         let lines = self.0.config_lines(node).iter().filter(|line| !is_set_by_the_run(line));
         lines.map(|line| format!("{line}\n")).collect()
     }
 
     fn nodes_conf(&self, plan: &Plan, node: NodeNo, addresses: &AddressBook) -> Option<String> {
-        let its = &plan.nodes[node.index()];
-        if let Some(text) = &its.nodes_conf {
+        let node_plan = &plan.nodes[node.index()];
+        if let Some(text) = &node_plan.nodes_conf {
             return Some(addresses.nodes_conf(text));
         }
-        let only_me = |id| {
+        let stub = |id| {
             format!(
                 "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
             )
         };
-        self.0.nodes_conf(node).or_else(|| its.id.map(only_me))
+        self.0.nodes_conf(node).or_else(|| node_plan.id.map(stub))
     }
 }
 
-/// The present time.
+/// Returns the current wall-clock time.
 pub(super) fn wall() -> Wall {
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     Wall(now.map_or(0, |now| u64::try_from(now.as_micros()).unwrap_or(u64::MAX)))

@@ -1,81 +1,73 @@
-//! Where real servers and the simulator differ.
+//! Compares real runs with simulated runs.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::verify::evidence::{Evidence, Topic};
-use crate::verify::significance::{self, Likeness};
+use crate::verify::significance::{self, Significance};
 use sim_runner::runner::record::Ending;
 use sim_runner::sweep::{Distribution, Measure};
 use sim_store::time::Span;
 
-/// What a comparison has come to.
+/// The result of comparing real and simulated runs of a scenario.
 #[derive(Debug, Clone)]
 pub struct Comparison {
-    /// How many real runs there were, and how long the longest took.
+    /// The number of real runs.
     pub runs: usize,
-    /// How long the longest of them took.
+    /// The duration of the longest real run.
     pub took: Duration,
-    /// How many seeds were simulated.
+    /// The number of simulated runs.
     pub seeds: usize,
-    /// How the runs ended: one that fails in one place only is a difference.
-    pub ended: EndedRow,
-    /// The times.
+    pub ended: CompletionRow,
     pub times: Vec<TimeRow>,
-    /// What was said.
     pub texts: Vec<TextRow>,
 }
 
-/// How runs ended.
+/// Compares how many real and simulated runs completed the script.
 #[derive(Debug, Clone)]
-pub struct EndedRow {
-    /// How many real runs have done all steps.
+pub struct CompletionRow {
+    /// The number of real runs that completed every step.
     pub real: usize,
-    /// How many simulated ones have.
+    /// The number of simulated runs that completed every step.
     pub simulated: usize,
-    /// What the first real run that failed came to.
+    /// The error message of the first real run that failed.
     pub real_failure: Option<String>,
-    /// The same of the first simulated run.
+    /// The error message of the first simulated run that failed.
     pub simulated_failure: Option<String>,
-    /// Whether that is the same.
-    pub likeness: Likeness,
+    pub likeness: Significance,
 }
 
-/// A time, as both have measured it.
+/// The real and simulated distributions of one timing.
 #[derive(Debug, Clone)]
 pub struct TimeRow {
-    /// The measure.
+    /// The name of the measure.
     pub name: String,
-    /// The real times.
     pub real: Distribution,
-    /// The simulated ones.
     pub simulated: Distribution,
-    /// Whether they are the same.
-    pub likeness: Likeness,
+    pub likeness: Significance,
 }
 
-/// What was said on a topic.
+/// The differences in one command's output, one node's final state or one log.
 #[derive(Debug, Clone)]
 pub struct TextRow {
-    /// The topic.
     pub topic: Topic,
-    /// What differs; nothing, if it is the same.
-    pub differences: Vec<SaidDifference>,
+    /// Empty if there is no significant difference.
+    pub differences: Vec<LineDifference>,
 }
 
-/// A line that one side says and the other does not.
+/// A line that occurs significantly more often in real runs than in simulated runs, or vice versa.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SaidDifference {
-    /// The line, masked.
+pub struct LineDifference {
+    /// The line, with IDs and counters masked.
     pub line: String,
-    /// In how many real runs it was said.
+    /// The number of real runs that contain the line.
     pub real: usize,
-    /// In how many simulated ones.
+    /// The number of simulated runs that contain the line.
     pub simulated: usize,
 }
 
 impl Comparison {
-    /// Compares the evidence of real runs with that of simulated ones.
+    /// Compares the observations from real and simulated runs.
     pub(super) fn of(
         measures: &[Measure],
         real: &[Evidence],
@@ -83,10 +75,10 @@ impl Comparison {
         took: Duration,
     ) -> Comparison {
         let ended = ended(real, simulated);
-        // What comes after a failure is missing.
-        let is_whole = |run: &&Evidence| run.ending == Ending::Done;
+        // Failed runs have incomplete output, so they are only used if no run completed.
+        let is_complete = |run: &&Evidence| run.ending == Ending::Done;
         let [real_whole, simulated_whole] = [real, simulated].map(|runs| {
-            let whole: Vec<&Evidence> = runs.iter().filter(is_whole).collect();
+            let whole: Vec<&Evidence> = runs.iter().filter(is_complete).collect();
             if whole.is_empty() { runs.iter().collect() } else { whole }
         });
         let all = || real_whole.iter().chain(&simulated_whole);
@@ -96,9 +88,9 @@ impl Comparison {
             differences: differences(topic, &real_whole, &simulated_whole),
         });
         let texts = texts.collect();
-        let times = measures.iter().enumerate().map(|(place, measure)| {
+        let times = measures.iter().enumerate().map(|(index, measure)| {
             let times = |runs: &[&Evidence]| -> Distribution {
-                runs.iter().filter_map(|run| run.times[place]).map(Span).collect()
+                runs.iter().filter_map(|run| run.times[index]).map(Span).collect()
             };
             let (real, simulated) = (times(&real_whole), times(&simulated_whole));
             let likeness = significance::times(&real, &simulated);
@@ -120,29 +112,29 @@ impl Comparison {
         Comparison { runs: real.len(), took, seeds: simulated.len(), ended, times, texts }
     }
 
-    /// Whether nothing differs.
+    /// Returns true if no significant difference was found.
     #[must_use]
     pub fn is_same(&self) -> bool {
-        self.ended.likeness != Likeness::Differs
-            && self.times.iter().all(|row| row.likeness != Likeness::Differs)
+        self.ended.likeness != Significance::Differs
+            && self.times.iter().all(|row| row.likeness != Significance::Differs)
             && self.texts.iter().all(|row| row.differences.is_empty())
     }
 }
 
-fn ended(real: &[Evidence], simulated: &[Evidence]) -> EndedRow {
+fn ended(real: &[Evidence], simulated: &[Evidence]) -> CompletionRow {
     let done = |runs: &[Evidence]| runs.iter().filter(|run| run.ending == Ending::Done).count();
     let failure = |runs: &[Evidence]| runs.iter().find_map(|run| run.failure.clone());
-    let (its, others) = (done(real), done(simulated));
-    EndedRow {
-        real: its,
-        simulated: others,
+    let (real_count, simulated_count) = (done(real), done(simulated));
+    CompletionRow {
+        real: real_count,
+        simulated: simulated_count,
         real_failure: failure(real),
         simulated_failure: failure(simulated),
-        likeness: significance::share(its, real.len(), others, simulated.len()),
+        likeness: significance::share(real_count, real.len(), simulated_count, simulated.len()),
     }
 }
 
-fn differences(topic: &Topic, real: &[&Evidence], simulated: &[&Evidence]) -> Vec<SaidDifference> {
+fn differences(topic: &Topic, real: &[&Evidence], simulated: &[&Evidence]) -> Vec<LineDifference> {
     let all = || real.iter().chain(simulated);
     let lines: BTreeSet<&String> = all().filter_map(|run| run.said.get(topic)).flatten().collect();
     let count = |runs: &[&Evidence], line: &String| {
@@ -151,10 +143,12 @@ fn differences(topic: &Topic, real: &[&Evidence], simulated: &[&Evidence]) -> Ve
             .count()
     };
     let compare = |line: &String| {
-        let (its, others) = (count(real, line), count(simulated, line));
-        let likeness = significance::share(its, real.len(), others, simulated.len());
-        let difference = SaidDifference { line: line.clone(), real: its, simulated: others };
-        (likeness == Likeness::Differs).then_some(difference)
+        let (real_count, simulated_count) = (count(real, line), count(simulated, line));
+        let likeness =
+            significance::share(real_count, real.len(), simulated_count, simulated.len());
+        let difference =
+            LineDifference { line: line.clone(), real: real_count, simulated: simulated_count };
+        (likeness == Significance::Differs).then_some(difference)
     };
     lines.into_iter().filter_map(compare).collect()
 }

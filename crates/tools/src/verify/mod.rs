@@ -1,9 +1,8 @@
-//! The same scenario on real servers and in the simulator, and where they differ.
+//! Runs a scenario on real servers and in the simulator, and compares the results.
 //!
-//! [`Verification`] carries out a [`Plan`] on real processes as often as it is asked to, runs it in the simulator with many
-//! seeds, and compares what both leave behind: what commands have printed, what nodes say in the end and have logged,
-//! and how long things took.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers live in real time.
+//! [`Verification`] executes a [`Plan`] a few times on real processes and with many seeds in the
+//! simulator. It compares command output, the final cluster state, logs and timings.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers use wall-clock time.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
 mod addresses;
@@ -11,13 +10,13 @@ mod backend;
 mod cluster;
 mod comparison;
 pub mod evidence;
-mod impossible;
-mod refusals;
-mod sightings;
+mod poller;
+mod preflight;
 pub mod significance;
-mod signs;
 mod sockets;
+mod symptoms;
 mod terminal;
+mod unsupported;
 mod view;
 mod workload;
 
@@ -31,19 +30,19 @@ use rayon::ThreadPoolBuilder;
 use rayon::iter::Either;
 use rayon::prelude::*;
 
-pub use crate::verify::comparison::{Comparison, EndedRow, SaidDifference, TextRow, TimeRow};
-pub use crate::verify::impossible::impossible;
-pub use crate::verify::refusals::{foreign_addresses, refusal_at};
-pub use crate::verify::signs::Sightings;
+pub use crate::verify::comparison::{Comparison, CompletionRow, LineDifference, TextRow, TimeRow};
+pub use crate::verify::preflight::{foreign_addresses, refusal_at};
+pub use crate::verify::symptoms::RealReproduction;
+pub use crate::verify::unsupported::impossible;
 
 use crate::real::RealError;
 use crate::real::program::ServerProgram;
 use crate::verify::backend::RealRun;
 use crate::verify::cluster::RealCluster;
 use crate::verify::evidence::{Collector, Evidence, FinalState, log_text};
-use crate::verify::sightings::Deed;
+use crate::verify::poller::RecordedEvent;
 use crate::verify::significance::SEEDS_MIN;
-use crate::verify::signs::Signs;
+use crate::verify::symptoms::Symptoms;
 use crate::verify::view::RealView;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
@@ -55,22 +54,20 @@ use sim_scenario::plan::Plan;
 use sim_store::rng::{Purpose, Seed};
 use sim_store::time::{Span, Time, Wall};
 
-/// A scenario that is to be carried out on real servers and in the simulator.
+/// The parameters for comparing real and simulated runs of a scenario.
 #[derive(Debug)]
 pub struct Verification<'a> {
-    /// The scenario.
     pub plan: &'a Plan,
-    /// The server.
     pub program: &'a ServerProgram,
-    /// The real redis-cli.
+    /// The path of the real redis-cli.
     pub client: &'a Path,
-    /// How often it is done on real servers.
+    /// The number of runs on real servers.
     pub runs: usize,
-    /// How many of these runs go on at once.
+    /// The maximum number of concurrent real runs.
     pub at_once: usize,
-    /// How many seeds are simulated.
+    /// The number of simulated runs.
     pub seeds: u64,
-    /// Where the files of the servers are kept, a folder for each run, if they are.
+    /// A directory in which to keep the servers' files, with one subdirectory per run.
     pub keep: Option<&'a Path>,
 }
 
@@ -80,14 +77,11 @@ pub fn run_directory(keep: &Path, index: usize) -> PathBuf {
     keep.join(format!("run-{}", index + 1))
 }
 
-/// What a real run has left behind, and how long it took.
+/// The observations and the duration of a real run.
 type RealOutcome = Result<(Evidence, Duration), RealError>;
 
 impl Verification<'_> {
-    /// Does it. `done` is called after each real run.
-    ///
-    /// # Errors
-    /// If the real servers cannot be used.
+    /// Executes all runs and compares them. `done` is called after each real run.
     pub fn compare(&self, done: &(dyn Fn() + Sync)) -> Result<Comparison, RealError> {
         self.compare_from(Seed(1), done)
     }
@@ -95,43 +89,45 @@ impl Verification<'_> {
     /// Like [`compare`](Self::compare), with the simulated seeds starting at `first`.
     ///
     /// # Errors
-    /// If the real servers cannot be used.
+    /// Fails if the real servers cannot be started or controlled.
     pub fn compare_from(
         &self,
         first: Seed,
         done: &(dyn Fn() + Sync),
     ) -> Result<Comparison, RealError> {
-        // Real servers do not tell when they read a command.
-        let is_seen = |measure: &Measure| match measure.quantity {
-            Quantity::Time(course) => course.from != Event::Deed(sweep::event::Deed::Meet),
+        // There is no way to observe when a real server processes CLUSTER MEET.
+        let is_observable = |measure: &Measure| match measure.quantity {
+            Quantity::Time(course) => {
+                course.from != Event::Deed(sweep::event::MeasuredAction::Meet)
+            }
             Quantity::Count(_) => false,
         };
         let measures: Vec<Measure> =
-            Measure::all_of(self.plan).into_iter().filter(is_seen).collect();
+            Measure::all_of(self.plan).into_iter().filter(is_observable).collect();
         let (real, took) = self.real_runs(&measures, done)?;
         let (_, simulated) = self.simulated_runs(first, &measures, None);
         Ok(Comparison::of(&measures, &real, &simulated, took))
     }
 
-    /// How often real servers break an invariant.
-    ///
-    /// # Errors
-    /// If the real servers cannot be used.
-    pub fn sightings(&self, of: Invariant) -> Result<Sightings, RealError> {
-        let (broken, held) = self.simulated_runs(Seed(1), &[], Some(of));
-        if broken.len() < SEEDS_MIN {
-            return Ok(Sightings::TooRare(broken.len()));
+    /// Estimates how many real runs violate an invariant, by comparing them with simulated runs
+    /// that violate it.
+    pub fn sightings(&self, of: Invariant) -> Result<RealReproduction, RealError> {
+        let (violating, passing) = self.simulated_runs(Seed(1), &[], Some(of));
+        if violating.len() < SEEDS_MIN {
+            return Ok(RealReproduction::TooRare(violating.len()));
         }
-        let Some(signs) = Signs::of(&broken, &held) else { return Ok(Sightings::NoSign) };
+        let Some(signs) = Symptoms::of(&violating, &passing) else {
+            return Ok(RealReproduction::NoSign);
+        };
         let (real, _) = self.real_runs(&[], &|| ())?;
-        let seen = real.iter().filter(|run| signs.are_in(run)).count();
-        Ok(match signs.are_special {
-            true => Sightings::Seen(seen, real.len()),
-            false => Sightings::EndedAlike(seen, real.len()),
+        let seen = real.iter().filter(|run| signs.matches(run)).count();
+        Ok(match signs.are_distinctive {
+            true => RealReproduction::Seen(seen, real.len()),
+            false => RealReproduction::EndedAlike(seen, real.len()),
         })
     }
 
-    /// The simulated runs: those that break an invariant, and all others.
+    /// Returns the simulated runs that violate `invariant`, and those that do not.
     fn simulated_runs(
         &self,
         first: Seed,
@@ -140,8 +136,8 @@ impl Verification<'_> {
     ) -> (Vec<Evidence>, Vec<Evidence>) {
         let seeds = (0..self.seeds).into_par_iter().map(|offset| first.0 + offset);
         seeds.partition_map(|seed| {
-            let (evidence, breaks) = simulated(self.plan, measures, Seed(seed), invariant);
-            if breaks { Either::Left(evidence) } else { Either::Right(evidence) }
+            let (evidence, violates) = simulated(self.plan, measures, Seed(seed), invariant);
+            if violates { Either::Left(evidence) } else { Either::Right(evidence) }
         })
     }
 
@@ -152,7 +148,7 @@ impl Verification<'_> {
     ) -> Result<(Vec<Evidence>, Duration), RealError> {
         let pool = ThreadPoolBuilder::new().num_threads(self.at_once.min(self.runs).max(1)).build();
         let pool = pool.map_err(io::Error::other).map_err(RealError::refused("start threads"))?;
-        // The first error ends all runs: the others would not get further.
+        // Stop at the first error, since the remaining runs would most likely fail too.
         let numbers = (0..self.runs).into_par_iter().with_max_len(1);
         let runs = numbers.map(|number| self.real_run(measures, number)).inspect(|_| done());
         let runs: Result<Vec<_>, RealError> = pool.install(|| runs.collect());
@@ -166,17 +162,17 @@ impl Verification<'_> {
         let mut cluster = RealCluster::new(self, keep.as_deref())?;
         cluster.settle()?;
         let nodes: Vec<NodeNo> = plan.roster.all().collect();
-        // How they started is not what the script is about.
+        // Exclude the startup messages from the comparison.
         let logged: Vec<usize> = nodes.iter().map(|&node| cluster.log(node).len()).collect();
         let mut collector = Collector::default();
         let seed = Seed(plan.header.seed.0.wrapping_add(number as u64));
         let mut run = RealRun::new(cluster, seed, &mut collector);
-        let begun = cluster::wall();
+        let started = cluster::wall();
         let (ending, failure) = run.run()?;
-        let failure = failure.map(|mistake| told(plan, &mistake));
-        let took = run.begun.elapsed();
+        let failure = failure.map(|diagnostic| describe_failure(plan, &diagnostic));
+        let took = run.started.elapsed();
         let RealRun { cluster, watch, .. } = run;
-        // First of all, because the servers keep running.
+        // Capture the final state first, because the servers are still running.
         let end = FinalState::of(plan, &RealView::new(&cluster));
         let ended = cluster::wall();
         for &node in &nodes {
@@ -184,8 +180,8 @@ impl Verification<'_> {
             lines.retain(|line| logged_at(line).is_none_or(|at| at <= ended));
             for line in &lines {
                 if let (Some(epoch), Some(at)) = (election(line), logged_at(line)) {
-                    let at = Time(at.0.saturating_sub(begun.0));
-                    watch.add_at(at, Deed::Election(node, epoch));
+                    let at = Time(at.0.saturating_sub(started.0));
+                    watch.add_at(at, RecordedEvent::Election(node, epoch));
                 }
             }
             let texts = lines.iter().filter_map(|line| log_text(line)).map(str::to_owned).collect();
@@ -193,59 +189,60 @@ impl Verification<'_> {
         }
         drop(cluster);
         let mut instruments = Instruments::new(measures);
-        watch.tell(&mut instruments);
+        watch.replay(&mut instruments);
         let times = instruments.read(measures, &WriteCounts::default(), &Stats::default());
         let outages = std::mem::take(&mut collector.outages);
-        let said = collector.said(&end);
-        Ok((Evidence { ending, failure, said, times, outages }, took))
+        let lines_by_topic = collector.into_lines(&end);
+        Ok((Evidence { ending, failure, said: lines_by_topic, times, outages }, took))
     }
 }
 
-/// Runs a scenario in the simulator with one seed. Says whether it breaks the invariant, if one is given.
+/// Simulates a scenario with one seed. Also returns whether the run violates the given invariant.
 fn simulated(
     plan: &Plan,
     measures: &[Measure],
     seed: Seed,
-    breaks: Option<Invariant>,
+    invariant: Option<Invariant>,
 ) -> (Evidence, bool) {
-    // Gossip carries whole seconds of the clock. Real scripts begin at any moment between two of them.
+    // Randomise the start time. Gossip timestamps have a resolution of one second, and a real run
+    // starts at an arbitrary point within a second.
     let mut plan = plan.clone();
-    let lot = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
-    plan.header.start = plan.header.start + lot;
+    let offset = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
+    plan.header.start = plan.header.start + offset;
     let plan = &plan;
     let instruments = Rc::new(RefCell::new(Instruments::new(measures)));
     let options = Options {
         seed: Some(seed),
         live_logs: LiveLogs::All,
-        judged: breaks.is_some(),
+        judged: invariant.is_some(),
         ..Options::default()
     };
     let mut collector = Collector::default();
     let observer = Box::new(Rc::clone(&instruments));
     let finished = runner::run_watched(plan, &options, &mut collector, Some(observer));
-    let mut found = finished.report.iter().flat_map(|report| report.breaches());
-    let is_broken = found.any(|breach| Some(breach.invariant) == breaks);
+    let mut found = finished.report.iter().flat_map(|report| report.violations());
+    let is_violated = found.any(|violation| Some(violation.invariant) == invariant);
     let summary = &finished.summary;
-    collector.began(plan.header.start + Span(finished.began.0));
+    collector.discard_logs_until(plan.header.start + Span(finished.began.0));
     let times = instruments.borrow_mut().read(measures, &WriteCounts::default(), &summary.stats);
     let evidence = Evidence {
         outages: std::mem::take(&mut collector.outages),
         ending: summary.ending,
-        failure: summary.failure.as_ref().map(|mistake| told(plan, mistake)),
-        said: collector.said(&FinalState::of(plan, &WorldView(&finished.world))),
+        failure: summary.failure.as_ref().map(|mistake| describe_failure(plan, mistake)),
+        said: collector.into_lines(&FinalState::of(plan, &WorldView(&finished.world))),
         times,
     };
-    (evidence, is_broken)
+    (evidence, is_violated)
 }
 
-/// What went wrong, with the line of the file.
-fn told(plan: &Plan, mistake: &Diagnostic) -> String {
-    let step = plan.steps.iter().find(|step| step.span == mistake.span);
+/// Formats a failure, prefixed with the step that caused it.
+fn describe_failure(plan: &Plan, diagnostic: &Diagnostic) -> String {
+    let step = plan.steps.iter().find(|step| step.span == diagnostic.span);
     let step = step.map_or(String::new(), |step| format!("`{}`: ", step.text));
-    format!("{step}{}: {}", mistake.message, mistake.label)
+    format!("{step}{}: {}", diagnostic.message, diagnostic.label)
 }
 
-/// When a line was logged.
+/// Parses the timestamp of a log line.
 fn logged_at(line: &str) -> Option<Wall> {
     let date: Vec<&str> = line.split(' ').skip(1).take(4).collect();
     let date = jiff::civil::DateTime::strptime("%d %b %Y %H:%M:%S%.f", date.join(" ")).ok()?;
@@ -253,7 +250,7 @@ fn logged_at(line: &str) -> Option<Wall> {
     u64::try_from(micros).ok().map(Wall)
 }
 
-/// The epoch of the election that a line of a log is about.
+/// Returns the epoch if the log line announces the start of a failover election.
 fn election(line: &str) -> Option<u64> {
     let rest = line.split("Starting a failover election for epoch ").nth(1)?;
     rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()

@@ -5,28 +5,28 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::real::GLANCE;
+use crate::real::POLL_INTERVAL;
 use crate::real::allowlist::{Allowlist, NotAllowed};
 use crate::real::checked::{CheckedConnection, CheckedError};
 use crate::verify::addresses::AddressBook;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::workload::Transport;
-use sim_engine::world::{ClientEvent, ClientNo, News, WorkloadClient};
+use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, WorkloadClient};
 use sim_store::resp::{Args, args};
 use sim_store::time::{EventId, Time};
 
-/// A [`Transport`] over TCP. Its time is the wall-clock time since the start of the script.
+/// A [`Transport`] over TCP. Its clock measures the wall-clock time since the start of the script.
 #[derive(Debug)]
 pub(super) struct Sockets {
     begun: Instant,
     addresses: AddressBook,
     allowlist: Allowlist,
-    /// Whether clients use the addresses of the scenario, also in commands and replies. Workloads do not, because a
-    /// counter can look like a port.
+    /// Whether addresses are translated in connections, commands and replies. Workloads turn this
+    /// off, because a counter value can look like a port.
     translates: bool,
     sockets: BTreeMap<ClientNo, Socket>,
     opened: u32,
-    /// The last input that the allow-list has stopped.
+    /// The most recent input that the allow-list rejected.
     pub(super) refusal: Option<NotAllowed>,
 }
 
@@ -48,9 +48,10 @@ impl Sockets {
         Sockets { begun, addresses, allowlist, translates, sockets, opened: 0, refusal: None }
     }
 
-    /// Sleeps until a socket is ready or until `time`, but not longer than a [`GLANCE`]. Then reads and writes.
+    /// Waits until a socket is ready or `time` is reached, then performs any pending I/O. The wait
+    /// never exceeds [`POLL_INTERVAL`].
     pub(super) fn poll(&mut self, time: Time) {
-        let timeout = Duration::from_micros(time.0.saturating_sub(self.now().0)).min(GLANCE);
+        let timeout = Duration::from_micros(time.0.saturating_sub(self.now().0)).min(POLL_INTERVAL);
         let open = self.sockets.values().filter_map(|socket| socket.connection.as_ref());
         CheckedConnection::wait_for_any(open, timeout);
         self.sockets.retain(|_, socket| socket.connection.is_some() || !socket.events.is_empty());
@@ -67,12 +68,13 @@ impl Sockets {
         }
     }
 
-    /// Takes the events of the connections of a workload.
-    pub(super) fn take_news(&mut self) -> Vec<(WorkloadClient, News)> {
+    /// Drains the events of all connections that belong to a workload.
+    pub(super) fn take_events(&mut self) -> Vec<(WorkloadClient, ClientNotification)> {
         let mut all = Vec::new();
         for (&client, socket) in &mut self.sockets {
             let Some(owner) = socket.owner else { continue };
-            let news = |event| (owner, News { client, event, during: EventId::OUTSIDE });
+            let news =
+                |event| (owner, ClientNotification { client, event, during: EventId::OUTSIDE });
             all.extend(socket.events.drain(..).map(news));
         }
         all

@@ -1,4 +1,4 @@
-//! The real redis-cli at a terminal of its own.
+//! Drives the real redis-cli through a pseudo-terminal.
 
 use std::collections::VecDeque;
 
@@ -9,29 +9,29 @@ use crate::verify::addresses::AddressBook;
 use crate::verify::cluster::RealCluster;
 use sim_engine::admin::ExitCode;
 use sim_runner::runner::Halt;
-use sim_runner::runner::interpreter::put_through;
+use sim_runner::runner::interpreter::run_pipeline;
 use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::shell::Ended;
-use sim_scenario::source::Bytes;
+use sim_scenario::shell::FilterOutput;
+use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{RedisCli, TypedLine};
 use sim_store::time::{Span, Time};
 
-/// A run of redis-cli. It must be polled, because it gets each line of input only when it prompts for one.
+/// A running redis-cli. It must be polled, because each line of input is only sent after a prompt.
 pub(super) struct RealTerminal {
     cli: RedisCli,
-    /// The position of its step.
-    pub(super) span: Bytes,
+    /// The location of the step in the scenario file.
+    pub(super) span: ByteSpan,
     program: CheckedCli,
-    untyped: VecDeque<TypedLine>,
-    /// How long a line takes to type, and when the next one is complete.
+    pending_input: VecDeque<TypedLine>,
+    /// The simulated time it takes to type one line.
     typing: Span,
     typed_at: Option<Time>,
-    /// The length of the output up to the last prompt that was answered.
+    /// The output offset just past the last answered prompt.
     answered: usize,
-    /// Whether it reads until the end of its input, which has not come yet.
+    /// True if redis-cli is still waiting for EOF.
     awaits_end: bool,
-    /// The question for which the script has no answer.
+    /// A prompt that appeared after the script ran out of input.
     unanswered: Option<String>,
     pub(super) is_running: bool,
 }
@@ -40,7 +40,7 @@ impl RealTerminal {
     pub(super) fn start(
         cluster: &RealCluster<'_>,
         cli: &RedisCli,
-        span: Bytes,
+        span: ByteSpan,
         typing: Span,
     ) -> Result<RealTerminal, RealError> {
         let mut cli = cluster.addresses.redis_cli(cli);
@@ -48,7 +48,7 @@ impl RealTerminal {
             span,
             program: cluster.start_client(&cli)?,
             awaits_end: cli.is_session() || cli.reads_argument(),
-            untyped: std::mem::take(&mut cli.typed).into(),
+            pending_input: std::mem::take(&mut cli.typed).into(),
             typing,
             typed_at: None,
             answered: 0,
@@ -59,14 +59,14 @@ impl RealTerminal {
     }
 
     pub(super) fn has_all_input(&self) -> bool {
-        self.untyped.is_empty()
+        self.pending_input.is_empty()
     }
 
     /// Answers a prompt, if there is one.
     pub(super) fn poll(&mut self, now: Time) -> Result<(), NotAllowed> {
         self.is_running = self.program.exit_code().is_none() && self.unanswered.is_none();
-        let shown = self.program.shown();
-        // An argument is read without a prompt.
+        let shown = self.program.screen_text();
+        // redis-cli does not print a prompt when it reads an argument from stdin.
         let wants_input = self.cli.reads_argument() && self.awaits_end
             || shown.len() > self.answered && is_prompt(&shown, self.cli.is_session());
         if !self.is_running || !wants_input {
@@ -76,7 +76,7 @@ impl RealTerminal {
             return Ok(());
         }
         (self.answered, self.typed_at) = (shown.len(), None);
-        match self.untyped.pop_front() {
+        match self.pending_input.pop_front() {
             Some(line) => self.program.type_line(&line.text)?,
             None if std::mem::take(&mut self.awaits_end) => self.program.end_input(),
             None => self.unanswered = Some(shown.lines().last().unwrap_or_default().to_owned()),
@@ -84,7 +84,8 @@ impl RealTerminal {
         Ok(())
     }
 
-    /// Returns the output, with the addresses of the scenario, and the exit code of the pipe.
+    /// Returns the output, translated to the scenario's addresses, and the exit code of the
+    /// pipeline.
     pub(super) fn finish(mut self, addresses: &AddressBook) -> Result<(String, u8), Halt> {
         let impossible = |message, span, label| {
             Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, span, label)))
@@ -95,18 +96,18 @@ impl RealTerminal {
         let code = self.program.exit_code().and_then(|code| u8::try_from(code).ok());
         let (shown, piped) = self.program.into_output();
         let shown = addresses.text(&shown);
-        if let Some(line) = self.untyped.pop_front() {
+        if let Some(line) = self.pending_input.pop_front() {
             let last = shown.lines().last().unwrap_or_default().to_owned();
             return impossible("redis-cli exited before it read this input", line.span, last);
         }
         let output = addresses.text(&piped).into_bytes();
-        let first = Ended { output, code: ExitCode(code.unwrap_or(255)) };
-        let ended = put_through(&self.cli.filters, first);
+        let first = FilterOutput { output, code: ExitCode(code.unwrap_or(255)) };
+        let ended = run_pipeline(&self.cli.filters, first);
         Ok((shown + &String::from_utf8_lossy(&ended.output), ended.code.0))
     }
 }
 
-/// Returns true if the output ends with a prompt of redis-cli.
+/// Returns true if the output ends with a redis-cli prompt.
 fn is_prompt(shown: &str, is_session: bool) -> bool {
     let last = shown.rsplit('\n').next().unwrap_or_default();
     is_session && last.ends_with("> ")

@@ -1,7 +1,7 @@
 //! Runs the clients of a workload against real servers.
 //!
-//! The clients are those of the simulator. Each workload has a thread, so a slow step of the script does not look like
-//! an outage.
+//! The client logic is shared with the simulator. Each workload runs on its own thread, so that a
+//! slow script step does not look like an outage.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::real::allowlist::Allowlist;
 use crate::real::checked::CheckedClient;
 use crate::verify::cluster::RealCluster;
-use crate::verify::sightings::lock;
+use crate::verify::poller::lock;
 use crate::verify::sockets::Sockets;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
@@ -21,27 +21,28 @@ use sim_store::resp::{Reply, args};
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
-/// How long the audit waits for a key.
-const PATIENCE: Duration = Duration::from_secs(2);
+/// The timeout for reading a key during the audit.
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A workload, and the thread that drives it.
 pub(super) struct RealWorkload {
     pub(super) name: String,
-    /// The ports of the members of the cluster.
+    /// The client ports of the cluster's members.
     ports: Vec<u16>,
     workload: Arc<Mutex<Workload>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl RealWorkload {
-    /// Returns the workloads of the scenario, none of which has started.
+    /// Creates the scenario's workloads without starting them.
     pub(super) fn all_of(cluster: &RealCluster<'_>, seed: Seed) -> Vec<RealWorkload> {
         let addresses: Vec<SocketAddr> = cluster.addresses.real.addresses().collect();
         let members: Vec<NodeNo> = cluster.plan.roster.members().collect();
-        let workloads = (0..).zip(&cluster.plan.workloads).map(|(number, its)| {
-            let workload = Workload::new(seed, number, its.settings.clone(), &addresses, &members);
+        let workloads = (0..).zip(&cluster.plan.workloads).map(|(number, planned)| {
+            let workload =
+                Workload::new(seed, number, planned.settings.clone(), &addresses, &members);
             RealWorkload {
-                name: its.settings.name.clone(),
+                name: planned.settings.name.clone(),
                 ports: members.iter().map(|&node| cluster.addresses.port(node)).collect(),
                 workload: Arc::new(Mutex::new(workload)),
                 thread: None,
@@ -65,7 +66,8 @@ impl RealWorkload {
         }));
     }
 
-    /// The clients send no new commands. The workload runs until the pending ones are over.
+    /// Stops sending new commands. The workload keeps running until the pending commands have
+    /// finished.
     pub(super) fn stop(&self) {
         lock(&self.workload).stop();
     }
@@ -74,11 +76,11 @@ impl RealWorkload {
         self.thread.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
-    /// Reads the keys back in a thread, so that timers keep firing.
+    /// Reads the keys back on a separate thread, so that the script's timers keep firing.
     pub(super) fn audit(&self, now: Time) -> JoinHandle<Summary> {
         let workload = lock(&self.workload);
         let ((mut summary, acks), command) = (workload.unaudited(now), workload.settings().command);
-        let mut reader = Reader { ports: self.ports.clone(), connections: BTreeMap::new() };
+        let mut reader = AuditReader { ports: self.ports.clone(), connections: BTreeMap::new() };
         thread::spawn(move || {
             let read = |key: &str| u32::try_from(reader.count(key, command)?.max(0)).ok();
             acks.audit(&mut summary, now, read);
@@ -87,10 +89,10 @@ impl RealWorkload {
     }
 }
 
-/// Lets the clients act. Returns the time of their next action, or `None` when they have stopped.
+/// Advances the clients. Returns the time of their next action, or `None` once they have stopped.
 fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
-    for (client, news) in sockets.take_news() {
-        workload.hear(sockets, client, news);
+    for (client, news) in sockets.take_events() {
+        workload.deliver(sockets, client, news);
     }
     workload.advance(sockets);
     if !workload.is_running() && workload.is_idle() {
@@ -100,7 +102,7 @@ fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
     Some(workload.alarm().unwrap_or(NEVER))
 }
 
-/// Whether a number can be counted without looking into the servers.
+/// Returns true if a statistic can be computed without access to the servers' internal state.
 pub(super) fn can_be_counted(figure: Figure) -> bool {
     !matches!(
         figure,
@@ -112,21 +114,22 @@ pub(super) fn can_be_counted(figure: Figure) -> bool {
     )
 }
 
-/// Reads keys from wherever they are.
-struct Reader {
-    /// The nodes that answer, as far as is known.
+/// Reads keys for the audit, following MOVED redirects.
+struct AuditReader {
+    /// The ports of the nodes that have not failed a request so far.
     ports: Vec<u16>,
     connections: BTreeMap<u16, CheckedClient>,
 }
 
-impl Reader {
-    /// How far a key was counted. None, if no node tells.
+impl AuditReader {
+    /// Returns a key's counter value or list length, or `None` if no node can provide it.
     fn count(&mut self, key: &str, command: Write) -> Option<i64> {
-        // A node that has left the cluster, or came back as a new one, does not know where the key is.
+        // Try every node, since a node that was removed or reset cannot redirect to the key's
+        // owner.
         self.ports.clone().into_iter().find_map(|port| self.count_from(port, key, command))
     }
 
-    /// The same, as one node and those to which it sends the client tell.
+    /// Reads a key from the node at `port`, following redirects. Gives up after eight requests.
     fn count_from(&mut self, mut port: u16, key: &str, command: Write) -> Option<i64> {
         for _ in 0..8 {
             if !self.ports.contains(&port) {
@@ -135,7 +138,7 @@ impl Reader {
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
             if !self.connections.contains_key(&port) {
                 let allowlist = Allowlist::loopback(self.ports.iter().copied());
-                let Ok(client) = CheckedClient::connect(&allowlist, address, PATIENCE) else {
+                let Ok(client) = CheckedClient::connect(&allowlist, address, AUDIT_TIMEOUT) else {
                     self.ports.retain(|other| *other != port);
                     return None;
                 };
@@ -166,8 +169,8 @@ mod tests {
     use std::io::{Read, Write as _};
     use std::net::TcpListener;
 
-    /// A server that answers its only client with this.
-    fn answers(reply: &'static str) -> u16 {
+    /// Starts a mock server that sends `reply` to its first client, and returns its port.
+    fn mock_server(reply: &'static str) -> u16 {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         thread::spawn(move || {
@@ -180,9 +183,10 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_knows_no_other_one_does_not_hide_what_became_of_a_write() {
-        let ports = vec![answers("-CLUSTERDOWN Hash slot not served\r\n"), answers("$1\r\n3\r\n")];
-        let mut reader = Reader { ports, connections: BTreeMap::new() };
+    fn audit_skips_a_node_without_slot_coverage() {
+        let ports =
+            vec![mock_server("-CLUSTERDOWN Hash slot not served\r\n"), mock_server("$1\r\n3\r\n")];
+        let mut reader = AuditReader { ports, connections: BTreeMap::new() };
         assert_eq!(reader.count("key", Write::Count), Some(3));
     }
 }

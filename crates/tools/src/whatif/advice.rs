@@ -1,17 +1,20 @@
-//! What to do about a fault. Nothing is advised that was not carried out before, with success in every run.
+//! Finds mitigations for a fault. A mitigation is only suggested if it succeeded in every simulated
+//! run.
 
-mod before;
-mod later;
-mod now;
+mod immediate;
+mod long_term;
+mod preventive;
 
-pub use crate::whatif::advice::later::rebalance;
+pub use crate::whatif::advice::long_term::rebalance;
 pub use crate::whatif::names::command_to;
 
 use std::cell::RefCell;
 use std::net::IpAddr;
 
-use crate::whatif::question::ExtraSteps;
-use crate::whatif::{Answer, Bench, FaultOutcome, Reason, Spread, Trial, WhatifQuestion};
+use crate::whatif::question::Mitigation;
+use crate::whatif::{
+    Answer, FaultOutcome, Reason, SortedSample, Trial, TrialRunner, WhatifQuestion,
+};
 use sim_engine::network::NodeNo;
 use sim_engine::world::FormedMaster;
 use sim_scenario::diagnostic::Rejected;
@@ -19,95 +22,90 @@ use sim_scenario::plan::Plan;
 use sim_scenario::step::{ProcessAction, RedisCli, Step};
 use sim_store::time::Span;
 
-/// How often each is tried.
+/// The maximum number of runs per mitigation.
 const RUNS: u32 = 10;
 
-/// Something to do, or not to do, and what came of it.
+/// A recommendation or warning, with its simulated outcome.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Advice {
-    /// CLUSTER FAILOVER TAKEOVER on these replicas; the others follow.
+    /// Run CLUSTER FAILOVER TAKEOVER on enough replicas to restore the quorum.
     TakeOver {
-        /// The replicas to type it to.
         replicas: Vec<NodeNo>,
-        /// After what time all slots are served.
-        served_after: Spread<Span>,
-        /// How many acknowledged writes are lost.
-        lost: Spread<u64>,
+        /// The time from the takeover until all slots are available.
+        served_after: SortedSample<Span>,
+        lost: SortedSample<u64>,
     },
-    /// CLUSTER FAILOVER FORCE on these replicas: they are configured not to take over by themselves.
+    /// Run CLUSTER FAILOVER FORCE on replicas that have automatic failover disabled.
     Force {
-        /// The replicas to type it to.
         replicas: Vec<NodeNo>,
-        /// After what time all slots are served.
-        served_after: Spread<Span>,
-        /// How many acknowledged writes are lost.
-        lost: Spread<u64>,
+        /// The recovery time, measured from the CLUSTER FAILOVER FORCE command.
+        served_after: SortedSample<Span>,
+        lost: SortedSample<u64>,
     },
-    /// Not to start the dead masters first: they come back with old data.
+    /// Do not restart the failed masters first, because they would come back with stale data.
     DoNotStart {
-        /// How many acknowledged writes are lost if they are.
-        lost: Spread<u64>,
-        /// Whether none are if they write an append-only file.
+        /// The number of acknowledged writes lost if the masters are restarted first.
+        lost: SortedSample<u64>,
+        /// Whether enabling AOF prevents the loss.
         is_fine_with_aof: bool,
     },
-    /// To start the nodes that are down.
+    /// Restart the failed nodes.
     Start {
-        /// After what time all slots are served.
-        served_after: Spread<Span>,
-        /// How many acknowledged writes are lost.
-        lost: Spread<u64>,
-        /// Whether none are if they write an append-only file.
+        /// The recovery time, measured from the restart.
+        served_after: SortedSample<Span>,
+        lost: SortedSample<u64>,
+        /// Whether enabling AOF prevents the restart from losing writes.
         is_fine_with_aof: bool,
     },
-    /// `cluster-require-full-coverage no`, so that the other slots are served.
+    /// Set `cluster-require-full-coverage no`, so that the unaffected slots stay available.
     ServeTheRest {
-        /// After what time they are.
-        served_after: Spread<Span>,
+        /// How long the unaffected slots take to come back after the setting is changed.
+        served_after: SortedSample<Span>,
     },
-    /// To start the nodes that are down soon, as these masters have no replica until then.
+    /// Restart the failed nodes soon, because these masters have no replica until then.
     StartSoon(Vec<NodeNo>),
-    /// Before a planned stop: CLUSTER FAILOVER on these replicas, so that no master is stopped.
+    /// Before planned maintenance, run CLUSTER FAILOVER on these replicas so that no master is
+    /// stopped.
     FailOverFirst {
-        /// The replicas.
         replicas: Vec<NodeNo>,
-        /// For how long clients then miss some slots.
-        outage: Spread<Span>,
-        /// How many acknowledged writes are lost then.
-        lost: Spread<u64>,
+        /// The remaining downtime with this mitigation applied.
+        outage: SortedSample<Span>,
+        lost: SortedSample<u64>,
     },
-    /// Before it happens: to give slots to the masters that have none, and no vote. `redis-cli --cluster rebalance`
-    /// asks this node.
+    /// Rebalance slots onto the empty masters so that they can vote. The value is the node to pass
+    /// to `redis-cli --cluster rebalance`.
     SpreadSlots(NodeNo),
-    /// Before it happens: CLUSTER FAILOVER on these replicas, which moves masters to other hosts.
+    /// Run CLUSTER FAILOVER on these replicas in advance, to spread the masters over more hosts.
     MoveMasters(Vec<NodeNo>),
-    /// Before it happens: to move a replica to another host.
+    /// Move this replica to the given host in advance.
     MoveReplica(NodeNo, IpAddr),
-    /// Before it happens: to give a master a replica on another host.
+    /// Add a replica for this master on the given host in advance.
     AddReplica(NodeNo, IpAddr),
-    /// Before it happens: `appendonly yes`, so that a master that starts again has its last writes.
+    /// Set `appendonly yes`, so that a restarted master keeps its recent writes.
     AppendOnly {
-        /// How many acknowledged writes are lost then.
-        lost: Spread<u64>,
+        /// The number of acknowledged writes that are lost even with AOF enabled.
+        lost: SortedSample<u64>,
     },
-    /// Before it happens: `min-replicas-to-write 1` and `min-replicas-max-lag 2`.
+    /// Set `min-replicas-to-write 1` and `min-replicas-max-lag 2`.
     MinReplicas {
-        /// How many acknowledged writes are lost then.
-        lost: Spread<u64>,
+        /// The number of acknowledged writes that are lost even with these settings.
+        lost: SortedSample<u64>,
     },
 }
 
-/// What is left to try things on.
+/// Simulates candidate mitigations for one fault.
 struct Advisor<'a> {
     question: &'a WhatifQuestion<'a>,
-    bench: &'a Bench<'a>,
+    bench: &'a TrialRunner<'a>,
     answer: &'a Answer,
     untested: RefCell<Vec<Rejected>>,
 }
 
-/// Returns the advice in reading order, and the errors of the mitigations that could not be tested.
+/// Returns the advice in display order, and the errors from any mitigations that could not be
+/// tested.
 pub(super) fn of(
     question: &WhatifQuestion<'_>,
-    bench: &Bench<'_>,
+    bench: &TrialRunner<'_>,
     answer: &Answer,
 ) -> (Vec<Advice>, Vec<Rejected>) {
     let advisor = Advisor { question, bench, answer, untested: RefCell::default() };
@@ -116,7 +114,8 @@ pub(super) fn of(
         FaultOutcome::Stuck(Reason::NoMajority { left, of }) => {
             let take_over = advisor.take_over(*left, *of);
             let start = if take_over.is_some() { advisor.do_not_start() } else { advisor.start() };
-            // Where a single master has all slots, any other in its place would be missed as much.
+            // If some masters are empty, suggest rebalancing. A failover would only move the single
+            // point of failure elsewhere.
             match advisor.spread_slots() {
                 Some(spread) => vec![take_over, start, Some(spread)],
                 None => vec![take_over, start, first(), advisor.move_masters(*of)],
@@ -128,7 +127,7 @@ pub(super) fn of(
                 advisor.start(),
                 advisor.serve_the_rest(),
                 first(),
-                advisor.heirs_elsewhere(masters),
+                advisor.relocate_replica(masters),
             ]
         }
         FaultOutcome::Stuck(Reason::Unclear) | FaultOutcome::Sometimes(_) => {
@@ -149,7 +148,7 @@ impl Advisor<'_> {
         &self.answer.plan
     }
 
-    /// Every master with slots, by its place in the plan.
+    /// Returns the indices of all masters that own slots.
     fn shards(&self) -> Vec<usize> {
         self.answer.hit.iter().chain(&self.answer.others).copied().collect()
     }
@@ -162,36 +161,39 @@ impl Advisor<'_> {
         !self.is_down(node) && !self.plan().nodes[node.index()].config.replica_no_failover
     }
 
-    /// The replica of a master that an operator would promote: one that may take over by itself, if there is any.
-    fn heir_of(&self, master: &FormedMaster) -> Option<NodeNo> {
+    /// Returns the best running replica to promote. Replicas with automatic failover enabled are
+    /// preferred.
+    fn promotion_candidate(&self, master: &FormedMaster) -> Option<NodeNo> {
         let mut left = master.replicas.iter().copied().filter(|&replica| !self.is_down(replica));
         left.clone().find(|&replica| self.may_take_over(replica)).or_else(|| left.next())
     }
 
-    /// Runs the fault with a mitigation. Returns `None` if a run fails, or the scenario is invalid, which is recorded.
-    fn attempt(&self, change: &ExtraSteps) -> Option<Trial> {
+    /// Simulates the fault with a mitigation. Returns `None` if a run fails or the scenario is
+    /// invalid. Validation errors are recorded in `untested`.
+    fn attempt(&self, change: &Mitigation) -> Option<Trial> {
         self.attempt_on(self.question, change)
     }
 
-    fn attempt_on(&self, question: &WhatifQuestion<'_>, change: &ExtraSteps) -> Option<Trial> {
-        let plan = question.changed(change);
+    fn attempt_on(&self, question: &WhatifQuestion<'_>, change: &Mitigation) -> Option<Trial> {
+        let plan = question.plan_with(change);
         let plan = plan.map_err(|rejected| self.untested.borrow_mut().push(*rejected)).ok()?;
         let trial = self.bench.run(&plan, RUNS.min(self.question.runs));
         trial.failure().is_none().then_some(trial)
     }
 
-    /// Runs the fault, and these steps once the cluster has had time to recover.
+    /// Simulates the fault, then runs `after` once the cluster has had time to recover on its own.
     fn attempt_after(&self, after: Vec<Step>) -> Option<Trial> {
-        self.attempt(&ExtraSteps { after, ..ExtraSteps::default() })
+        self.attempt(&Mitigation { after, ..Mitigation::default() })
     }
 
-    /// `CLUSTER FAILOVER [OPTION]` on a replica.
+    /// Returns a step that sends `CLUSTER FAILOVER [OPTION]` to a replica.
     fn failover(&self, replica: NodeNo, option: Option<&str>) -> Step {
         let command = ["cluster", "failover"].into_iter().chain(option).map(str::to_owned);
         RedisCli::to(self.plan().roster.address(replica), command.collect()).into()
     }
 
-    /// Restarts the nodes that the fault has taken down.
+    /// Returns the steps that restart the nodes taken down by the fault, or `None` if there are no
+    /// such nodes.
     fn start_all(&self) -> Option<Vec<Step>> {
         let (mut dead, absent) = (self.answer.down.clone(), self.plan().absent());
         dead.retain(|node| !absent.contains(node));

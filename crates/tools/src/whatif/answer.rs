@@ -1,67 +1,70 @@
-//! The answer: a verdict, numbers, and what to do.
+//! Runs a what-if analysis and collects the verdict, measurements and advice.
 
 use crate::whatif::faults::{self, Extent};
-use crate::whatif::question::Times;
-use crate::whatif::{Advice, Bench, FaultOutcome, Trial, WhatifQuestion, advice};
+use crate::whatif::question::WaitTimes;
+use crate::whatif::{Advice, FaultOutcome, Trial, TrialRunner, WhatifQuestion, advice};
 use sim_engine::network::NodeNo;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_store::rules::majority;
 use sim_store::time::Span;
 
-/// How much longer a master's slots are out than those of all others, if it is more than chance: clients that were
-/// refused try again after up to a second.
-const MUCH_LONGER: Span = Span::secs(1);
+/// Outage durations within this tolerance are treated as equal, because clients wait up to a second
+/// before retrying.
+const OUTAGE_TOLERANCE: Span = Span::secs(1);
 
-/// What is known of a question after it was tried.
+/// The result of a what-if analysis.
 #[derive(Debug)]
 pub struct Answer {
-    /// The scenario that was run.
     pub plan: Plan,
-    /// What came of it.
     pub trial: Trial,
-    /// In one word.
     pub verdict: FaultOutcome,
-    /// The masters with slots that were hit themselves, by their place in the plan: they are down at the end, were
-    /// replaced, or clients have missed their slots for longer than those of the others.
+    /// The indices of the masters that were hit directly. A master counts as hit if it is down at
+    /// the end, was replaced, or had a longer outage than the other masters.
     pub hit: Vec<usize>,
-    /// The others with slots.
+    /// The indices of the other slot-owning masters.
     pub others: Vec<usize>,
-    /// What to do, each tried out.
+    /// The mitigations that were tested, in display order.
     pub advice: Vec<Advice>,
-    /// The errors of the mitigations that could not be tested, because their scenario is invalid.
+    /// The validation errors for mitigations that could not be tested.
     pub untested: Vec<Rejected>,
-    /// The nodes that do not run any more.
+    /// The nodes that are not running at the end.
     pub down: Vec<NodeNo>,
-    /// The nodes that were taken away, if only for a while, or were down before.
+    /// The nodes that were already down, plus those that the fault stops or pauses, even
+    /// temporarily.
     pub away: Vec<NodeNo>,
-    /// After what time the fault ends by itself, if it says so.
+    /// The total duration of the faults, from the first start to the last end. `None` if it is
+    /// zero.
     pub lasts: Option<Span>,
-    /// Whether processes die, and nothing else happens.
+    /// Whether the faults only terminate processes.
     pub only_kills: bool,
-    /// For how long the network was cut, if the question does not say how long.
+    /// The assumed duration of a partition, if the user did not specify one.
     pub cut: Option<Span>,
 }
 
 impl Answer {
-    /// Whether the fault is about nodes that are down already, so that it changes nothing.
+    /// Returns true if the fault only targets nodes that are already down.
     #[must_use]
-    pub fn is_of_the_dead(&self) -> bool {
-        faults::hit_the_dead(&self.plan)
+    pub fn targets_only_down_nodes(&self) -> bool {
+        faults::targets_only_down_nodes(&self.plan)
     }
 
-    /// The masters that were hit, those together that clients missed for about as long. A long list says less than
-    /// one line.
+    /// Groups the affected masters by similar outage duration. If this would produce more than
+    /// three groups, returns a single group instead.
     #[must_use]
-    pub fn alike(&self) -> Vec<Vec<usize>> {
+    pub fn outage_groups(&self) -> Vec<Vec<usize>> {
         const GROUPS_MAX: usize = 3;
-        let missed = |shard: usize| self.trial.outage(&[shard]).median();
+        let median_outage = |shard: usize| self.trial.outage(&[shard]).median();
         let mut shards = self.hit.clone();
-        shards.sort_by_key(|&shard| missed(shard));
+        shards.sort_by_key(|&shard| median_outage(shard));
         let mut groups: Vec<Vec<usize>> = Vec::new();
         for shard in shards {
             match groups.last_mut() {
-                Some(group) if missed(shard) <= missed(group[0]) + MUCH_LONGER => group.push(shard),
+                Some(group)
+                    if median_outage(shard) <= median_outage(group[0]) + OUTAGE_TOLERANCE =>
+                {
+                    group.push(shard)
+                }
                 _ => groups.push(vec![shard]),
             }
         }
@@ -70,31 +73,31 @@ impl Answer {
 }
 
 impl WhatifQuestion<'_> {
-    /// Tries it out.
+    /// Simulates the faults and the possible mitigations.
     ///
     /// # Errors
-    /// If the faults or the settings mean nothing.
-    pub fn answer(&self, bench: &Bench<'_>) -> Result<Answer, Box<Rejected>> {
-        let mut answer = self.answer_in_short(bench)?;
+    /// Fails if a fault or a setting is invalid.
+    pub fn answer(&self, bench: &TrialRunner<'_>) -> Result<Answer, Box<Rejected>> {
+        let mut answer = self.answer_without_advice(bench)?;
         self.advise(bench, &mut answer);
         Ok(answer)
     }
 
-    /// Tries out what to do, and adds what helps to an answer.
-    pub fn advise(&self, bench: &Bench<'_>, answer: &mut Answer) {
+    /// Simulates the possible mitigations and adds the effective ones to `answer`.
+    pub fn advise(&self, bench: &TrialRunner<'_>, answer: &mut Answer) {
         (answer.advice, answer.untested) = advice::of(self, bench, answer);
     }
 
-    /// The same without saying what to do.
+    /// Like [`answer`](Self::answer), but skips the mitigations.
     ///
     /// # Errors
-    /// If the faults or the settings mean nothing.
-    pub fn answer_in_short(&self, bench: &Bench<'_>) -> Result<Answer, Box<Rejected>> {
+    /// Fails if a fault or a setting is invalid.
+    pub fn answer_without_advice(&self, bench: &TrialRunner<'_>) -> Result<Answer, Box<Rejected>> {
         let plan = self.plan()?;
         let trial = bench.run_until_clear(&plan, self.runs);
         let (hit, others) = hit(&plan, &trial);
-        let lasts = Extent::of(&plan).over;
-        let away = faults::taken_away(&plan).into_iter().chain(plan.absent()).collect();
+        let lasts = Extent::of(&plan).last_end;
+        let away = faults::targeted_nodes(&plan).into_iter().chain(plan.absent()).collect();
         Ok(Answer {
             verdict: FaultOutcome::of(&plan, &trial),
             hit,
@@ -105,24 +108,26 @@ impl WhatifQuestion<'_> {
             away,
             lasts: (lasts > Span::ZERO).then_some(lasts),
             only_kills: faults::only_kills(&plan),
-            cut: faults::stays_cut(&plan).then(|| Times::of(&plan).cut),
+            cut: faults::stays_cut(&plan).then(|| WaitTimes::of(&plan).cut),
             plan,
             trial,
         })
     }
 }
 
-/// The masters with slots that were hit themselves, and the others. Where a cluster refuses everything, clients miss
-/// the slots of all masters for as long. What one is missed for beyond that is its own outage.
+/// Splits the slot-owning masters into those that were hit directly and the rest. CLUSTERDOWN
+/// affects all shards equally, so a surviving master only counts as hit if its outage is longer
+/// than the cluster-wide outage.
 fn hit(plan: &Plan, trial: &Trial) -> (Vec<usize>, Vec<usize>) {
     let shards = || (0..plan.masters.len()).filter(|&shard| !plan.masters[shard].slots.is_empty());
     let is_gone = |shard: usize| {
-        let replaced = trial.fates(shard).filter(|fate| fate.heir.is_some()).count();
+        let replaced = trial.outcomes(shard).filter(|fate| fate.promoted.is_some()).count();
         trial.down().contains(&plan.masters[shard].node) || replaced >= majority(trial.runs())
     };
-    // What happens in a few runs only is no part of the picture.
-    let missed = |shard: usize| trial.outage(&[shard]).percentile(75);
-    let shared = shards().filter(|&shard| !is_gone(shard)).map(missed).min().unwrap_or_default();
-    let least = if shared == Span::ZERO { Span::ZERO } else { shared + MUCH_LONGER };
-    shards().partition(|&shard| is_gone(shard) || missed(shard) > least)
+    // Use the 75th percentile to ignore outages that only occur in a few runs.
+    let typical_outage = |shard: usize| trial.outage(&[shard]).percentile(75);
+    let shared =
+        shards().filter(|&shard| !is_gone(shard)).map(typical_outage).min().unwrap_or_default();
+    let least = if shared == Span::ZERO { Span::ZERO } else { shared + OUTAGE_TOLERANCE };
+    shards().partition(|&shard| is_gone(shard) || typical_outage(shard) > least)
 }

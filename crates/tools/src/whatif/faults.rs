@@ -1,4 +1,4 @@
-//! What the faults of a question do: to which nodes, and until when.
+//! Inspects the fault steps of a what-if scenario to find their targets and duration.
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
@@ -6,16 +6,16 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{self, Pattern, ProcessAction, Step};
 use sim_store::time::Span;
 
-/// What messages call a fault's line.
+/// The source name shown in error messages for a fault.
 pub(super) const FAULT: &str = "the fault";
 
-/// When the faults begin and end, counted from the first one.
+/// Fault times, relative to the start of the first fault.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Extent {
-    /// When the last of them begins.
-    pub(super) begun: Span,
-    /// When the last of them has ended by itself.
-    pub(super) over: Span,
+    /// The time at which the last fault starts.
+    pub(super) last_start: Span,
+    /// The time at which the last fault ends.
+    pub(super) last_end: Span,
 }
 
 impl Extent {
@@ -23,14 +23,16 @@ impl Extent {
         let mut extent = Extent::default();
         for step in steps(plan) {
             let begins = step.after.unwrap_or(Span::ZERO);
-            extent.begun = extent.begun.max(begins);
-            extent.over = extent.over.max(begins + step.lasts.unwrap_or(Span::ZERO) + length(step));
+            extent.last_start = extent.last_start.max(begins);
+            extent.last_end =
+                extent.last_end.max(begins + step.lasts.unwrap_or(Span::ZERO) + length(step));
         }
         extent
     }
 }
 
-/// How long a pattern goes on beside the script. Without a time of its own the script waits for it.
+/// Returns how long a pattern runs in the background. Patterns without `after` block the script, so
+/// they return zero.
 fn length(step: &PlannedStep) -> Span {
     match &step.step {
         Step::Pattern(Pattern::Flap { lasts, .. }) if step.after.is_some() => *lasts,
@@ -41,12 +43,12 @@ fn length(step: &PlannedStep) -> Span {
     }
 }
 
-/// The steps that are the faults.
+/// Returns the steps that come from the user's faults.
 fn steps(plan: &Plan) -> impl Iterator<Item = &PlannedStep> {
     plan.steps.iter().filter(|step| plan.source.piece(step.span.start).name == FAULT)
 }
 
-/// Whether the faults leave the network cut.
+/// Returns true if the faults create a partition and never heal it.
 pub(super) fn stays_cut(plan: &Plan) -> bool {
     let mut is_cut = false;
     for step in steps(plan).filter(|step| step.lasts.is_none()) {
@@ -63,14 +65,14 @@ pub(super) fn stays_cut(plan: &Plan) -> bool {
     is_cut
 }
 
-/// Whether the faults end processes and do nothing else.
+/// Returns true if the faults only terminate processes.
 pub(super) fn only_kills(plan: &Plan) -> bool {
     use ProcessAction::{Kill, Segfault, Stop};
     steps(plan).all(|step| matches!(step.step, Step::Process(Kill | Segfault | Stop, _)))
 }
 
-/// The nodes that the faults take away for a while or for good.
-pub(super) fn taken_away(plan: &Plan) -> Vec<NodeNo> {
+/// Returns the nodes that the faults stop or pause, whether temporarily or permanently.
+pub(super) fn targeted_nodes(plan: &Plan) -> Vec<NodeNo> {
     let nodes = steps(plan).filter_map(|step| match &step.step {
         Step::Process(ProcessAction::Start | ProcessAction::Resume, _) => None,
         Step::Process(_, nodes) => Some(nodes.iter().copied()),
@@ -79,12 +81,12 @@ pub(super) fn taken_away(plan: &Plan) -> Vec<NodeNo> {
     nodes.flatten().collect()
 }
 
-/// Whether all that the faults would end is down already.
-pub(super) fn hit_the_dead(plan: &Plan) -> bool {
+/// Returns true if every node that the faults target is already down.
+pub(super) fn targets_only_down_nodes(plan: &Plan) -> bool {
     steps(plan).all(|step| matches!(&step.step, Step::Process(_, nodes) if nodes.is_empty()))
 }
 
-/// Whether an operator could have planned all that happens: servers are ended, started again, or lose their power.
+/// Returns true if every fault could be planned maintenance, such as a stop, restart or power-off.
 pub(super) fn could_be_planned(plan: &Plan) -> bool {
     steps(plan).all(|step| match step.step {
         Step::Process(action, _) => !matches!(
@@ -95,8 +97,8 @@ pub(super) fn could_be_planned(plan: &Plan) -> bool {
     })
 }
 
-/// The faults that words of a command line name. `kill host 10.0.0.5` is often typed without quotes: words of which
-/// only the first begins a step are one fault.
+/// Groups command-line arguments into faults. Unquoted words such as `kill host 10.0.0.5` are
+/// joined into one fault, unless a later argument starts a new step.
 #[must_use]
 pub fn as_typed(words: &[String]) -> Vec<String> {
     let begins_a_step = |word: &String| {
@@ -104,14 +106,14 @@ pub fn as_typed(words: &[String]) -> Vec<String> {
         step::verbs().any(|verb| verb == first)
     };
     let is_one_word = |word: &String| word.split_whitespace().count() == 1;
-    let behind = match words {
+    let tail = match words {
         [first, ..] if !is_one_word(first) => return words.to_vec(),
-        // The step begins behind the time at which it is due.
+        // Skip the `after 10s` prefix and the verb that follows it.
         [time, _, _, behind @ ..] if time == "after" || time == "at" => behind,
         [_, behind @ ..] => behind,
         [] => return Vec::new(),
     };
-    match behind.iter().any(begins_a_step) {
+    match tail.iter().any(begins_a_step) {
         true => words.to_vec(),
         false => vec![words.join(" ")],
     }
@@ -126,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_needs_no_quotes() {
+    fn unquoted_words_form_one_fault() {
         assert_eq!(typed(&["kill", "host", "10.0.0.5"]), ["kill host 10.0.0.5"]);
         assert_eq!(typed(&["after", "10s", "kill", "all"]), ["after 10s kill all"]);
         assert_eq!(typed(&["pause", "10.0.0.5:1", "for", "5s"]), ["pause 10.0.0.5:1 for 5s"]);
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn several_faults_stay_several() {
+    fn quoted_faults_stay_separate() {
         let two = ["kill host 10.0.0.5", "after 5s start 10.0.0.5:1"];
         assert_eq!(typed(&two), two);
         assert_eq!(typed(&["heal", "kill all"]), ["heal", "kill all"]);

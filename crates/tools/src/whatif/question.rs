@@ -1,77 +1,78 @@
-//! A question, and the scenarios that it becomes.
+//! Builds the scenarios for a what-if analysis.
 
 use std::net::IpAddr;
 
 use crate::whatif::faults::{Extent, FAULT, stays_cut};
-use crate::whatif::mistakes;
+use crate::whatif::hints;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::listing::{ListedCluster, ListedNode};
-use sim_scenario::plan::{Added, Plan, ScriptBuilder};
+use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
 use sim_scenario::step::{ProcessAction, Step, TimedStep};
 use sim_scenario::units::SpanRange;
 use sim_scenario::{FileSource, Files};
 use sim_store::time::Span;
 
 const SETTINGS: &str = "the settings";
-/// How long the cluster runs before anything happens: its nodes' crons are then at any point of their round.
-const BEFORE: SpanRange = SpanRange { low: Span::secs(5), high: Span::secs(7) };
-/// A fault may last for days.
+/// The warm-up time before the fault. It is randomised so that the fault can occur at any point in
+/// the nodes' cron cycles.
+const WARM_UP: SpanRange = SpanRange { low: Span::secs(5), high: Span::secs(7) };
+/// The virtual time limit, which is generous because a fault may last for days.
 const LIMIT: &str = "720h";
-/// How many clients share the rate.
+/// The number of clients that share the write rate.
 const CLIENTS: u32 = 10;
 
 /// Notes in the script that mark the times of the fault and of the mitigation.
 pub(super) const FAULT_MARK: &str = "the fault";
-pub(super) const CURE_MARK: &str = "the cure";
+pub(super) const MITIGATION_MARK: &str = "the cure";
 
-/// What an operator wants to know.
+/// The input to a what-if analysis.
 #[derive(Clone)]
 pub struct WhatifQuestion<'a> {
-    /// His cluster.
     pub cluster: ListedCluster,
-    /// What happens to it, as a scenario's steps say it.
+    /// The faults to inject, in the syntax of scenario steps.
     pub faults: Vec<String>,
-    /// His redis.conf, if he has given one: the name of a file that `files` reads.
+    /// The name of the cluster's redis.conf. The file is read through `files`.
     pub redis_conf: Option<String>,
-    /// His zones, each with its hosts.
+    /// Each zone's name and hosts.
     pub zones: Vec<(String, Vec<String>)>,
-    /// Keys of the scenario that are set, as `key=value`.
+    /// Scenario overrides in the form `key=value`.
     pub set: Vec<String>,
-    /// How many writes there are per second.
+    /// The total number of writes per second.
     pub rate: u32,
-    /// How many runs there are at most.
+    /// The maximum number of runs.
     pub runs: u32,
-    /// Reads the files that are named.
+    /// Reads the files that the scenario refers to.
     pub files: Files<'a>,
 }
 
-/// What is done about a fault.
+/// The steps and settings that a mitigation adds to the scenario.
 #[derive(Debug, Clone, Default)]
-pub(super) struct ExtraSteps {
-    /// Steps before anything happens, which clients do not count.
+pub(super) struct Mitigation {
+    /// Steps to run in advance. Outages during these steps are not counted.
     pub(super) before: Vec<Step>,
-    /// Steps just before the fault. What clients notice of them counts.
+    /// Steps to run just before the fault. Outages during these steps are counted.
     pub(super) first: Vec<TimedStep>,
-    /// Steps when it has shown that the cluster does not recover, or long after it has.
+    /// Steps to run after the cluster has had time to recover on its own.
     pub(super) after: Vec<Step>,
-    /// Keys of the scenario.
+    /// Additional scenario overrides in the form `key=value`.
     pub(super) set: Vec<String>,
 }
 
 impl WhatifQuestion<'_> {
-    /// The scenario: the faults, and then nothing until it is certain what comes of them.
+    /// Builds the scenario, which injects the faults and then waits long enough for the outcome to
+    /// be clear.
     ///
     /// # Errors
-    /// If the faults or the settings mean nothing.
+    /// Fails if a fault or a setting is invalid.
     pub fn plan(&self) -> Result<Plan, Box<Rejected>> {
-        self.changed(&ExtraSteps::default())
+        self.plan_with(&Mitigation::default())
     }
 
     /// Returns the scenario without the faults, reading its files from `files`.
     ///
     /// # Errors
-    /// Returns the errors in the settings and in the redis.conf.
+    /// Fails if the settings or the redis.conf are invalid.
     pub fn settings(&self, files: &dyn FileSource) -> Result<Plan, Box<Rejected>> {
         self.load(&[], files)
     }
@@ -81,34 +82,34 @@ impl WhatifQuestion<'_> {
         sim_scenario::load_with_cluster(SETTINGS, head.as_bytes(), &set, &self.cluster, files)
     }
 
-    /// Returns the scenario with a mitigation.
-    pub(super) fn changed(&self, change: &ExtraSteps) -> Result<Plan, Box<Rejected>> {
-        let mut script = ScriptBuilder::new(self.load(&change.set, &self.files)?);
-        script.push(Step::Wait(BEFORE));
-        change.before.iter().for_each(|step| script.push(step.clone()));
+    /// Builds the scenario with `mitigation` applied.
+    pub(super) fn plan_with(&self, mitigation: &Mitigation) -> Result<Plan, Box<Rejected>> {
+        let mut script = ScriptBuilder::new(self.load(&mitigation.set, &self.files)?);
+        script.push(Step::Wait(WARM_UP));
+        mitigation.before.iter().for_each(|step| script.push(step.clone()));
         script.push(Step::Note(FAULT_MARK.to_owned()));
-        change.first.iter().for_each(|step| script.push(step.clone()));
+        mitigation.first.iter().for_each(|step| script.push(step.clone()));
         // The meaning of `host 10.0.0.5` depends on the cluster, which a mitigation may have changed.
-        let faults = self.faults.iter().map(|text| Added { place: FAULT, text });
+        let faults = self.faults.iter().map(|text| ExtraStep { place: FAULT, text });
         script.parse(&faults.collect::<Vec<_>>());
-        let (times, extent) = (Times::of(&script.plan), Extent::of(&script.plan));
+        let (times, extent) = (WaitTimes::of(&script.plan), Extent::of(&script.plan));
         if stays_cut(&script.plan) {
-            script.push(Step::wait(whole(extent.begun + times.cut)));
+            script.push(Step::wait(ceil_secs(extent.last_start + times.cut)));
             script.push(Fault::Heal);
         }
-        if !change.after.is_empty() {
-            script.push(Step::wait(whole(extent.begun + times.stuck)));
-            script.push(Step::Note(CURE_MARK.to_owned()));
-            change.after.iter().for_each(|step| script.push(step.clone()));
+        if !mitigation.after.is_empty() {
+            script.push(Step::wait(ceil_secs(extent.last_start + times.stuck)));
+            script.push(Step::Note(MITIGATION_MARK.to_owned()));
+            mitigation.after.iter().for_each(|step| script.push(step.clone()));
         }
-        // A fault that ends by itself is judged after that.
-        script.push(Step::wait(whole(extent.over + times.horizon)));
+        // Wait for temporary faults to end before evaluating the outcome.
+        script.push(Step::wait(ceil_secs(extent.last_end + times.horizon)));
         script.clone().finish().or_else(|rejected| {
-            without_the_dead(script).ok_or_else(|| mistakes::explained(self, rejected))
+            without_down_nodes(script).ok_or_else(|| hints::add_hints(self, rejected))
         })
     }
 
-    /// Everything above the script.
+    /// Returns the scenario's TOML with an empty script.
     fn head(&self) -> String {
         let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
         let conf = self.redis_conf.as_deref();
@@ -119,7 +120,8 @@ impl WhatifQuestion<'_> {
             zones.push_str(&format!("{} = [{}]\n", quoted(zone), hosts.join(", ")));
         }
         let zones = if zones.is_empty() { zones } else { format!("[cluster.zone-hosts]\n{zones}") };
-        // A client that tries again adds nothing to one that tries next, and takes time.
+        // Retries are disabled below. They take time, and the next write detects an outage just as
+        // well.
         let clients = CLIENTS.min(self.rate);
         let rate = (self.rate + clients / 2) / clients;
         format!(
@@ -128,7 +130,7 @@ impl WhatifQuestion<'_> {
         )
     }
 
-    /// The machines that nodes run on.
+    /// Returns the sorted IP addresses of all hosts.
     pub(super) fn hosts(&self) -> Vec<IpAddr> {
         let mut hosts: Vec<IpAddr> =
             self.cluster.nodes.iter().map(|node| node.address.ip()).collect();
@@ -137,7 +139,7 @@ impl WhatifQuestion<'_> {
         hosts
     }
 
-    /// What an operator calls them, in the same order.
+    /// Returns the display names of the hosts, in the same order as `hosts`.
     pub(super) fn host_names(&self) -> Vec<String> {
         let nodes = || self.cluster.nodes.iter();
         let name = |ip: IpAddr| nodes().find(|node| node.address.ip() == ip).map(ListedNode::host);
@@ -145,9 +147,9 @@ impl WhatifQuestion<'_> {
     }
 }
 
-/// Removes the nodes that are already down from the faults, which may name a whole host. Returns `None` if there are
-/// none, or the script has other errors.
-fn without_the_dead(mut script: ScriptBuilder) -> Option<Plan> {
+/// Removes nodes that are already down from each fault's targets, since a fault may target a whole
+/// host. Returns `None` if nothing was removed or the script has other errors.
+fn without_down_nodes(mut script: ScriptBuilder) -> Option<Plan> {
     script.plan.strict = false;
     let mut plan = script.finish().ok()?;
     let absent = plan.absent();
@@ -165,31 +167,31 @@ fn without_the_dead(mut script: ScriptBuilder) -> Option<Plan> {
     is_changed.then_some(plan)
 }
 
-/// How long what takes.
+/// The wait times for a what-if scenario, derived from the node timeout.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Times {
-    /// How long the network is cut, if the question does not say when that ends: until replicas have taken over.
+pub(super) struct WaitTimes {
+    /// The default duration of a partition, which is long enough for a failover.
     pub(super) cut: Span,
-    /// After what time it is certain that no replica takes over at once.
+    /// The time to wait for an automatic failover before applying a mitigation.
     stuck: Span,
-    /// After what time no replica takes over any more: two elections may have failed by then.
+    /// The latest time at which a failover is still expected, allowing for two failed elections.
     horizon: Span,
 }
 
-impl Times {
-    pub(super) fn of(plan: &Plan) -> Times {
+impl WaitTimes {
+    pub(super) fn of(plan: &Plan) -> WaitTimes {
         let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.0);
         let timeout = Span::millis(timeouts.max().unwrap_or_default().unsigned_abs());
-        Times {
-            cut: whole(timeout.times(2) + Span::secs(2)),
-            stuck: whole(timeout.times(2) + Span::secs(10)),
-            horizon: whole(timeout.times(6) + Span::secs(20)),
+        WaitTimes {
+            cut: ceil_secs(timeout.times(2) + Span::secs(2)),
+            stuck: ceil_secs(timeout.times(2) + Span::secs(10)),
+            horizon: ceil_secs(timeout.times(6) + Span::secs(20)),
         }
     }
 }
 
-/// Rounded up to a second.
-fn whole(span: Span) -> Span {
+/// Rounds up to a whole number of seconds.
+fn ceil_secs(span: Span) -> Span {
     Span::secs(span.as_micros().div_ceil(1_000_000))
 }
 
@@ -219,13 +221,13 @@ mod tests {
         let replica = masters[0].replicas[0];
         let failover = RedisCli::to(roster.address(replica), argv!["cluster", "failover"]);
         let promoted = Step::wait_for_info(replica, "role", "master", Span::secs(60));
-        let change = ExtraSteps {
+        let change = Mitigation {
             first: vec![failover.into(), promoted.into()],
             after: vec![Step::Process(ProcessAction::Restart, vec![NodeNo(0), NodeNo(1)])],
-            ..ExtraSteps::default()
+            ..Mitigation::default()
         };
         let faults = vec![format!("partition {} | rest", roster.name(replica))];
-        let typed = WhatifQuestion { faults, ..question.clone() }.changed(&change).unwrap();
+        let typed = WhatifQuestion { faults, ..question.clone() }.plan_with(&change).unwrap();
 
         let mut file = sim_scenario::parse("", question.head().as_bytes(), &question.set).unwrap();
         file.cluster.as_mut().unwrap().value.nodes =

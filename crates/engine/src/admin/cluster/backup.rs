@@ -1,20 +1,20 @@
-//! `backup`: a snapshot of each master and a description of the cluster (cli §16).
+//! The `backup` subcommand, which saves the cluster topology and one RDB file per master (cli §16).
 
-use super::model::{ClusterMember, HalfMovedSlot};
+use super::model::{ClusterMember, OpenSlotEntry};
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
 
-/// The exit code of a process that was ended by SIGSEGV.
+/// The exit code of a process killed by SIGSEGV.
 const CRASHED: u8 = 139;
 
 impl<H: Host> Manager<'_, H> {
-    /// `backup host:port backup_directory`
+    /// Runs `backup host:port backup_directory`.
     pub(super) async fn backup(&mut self, arguments: &[String]) -> Result<(), Stop> {
         self.load_argument(&arguments[..1]).await?;
         let healthy = match self.check_cluster(true).await {
             Ok(()) => true,
-            // The real tool counts errors in a list that does not exist if there were none.
+            // redis-cli dereferences its error list here, which is NULL if no errors were recorded.
             Err(Stop::Failed) if self.errors == 0 => return Err(Stop::exit(CRASHED)),
             Err(Stop::Failed) => false,
             Err(stop) => return Err(stop),
@@ -49,39 +49,39 @@ impl<H: Host> Manager<'_, H> {
 
     async fn save_data(&mut self, node: MemberIx, directory: &str) -> Result<(), Stop> {
         let ClusterMember { address, name, .. } = &self[node];
-        let program = self.words.server.to_ascii_lowercase();
+        let program = self.terms.server.to_ascii_lowercase();
         let Address { host, port } = address;
         let (address, file) =
             (address.clone(), format!("{directory}{program}-node-{host}-{port}-{name}.rdb"));
-        let master = self.words.master;
+        let master = self.terms.master;
         self.info(format_args!(">>> Node {address} -> Saving RDB...\n"));
-        let data = match self.ask(node, args(["SYNC"])).await {
+        let data = match self.send(node, args(["SYNC"])).await {
             Some(Reply::Bulk(data)) => data,
             Some(Reply::Error(error)) => {
-                self.say(format!("SYNC with {master} failed: -{error}\n"));
+                self.print(format!("SYNC with {master} failed: -{error}\n"));
                 return Err(Stop::exit(1));
             }
             _ => {
-                self.complain("Error reading bulk length while SYNCing\n");
+                self.eprint("Error reading bulk length while SYNCing\n");
                 return Err(Stop::exit(1));
             }
         };
-        // The server would go on with the stream of its writes.
+        // Close the connection, or the server would start streaming writes after the snapshot.
         if let Some(connection) = self[node].connection.take() {
             self.host.close(connection);
         }
         let size = data.len();
-        self.complain(format!("SYNC sent to {master}, writing {size} bytes to '{file}'\n"));
+        self.eprint(format!("SYNC sent to {master}, writing {size} bytes to '{file}'\n"));
         if let Err(error) = self.host.write_file(&file, &data) {
-            self.complain(format!("Error opening '{file}': {error}\n"));
+            self.eprint(format!("Error opening '{file}': {error}\n"));
             return Err(Stop::exit(1));
         }
-        self.complain("Transfer finished with success.\n");
+        self.eprint("Transfer finished with success.\n");
         Ok(())
     }
 }
 
-/// A node as an object of `nodes.json`. Its layout is the tool's own, not a serializer's.
+/// Formats a node's entry in `nodes.json`. This is written by hand to match redis-cli's layout.
 fn describe(member: &ClusterMember, errors: u32) -> String {
     let master = member.master.as_ref().map_or("null".to_owned(), |name| format!("\"{name}\""));
     let mut text = format!(
@@ -107,7 +107,7 @@ fn describe(member: &ClusterMember, errors: u32) -> String {
     text + "\n  }"
 }
 
-fn open_slots(list: &[HalfMovedSlot]) -> String {
+fn open_slots(list: &[OpenSlotEntry]) -> String {
     let entries: Vec<String> =
         list.iter().map(|entry| format!("\"{}\": \"{}\"", entry.slot, entry.other)).collect();
     entries.join(",")

@@ -1,34 +1,35 @@
-//! `create`: masters, slots, replicas, and then telling the nodes (cli §5).
+//! The `create` subcommand, which chooses the masters, assigns slots and replicas to them, and then
+//! configures the nodes (cli §5).
 
-use super::join::JOIN_START;
+use super::join::JOIN_DELAY;
 use super::model::slot_number;
-use super::{ClusterMember, Host, Manager, MemberIx, REFERENCE, Stop, split_address};
+use super::{ClusterMember, ENTRY_NODE, Host, Manager, MemberIx, Stop, split_address};
 use crate::admin::cluster::check::succeeded;
 use crate::admin::host::Address;
-use crate::admin::release::SAYS_PRIMARY;
+use crate::admin::release::USES_PRIMARY;
 use sim_store::resp::args;
 use sim_store::rules::Since;
-use sim_store::slot::deal;
+use sim_store::slot::split_evenly;
 
 const ALLOWS_FEW_MASTERS: Since = Since::VALKEY;
 
 impl<H: Host> Manager<'_, H> {
-    /// `create host1:port1 ... hostN:portN`
+    /// Runs `create host1:port1 ... hostN:portN`.
     pub(super) async fn create(&mut self, arguments: &[String]) -> Result<(), Stop> {
         for argument in arguments {
-            self.take_in(argument).await?;
+            self.add_candidate(argument).await?;
         }
         let replicas = self.options.replicas;
         let masters = self.count_masters(replicas).await?;
-        let nodes = if self.release.has(SAYS_PRIMARY) { "node(s)" } else { "nodes" };
+        let nodes = if self.release.has(USES_PRIMARY) { "node(s)" } else { "nodes" };
         self.info(format_args!(
             ">>> Performing hash slots allocation on {} {nodes}...\n",
             self.nodes.len()
         ));
         let sequence = self.interleave_by_host();
         let (masters, pool) = sequence.split_at(masters.min(sequence.len()));
-        self.allot_slots(masters);
-        self.allot_replicas(masters, pool, replicas);
+        self.assign_slots(masters);
+        self.assign_replicas(masters, pool, replicas);
         self.optimize_anti_affinity();
         self.show_nodes();
         if !self.options.yes && !self.confirm("Can I set the above configuration?").await {
@@ -37,8 +38,8 @@ impl<H: Host> Manager<'_, H> {
         self.apply().await
     }
 
-    /// Looks at a node that is to be part of the cluster (cli §5.1).
-    async fn take_in(&mut self, argument: &str) -> Result<(), Stop> {
+    /// Connects to a node and checks that it can join a new cluster (cli §5.1).
+    async fn add_candidate(&mut self, argument: &str) -> Result<(), Stop> {
         let Some(address) = split_address(argument) else {
             let shown = argument.rsplit_once('@').map_or(argument, |(address, _)| address);
             return Err(self.fail_on_stderr(format!("Invalid address format: {shown}\n")));
@@ -46,10 +47,11 @@ impl<H: Host> Manager<'_, H> {
         let node = MemberIx(self.nodes.len());
         self.nodes.push(ClusterMember::new(address));
         self.connect(node).await?;
-        self.vet(node).await
+        self.check_can_join(node).await
     }
 
-    /// At least three masters, or an explanation (cli §5.2). valkey-cli asks whether fewer will do.
+    /// Returns the number of masters to create. If there would be fewer than three, redis-cli
+    /// fails, while valkey-cli asks for confirmation (cli §5.2).
     async fn count_masters(&mut self, replicas: i32) -> Result<usize, Stop> {
         let total = self.nodes.len();
         let each = i64::from(replicas) + 1;
@@ -75,7 +77,7 @@ impl<H: Host> Manager<'_, H> {
         Err(self.fail(format_args!("\n*** At least {} nodes are required.\n", 3 * each)))
     }
 
-    /// The hosts in the order in which they were first named, each with its nodes.
+    /// Groups the nodes by host, in order of first appearance.
     pub(super) fn nodes_by_host(&self) -> Vec<Vec<MemberIx>> {
         let mut groups: Vec<Vec<MemberIx>> = Vec::new();
         for node in self.all() {
@@ -88,7 +90,7 @@ impl<H: Host> Manager<'_, H> {
         groups
     }
 
-    /// One node of each host in turn, until none is left (cli §5.3).
+    /// Orders the nodes by taking one from each host in round-robin fashion (cli §5.3).
     fn interleave_by_host(&self) -> Vec<MemberIx> {
         let groups = self.nodes_by_host();
         let longest = groups.iter().map(Vec::len).max().unwrap_or(0);
@@ -97,12 +99,12 @@ impl<H: Host> Manager<'_, H> {
             .collect()
     }
 
-    /// Gives each master its range of slots (cli §5.3).
-    fn allot_slots(&mut self, masters: &[MemberIx]) {
-        for (index, (range, &master)) in deal(masters.len()).zip(masters).enumerate() {
+    /// Assigns a slot range to each master (cli §5.3).
+    fn assign_slots(&mut self, masters: &[MemberIx]) {
+        for (index, (range, &master)) in split_evenly(masters.len()).zip(masters).enumerate() {
             let (first, last) = (*range.start(), *range.end());
-            let master_word = self.words.a_master;
-            self.say(format!("{master_word}[{index}] -> Slots {first} - {last}\n"));
+            let master_word = self.terms.master_capitalized;
+            self.print(format!("{master_word}[{index}] -> Slots {first} - {last}\n"));
             let member = &mut self[master];
             member.slot_count = last - first + 1;
             member.dirty = true;
@@ -110,28 +112,29 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Gives each master its replicas, and then what is left over (cli §5.4).
-    fn allot_replicas(&mut self, masters: &[MemberIx], pool: &[MemberIx], replicas: i32) {
+    /// Assigns the requested number of replicas to each master, then distributes any leftover nodes
+    /// (cli §5.4).
+    fn assign_replicas(&mut self, masters: &[MemberIx], pool: &[MemberIx], replicas: i32) {
         let mut pool = pool.to_vec();
         if !pool.is_empty() {
             pool.rotate_left(1);
         }
         for &master in masters {
             for _ in 0..replicas {
-                self.allot_replica(&mut pool, master);
+                self.assign_replica(&mut pool, master);
             }
         }
         if pool.is_empty() {
             return;
         }
-        self.say("Adding extra replicas...\n");
+        self.print("Adding extra replicas...\n");
         for &master in masters {
-            self.allot_replica(&mut pool, master);
+            self.assign_replica(&mut pool, master);
         }
     }
 
-    /// Takes the first node of the pool that lives at another host, else the first of all.
-    fn allot_replica(&mut self, pool: &mut Vec<MemberIx>, master: MemberIx) {
+    /// Assigns one replica from the pool to `master`, preferring a node on a different host.
+    fn assign_replica(&mut self, pool: &mut Vec<MemberIx>, master: MemberIx) {
         if pool.is_empty() {
             return;
         }
@@ -143,10 +146,11 @@ impl<H: Host> Manager<'_, H> {
         self[replica].dirty = true;
         let line =
             format!("Adding replica {} to {}\n", self[replica].address, self[master].address);
-        self.say(line);
+        self.print(line);
     }
 
-    /// Tells the nodes, joins them and checks the result, whose outcome does not matter (cli §5.6).
+    /// Configures the nodes, joins them into a cluster and runs a final cluster check. The result
+    /// of the check is ignored (cli §5.6).
     async fn apply(&mut self) -> Result<(), Stop> {
         for node in self.all() {
             self.flush(node).await;
@@ -155,13 +159,13 @@ impl<H: Host> Manager<'_, H> {
         self.info(">>> Assign a different config epoch to each node\n");
         for (node, epoch) in self.all().zip(1..) {
             let epoch: u32 = epoch;
-            self.ask(node, args(["cluster", "set-config-epoch", &epoch.to_string()])).await;
+            self.send(node, args(["cluster", "set-config-epoch", &epoch.to_string()])).await;
         }
         self.info(">>> Sending CLUSTER MEET messages to join the cluster\n");
         for node in self.all().skip(1) {
             self.meet_first(node).await?;
         }
-        self.host.sleep(JOIN_START).await;
+        self.host.sleep(JOIN_DELAY).await;
         self.wait_for_join().await;
         for node in self.all() {
             self.flush(node).await;
@@ -170,8 +174,9 @@ impl<H: Host> Manager<'_, H> {
         succeeded(self.check_cluster(true).await).map(drop)
     }
 
-    /// Sends a node what was planned for it. A replica may not know its master yet; it stays dirty then. What a
-    /// master answers to its slots is not looked at.
+    /// Sends the planned configuration to a node. `CLUSTER REPLICATE` fails if the replica does not
+    /// know its master yet, in which case the replica stays dirty. The reply to `CLUSTER ADDSLOTS`
+    /// is ignored.
     async fn flush(&mut self, node: MemberIx) {
         let member = &self[node];
         if !member.dirty {
@@ -179,24 +184,25 @@ impl<H: Host> Manager<'_, H> {
         }
         if let Some(master) = &member.master {
             let command = args(["CLUSTER", "REPLICATE", master.as_str()]);
-            let reply = self.ask(node, command).await;
+            let reply = self.send(node, command).await;
             self[node].dirty = reply.is_none_or(|reply| reply.error().is_some());
             return;
         }
         let mut command = args(["CLUSTER", "ADDSLOTS"]);
-        // As many as were allotted, even if others came before them.
+        // Send only `slot_count` slots. The set may be larger if the node already had slots before
+        // `create` assigned any.
         let count = usize::try_from(member.slot_count).unwrap_or(0);
         command.extend(member.slots.iter().take(count).map(|slot| slot.to_string().into_bytes()));
-        self.ask(node, command).await;
+        self.send(node, command).await;
         self[node].dirty = false;
     }
 
     async fn meet_first(&mut self, node: MemberIx) -> Result<(), Stop> {
-        let first = self[REFERENCE].address.clone();
+        let first = self[ENTRY_NODE].address.clone();
         let command = args(["cluster", "meet", &first.host, &first.port.to_string()]);
-        match self.ask(node, command).await {
+        match self.send(node, command).await {
             None => Err(self.fail_on_stderr("Failed to send CLUSTER MEET command.\n")),
-            reply => self.accept(node, reply).map(drop),
+            reply => self.check_reply(node, reply).map(drop),
         }
     }
 }

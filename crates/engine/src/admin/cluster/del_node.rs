@@ -1,28 +1,29 @@
-//! `del-node`: every other node forgets it, and it forgets every other node (cli §7).
+//! The `del-node` subcommand, which removes a node from the cluster with `CLUSTER FORGET` and then
+//! resets it (cli §7).
 
 use super::{Host, Manager, MemberIx, Stop};
 use crate::admin::release::REMOVES_UNREACHABLE;
 use sim_store::resp::args;
 
 impl<H: Host> Manager<'_, H> {
-    /// `del-node host:port node_id`
+    /// Runs `del-node host:port node_id`.
     pub(super) async fn del_node(&mut self, arguments: &[String]) -> Result<(), Stop> {
         let address = self.address_argument(&arguments[..1])?;
         let id = &arguments[1];
         self.info(format_args!(">>> Removing node {id} from cluster {address}\n"));
         self.load(address).await?;
-        let Some(doomed) = self.by_name(id) else {
+        let Some(removed) = self.by_name(id) else {
             return Err(self.fail(format_args!("[ERR] No such node ID {id}\n")));
         };
-        if self[doomed].slot_count != 0 {
-            let address = self[doomed].address.clone();
+        if self[removed].slot_count != 0 {
+            let address = self[removed].address.clone();
             return Err(self.fail(format_args!(
                 "[ERR] Node {address} is not empty! Reshard data away and try again.\n"
             )));
         }
         self.info(">>> Sending CLUSTER FORGET messages to the cluster...\n");
-        for node in self.all().filter(|&node| node != doomed) {
-            if self.keeps_absent && self[node].connection.is_none() {
+        for node in self.all().filter(|&node| node != removed) {
+            if self.keep_unreachable && self[node].connection.is_none() {
                 let address = self[node].address.clone();
                 self.warn(format_args!(
                     ">>> Skipping unreachable node {address}. It may need manual reconfiguration when \
@@ -32,18 +33,18 @@ impl<H: Host> Manager<'_, H> {
             }
             let master = self[node].master.as_ref();
             if master.is_some_and(|master| master.as_str().eq_ignore_ascii_case(id)) {
-                self.give_another_master(node).await?;
+                self.reassign_replica(node).await?;
             }
-            self.demand(node, args(["CLUSTER", "FORGET", id])).await?;
+            self.send_checked(node, args(["CLUSTER", "FORGET", id])).await?;
         }
-        if self.keeps_absent && self[doomed].connection.is_none() {
-            let address = self[doomed].address.clone();
+        if self.keep_unreachable && self[removed].connection.is_none() {
+            let address = self[removed].address.clone();
             self.warn(format_args!(
                 ">>> WARNING: Could not connect to node {address}, unable to send CLUSTER RESET.\n"
             ));
         } else {
             self.info(">>> Sending CLUSTER RESET SOFT to the deleted node.\n");
-            self.demand(doomed, args(["CLUSTER", "RESET", "SOFT"])).await?;
+            self.send_checked(removed, args(["CLUSTER", "RESET", "SOFT"])).await?;
         }
         if self.release.has(REMOVES_UNREACHABLE) {
             self.success(format_args!("[OK] Node {id} removed from the cluster.\n"));
@@ -51,12 +52,14 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// The new master may well be the node that is being deleted (cli §7).
-    async fn give_another_master(&mut self, replica: MemberIx) -> Result<(), Stop> {
+    /// Moves a replica to the master with the fewest replicas, which may be the node being deleted
+    /// (cli §7).
+    async fn reassign_replica(&mut self, replica: MemberIx) -> Result<(), Stop> {
         let master = self.master_with_least_replicas().ok_or(Stop::Failed)?;
-        let (here, there) = (self[replica].address.clone(), self[master].address.clone());
-        self.info(format_args!(">>> {here} as replica of {there}\n"));
+        let (replica_addr, master_addr) =
+            (self[replica].address.clone(), self[master].address.clone());
+        self.info(format_args!(">>> {replica_addr} as replica of {master_addr}\n"));
         let name = self[master].name.to_string();
-        self.demand(replica, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)
+        self.send_checked(replica, args(["CLUSTER", "REPLICATE", &name])).await.map(drop)
     }
 }

@@ -1,21 +1,21 @@
-//! Repairing slots that no node serves (cli §12.3).
+//! Repairs slots that are not served by any node (cli §12.3).
 
 use super::hash_order::HashOrdered;
 use super::model::{ranges_text, slot_number};
-use super::move_slot::{MovedBy, SlotMove};
-use super::{Host, Manager, MemberIx, Stop, Words};
+use super::move_slot::{MoveMode, SlotMove};
+use super::{CliTerms, Host, Manager, MemberIx, Stop};
 use crate::admin::numbers::atoi;
 use sim_store::resp::{Reply, args};
 use sim_store::slot::{Slot, SlotSet};
 
-/// An uncovered slot and the nodes that have keys of it.
+/// An uncovered slot and the nodes that hold keys in it.
 struct Uncovered {
     slot: Slot,
     holders: Vec<MemberIx>,
 }
 
-/// The uncovered slots by how many nodes hold keys of them. Each kind has its own question, which
-/// is asked even with `--cluster-yes`.
+/// Uncovered slots, grouped by the number of nodes that hold their keys. Each group has its own
+/// confirmation prompt, which `--cluster-yes` does not skip.
 struct UncoveredSlots {
     none: Vec<Uncovered>,
     single: Vec<Uncovered>,
@@ -23,9 +23,9 @@ struct UncoveredSlots {
 }
 
 impl<H: Host> Manager<'_, H> {
-    /// Whether at least one slot was repaired and nothing failed.
+    /// Repairs slot coverage. Returns true if at least one slot was fixed and nothing failed.
     pub(super) async fn fix_coverage(&mut self, covered: &SlotSet) -> Result<bool, Stop> {
-        self.refuse_danger("slots coverage")?;
+        self.require_reachable_masters("slots coverage")?;
         self.info(">>> Fixing slots coverage...\n");
         match self.cover(covered).await {
             Ok(fixed) => Ok(fixed > 0),
@@ -34,13 +34,14 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Masters that cannot be reached may own what looks lost (cli §12.2 step 0, cli §12.3 step 0).
-    pub(super) fn refuse_danger(&mut self, what: &str) -> Result<(), Stop> {
+    /// Refuses to fix anything while masters are unreachable, because they may own the affected
+    /// slots (cli §12.2 step 0, cli §12.3 step 0).
+    pub(super) fn require_reachable_masters(&mut self, what: &str) -> Result<(), Stop> {
         let count = self.unreachable_masters;
         if count == 0 || self.options.fix_with_unreachable_masters {
             return Ok(());
         }
-        let Words { tool, masters, .. } = self.words;
+        let CliTerms { tool, masters, .. } = self.terms;
         self.warn(format_args!(
             "*** Fixing {what} with {count} unreachable {masters} is dangerous: {tool} will assume \
              that slots about {masters} that are not reachable are not covered, and will try to \
@@ -55,7 +56,7 @@ impl<H: Host> Manager<'_, H> {
         let kinds = self.find_uncovered(covered).await?;
         let mut fixed = 0;
         let question = "Fix these slots by covering with a random node?";
-        if self.agrees(&kinds.none, "no keys across the cluster", question).await {
+        if self.confirm_fix(&kinds.none, "no keys across the cluster", question).await {
             for uncovered in &kinds.none {
                 let node = self.random_master().ok_or(Stop::Failed)?;
                 self.cover_with(node, uncovered.slot).await?;
@@ -63,23 +64,23 @@ impl<H: Host> Manager<'_, H> {
             }
         }
         let question = "Fix these slots by covering with those nodes?";
-        if self.agrees(&kinds.single, "keys in just one node", question).await {
+        if self.confirm_fix(&kinds.single, "keys in just one node", question).await {
             for uncovered in &kinds.single {
                 self.cover_with(uncovered.holders[0], uncovered.slot).await?;
                 fixed += 1;
             }
         }
         let question = "Fix these slots by moving keys into a single node?";
-        if self.agrees(&kinds.several, "keys in multiple nodes", question).await {
+        if self.confirm_fix(&kinds.several, "keys in multiple nodes", question).await {
             for uncovered in &kinds.several {
-                self.gather(uncovered).await?;
+                self.consolidate(uncovered).await?;
                 fixed += 1;
             }
         }
         Ok(fixed)
     }
 
-    /// Asks every master for keys of every uncovered slot.
+    /// Finds the masters that hold keys in each uncovered slot.
     async fn find_uncovered(&mut self, covered: &SlotSet) -> Result<UncoveredSlots, Stop> {
         let mut found = HashOrdered::new();
         let masters: Vec<MemberIx> =
@@ -88,7 +89,7 @@ impl<H: Host> Manager<'_, H> {
             let mut holders = Vec::new();
             for &node in &masters {
                 let command = args(["CLUSTER", "GETKEYSINSLOT", &slot.to_string(), "1"]);
-                if matches!(self.demand(node, command).await?, Reply::Array(keys) if !keys.is_empty())
+                if matches!(self.send_checked(node, command).await?, Reply::Array(keys) if !keys.is_empty())
                 {
                     holders.push(node);
                 }
@@ -109,18 +110,21 @@ impl<H: Host> Manager<'_, H> {
         Ok(kinds)
     }
 
-    /// Lists the slots of one kind, if there are any, and asks whether to repair them.
-    async fn agrees(&mut self, kind: &[Uncovered], have: &str, question: &str) -> bool {
+    /// Lists a group of slots and prompts for confirmation. Returns false if the group is empty.
+    async fn confirm_fix(&mut self, kind: &[Uncovered], have: &str, question: &str) -> bool {
         if kind.is_empty() {
             return false;
         }
         let slots: SlotSet = kind.iter().map(|uncovered| uncovered.slot).collect();
-        self.say(format!("The following uncovered slots have {have}:\n{}\n", ranges_text(&slots)));
+        self.print(format!(
+            "The following uncovered slots have {have}:\n{}\n",
+            ranges_text(&slots)
+        ));
         self.confirm(question).await
     }
 
-    /// Any master. The draws begin anew at each pick, so all picks within a second are the same
-    /// (cli §3.4).
+    /// Picks a random master. redis-cli reseeds its generator from the clock on each call, so all
+    /// picks within one second are the same (cli §3.4).
     fn random_master(&mut self) -> Option<MemberIx> {
         let masters = self.masters();
         let count = u32::try_from(masters.len()).ok().filter(|&count| count > 0)?;
@@ -136,8 +140,9 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Gives a slot to the node with most of its keys, and moves the other keys there.
-    async fn gather(&mut self, uncovered: &Uncovered) -> Result<(), Stop> {
+    /// Assigns a slot to the node that holds the most keys in it, and migrates the remaining keys
+    /// to that node.
+    async fn consolidate(&mut self, uncovered: &Uncovered) -> Result<(), Stop> {
         let slot = uncovered.slot;
         let target = self.with_most_keys(&uncovered.holders, slot).await.ok_or(Stop::Failed)?;
         let address = self[target].address.clone();
@@ -146,9 +151,10 @@ impl<H: Host> Manager<'_, H> {
         self[target].slots.insert(slot);
         for &source in uncovered.holders.iter().filter(|&&node| node != target) {
             self.expect_set_slot(source, slot, "NODE", target).await?;
-            // An importing node serves MIGRATE instead of redirecting it.
+            // Mark the slot as importing so that the source executes MIGRATE instead of redirecting
+            // it.
             self.expect_set_slot(source, slot, "IMPORTING", target).await?;
-            self.move_slot(SlotMove { source, target, slot, manner: MovedBy::FixKeysOnly }).await?;
+            self.move_slot(SlotMove { source, target, slot, mode: MoveMode::FixKeysOnly }).await?;
             self.set_stable(source, slot).await?;
         }
         Ok(())

@@ -1,8 +1,8 @@
-//! Repairing a slot that is being moved, or says so (cli §12.2).
+//! Repairs slots that were left in the migrating or importing state (cli §12.2).
 
-use super::model::HalfMovedSlot;
-use super::move_slot::{MovedBy, SlotMove};
-use super::{Host, Manager, MemberIx, REFERENCE, Stop};
+use super::model::OpenSlotEntry;
+use super::move_slot::{MoveMode, SlotMove};
+use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop};
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::slot::Slot;
@@ -10,31 +10,31 @@ use sim_store::slot::Slot;
 const PRINTS_REFERENCE_HOST: Since = Since::redis(7, 0);
 const SKIPS_SECOND_BUMP: Since = Since::redis(7, 0);
 
-/// What the nodes say of an open slot.
+/// The state of an open slot across all masters.
 struct OpenState {
     slot: Slot,
-    /// The nodes that own it by their own account, or hold keys of it.
+    /// The nodes that claim the slot or hold keys in it.
     owners: Vec<MemberIx>,
     migrating: Vec<MemberIx>,
-    /// The nodes that import it, or hold keys of it without any right to.
+    /// The nodes that are importing the slot or hold keys in it without owning it.
     importing: Vec<MemberIx>,
-    /// The two lists as they were at first, for the messages.
+    /// The initial migrating and importing lists, formatted for error messages.
     migrating_text: String,
     importing_text: String,
 }
 
 impl<H: Host> Manager<'_, H> {
     pub(super) async fn fix_open_slot(&mut self, slot: Slot) -> Result<(), Stop> {
-        self.refuse_danger("open slots")?;
+        self.require_reachable_masters("open slots")?;
         self.info(format_args!(">>> Fixing open slot {slot}\n"));
         let owners = self.potential_owners(slot).await?;
         let clear_owner = if let [owner] = owners.as_slice() { Some(*owner) } else { None };
-        let mut state = self.survey(slot, owners, clear_owner).await?;
+        let mut state = self.inspect_open_slot(slot, owners, clear_owner).await?;
         for (text, list) in
             [("migrating", &state.migrating_text), ("importing", &state.importing_text)]
         {
             if !list.is_empty() {
-                self.say(format!("Set as {text} in: {list}\n"));
+                self.print(format!("Set as {text} in: {list}\n"));
             }
         }
         let owner = match clear_owner {
@@ -61,8 +61,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(owners)
     }
 
-    /// Which nodes migrate the slot, which import it, and which others hold keys of it?
-    async fn survey(
+    /// Finds the nodes that are migrating the slot, importing it, or holding stray keys in it.
+    async fn inspect_open_slot(
         &mut self,
         slot: Slot,
         owners: Vec<MemberIx>,
@@ -81,8 +81,9 @@ impl<H: Host> Manager<'_, H> {
             } else if Some(node) != clear_owner && self.expect_count(node, slot).await? > 0 {
                 self.warn(format_args!("*** Found keys about slot {slot} in node {name}!\n"));
                 importing.push(node);
-                // The tool of 6.2.3 prints the host of the reference node from a wrong place.
-                let is_misread = node == REFERENCE && !self.release.has(PRINTS_REFERENCE_HOST);
+                // redis-cli 6.2.3 reads the entry node's hostname from the wrong location, so the
+                // hostname is printed as an empty string.
+                let is_misread = node == ENTRY_NODE && !self.release.has(PRINTS_REFERENCE_HOST);
                 let port = self[node].address.port;
                 importing_names.push(if is_misread { format!(":{port}") } else { name });
             }
@@ -92,16 +93,17 @@ impl<H: Host> Manager<'_, H> {
         Ok(OpenState { slot, owners, migrating, importing, migrating_text, importing_text })
     }
 
-    /// How many keys of the slot a node has; an answer that is no number counts as none.
+    /// Returns the number of keys that a node holds in a slot. A non-integer reply counts as zero.
     async fn expect_count(&mut self, node: MemberIx, slot: Slot) -> Result<i64, Stop> {
         let command = args(["CLUSTER", "COUNTKEYSINSLOT", &slot.to_string()]);
-        match self.demand(node, command).await? {
+        match self.send_checked(node, command).await? {
             Reply::Int(count) => Ok(count),
             _ => Ok(0),
         }
     }
 
-    /// Without a single clear owner, the node with most keys becomes the owner.
+    /// Chooses an owner for a slot whose ownership is ambiguous. The master with the most keys in
+    /// the slot becomes the owner.
     async fn choose_owner(&mut self, state: &mut OpenState) -> Result<MemberIx, Stop> {
         let slot = state.slot;
         self.info(">>> No single clear owner for the slot, selecting an owner by # of keys...\n");
@@ -122,7 +124,7 @@ impl<H: Host> Manager<'_, H> {
         Ok(owner)
     }
 
-    /// Of several owners all but one are made importing nodes.
+    /// Puts the slot into the importing state on every node that claims it, except `owner`.
     async fn demote_other_owners(
         &mut self,
         state: &mut OpenState,
@@ -154,7 +156,7 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    /// Case 1: one side migrates, the other imports. The move is carried to its end.
+    /// Handles case 1 (one migrating node and one importing node) by completing the migration.
     async fn finish_move(
         &mut self,
         slot: Slot,
@@ -163,13 +165,13 @@ impl<H: Host> Manager<'_, H> {
     ) -> Result<(), Stop> {
         let (from, to) = (self[source].address.clone(), self[target].address.clone());
         self.info(format_args!(">>> Case 1: Moving slot {slot} from {from} to {to}\n"));
-        let step = SlotMove { source, target, slot, manner: MovedBy::Fix };
+        let step = SlotMove { source, target, slot, mode: MoveMode::Fix };
         self.move_slot(step).await?;
         self.note_moved(step);
         Ok(())
     }
 
-    /// Case 2: no node migrates. All keys go to the owner.
+    /// Handles case 2 (no migrating node) by moving all keys to the owner.
     async fn move_all_to_owner(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
         let slot = state.slot;
         let address = self[owner].address.clone();
@@ -177,8 +179,8 @@ impl<H: Host> Manager<'_, H> {
             ">>> Case 2: Moving all the {slot} slot keys to its owner {address}\n"
         ));
         for &node in state.importing.iter().filter(|&&node| node != owner) {
-            let manner = MovedBy::FixKeysOnly;
-            self.move_slot(SlotMove { source: node, target: owner, slot, manner }).await?;
+            let mode = MoveMode::FixKeysOnly;
+            self.move_slot(SlotMove { source: node, target: owner, slot, mode }).await?;
             let address = self[node].address.clone();
             self.info(format_args!(">>> Setting {slot} as STABLE in {address}\n"));
             self.set_stable(node, slot).await?;
@@ -189,7 +191,9 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Case 3: one migrates, several import. If none of those has keys, the right one gets the slot, or none does.
+    /// Handles case 3 (one migrating node and several importing nodes that hold no keys). If the
+    /// migration's target is one of the importing nodes, the slot is moved to that node. The slot
+    /// is closed on all other nodes.
     async fn close_many_importing(
         &mut self,
         state: &OpenState,
@@ -213,7 +217,7 @@ impl<H: Host> Manager<'_, H> {
                 ">>> Case 3: Moving slot {slot} from {from} to {to} and closing it on all the other \
                  importing nodes.\n"
             ));
-            self.move_slot(SlotMove { source, target, slot, manner: MovedBy::Fix }).await?;
+            self.move_slot(SlotMove { source, target, slot, mode: MoveMode::Fix }).await?;
         } else {
             self.info(format_args!(
                 ">>> Case 3: Closing slot {slot} on both migrating and importing nodes.\n"
@@ -226,7 +230,8 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Case 4: one migrates and none imports. The slot is closed if that loses no keys.
+    /// Handles case 4 (one migrating node and no importing node). Closes the slot unless that would
+    /// lose keys.
     async fn close_migrating(
         &mut self,
         state: &OpenState,
@@ -236,7 +241,7 @@ impl<H: Host> Manager<'_, H> {
         let slot = state.slot;
         if owner != source {
             let command = args(["CLUSTER", "GETKEYSINSLOT", &slot.to_string(), "10"]);
-            if matches!(self.demand(source, command).await?, Reply::Array(keys) if !keys.is_empty())
+            if matches!(self.send_checked(source, command).await?, Reply::Array(keys) if !keys.is_empty())
             {
                 return self.cannot_fix(state, owner);
             }
@@ -248,7 +253,7 @@ impl<H: Host> Manager<'_, H> {
 
     fn cannot_fix(&mut self, state: &OpenState, owner: MemberIx) -> Result<(), Stop> {
         let (migrating, importing) = (&state.migrating_text, &state.importing_text);
-        let (address, tool) = (self[owner].address.clone(), self.words.tool);
+        let (address, tool) = (self[owner].address.clone(), self.terms.tool);
         Err(self.fail(format_args!(
             "[ERR] Sorry, {tool} can't fix this slot yet (work in progress). Slot is set as \
              migrating in {migrating}, as importing in {importing}, owner is {address}\n"
@@ -256,6 +261,6 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-fn find(list: &[HalfMovedSlot], slot: Slot) -> Option<&HalfMovedSlot> {
+fn find(list: &[OpenSlotEntry], slot: Slot) -> Option<&OpenSlotEntry> {
     list.iter().find(|open| open.slot == slot)
 }

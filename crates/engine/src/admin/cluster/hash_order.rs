@@ -1,17 +1,18 @@
-//! The order in which the tool's hash tables give back their keys.
+//! The iteration order of redis-cli's hash tables.
 //!
-//! `redis-cli` prints open slots, covers slots and looks for offending replicas in the order of a
-//! hash table that grows step by step. The hash is SipHash-1-2 with a key of zeros, so the order
-//! depends on nothing but the keys and when they came (Appendix B of the reference).
+//! redis-cli iterates over a `dict` when it lists open slots, assigns uncovered slots and looks for
+//! badly placed replicas. A `dict` rehashes incrementally. The hash function is SipHash-1-2 with an
+//! all-zero key, so the iteration order depends only on the sequence of operations (Appendix B of
+//! the reference).
 
 use std::collections::BTreeMap;
 
-/// The most buckets of the old table that one step of moving may find empty.
+/// The maximum number of empty buckets that one rehash step visits.
 const EMPTY_VISITS: usize = 10;
 
 const END: u32 = u32::MAX;
 
-/// A hash table from text to values that iterates as the tool's tables do.
+/// A string-keyed map that iterates in the same order as redis-cli's `dict`.
 #[derive(Debug)]
 pub(super) struct HashOrdered<V> {
     entries: Vec<(String, V)>,
@@ -19,18 +20,18 @@ pub(super) struct HashOrdered<V> {
     order: HashOrder,
 }
 
-/// The order alone. Keys have numbers here: 0, 1, 2 … as they came.
+/// The bucket layout of a `dict`. Keys are identified by their insertion index.
 #[derive(Debug, Default)]
 pub(super) struct HashOrder {
     hashes: Vec<u64>,
-    /// The next key of the same bucket.
+    /// For each key, the next key in the same bucket.
     next: Vec<u32>,
     table: ChainTable,
-    /// The bigger table that keys are being moved to, and the next bucket to move.
-    growing: Option<(ChainTable, usize)>,
+    /// During a rehash, the new table and the index of the next bucket to move.
+    rehashing: Option<(ChainTable, usize)>,
 }
 
-/// Chains of keys, newest first.
+/// A hash table with separate chaining. New keys are inserted at the front of their bucket.
 #[derive(Debug, Default)]
 struct ChainTable {
     heads: Vec<u32>,
@@ -51,30 +52,30 @@ impl ChainTable {
 }
 
 impl HashOrder {
-    /// A key is looked up. Even that moves the table on while it grows.
+    /// Records a lookup, which advances any rehash in progress by one step.
     pub(super) fn look_up(&mut self) {
-        self.move_step();
+        self.rehash_step();
     }
 
-    /// A key that is there gets another value.
+    /// Records an update to an existing key.
     pub(super) fn replace(&mut self) {
-        self.move_step();
+        self.rehash_step();
         self.grow_if_full();
     }
 
-    /// The next key comes, which has this hash.
+    /// Inserts a new key with the given hash.
     pub(super) fn add(&mut self, hash: u64) {
         self.replace();
         let key = self.hashes.len() as u32;
         self.hashes.push(hash);
         self.next.push(END);
-        let table = self.growing.as_mut().map_or(&mut self.table, |(bigger, _)| bigger);
+        let table = self.rehashing.as_mut().map_or(&mut self.table, |(bigger, _)| bigger);
         table.push(&mut self.next, hash, key);
     }
 
-    /// The numbers of the keys in the order of the table.
+    /// Returns the key indices in iteration order.
     pub(super) fn iter(&self) -> impl Iterator<Item = usize> {
-        let bigger = self.growing.iter().flat_map(|(table, _)| &table.heads);
+        let bigger = self.rehashing.iter().flat_map(|(table, _)| &table.heads);
         self.table.heads.iter().chain(bigger).flat_map(|&head| {
             let next = |&key: &u32| self.next.get(key as usize).copied();
             std::iter::successors(Some(head), next)
@@ -84,20 +85,20 @@ impl HashOrder {
     }
 
     fn grow_if_full(&mut self) {
-        if self.growing.is_some() {
+        if self.rehashing.is_some() {
             return;
         }
         if self.table.heads.is_empty() {
             self.table = ChainTable::with_buckets(4);
         } else if self.table.used >= self.table.heads.len() {
             let count = (self.table.used + 1).next_power_of_two().max(4);
-            self.growing = Some((ChainTable::with_buckets(count), 0));
+            self.rehashing = Some((ChainTable::with_buckets(count), 0));
         }
     }
 
-    /// Moves one bucket to the bigger table, if there is one.
-    fn move_step(&mut self) {
-        let Some((bigger, bucket)) = &mut self.growing else { return };
+    /// Moves one bucket to the new table if a rehash is in progress.
+    fn rehash_step(&mut self) {
+        let Some((bigger, bucket)) = &mut self.rehashing else { return };
         let mut empty_visits = 0;
         while self.table.heads[*bucket] == END {
             *bucket += 1;
@@ -116,29 +117,25 @@ impl HashOrder {
         *bucket += 1;
         if self.table.used == 0 {
             self.table = std::mem::take(bigger);
-            self.growing = None;
+            self.rehashing = None;
         }
     }
 }
 
 impl<V> HashOrdered<V> {
-    /// An empty table.
     pub(super) fn new() -> HashOrdered<V> {
         HashOrdered { entries: Vec::new(), index: BTreeMap::new(), order: HashOrder::default() }
     }
 
-    /// How many keys there are.
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Looks a key up.
     pub(super) fn find(&mut self, key: &str) -> Option<&mut V> {
         self.order.look_up();
         self.index.get(key).map(|&index| &mut self.entries[index].1)
     }
 
-    /// Adds a key, or gives a key that is there another value.
     pub(super) fn insert(&mut self, key: &str, value: V) {
         if let Some(&index) = self.index.get(key) {
             self.order.replace();
@@ -150,7 +147,6 @@ impl<V> HashOrdered<V> {
         self.entries.push((key.to_owned(), value));
     }
 
-    /// Keys and values in the order of the table.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &V)> {
         self.order.iter().map(|index| {
             let (key, value) = &self.entries[index];
@@ -159,12 +155,11 @@ impl<V> HashOrdered<V> {
     }
 }
 
-/// What decides where a key stands.
 pub(super) fn hash(key: &str) -> u64 {
     siphash_1_2(key.as_bytes())
 }
 
-/// SipHash with one compression round, two finalisation rounds and a key of zeros.
+/// Computes SipHash-1-2 with an all-zero key.
 fn siphash_1_2(bytes: &[u8]) -> u64 {
     let mut state = [
         0x736f_6d65_7073_6575_u64,
@@ -218,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_come_in_the_order_of_the_real_table_appendix_b() {
+    fn iteration_order_matches_redis_appendix_b() {
         let open = [7, 9, 10, 12, 55, 300, 1234, 4000];
         assert_eq!(order(&[open, open].concat()), [10, 1234, 12, 55, 4000, 7, 300, 9]);
         assert_eq!(order(&[500, 501, 502, 3000, 15000]), [501, 500, 3000, 502, 15000]);
@@ -227,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_comes_again_only_gets_a_new_value() {
+    fn insert_replaces_existing_value() {
         let mut table = HashOrdered::new();
         table.insert("a", 1);
         table.insert("a", 2);

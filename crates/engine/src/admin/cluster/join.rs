@@ -1,4 +1,4 @@
-//! Waiting for nodes to find each other (cli §5.6 step 7). This wait never ends by itself.
+//! Waits for new nodes to join the cluster (cli §5.6 step 7). There is no timeout.
 
 use super::hash_order::HashOrdered;
 use super::load::text_of;
@@ -9,37 +9,39 @@ use crate::admin::numbers::atoi;
 use sim_store::resp::args;
 use sim_store::time::Span;
 
-/// What is said before the wait. Whatever is done behind it begins with `>>>`.
+/// The line that is printed when redis-cli starts waiting. The next line that starts with `>>>`
+/// marks the end of the wait.
 pub(in crate::admin) const JOINING: &str = "Waiting for the cluster to join\n";
 
-/// How long the join is given before any node is asked: until then all nodes agree because they know of no slots at
-/// all.
-pub(super) const JOIN_START: Span = Span::secs(1);
+/// The delay before the first poll. Without it, nodes that have not started to join yet would
+/// appear to agree on the configuration.
+pub(super) const JOIN_DELAY: Span = Span::secs(1);
 
-const BETWEEN_LOOKS: Span = Span::secs(1);
+const POLL_INTERVAL: Span = Span::secs(1);
 
-/// After how many dots broken links are looked for, apart from the number of nodes.
-const PATIENCE: u32 = 20;
+/// The base number of polls between checks for broken links. The actual number grows with the
+/// cluster size.
+const POLLS_PER_LINK_CHECK: u32 = 20;
 
 const BUS_PORT_ADVICE: &str = "Cluster bus ports must be reachable by every node.\n\
     Remember that cluster bus ports are different from standard instance ports.\n";
 
 impl<H: Host> Manager<'_, H> {
-    /// Waits until all nodes agree, with a dot for each second.
+    /// Polls until all nodes agree on the slot configuration, printing a dot each second.
     pub(super) async fn wait_for_join(&mut self) {
-        self.say(JOINING);
-        let patience = PATIENCE + (self.nodes.len() as f32 * 0.15) as u32;
+        self.print(JOINING);
+        let polls_per_check = POLLS_PER_LINK_CHECK + (self.nodes.len() as f32 * 0.15) as u32;
         let mut dots = 0;
         while !self.nodes_agree().await {
-            self.say(".");
-            self.host.sleep(BETWEEN_LOOKS).await;
+            self.print(".");
+            self.host.sleep(POLL_INTERVAL).await;
             dots += 1;
-            if dots > patience {
+            if dots > polls_per_check {
                 self.warn_of_broken_links().await;
                 dots = 0;
             }
         }
-        self.say("\n");
+        self.print("\n");
     }
 
     async fn warn_of_broken_links(&mut self) {
@@ -56,20 +58,20 @@ impl<H: Host> Manager<'_, H> {
         if unreachable.len() == 0 {
             return;
         }
-        self.say("\n");
+        self.print("\n");
         self.error(format_args!("Warning: {} node(s) may be unreachable\n", unreachable.len()));
         for (address, from) in unreachable.iter() {
             self.error(unreachable_line(address));
-            for place in from {
-                self.error(format_args!("   {place}\n"));
+            for observer in from {
+                self.error(format_args!("   {observer}\n"));
             }
             self.error(BUS_PORT_ADVICE);
         }
     }
 
-    /// The addresses of nodes that this node has no working link to. Errors are printed.
+    /// Returns the addresses of the peers that `node` has no working link to.
     async fn broken_links(&mut self, node: MemberIx) -> Vec<String> {
-        let Ok(reply) = self.demand(node, args(["CLUSTER", "NODES"])).await else {
+        let Ok(reply) = self.send_checked(node, args(["CLUSTER", "NODES"])).await else {
             return Vec::new();
         };
         let broken = |line: &NodesLine<'_>| {
@@ -84,16 +86,17 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// ` - …` for `ip:port@bus_port`. Without a bus port even the port is lost, as in the real tool.
+/// Formats the warning for an unreachable `ip:port@bus_port`. The client port is always omitted, as
+/// in redis-cli, even if there is no bus port.
 fn unreachable_line(address: &str) -> String {
-    let (place, bus_port) = address.rsplit_once('@').unwrap_or((address, ""));
-    let host = place.rsplit_once(':').map(|(host, _)| host);
+    let (endpoint, bus_port) = address.rsplit_once('@').unwrap_or((address, ""));
+    let host = endpoint.rsplit_once(':').map(|(host, _)| host);
     match (host, atoi(bus_port)) {
         (Some(host), bus_port) if bus_port != 0 => {
             format!(" - The port {bus_port} of node {host} may be unreachable from:\n")
         }
         (host, _) => {
-            format!(" - Node {} may be unreachable from:\n", host.unwrap_or(place))
+            format!(" - Node {} may be unreachable from:\n", host.unwrap_or(endpoint))
         }
     }
 }
@@ -103,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bus_port_is_named_if_the_address_has_one_5_6() {
+    fn warning_includes_bus_port_5_6() {
         let line = unreachable_line("127.0.0.1:7000@17000");
         assert_eq!(line, " - The port 17000 of node 127.0.0.1 may be unreachable from:\n");
         let line = unreachable_line("127.0.0.1:7000");

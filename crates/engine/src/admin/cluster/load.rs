@@ -1,44 +1,44 @@
-//! Loading the cluster from one of its nodes (cli §3.1-cli §3.3).
+//! Discovery of the cluster from a single entry node (cli §3.1-cli §3.3).
 
 use super::model::{ClusterMember, NodesLine, nodes_lines};
-use super::{Host, Manager, MemberIx, REFERENCE, Stop, split_address};
+use super::{ENTRY_NODE, Host, Manager, MemberIx, Stop, split_address};
 use crate::admin::host::Address;
 use sim_store::resp::{Reply, args};
 
 impl<H: Host> Manager<'_, H> {
-    /// Loads the cluster from the node whose address is in the arguments.
+    /// Loads the cluster from the address given on the command line.
     pub(super) async fn load_argument(&mut self, arguments: &[String]) -> Result<(), Stop> {
         let address = self.address_argument(arguments)?;
         self.load(address).await
     }
 
-    /// Makes the list of nodes from what the node at this address knows.
-    pub(super) async fn load(&mut self, reference: Address) -> Result<(), Stop> {
-        self.nodes = vec![ClusterMember::new(reference)];
-        self.connect(REFERENCE).await?;
-        self.load_from_reference().await
+    /// Builds the node list from the entry node's `CLUSTER NODES` output.
+    pub(super) async fn load(&mut self, entry: Address) -> Result<(), Stop> {
+        self.nodes = vec![ClusterMember::new(entry)];
+        self.connect(ENTRY_NODE).await?;
+        self.load_from_entry_node().await
     }
 
-    /// Loads the cluster anew over the connection to the first node (cli §5.6 step 9).
+    /// Reloads the cluster, reusing the connection to the first node (cli §5.6 step 9).
     pub(super) async fn reload(&mut self) -> Result<(), Stop> {
         for connection in self.nodes.iter().skip(1).filter_map(|node| node.connection) {
             self.host.close(connection);
         }
         self.nodes.truncate(1);
-        self.load_from_reference().await
+        self.load_from_entry_node().await
     }
 
-    async fn load_from_reference(&mut self) -> Result<(), Stop> {
-        self.require_cluster_mode(REFERENCE).await?;
-        let reply = self.demand(REFERENCE, args(["CLUSTER", "NODES"])).await?;
-        for friend in self.read_reference(text_of(&reply))? {
+    async fn load_from_entry_node(&mut self) -> Result<(), Stop> {
+        self.require_cluster_mode(ENTRY_NODE).await?;
+        let reply = self.send_checked(ENTRY_NODE, args(["CLUSTER", "NODES"])).await?;
+        for friend in self.read_entry_listing(text_of(&reply))? {
             self.load_friend(friend).await;
         }
         self.count_replicas();
         Ok(())
     }
 
-    /// Opens the connection to a node (cli §3.1).
+    /// Connects to a node and authenticates (cli §3.1).
     pub(super) async fn connect(&mut self, node: MemberIx) -> Result<(), Stop> {
         let address = self[node].address.clone();
         let connection = match self.host.connect(&address).await {
@@ -46,31 +46,32 @@ impl<H: Host> Manager<'_, H> {
             Err(error) => {
                 return Err(self.fail_on_stderr(format!(
                     "Could not connect to {} at {address}: {error}\n",
-                    self.words.server
+                    self.terms.server
                 )));
             }
         };
         self[node].connection = Some(connection);
         if let Some(command) = self.credentials.auth_command() {
-            self.demand(node, command).await?;
+            self.send_checked(node, command).await?;
         }
         Ok(())
     }
 
-    /// The reference node's own line fills it; every other line is a friend to ask.
-    fn read_reference(&mut self, text: &str) -> Result<Vec<ClusterMember>, Stop> {
+    /// Parses the entry node's `CLUSTER NODES` output and returns its peers, which redis-cli calls
+    /// "friends".
+    fn read_entry_listing(&mut self, text: &str) -> Result<Vec<ClusterMember>, Stop> {
         let mut friends = Vec::new();
         for line in nodes_lines(text) {
             if line.is_myself() {
-                self.apply_own_line(REFERENCE, &line);
+                self.apply_own_line(ENTRY_NODE, &line);
                 continue;
             }
             let Some(address) = split_address(line.address) else {
                 return Err(self.fail_on_stderr("Error: invalid CLUSTER NODES reply\n"));
             };
             let mut friend = ClusterMember::new(address);
-            if self.keeps_absent {
-                friend.apply_hearsay(&line);
+            if self.keep_unreachable {
+                friend.apply_peer_view(&line);
             }
             friend.apply_identity(&line);
             friends.push(friend);
@@ -83,15 +84,16 @@ impl<H: Host> Manager<'_, H> {
         self[node].apply_identity(line);
     }
 
-    /// Asks a friend about itself, and drops it if it cannot be used (cli §3.3).
+    /// Connects to a peer and loads the state that it reports for itself. Unusable peers are
+    /// dropped from the list (cli §3.3).
     async fn load_friend(&mut self, friend: ClusterMember) {
         let node = MemberIx(self.nodes.len());
         self.nodes.push(friend);
-        if self.ask_friend(node).await.is_err() {
+        if self.query_friend(node).await.is_err() {
             if !self[node].flags.slave {
                 self.unreachable_masters += 1;
             }
-            if self.keeps_absent {
+            if self.keep_unreachable {
                 return;
             }
             if let Some(connection) = self[node].connection {
@@ -101,13 +103,13 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    async fn ask_friend(&mut self, node: MemberIx) -> Result<(), Stop> {
+    async fn query_friend(&mut self, node: MemberIx) -> Result<(), Stop> {
         let Address { host, port } = &self[node].address;
         if host.is_empty() || *port == 0 {
             return Err(Stop::Failed);
         }
         self.connect(node).await?;
-        let reply = self.ask(node, args(["CLUSTER", "NODES"])).await;
+        let reply = self.send(node, args(["CLUSTER", "NODES"])).await;
         let Some(reply) = reply.filter(|reply| reply.error().is_none()) else {
             let address = self[node].address.clone();
             return Err(self.fail(format_args!("[ERR] Unable to load info for node {address}\n")));
@@ -117,7 +119,8 @@ impl<H: Host> Manager<'_, H> {
         if flags.noaddr || flags.disconnected || flags.fail { Err(Stop::Failed) } else { Ok(()) }
     }
 
-    /// What a node says of itself; what it says of others is passed over.
+    /// Updates a node from the `myself` line of its `CLUSTER NODES` output. The other lines are
+    /// ignored.
     pub(super) fn read_own_line(&mut self, node: MemberIx, text: &str) {
         if let Some(line) = nodes_lines(text).find(NodesLine::is_myself) {
             self.apply_own_line(node, &line);
@@ -133,7 +136,7 @@ impl<H: Host> Manager<'_, H> {
                     let address = self[node].address.clone();
                     self.warn(format_args!(
                         "*** WARNING: {address} claims to be {} of unknown node ID {master}.\n",
-                        self.words.replica
+                        self.terms.replica
                     ));
                 }
             }
@@ -141,7 +144,7 @@ impl<H: Host> Manager<'_, H> {
     }
 }
 
-/// The text of a reply that is text; a reply of another type has none.
+/// Returns the text of a reply, or an empty string if it is not a string reply.
 pub(super) fn text_of(reply: &Reply) -> &str {
     reply.text().unwrap_or_default()
 }

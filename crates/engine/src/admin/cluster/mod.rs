@@ -1,8 +1,8 @@
-//! `redis-cli --cluster`: one file for each sub-command and for each thing that they share.
+//! The `redis-cli --cluster` subcommands.
 //!
-//! Every sub-command first loads the cluster as its nodes describe it ([`load`]) into a list of
-//! [`ClusterMember`]s. The order of that list decides almost every order of commands and of
-//! lines. Everything is strictly sequential: one command, one reply (cli §3.8).
+//! Each subcommand starts by loading the cluster into a list of [`ClusterMember`]s (see [`load`]).
+//! The order of that list determines the order of nearly all commands and output. Commands are sent
+//! one at a time, without pipelining (cli §3.8).
 
 mod add_node;
 mod anti_affinity;
@@ -25,12 +25,12 @@ mod messages;
 mod model;
 mod move_slot;
 mod plan;
-mod questions;
+mod preflight;
+mod prompts;
 mod rebalance;
 mod reshard;
 mod set_timeout;
 mod table;
-mod vet;
 
 use std::ops::{Index, IndexMut};
 
@@ -39,16 +39,15 @@ pub(super) use join::JOINING;
 use super::host::{Address, Channel, Host};
 use super::numbers::atoi;
 use super::options::{ClusterCommand, ClusterOptions, Credentials, ToolOptions};
-use super::release::{REMOVES_UNREACHABLE, ToolRelease, Words};
+use super::release::{CliTerms, REMOVES_UNREACHABLE, ToolRelease};
 use super::{Shell, Stop};
 use model::{ClusterMember, NodeName};
 use sim_store::resp::{Args, Reply};
 
-/// What every sub-command with an address says if it is none (cli §2.1).
+/// The error that every subcommand prints for an invalid address (cli §2.1).
 const BAD_ADDRESS: &str = "[ERR] Invalid arguments: you need to pass either a valid address (ie. \
     120.0.0.1:7000) or space separated IP and port (ie. 120.0.0.1 7000)\n";
 
-/// Runs a sub-command to its end.
 pub(super) async fn run<H: Host>(
     host: &mut H,
     shell: &Shell,
@@ -59,25 +58,25 @@ pub(super) async fn run<H: Host>(
     let mut manager = Manager {
         host,
         release,
-        words: release.words(),
+        terms: release.terms(),
         options: &command.options,
         credentials: &options.credentials,
         colours: shell.colours,
         verbose: options.verbose,
         fixing: command.name == "fix",
-        refusal: None,
-        keeps_absent: release.has(REMOVES_UNREACHABLE) && command.name == "del-node",
+        last_error: None,
+        keep_unreachable: release.has(REMOVES_UNREACHABLE) && command.name == "del-node",
         nodes: Vec::new(),
         unreachable_masters: 0,
         errors: 0,
     };
     let arguments = command.arguments.as_slice();
     let Some(arity) = help::arity(&command.name, release) else {
-        manager.complain("Unknown --cluster subcommand\n");
+        manager.eprint("Unknown --cluster subcommand\n");
         return Err(Stop::exit(1));
     };
     if !arity.allows(arguments.len()) {
-        manager.complain("[ERR] Wrong number of arguments for specified --cluster sub command\n");
+        manager.eprint("[ERR] Wrong number of arguments for specified --cluster sub command\n");
         return Err(Stop::exit(1));
     }
     match command.name.as_str() {
@@ -96,35 +95,35 @@ pub(super) async fn run<H: Host>(
     }
 }
 
-/// A sub-command under way.
+/// The state of a running `--cluster` subcommand.
 struct Manager<'a, H> {
     host: &'a mut H,
     release: ToolRelease,
-    words: &'static Words,
+    terms: &'static CliTerms,
     options: &'a ClusterOptions,
     credentials: &'a Credentials,
     colours: bool,
     verbose: bool,
-    /// What the check finds is to be repaired.
+    /// Whether to repair the problems that the check finds.
     fixing: bool,
-    /// What a node has said against the last step that moved a slot.
-    refusal: Option<String>,
-    /// Nodes that cannot be reached stay in the list.
-    keeps_absent: bool,
-    /// The nodes, in the order in which they were loaded (cli §3.3).
+    /// The error reply to the most recent slot migration command, if any.
+    last_error: Option<String>,
+    /// Whether unreachable nodes are kept in `nodes`.
+    keep_unreachable: bool,
+    /// The nodes in load order (cli §3.3).
     nodes: Vec<ClusterMember>,
-    /// Masters that are known but did not make it into the list (cli §3.3).
+    /// The number of known masters that could not be loaded (cli §3.3).
     unreachable_masters: u32,
-    /// What the check found to be wrong (cli §4).
+    /// The number of problems found by the cluster check (cli §4).
     errors: u32,
 }
 
-/// A place in the list of nodes.
+/// An index into the node list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct MemberIx(usize);
 
-/// The node that was given on the command line.
-const REFERENCE: MemberIx = MemberIx(0);
+/// The node given on the command line.
+const ENTRY_NODE: MemberIx = MemberIx(0);
 
 impl<H> Index<MemberIx> for Manager<'_, H> {
     type Output = ClusterMember;
@@ -141,52 +140,52 @@ impl<H> IndexMut<MemberIx> for Manager<'_, H> {
 }
 
 impl<H> Manager<'_, H> {
-    /// Every node, in list order.
     fn all(&self) -> impl DoubleEndedIterator<Item = MemberIx> + use<H> {
         (0..self.nodes.len()).map(MemberIx)
     }
 
-    /// The nodes without the replica flag, in list order.
+    /// Returns the nodes that are not flagged as replicas, in list order.
     fn masters(&self) -> Vec<MemberIx> {
         self.all().filter(|&ix| !self[ix].flags.slave).collect()
     }
 
-    /// The node with this name, which may be written in capitals (cli §3.4).
+    /// Looks up a node by ID, ignoring case (cli §3.4).
     fn by_name(&self, name: &str) -> Option<MemberIx> {
         let name = NodeName::new(name.to_ascii_lowercase());
         self.all().find(|&ix| self[ix].name == name)
     }
 
-    /// The first node whose name begins with these letters (cli §3.4).
-    fn by_abbreviated_name(&self, start: &str) -> Option<MemberIx> {
-        let start = start.to_ascii_lowercase();
+    /// Returns the first node whose ID starts with the given prefix (cli §3.4).
+    fn by_abbreviated_name(&self, prefix: &str) -> Option<MemberIx> {
+        let start = prefix.to_ascii_lowercase();
         self.all().find(|&ix| self[ix].name.as_str().starts_with(&start))
     }
 
-    /// The first master with the fewest replicas, as counted when the cluster was loaded
-    /// (cli §3.4).
+    /// Returns the master that had the fewest replicas when the cluster was loaded. Ties go to the
+    /// first master in the list (cli §3.4).
     fn master_with_least_replicas(&self) -> Option<MemberIx> {
-        let absent = |ix: &MemberIx| self.keeps_absent && self[*ix].connection.is_none();
+        let absent = |ix: &MemberIx| self.keep_unreachable && self[*ix].connection.is_none();
         let masters = self.masters().into_iter().filter(|ix| !absent(ix));
         masters.min_by_key(|&ix| self[ix].replica_count)
     }
 }
 
 impl<H: Host> Manager<'_, H> {
-    /// Sends a command to a node. No reply means that the connection is lost; nothing is printed then.
-    async fn ask(&mut self, node: MemberIx, command: Args) -> Option<Reply> {
+    /// Sends a command to a node. Returns `None`, without printing anything, if the connection is
+    /// lost.
+    async fn send(&mut self, node: MemberIx, command: Args) -> Option<Reply> {
         let connection = self[node].connection?;
         self.host.call(connection, command).await.ok()
     }
 
-    /// Sends a command to a node that must succeed; an error is printed (cli §3.7).
-    async fn demand(&mut self, node: MemberIx, command: Args) -> Result<Reply, Stop> {
-        let reply = self.ask(node, command).await;
-        self.accept(node, reply)
+    /// Sends a command to a node. If the reply is an error, prints the error and fails (cli §3.7).
+    async fn send_checked(&mut self, node: MemberIx, command: Args) -> Result<Reply, Stop> {
+        let reply = self.send(node, command).await;
+        self.check_reply(node, reply)
     }
 
-    /// Takes a reply that must not be an error; an error is printed (cli §3.7).
-    fn accept(&mut self, node: MemberIx, reply: Option<Reply>) -> Result<Reply, Stop> {
+    /// Fails if the reply is missing or is an error. An error reply is also printed (cli §3.7).
+    fn check_reply(&mut self, node: MemberIx, reply: Option<Reply>) -> Result<Reply, Stop> {
         match reply {
             None => Err(Stop::Failed),
             Some(Reply::Error(text)) => {
@@ -202,24 +201,23 @@ impl<H: Host> Manager<'_, H> {
         self.error(format_args!("Node {address} replied with error:\n{text}\n"));
     }
 
-    /// The address that the arguments name, or the end with an explanation (cli §2.1).
+    /// Parses the address arguments, or prints a usage error and fails (cli §2.1).
     fn address_argument(&mut self, arguments: &[String]) -> Result<Address, Stop> {
-        address_in(arguments).ok_or_else(|| self.fail_on_stderr(BAD_ADDRESS))
+        parse_address(arguments).ok_or_else(|| self.fail_on_stderr(BAD_ADDRESS))
     }
 
-    /// Prints on standard error.
-    fn complain(&mut self, text: impl AsRef<[u8]>) {
+    fn eprint(&mut self, text: impl AsRef<[u8]>) {
         self.host.print(Channel::Stderr, text.as_ref());
     }
 
-    /// Prints on standard output without a colour.
-    fn say(&mut self, text: impl AsRef<[u8]>) {
+    fn print(&mut self, text: impl AsRef<[u8]>) {
         self.host.print(Channel::Stdout, text.as_ref());
     }
 }
 
-/// The servers that a sub-command connects to first: all that it names, or one. None if it ends before.
-pub(super) fn contacts(command: &ClusterCommand) -> Vec<Address> {
+/// Returns the servers that a subcommand first connects to. The list is empty if it exits before
+/// connecting.
+pub(super) fn initial_addresses(command: &ClusterCommand) -> Vec<Address> {
     let arguments = command.arguments.as_slice();
     let arity = help::arity(&command.name, ToolRelease::ANY);
     if !arity.is_some_and(|arity| arity.allows(arguments.len())) {
@@ -231,14 +229,14 @@ pub(super) fn contacts(command: &ClusterCommand) -> Vec<Address> {
             arguments.iter().filter_map(|argument| split_address(argument)).collect()
         }
         "call" | "del-node" | "set-timeout" | "backup" => {
-            address_in(&arguments[..1]).into_iter().collect()
+            parse_address(&arguments[..1]).into_iter().collect()
         }
-        _ => address_in(arguments).into_iter().collect(),
+        _ => parse_address(arguments).into_iter().collect(),
     }
 }
 
-/// The address in `host:port`, or in `host port`.
-fn address_in(arguments: &[String]) -> Option<Address> {
+/// Parses an address given as `host:port` or as `host port`.
+fn parse_address(arguments: &[String]) -> Option<Address> {
     let address = match arguments {
         [single] => split_address(single),
         [host, port, ..] => Some(Address::new(host, atoi(port))),
@@ -247,7 +245,7 @@ fn address_in(arguments: &[String]) -> Option<Address> {
     address.filter(|address| address.port != 0)
 }
 
-/// Host and port of `host:port` or `host:port@bus_port`.
+/// Parses `host:port` or `host:port@bus_port`.
 fn split_address(text: &str) -> Option<Address> {
     let text = text.rsplit_once('@').map_or(text, |(address, _)| address);
     let (host, port) = text.rsplit_once(':')?;

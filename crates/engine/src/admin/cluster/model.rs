@@ -1,6 +1,8 @@
-//! What the tool remembers of a node, and how it reads `CLUSTER NODES` (cli §3.2, cli §3.3).
+//! The information that redis-cli keeps about each node, and the `CLUSTER NODES` parser (cli §3.2,
+//! cli §3.3).
 //!
-//! A node's slots and open slots are believed only when the node itself tells of them.
+//! A node's slots, including its open slots, are read from its own `CLUSTER NODES` output rather
+//! than from the output of its peers.
 
 use std::fmt;
 
@@ -8,7 +10,7 @@ use crate::admin::host::{Address, Connection};
 use crate::admin::numbers::{atoi, strtol};
 use sim_store::slot::{SLOTS, Slot, SlotSet};
 
-/// A node id as text. The tool never looks inside it.
+/// A node ID, treated as an opaque string.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct NodeName(String);
 
@@ -21,7 +23,7 @@ impl NodeName {
         &self.0
     }
 
-    /// The eight characters that stand for a node in a summary.
+    /// Returns the first eight characters of the ID, as shown in summaries.
     pub(super) fn short(&self) -> &str {
         self.0.get(..8).unwrap_or(&self.0)
     }
@@ -33,7 +35,7 @@ impl fmt::Display for NodeName {
     }
 }
 
-/// The flags that the tool acts on. Once set, they are never cleared (cli §3.2).
+/// The node flags that redis-cli uses. Once set, a flag is never cleared (cli §3.2).
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct MemberFlags {
     pub(super) noaddr: bool,
@@ -42,35 +44,34 @@ pub(super) struct MemberFlags {
     pub(super) slave: bool,
 }
 
-/// A slot that is being moved, and the node at the other side.
+/// A migrating or importing slot, and the node at the other end of the migration.
 #[derive(Debug, Clone)]
-pub(super) struct HalfMovedSlot {
+pub(super) struct OpenSlotEntry {
     pub(super) slot: Slot,
     pub(super) other: NodeName,
 }
 
-/// A node of the cluster.
 #[derive(Debug, Clone, Default)]
 pub(super) struct ClusterMember {
     pub(super) name: NodeName,
     pub(super) address: Address,
     pub(super) connection: Option<Connection>,
     pub(super) flags: MemberFlags,
-    /// The words of the flags column.
+    /// The raw entries of the flags column.
     pub(super) flag_words: Vec<String>,
-    /// The master that it replicates, or (during `create`) is to replicate.
+    /// The node's master, or its planned master during `create`.
     pub(super) master: Option<NodeName>,
     pub(super) config_epoch: u64,
     pub(super) slots: SlotSet,
-    /// How many slots it had when it was loaded. Moving slots does not change this number.
+    /// The number of slots when the cluster was loaded. This is not updated when slots move.
     pub(super) slot_count: i32,
-    pub(super) migrating: Vec<HalfMovedSlot>,
-    pub(super) importing: Vec<HalfMovedSlot>,
+    pub(super) migrating: Vec<OpenSlotEntry>,
+    pub(super) importing: Vec<OpenSlotEntry>,
     pub(super) replica_count: u32,
-    /// `create` has plans for it that it was not told yet.
+    /// Whether `create` still has to send this node its planned configuration.
     pub(super) dirty: bool,
     pub(super) weight: f32,
-    /// How many slots it has too many; negative: too few.
+    /// The node's slot surplus relative to its target. Negative if the node has too few slots.
     pub(super) balance: i32,
 }
 
@@ -79,7 +80,7 @@ impl ClusterMember {
         ClusterMember { address, weight: 1.0, ..ClusterMember::default() }
     }
 
-    /// Takes over what a line of `CLUSTER NODES` says of the node's identity and role.
+    /// Updates the node's ID, flags, master and config epoch from a `CLUSTER NODES` line.
     pub(super) fn apply_identity(&mut self, line: &NodesLine<'_>) {
         self.name = NodeName::new(line.name);
         self.flag_words = line.flags.split(',').map(str::to_owned).collect();
@@ -98,14 +99,15 @@ impl ClusterMember {
         self.config_epoch = strtol(line.config_epoch).0 as u64;
     }
 
-    /// Takes over which slots another node says that it owns.
-    pub(super) fn apply_hearsay(&mut self, line: &NodesLine<'_>) {
+    /// Updates the node's slots from a peer's `CLUSTER NODES` output. Peers do not report this
+    /// node's open slots.
+    pub(super) fn apply_peer_view(&mut self, line: &NodesLine<'_>) {
         self.apply_slots(line);
         self.migrating.clear();
         self.importing.clear();
     }
 
-    /// Takes over what a node's own line says of its slots.
+    /// Updates the node's slots and open slots from its own `CLUSTER NODES` line.
     pub(super) fn apply_slots(&mut self, line: &NodesLine<'_>) {
         self.slots = SlotSet::default();
         self.slot_count = 0;
@@ -133,23 +135,23 @@ impl ClusterMember {
             (None, None) => return,
         };
         if let Some(slot) = slot_number(atoi(parts.0)) {
-            list.push(HalfMovedSlot { slot, other: NodeName::new(parts.1) });
+            list.push(OpenSlotEntry { slot, other: NodeName::new(parts.1) });
         }
     }
 
-    /// The slots as ranges: `[0-5460],[6000]` (cli §3.5).
+    /// Formats the slots as ranges, such as `[0-5460],[6000]` (cli §3.5).
     pub(super) fn slots_text(&self) -> String {
         ranges_text(&self.slots)
     }
 
-    /// The flags without `myself`.
+    /// Returns the comma-separated flags, omitting `myself`.
     pub(super) fn flags_text(&self) -> String {
         let words: Vec<&str> =
             self.flag_words.iter().map(String::as_str).filter(|&word| word != "myself").collect();
         words.join(",")
     }
 
-    /// The lines that describe the node, without the last newline (cli §3.5).
+    /// Formats the node as redis-cli prints it, without a trailing newline (cli §3.5).
     pub(super) fn describe(&self, indent: usize) -> String {
         let spaces = " ".repeat(indent);
         let ClusterMember { name, address, slot_count, .. } = self;
@@ -173,12 +175,12 @@ impl ClusterMember {
     }
 }
 
-/// The slot with this number, if there is one.
+/// Converts an integer to a slot, or returns `None` if it is out of range.
 pub(super) fn slot_number(number: i32) -> Option<Slot> {
     u16::try_from(number).ok().and_then(Slot::new)
 }
 
-/// A set of slots as `[0-5460],[6000]` (cli §3.5).
+/// Formats a slot set as ranges, such as `[0-5460],[6000]` (cli §3.5).
 pub(super) fn ranges_text(slots: &SlotSet) -> String {
     let ranges: Vec<String> = slots
         .runs()
@@ -191,28 +193,26 @@ pub(super) fn ranges_text(slots: &SlotSet) -> String {
     ranges.join(",")
 }
 
-/// A line of `CLUSTER NODES`.
+/// One line of `CLUSTER NODES` output.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct NodesLine<'a> {
     pub(super) name: &'a str,
-    /// `ip:port@bus_port`
     pub(super) address: &'a str,
     pub(super) flags: &'a str,
     pub(super) master: &'a str,
     pub(super) config_epoch: &'a str,
     pub(super) link_state: &'a str,
-    /// What follows: ranges of slots and open slots, separated by spaces.
+    /// The rest of the line, with slot ranges and open slots separated by spaces.
     pub(super) slots: &'a str,
 }
 
 impl NodesLine<'_> {
-    /// Whether a node tells of itself.
     pub(super) fn is_myself(&self) -> bool {
         self.flags.contains("myself")
     }
 }
 
-/// The complete lines of a `CLUSTER NODES` reply.
+/// Parses a `CLUSTER NODES` reply, ignoring a final line that has no newline.
 pub(super) fn nodes_lines(text: &str) -> impl Iterator<Item = NodesLine<'_>> {
     text.split_inclusive('\n').filter_map(|line| {
         let mut columns = line.strip_suffix('\n')?.splitn(9, ' ');
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_printed_with_ranges_flags_and_replicas_3_5() {
+    fn describes_master_3_5() {
         let mut member = member(LINE);
         assert_eq!(
             member.describe(0),
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_is_printed_with_its_master_3_5() {
+    fn describes_replica_3_5() {
         let member = member("aa 127.0.0.1:7001@17001 myself,slave,nofailover bb 0 0 3 connected\n");
         assert_eq!(
             member.describe(0),
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_once_seen_are_never_cleared_3_2() {
+    fn flags_are_never_cleared_3_2() {
         let mut member = member("aa :0@0 slave,fail bb 0 0 3 disconnected\n");
         member.apply_identity(&nodes_lines(LINE).next().unwrap());
         assert!(member.flags.slave && member.flags.fail);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_without_its_end_is_not_read_3_2() {
+    fn unterminated_line_is_ignored_3_2() {
         assert_eq!(nodes_lines("aa :0@0 master").count(), 0);
     }
 }

@@ -1,4 +1,4 @@
-//! Moving one slot with its keys: the step that reshard, rebalance and fix share (cli §8).
+//! Migrates a single slot and its keys. This is used by `reshard`, `rebalance` and `fix` (cli §8).
 
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop, ToolRelease};
@@ -7,86 +7,85 @@ use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::slot::Slot;
 
-const REPORTS_REFUSALS: Since = Since::redis(7, 0);
+const REPORTS_MOVE_ERRORS: Since = Since::redis(7, 0);
 const ASSIGNS_TARGET_FIRST: Since = Since::redis(7, 0);
 
-/// How a slot is moved.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SlotMove {
     pub(super) source: MemberIx,
     pub(super) target: MemberIx,
     pub(super) slot: Slot,
-    pub(super) manner: MovedBy,
+    pub(super) mode: MoveMode,
 }
 
-/// The command that moves the slot, which decides what is printed and what else is done.
+/// The subcommand that is moving a slot. This determines the output and the error handling.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum MovedBy {
-    /// A dot for each key. Refusals to open the slot are swallowed, other refusals are printed
-    /// (cli §8.4).
+pub(super) enum MoveMode {
+    /// Prints a dot per key. Errors that occur while opening the slot are suppressed, but all other
+    /// errors are printed (cli §8.4).
     Reshard,
-    /// No word but the refusals to open the slot (cli §8.4).
+    /// Only prints errors that occur while opening the slot (cli §8.4).
     Rebalance,
-    /// A dot for each key; refusals as in a rebalance.
+    /// Prints a dot per key and handles errors like `Rebalance`.
     Fix,
-    /// As in a repair, but only the keys move: the slot is neither opened nor given away.
+    /// Like `Fix`, but only migrates the keys, without opening or reassigning the slot.
     FixKeysOnly,
 }
 
-impl MovedBy {
+impl MoveMode {
     pub(super) fn is_quiet(self) -> bool {
-        self == MovedBy::Rebalance
+        self == MoveMode::Rebalance
     }
 
-    /// Whether the command that moves the slot gets the words of a refusal. Nothing is printed then where the refusal
-    /// comes.
-    fn keeps_refusals(self, release: ToolRelease) -> bool {
+    /// Returns true if error replies are passed back to the subcommand instead of being printed
+    /// immediately.
+    fn defers_errors(self, release: ToolRelease) -> bool {
         match self {
-            MovedBy::Reshard => true,
-            MovedBy::Rebalance => release.has(REPORTS_REFUSALS),
-            MovedBy::Fix | MovedBy::FixKeysOnly => false,
+            MoveMode::Reshard => true,
+            MoveMode::Rebalance => release.has(REPORTS_MOVE_ERRORS),
+            MoveMode::Fix | MoveMode::FixKeysOnly => false,
         }
     }
 }
 
-/// What a source may answer when it is told the new owner of its slot.
-const HARMLESS: [&str; 4] = [
+/// The error replies to ignore when sending `SETSLOT NODE` to the source node.
+const IGNORED_SOURCE_ERRORS: [&str; 4] = [
     "ERR Please use SETSLOT only with masters.",
     "ERR Please use SETSLOT only with primaries.",
     "UNBLOCKED",
     "NOREPLICAS",
 ];
 
-/// A reply to GETKEYSINSLOT.
 type KeysReply = Vec<Vec<u8>>;
 
 impl<H: Host> Manager<'_, H> {
-    /// Moves a slot. What went wrong was printed, or is swallowed where the real tool does so.
+    /// Moves a slot and its keys. Errors are printed or suppressed to match redis-cli.
     pub(super) async fn move_slot(&mut self, step: SlotMove) -> Result<(), Stop> {
-        let SlotMove { source, target, slot, manner } = step;
-        self.refusal = None;
-        if !manner.is_quiet() {
+        let SlotMove { source, target, slot, mode } = step;
+        self.last_error = None;
+        if !mode.is_quiet() {
             let (from, to) = (&self[source].address, &self[target].address);
             let colon = if self.release.has(MOVES_SLOT_RANGES) { "" } else { ": " };
             let text = format!("Moving slot {slot} from {from} to {to}{colon}");
-            self.say(text);
+            self.print(text);
         }
-        if manner != MovedBy::FixKeysOnly {
+        if mode != MoveMode::FixKeysOnly {
             self.open_slot(target, "importing", source, step).await?;
             self.open_slot(source, "migrating", target, step).await?;
         }
         let moved = self.move_keys(step).await;
-        if !manner.is_quiet() {
-            self.say("\n");
+        if !mode.is_quiet() {
+            self.print("\n");
         }
         moved?;
-        if manner != MovedBy::FixKeysOnly {
+        if mode != MoveMode::FixKeysOnly {
             self.assign_slot(step).await?;
         }
         Ok(())
     }
 
-    /// Remembers that a slot was moved. Not every caller does.
+    /// Updates redis-cli's own record of slot ownership after a move. Some callers skip this
+    /// update, as they do in the real redis-cli.
     pub(super) fn note_moved(&mut self, step: SlotMove) {
         self[step.source].slots.remove(step.slot);
         self[step.target].slots.insert(step.slot);
@@ -100,10 +99,10 @@ impl<H: Host> Manager<'_, H> {
         step: SlotMove,
     ) -> Result<(), Stop> {
         let reply = self.set_slot(node, step.slot, state, other).await;
-        if !step.manner.keeps_refusals(self.release) {
-            return self.accept(node, reply).map(drop);
+        if !step.mode.defers_errors(self.release) {
+            return self.check_reply(node, reply).map(drop);
         }
-        self.refusal = match reply {
+        self.last_error = match reply {
             None => Some("CLUSTER SETSLOT failed to run".to_owned()),
             Some(Reply::Error(error)) => Some(error),
             Some(_) => return Ok(()),
@@ -111,15 +110,15 @@ impl<H: Host> Manager<'_, H> {
         Err(Stop::Failed)
     }
 
-    /// Prints what was said against a step. The tool of 6.2.3 does not.
-    pub(super) fn say_refusal(&mut self, what: &str) {
-        if self.release.has(REPORTS_REFUSALS) {
-            let refusal = self.refusal.take().unwrap_or_else(|| "(null)".to_owned());
-            self.error(format_args!("{what}: {refusal}\n"));
+    /// Prints the error from the last failed move. redis-cli 6.2.3 prints nothing here.
+    pub(super) fn print_move_error(&mut self, prefix: &str) {
+        if self.release.has(REPORTS_MOVE_ERRORS) {
+            let error = self.last_error.take().unwrap_or_else(|| "(null)".to_owned());
+            self.error(format_args!("{prefix}: {error}\n"));
         }
     }
 
-    /// `CLUSTER SETSLOT <slot> <state> <other>`
+    /// Sends `CLUSTER SETSLOT <slot> <state> <other>`.
     async fn set_slot(
         &mut self,
         node: MemberIx,
@@ -128,10 +127,10 @@ impl<H: Host> Manager<'_, H> {
         other: MemberIx,
     ) -> Option<Reply> {
         let name = self[other].name.to_string();
-        self.ask(node, args(["CLUSTER", "SETSLOT", &slot.to_string(), state, &name])).await
+        self.send(node, args(["CLUSTER", "SETSLOT", &slot.to_string(), state, &name])).await
     }
 
-    /// `CLUSTER SETSLOT` that must succeed; an error is printed.
+    /// Sends `CLUSTER SETSLOT`. If the node rejects the command, prints the error and fails.
     pub(super) async fn expect_set_slot(
         &mut self,
         node: MemberIx,
@@ -140,24 +139,26 @@ impl<H: Host> Manager<'_, H> {
         other: MemberIx,
     ) -> Result<(), Stop> {
         let reply = self.set_slot(node, slot, state, other).await;
-        self.accept(node, reply).map(drop)
+        self.check_reply(node, reply).map(drop)
     }
 
-    /// Tells every master the new owner of the slot: first the target, then the source, then the others.
+    /// Assigns the slot to the target on every master, starting with the target and then the
+    /// source.
     async fn assign_slot(&mut self, step: SlotMove) -> Result<(), Stop> {
         if !self.release.has(ASSIGNS_TARGET_FIRST) {
             return self.assign_in_order(step).await;
         }
-        let SlotMove { source, target, manner, .. } = step;
+        let SlotMove { source, target, mode: manner, .. } = step;
         self.open_slot(target, "node", target, step).await?;
-        // A source that has given its last slot may be a replica by now. A repair goes on whatever it says.
-        let told = self.open_slot(source, "node", target, step).await;
-        if told.is_err() && manner.keeps_refusals(self.release) {
-            let refusal = self.refusal.as_deref().unwrap_or_default();
-            if !HARMLESS.iter().any(|harmless| refusal.starts_with(harmless)) {
+        // The source may have become a replica after losing its last slot. `fix` ignores any error
+        // from the source.
+        let source_result = self.open_slot(source, "node", target, step).await;
+        if source_result.is_err() && manner.defers_errors(self.release) {
+            let error = self.last_error.as_deref().unwrap_or_default();
+            if !IGNORED_SOURCE_ERRORS.iter().any(|harmless| error.starts_with(harmless)) {
                 return Err(Stop::Failed);
             }
-            self.refusal = None;
+            self.last_error = None;
         }
         for node in self.masters().into_iter().filter(|node| ![source, target].contains(node)) {
             self.open_slot(node, "node", target, step).await?;
@@ -165,12 +166,13 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// The tool of 6.2.3 tells every master in list order. The target is not told first (cli §8.1).
+    /// Sends the new slot owner to every master in list order. Unlike later versions, redis-cli
+    /// 6.2.3 does not start with the target (cli §8.1).
     async fn assign_in_order(&mut self, step: SlotMove) -> Result<(), Stop> {
         for node in self.masters() {
             match self.set_slot(node, step.slot, "node", step.target).await {
                 Some(Reply::Error(text)) => {
-                    if step.manner == MovedBy::Reshard {
+                    if step.mode == MoveMode::Reshard {
                         self.print_reply_error(node, &text);
                     }
                     return Err(Stop::Failed);
@@ -182,18 +184,18 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Migrates the keys of the slot, batch by batch, until none is left (cli §8.2).
+    /// Migrates the slot's keys in batches until none remain (cli §8.2).
     async fn move_keys(&mut self, step: SlotMove) -> Result<(), Stop> {
         loop {
             let Some(keys) = self.keys_to_move(step).await? else { return Ok(()) };
             match self.migrate(step, &keys, false).await {
-                // A lost connection shows at the next request.
+                // The next request will detect the lost connection.
                 None => continue,
-                Some(Reply::Error(error)) => self.deal_with(step, &keys, error).await?,
+                Some(Reply::Error(error)) => self.handle_migrate_error(step, &keys, error).await?,
                 Some(_) => {}
             }
-            if !step.manner.is_quiet() {
-                self.say(".".repeat(keys.len()));
+            if !step.mode.is_quiet() {
+                self.print(".".repeat(keys.len()));
             }
         }
     }
@@ -201,12 +203,12 @@ impl<H: Host> Manager<'_, H> {
     async fn keys_to_move(&mut self, step: SlotMove) -> Result<Option<KeysReply>, Stop> {
         let count = self.options.pipeline.to_string();
         let command = args(["CLUSTER", "GETKEYSINSLOT", &step.slot.to_string(), &count]);
-        match self.ask(step.source, command).await {
+        match self.send(step.source, command).await {
             Some(Reply::Array(keys)) if keys.is_empty() => Ok(None),
             Some(Reply::Array(keys)) => Ok(Some(keys.into_iter().filter_map(key).collect())),
-            Some(Reply::Error(error)) if step.manner.keeps_refusals(self.release) => {
+            Some(Reply::Error(error)) if step.mode.defers_errors(self.release) => {
                 self.print_reply_error(step.source, &error);
-                self.refusal = Some(error);
+                self.last_error = Some(error);
                 Err(Stop::Failed)
             }
             _ => Err(Stop::Failed),
@@ -221,14 +223,14 @@ impl<H: Host> Manager<'_, H> {
         if replace {
             command.push(b"REPLACE".to_vec());
         }
-        command.extend(self.credentials.migrate_words());
+        command.extend(self.credentials.migrate_args());
         command.push(b"KEYS".to_vec());
         command.extend(keys.iter().cloned());
-        self.ask(step.source, command).await
+        self.send(step.source, command).await
     }
 
-    /// Tries to get over a refused MIGRATE with a second one (cli §8.3).
-    async fn deal_with(
+    /// Handles a failed `MIGRATE`, retrying it once if the error is recoverable (cli §8.3).
+    async fn handle_migrate_error(
         &mut self,
         step: SlotMove,
         keys: &KeysReply,
@@ -246,7 +248,7 @@ impl<H: Host> Manager<'_, H> {
         } else if self.fixing {
             let address = self[step.target].address.clone();
             self.warn(format_args!("*** Slot was not served, setting owner to node {address}.\n"));
-            // A refusal is printed, and the second MIGRATE tried all the same.
+            // An error here is printed, but `MIGRATE` is retried regardless.
             let _ = self.expect_set_slot(step.source, step.slot, "node", step.target).await;
         }
         match self.migrate(step, keys, busy).await {
@@ -257,13 +259,13 @@ impl<H: Host> Manager<'_, H> {
     }
 
     fn give_up(&mut self, source: MemberIx, error: &str) -> Result<(), Stop> {
-        self.say("\n");
+        self.print("\n");
         self.print_reply_error(source, error);
-        self.refusal = Some(error.to_owned());
+        self.last_error = Some(error.to_owned());
         Err(Stop::Failed)
     }
 
-    /// Keys that exist on both sides may be replaced only if their values are equal.
+    /// Fails if any key exists on both nodes with different values.
     async fn compare_values(&mut self, step: SlotMove, keys: &KeysReply) -> Result<(), Stop> {
         self.warn("*** Checking key values on both nodes...\n");
         let Ok(different) = self.different_keys(step, keys).await else {
@@ -288,7 +290,7 @@ impl<H: Host> Manager<'_, H> {
         ))
     }
 
-    /// The keys that both sides have with different values.
+    /// Returns the keys that exist on both nodes with different values.
     async fn different_keys<'k>(
         &mut self,
         step: SlotMove,
@@ -296,11 +298,11 @@ impl<H: Host> Manager<'_, H> {
     ) -> Result<Vec<&'k Vec<u8>>, Stop> {
         let mut command = args(["DEBUG", "DIGEST-VALUE"]);
         command.extend(keys.iter().cloned());
-        // Both are asked before either answer is looked at.
-        let here = self.ask(step.source, command.clone()).await.ok_or(Stop::Failed)?;
-        let there = self.ask(step.target, command).await.ok_or(Stop::Failed)?;
-        let here = self.accept(step.source, Some(here));
-        let there = self.accept(step.target, Some(there));
+        // redis-cli queries both nodes before checking either reply.
+        let here = self.send(step.source, command.clone()).await.ok_or(Stop::Failed)?;
+        let target_reply = self.send(step.target, command).await.ok_or(Stop::Failed)?;
+        let here = self.check_reply(step.source, Some(here));
+        let there = self.check_reply(step.target, Some(target_reply));
         let (Reply::Array(here), Reply::Array(there)) = (here?, there?) else {
             return Err(Stop::Failed);
         };
@@ -311,10 +313,10 @@ impl<H: Host> Manager<'_, H> {
         Ok(keys.iter().zip(pairs).filter(|(_, pair)| differ(*pair)).map(|(key, _)| key).collect())
     }
 
-    /// Whether a node knows an owner of the slot among the loaded nodes. If it will not say, it is
-    /// taken to know one, and its error is printed.
+    /// Returns true if `node` reports that one of the loaded nodes owns the slot. An error reply is
+    /// printed and treated as true.
     pub(super) async fn is_served(&mut self, node: MemberIx, slot: Slot) -> bool {
-        match self.ask(node, args(["CLUSTER", "SLOTS"])).await {
+        match self.send(node, args(["CLUSTER", "SLOTS"])).await {
             Some(Reply::Error(error)) => {
                 self.print_reply_error(node, &error);
                 true
@@ -335,7 +337,7 @@ fn key(reply: Reply) -> Option<Vec<u8>> {
     }
 }
 
-/// The master's id in a range of CLUSTER SLOTS, if the slot lies in that range.
+/// Returns the master's ID from a `CLUSTER SLOTS` entry if the entry contains `slot`.
 fn owner_in(range: &Reply, slot: Slot) -> Option<&str> {
     let Reply::Array(fields) = range else { return None };
     let [Reply::Int(first), Reply::Int(last), Reply::Array(master), ..] = fields.as_slice() else {

@@ -1,6 +1,6 @@
-//! Sending commands: connections, redirections, replies (cli §18.3, cli §18.5).
+//! Connection handling and redirection for the plain client (cli §18.3, cli §18.5).
 
-use super::{HELP, If, SendResult, Session};
+use super::{ConnectMode, HELP, SendResult, Session};
 use crate::admin::host::{Address, Connection, ConnectionLoss, Host, Lost};
 use crate::admin::numbers::atoi;
 use crate::admin::options::Resp3;
@@ -13,8 +13,8 @@ const REPORTS_FAILED_HELLO: Since = Since::redis(7, 0);
 const FOLLOWS_ASK: Since = Since::redis(7, 0);
 
 impl<H: Host> Session<'_, H> {
-    /// Sends a command until it was answered by a server that does not redirect it. A lost
-    /// connection is opened again once (cli §18.5).
+    /// Sends a command, following redirections and reconnecting once if the connection is lost (cli
+    /// §18.5).
     pub(super) async fn issue(
         &mut self,
         words: &[Vec<u8>],
@@ -23,10 +23,10 @@ impl<H: Host> Session<'_, H> {
         loop {
             self.redirected = false;
             if self.send(words, repeat).await? == SendResult::Failed {
-                self.connect(If::Forced).await;
+                self.connect(ConnectMode::Forced).await;
                 if self.send(words, repeat).await? == SendResult::Failed {
                     if let Some(connection) = self.connection {
-                        self.complain(format!("Error: {}\n", self.host.loss(connection)));
+                        self.eprint(format!("Error: {}\n", self.host.loss(connection)));
                     }
                     return Ok(SendResult::Failed);
                 }
@@ -34,14 +34,14 @@ impl<H: Host> Session<'_, H> {
             if !self.redirected {
                 return Ok(SendResult::Done);
             }
-            self.connect(If::Forced).await;
+            self.connect(ConnectMode::Forced).await;
         }
     }
 
-    /// Opens a connection and introduces itself there.
-    pub(super) async fn connect(&mut self, condition: If) -> bool {
+    /// Opens and initialises a connection. Returns true on success.
+    pub(super) async fn connect(&mut self, condition: ConnectMode) -> bool {
         if let Some(old) = self.connection {
-            if condition == If::Missing {
+            if condition == ConnectMode::IfMissing {
                 return true;
             }
             self.host.close(old);
@@ -52,20 +52,21 @@ impl<H: Host> Session<'_, H> {
         match self.open().await {
             Ok(connection) => {
                 self.connection = Some(connection);
-                self.introduce(connection).await.is_ok_and(|accepted| accepted)
+                self.init_connection(connection).await.is_ok_and(|accepted| accepted)
             }
             Err(message) => {
-                if condition == If::Forced {
-                    let server = self.release.words().server;
-                    self.complain(format!("Could not connect to {server} at {message}\n"));
+                if condition == ConnectMode::Forced {
+                    let server = self.release.terms().server;
+                    self.eprint(format!("Could not connect to {server} at {message}\n"));
                 }
                 false
             }
         }
     }
 
-    /// The error is the place and what the operating system said. There are no Unix sockets here,
-    /// so none is ever found; after a redirection `-s` no longer counts.
+    /// Opens a connection. On failure, returns the address and the OS error message. Unix sockets
+    /// are not simulated, so connecting with `-s` always fails. The `-s` option is ignored after a
+    /// redirection.
     async fn open(&mut self) -> Result<Connection, String> {
         if let Some(path) = &self.options.socket
             && !(self.options.follow_redirections && self.redirected)
@@ -76,13 +77,13 @@ impl<H: Host> Session<'_, H> {
         self.host.connect(&address).await.map_err(|error| format!("{address}: {error}"))
     }
 
-    /// AUTH and SELECT. A refused password is only worth a warning, a refused database is an error
-    /// without a word.
-    async fn introduce(&mut self, connection: Connection) -> Result<bool, Lost> {
+    /// Sends `AUTH`, `SELECT` and `HELLO` as needed. If `AUTH` fails, only a warning is printed. If
+    /// `SELECT` fails, the connection attempt fails silently.
+    async fn init_connection(&mut self, connection: Connection) -> Result<bool, Lost> {
         if let Some(command) = self.options.credentials.auth_command()
             && let Reply::Error(_) = self.host.call(connection, command).await?
         {
-            self.complain("Warning: AUTH failed\n");
+            self.eprint("Warning: AUTH failed\n");
         }
         Ok(self.select(connection).await? && self.switch_to_resp3(connection).await?)
     }
@@ -94,7 +95,7 @@ impl<H: Host> Session<'_, H> {
         let reply = self.host.call(connection, args(["HELLO", "3"])).await?;
         if let Some(error) = reply.error() {
             if self.release.has(REPORTS_FAILED_HELLO) {
-                self.complain(format!("HELLO 3 failed: {error}\n"));
+                self.eprint(format!("HELLO 3 failed: {error}\n"));
             }
             return Ok(self.options.resp3 == Resp3::IfPossible);
         }
@@ -110,11 +111,12 @@ impl<H: Host> Session<'_, H> {
         Ok(reply.error().is_none())
     }
 
-    /// Sends a command `repeat` times and prints each reply, unless one of them redirects it.
+    /// Sends a command `repeat` times and prints each reply, stopping early on a redirection.
     async fn send(&mut self, words: &[Vec<u8>], repeat: i64) -> Result<SendResult, Stop> {
         let name = lowercase(words, 0);
         if matches!(name.as_str(), "help" | "?") {
-            // Without the table of all commands no name is known, which prints an empty line.
+            // The command table is not modelled, so asking for help on any topic prints an empty
+            // line.
             self.print(if words.len() == 1 { HELP } else { "\r\n" });
             return Ok(SendResult::Done);
         }
@@ -126,7 +128,7 @@ impl<H: Host> Session<'_, H> {
         while left != 0 {
             left -= i64::from(left > 0);
             let Some(connection) = self.connection else { return Ok(SendResult::Failed) };
-            if self.ask(connection, words).await? == SendResult::Failed {
+            if self.send_once(connection, words).await? == SendResult::Failed {
                 return Ok(SendResult::Failed);
             }
             self.note_state(&name, words).await;
@@ -140,25 +142,29 @@ impl<H: Host> Session<'_, H> {
         Ok(SendResult::Done)
     }
 
-    /// Sends a command once and deals with its reply.
-    async fn ask(&mut self, connection: Connection, words: &[Vec<u8>]) -> Result<SendResult, Stop> {
-        if std::mem::take(&mut self.asks) {
-            // What is answered to that is not looked at.
+    /// Sends a command once and handles its reply.
+    async fn send_once(
+        &mut self,
+        connection: Connection,
+        words: &[Vec<u8>],
+    ) -> Result<SendResult, Stop> {
+        if std::mem::take(&mut self.send_asking) {
+            // The reply to ASKING is ignored.
             let _ = self.host.call(connection, args(["ASKING"])).await;
         }
         let Ok(reply) = self.host.call_typed(connection, words.to_vec()).await else {
-            return self.lost(connection);
+            return self.handle_lost_connection(connection);
         };
         self.last_reply_was_error = reply.error().is_some();
         if let Some(error) = reply.error() {
-            let asks = self.release.has(FOLLOWS_ASK) && error.starts_with("ASK ");
-            if self.options.follow_redirections && (error.starts_with("MOVED") || asks) {
+            let is_ask = self.release.has(FOLLOWS_ASK) && error.starts_with("ASK ");
+            if self.options.follow_redirections && (error.starts_with("MOVED") || is_ask) {
                 self.redirect(error);
-                self.asks = asks;
+                self.send_asking = is_ask;
                 return Ok(SendResult::Done);
             }
             if !self.interactive && self.options.errors_set_exit_code {
-                self.complain(format!("{error}\n"));
+                self.eprint(format!("{error}\n"));
                 return Err(Stop::exit(1));
             }
         }
@@ -166,7 +172,7 @@ impl<H: Host> Session<'_, H> {
         Ok(SendResult::Done)
     }
 
-    fn lost(&mut self, connection: Connection) -> Result<SendResult, Stop> {
+    fn handle_lost_connection(&mut self, connection: Connection) -> Result<SendResult, Stop> {
         if self.shutting_down {
             self.host.close(connection);
             self.connection = None;
@@ -176,16 +182,16 @@ impl<H: Host> Session<'_, H> {
         if self.interactive && matches!(loss, ConnectionLoss::Closed | ConnectionLoss::Reset) {
             return Ok(SendResult::Failed);
         }
-        self.complain(format!("Error: {loss}\n"));
+        self.eprint(format!("Error: {loss}\n"));
         Err(Stop::exit(1))
     }
 
-    /// From now on talks to the server that `MOVED <slot> <host>:<port>` names.
+    /// Switches to the server named in a `MOVED` or `ASK` error.
     fn redirect(&mut self, error: &str) {
         let mut words = error.splitn(3, ' ').skip(1);
         let slot = atoi(words.next().unwrap_or_default());
         let (host, port) =
-            words.next().and_then(|place| place.rsplit_once(':')).unwrap_or_default();
+            words.next().and_then(|endpoint| endpoint.rsplit_once(':')).unwrap_or_default();
         self.address = Address::new(host, atoi(port));
         if self.interactive {
             let message = format!("-> Redirected to slot [{slot}] located at {}\n", self.address);
@@ -194,7 +200,7 @@ impl<H: Host> Session<'_, H> {
         self.redirected = true;
     }
 
-    /// Remembers what the prompt shows: the database and whether a transaction is open.
+    /// Tracks the selected database and the transaction state, which appear in the prompt.
     async fn note_state(&mut self, name: &str, words: &[Vec<u8>]) {
         let refused = self.last_reply_was_error;
         match (name, words.len(), self.transaction) {
@@ -222,7 +228,8 @@ impl<H: Host> Session<'_, H> {
     }
 }
 
-/// Whether redis-cli can send a command of this name here: it does not wait for messages that it has not asked for.
+/// Returns false for commands such as `MONITOR` and `SUBSCRIBE`, whose streaming replies are not
+/// simulated.
 #[must_use]
 pub fn is_simulated(name: &str) -> bool {
     const LISTENING: [&str; 5] = ["monitor", "subscribe", "psubscribe", "sync", "psync"];
@@ -236,7 +243,7 @@ fn lowercase(words: &[Vec<u8>], index: usize) -> String {
         .unwrap_or_default()
 }
 
-/// Whether the reply to this command is printed as it is in every format (cli §18.2).
+/// Returns true if this command's reply is printed raw in every output mode (cli §18.2).
 fn is_verbatim(words: &[Vec<u8>]) -> bool {
     let second = lowercase(words, 1);
     match (lowercase(words, 0).as_str(), second.as_str()) {

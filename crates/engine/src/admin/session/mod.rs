@@ -1,8 +1,9 @@
-//! The plain client: one command, a dialogue at a terminal, or lines from a pipe (cli §18).
+//! The plain client, which runs a single command, a REPL or commands from a pipe (cli §18).
 //!
-//! With `-c` it follows `MOVED` and stays where it was sent. `ASK` is followed since 7.0 only; 6.2.3 compares the whole
-//! reply with that word, and prints it like any other error (cli §18.3). A connection that was lost is
-//! noticed at the next command, which is silently sent once more over a new one (cli §18.5).
+//! With `-c`, the client follows `MOVED` redirections and stays connected to the new node. `ASK`
+//! redirections are only followed since 7.0. Version 6.2.3 compares the whole reply with "ASK", so
+//! it prints the redirection as an ordinary error (cli §18.3). A lost connection is detected when
+//! the next command is sent. That command is silently retried once on a new connection (cli §18.5).
 
 mod exchange;
 
@@ -16,7 +17,8 @@ use crate::admin::{Shell, Stop};
 use crate::codec::split_args;
 use sim_store::resp::{Args, args};
 
-/// A command that takes at least this long has its time printed (cli §18.4).
+/// The REPL prints the elapsed time of any command that takes at least this many milliseconds (cli
+/// §18.4).
 const SLOW_MS: i64 = 500;
 
 const HELP: &str = "redis-cli 6.2.3\n\
@@ -31,7 +33,6 @@ To set redis-cli preferences:\n\
 \x20     \":set nohints\" disable online hints\n\
 Set your preferences in ~/.redisclirc\n";
 
-/// Runs the plain client to its end.
 pub(super) async fn run<H: Host>(
     host: &mut H,
     shell: &Shell,
@@ -39,10 +40,10 @@ pub(super) async fn run<H: Host>(
 ) -> Result<(), Stop> {
     let mut session = Session::new(host, options);
     if options.command.is_empty() {
-        session.connect(If::Forced).await;
-        session.converse(shell).await
+        session.connect(ConnectMode::Forced).await;
+        session.run_repl(shell).await
     } else {
-        if !session.connect(If::Forced).await {
+        if !session.connect(ConnectMode::Forced).await {
             return Err(Stop::exit(1));
         }
         session.run_one_shot().await
@@ -56,33 +57,34 @@ struct Session<'a, H> {
     release: ToolRelease,
     connection: Option<Connection>,
     database: i32,
-    /// Inside MULTI, the database that was selected when it began.
+    /// The database that was selected when the current `MULTI` transaction began, or `None` outside
+    /// a transaction.
     transaction: Option<i32>,
-    /// In a dialogue or fed from a pipe: redirections are announced, lost connections repaired.
+    /// Whether commands come from stdin. If so, redirections are printed and lost connections are
+    /// reopened.
     interactive: bool,
-    /// The last reply was a redirection: the command has to be sent again.
+    /// Whether the last reply was a redirection. If so, the command must be resent.
     redirected: bool,
-    /// ASKING has to be sent before it.
-    asks: bool,
-    /// SHUTDOWN was sent, so a lost connection is no error.
+    /// Whether to send `ASKING` before the next command.
+    send_asking: bool,
+    /// Whether `SHUTDOWN` was sent, in which case a lost connection is expected.
     shutting_down: bool,
     last_reply_was_error: bool,
 }
 
-/// When to open a connection. Only a forced attempt reports that it failed.
+/// When to open a new connection. Connection errors are only reported in `Forced` mode.
 #[derive(Clone, Copy, PartialEq)]
-enum If {
-    /// If there is none.
-    Missing,
-    /// In any case; one that is there is given up first.
+enum ConnectMode {
+    /// Connect only if there is no connection.
+    IfMissing,
+    /// Always connect, closing any existing connection first.
     Forced,
 }
 
-/// Whether a command found its way to a server.
 #[derive(Clone, Copy, PartialEq)]
 enum SendResult {
     Done,
-    /// There is no connection, or it was lost before the reply.
+    /// The client is not connected, or the connection was lost before the reply arrived.
     Failed,
 }
 
@@ -90,7 +92,7 @@ impl<'a, H: Host> Session<'a, H> {
     fn new(host: &'a mut H, options: &'a ToolOptions) -> Session<'a, H> {
         Session {
             release: ToolRelease(host.release()),
-            asks: false,
+            send_asking: false,
             host,
             options,
             address: options.address.clone(),
@@ -108,7 +110,7 @@ impl<'a, H: Host> Session<'a, H> {
         self.host.print(Channel::Stdout, text.as_ref());
     }
 
-    fn complain(&mut self, text: impl AsRef<[u8]>) {
+    fn eprint(&mut self, text: impl AsRef<[u8]>) {
         self.host.print(Channel::Stderr, text.as_ref());
     }
 
@@ -142,9 +144,9 @@ impl<'a, H: Host> Session<'a, H> {
         }
     }
 
-    async fn converse(&mut self, shell: &Shell) -> Result<(), Stop> {
-        // The client asks what commands there are, for its hints; the answer is not printed.
-        if self.connect(If::Missing).await
+    async fn run_repl(&mut self, shell: &Shell) -> Result<(), Stop> {
+        // redis-cli fetches the command table for its hints and does not print the reply.
+        if self.connect(ConnectMode::IfMissing).await
             && let Some(connection) = self.connection
         {
             let _ = self.host.call(connection, args(["COMMAND"])).await;
@@ -157,7 +159,7 @@ impl<'a, H: Host> Session<'a, H> {
                 self.print(prompt);
             }
             match input.next_line(self.host).await {
-                Some(line) => self.obey(&line).await?,
+                Some(line) => self.execute_line(&line).await?,
                 None => return Ok(()),
             }
         }
@@ -168,7 +170,7 @@ impl<'a, H: Host> Session<'a, H> {
             return "not connected> ".to_owned();
         }
         let Address { host, port } = &self.address;
-        let place = match &self.options.socket {
+        let endpoint = match &self.options.socket {
             Some(path) => format!("redis {path}"),
             None if host.contains(':') => format!("[{host}]:{port}"),
             None => self.address.to_string(),
@@ -176,18 +178,18 @@ impl<'a, H: Host> Session<'a, H> {
         let database =
             if self.database == 0 { String::new() } else { format!("[{}]", self.database) };
         let transaction = if self.transaction.is_some() { "(TX)" } else { "" };
-        format!("{place}{database}{transaction}> ")
+        format!("{endpoint}{database}{transaction}> ")
     }
 
-    /// Does what a typed line says.
-    async fn obey(&mut self, line: &[u8]) -> Result<(), Stop> {
+    /// Executes one line of REPL input.
+    async fn execute_line(&mut self, line: &[u8]) -> Result<(), Stop> {
         let Some(words) = split_args(line) else {
             self.print("Invalid argument(s)\n");
             return Ok(());
         };
         let Some(first) = words.first() else { return Ok(()) };
         let first = String::from_utf8_lossy(first).to_ascii_lowercase();
-        // A number in front of a command says how often it is sent.
+        // A leading number is a repeat count.
         let (repeat, command) = match strtol(&first) {
             (count, "") if words.len() > 1 => (count, &words[1..]),
             _ => (1, &words[..]),
@@ -203,7 +205,7 @@ impl<'a, H: Host> Session<'a, H> {
             "connect" if words.len() == 3 => {
                 let text = |index: usize| String::from_utf8_lossy(&words[index]).into_owned();
                 self.address = Address::new(text(1), atoi(&text(2)));
-                self.connect(If::Forced).await;
+                self.connect(ConnectMode::Forced).await;
             }
             _ if first.starts_with(':') => self.set_preference(&words),
             _ => self.issue_timed(command, repeat).await?,
@@ -222,7 +224,7 @@ impl<'a, H: Host> Session<'a, H> {
         }
     }
 
-    /// Sends a typed command and prints how long it took, if that was long (cli §18.4).
+    /// Sends a REPL command and prints the elapsed time if it was slow (cli §18.4).
     async fn issue_timed(&mut self, words: &[Vec<u8>], repeat: i64) -> Result<(), Stop> {
         let start = self.host.now().millis();
         self.issue(words, repeat).await?;
@@ -234,14 +236,14 @@ impl<'a, H: Host> Session<'a, H> {
     }
 }
 
-/// Standard input, line by line.
+/// A line reader for stdin.
 #[derive(Default)]
 struct LineInput {
     read: Vec<u8>,
 }
 
 impl LineInput {
-    /// The next line without its end; `None` at the end of input.
+    /// Returns the next line without its newline, or `None` at EOF.
     async fn next_line<H: Host>(&mut self, host: &mut H) -> Option<Vec<u8>> {
         loop {
             if let Some(end) = self.read.iter().position(|&byte| byte == b'\n') {
@@ -260,7 +262,7 @@ impl LineInput {
     }
 }
 
-/// The single word that a quoted text stands for.
+/// Unquotes an argument, returning `None` unless it parses as exactly one word.
 fn unquote(word: &[u8]) -> Option<Vec<u8>> {
     let mut words = split_args(word)?;
     if words.len() == 1 { words.pop() } else { None }

@@ -1,60 +1,58 @@
-//! What the kernel under a tool does to find out whether the other machine is still there.
+//! TCP keepalive for redis-cli's connections.
 //!
-//! redis-cli asks for a keepalive of 15 s on each connection. Linux then probes a connection on which
-//! nothing was heard for 15 s, every 5 s, and gives it up 5 s after the third probe without an answer.
-//! While something sent was not acknowledged, it is sent again instead, with growing pauses.
+//! redis-cli enables a 15 s keepalive on each connection. Linux probes after 15 s of idle time,
+//! repeats every 5 s, and drops the connection 5 s after the third unanswered probe. While data is
+//! unacknowledged, it retransmits with exponential backoff instead.
 
 use crate::admin::host::ConnectionLoss;
 use crate::network::Probe;
-use crate::network::kernel::{Resending, Segments, TimerWheel};
+use crate::network::kernel::{RetransmitSchedule, Segments, TimerWheel};
 use sim_store::time::{Span, Time};
 
 const IDLE: Span = Span::secs(15);
-const PAUSE: Span = Span::secs(5);
+const PROBE_INTERVAL: Span = Span::secs(5);
 const PROBES: u32 = 3;
 
-/// How long Linux goes on sending something again that is never acknowledged: 15 times
-/// (`tcp_retries2`).
-const RETRANSMITS_FOR: Span = Span::millis(924_600);
+/// How long Linux retransmits unacknowledged data with the default `tcp_retries2` of 15.
+const RETRANSMIT_TIMEOUT: Span = Span::millis(924_600);
 
-/// When a request of `sent` that was not acknowledged is sent again at or after `now`.
-fn sends_again(sent: Time, now: Time) -> Time {
+/// Returns the first retransmission time at or after `now` for data first sent at `sent`.
+fn next_retransmission(sent: Time, now: Time) -> Time {
     let (wheel, segments) = (TimerWheel::default(), Segments::One);
-    Resending { wheel, back_off: true, segments }.next(sent, now)
+    RetransmitSchedule { wheel, back_off: true, segments }.next(sent, now)
 }
 
-/// How one connection is watched over.
+/// The keepalive timer of one connection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Keepalive {
     next: Time,
-    silence: KeepaliveState,
-    /// How the connection was lost.
+    state: KeepaliveState,
     lost: Option<ConnectionLoss>,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum KeepaliveState {
-    /// So many probes were not answered.
+    /// The number of consecutive unanswered probes.
     Probes(u32),
-    /// What was sent then was not acknowledged.
+    /// The send time of data that is still unacknowledged.
     Request(Time),
 }
 
 impl Keepalive {
-    /// Something came from the other side.
-    pub(super) fn heard(now: Time) -> Keepalive {
-        Keepalive { next: now + IDLE, silence: KeepaliveState::Probes(0), lost: None }
+    /// Creates the keepalive state for a connection that has just received data.
+    pub(super) fn after_receive(now: Time) -> Keepalive {
+        Keepalive { next: now + IDLE, state: KeepaliveState::Probes(0), lost: None }
     }
 
-    /// Something is sent, which gets there or not.
+    /// Records outgoing data. Starts the retransmission timer if the data is not acknowledged.
     pub(super) fn sent(&mut self, now: Time, probe: Probe) {
         if probe != Probe::Answered && self.lost.is_none() {
-            self.silence = KeepaliveState::Request(now);
-            self.next = sends_again(now, now);
+            self.state = KeepaliveState::Request(now);
+            self.next = next_retransmission(now, now);
         }
     }
 
-    /// When the kernel sends something of its own accord.
+    /// Returns the time of the next probe or retransmission.
     pub(super) fn next(&self) -> Time {
         self.next
     }
@@ -63,25 +61,25 @@ impl Keepalive {
         self.lost
     }
 
-    /// The kernel sends something of its own accord, and this becomes of it. `awaits_reply` says
-    /// whether the tool reads meanwhile.
+    /// Records the result of a probe or retransmission. `awaits_reply` determines which error is
+    /// reported if the connection times out.
     pub(super) fn probed(&mut self, now: Time, probe: Probe, awaits_reply: bool) {
         let timed_out =
             if awaits_reply { ConnectionLoss::NoReply } else { ConnectionLoss::TimedOut };
-        match (probe, self.silence) {
+        match (probe, self.state) {
             (Probe::Reset, _) => self.lost = Some(ConnectionLoss::Reset),
-            (Probe::Answered, _) => *self = Keepalive::heard(now),
+            (Probe::Answered, _) => *self = Keepalive::after_receive(now),
             (Probe::Unanswered, KeepaliveState::Probes(PROBES)) => self.lost = Some(timed_out),
             (Probe::Unanswered, KeepaliveState::Probes(count)) => {
-                self.silence = KeepaliveState::Probes(count + 1);
-                self.next = now + PAUSE;
+                self.state = KeepaliveState::Probes(count + 1);
+                self.next = now + PROBE_INTERVAL;
             }
             (Probe::Unanswered, KeepaliveState::Request(since)) => {
-                let gives_up_at = since + RETRANSMITS_FOR;
+                let gives_up_at = since + RETRANSMIT_TIMEOUT;
                 if now >= gives_up_at {
                     self.lost = Some(timed_out);
                 }
-                let next = sends_again(since, now + Span::micros(1));
+                let next = next_retransmission(since, now + Span::micros(1));
                 self.next = next.min(gives_up_at);
             }
         }
@@ -92,38 +90,45 @@ impl Keepalive {
 mod tests {
     use super::*;
 
-    /// When a connection is given up on which nothing is heard any more from `silent` on.
-    fn given_up(mut watch: Keepalive, silent: Time) -> (Time, ConnectionLoss) {
+    /// Simulates a peer that stops responding at time `silent`. Returns the time and cause of the
+    /// connection loss.
+    fn run_until_lost(mut keepalive: Keepalive, silent: Time) -> (Time, ConnectionLoss) {
         loop {
-            let now = watch.next();
+            let now = keepalive.next();
             let probe = if now < silent { Probe::Answered } else { Probe::Unanswered };
-            watch.probed(now, probe, true);
-            if let Some(loss) = watch.lost() {
+            keepalive.probed(now, probe, true);
+            if let Some(loss) = keepalive.lost() {
                 return (now, loss);
             }
         }
     }
 
     #[test]
-    fn a_silent_connection_is_given_up_half_a_minute_after_the_last_word() {
-        let heard = Time::ZERO + Span::secs(7);
-        let end = (heard + Span::secs(30), ConnectionLoss::NoReply);
-        assert_eq!(given_up(Keepalive::heard(heard), heard + Span::millis(1)), end);
-        let end = (heard + Span::secs(60), ConnectionLoss::NoReply);
-        assert_eq!(given_up(Keepalive::heard(heard), heard + Span::secs(31)), end);
+    fn idle_connection_times_out_after_30_seconds() {
+        let received = Time::ZERO + Span::secs(7);
+        let end = (received + Span::secs(30), ConnectionLoss::NoReply);
+        assert_eq!(
+            run_until_lost(Keepalive::after_receive(received), received + Span::millis(1)),
+            end
+        );
+        let end = (received + Span::secs(60), ConnectionLoss::NoReply);
+        assert_eq!(
+            run_until_lost(Keepalive::after_receive(received), received + Span::secs(31)),
+            end
+        );
     }
 
     #[test]
-    fn what_is_never_acknowledged_is_sent_again_for_a_quarter_of_an_hour() {
-        let mut watch = Keepalive::heard(Time::ZERO);
+    fn unacknowledged_data_times_out_after_15_minutes() {
+        let mut watch = Keepalive::after_receive(Time::ZERO);
         watch.sent(Time::ZERO + Span::secs(1), Probe::Unanswered);
-        let end = Time::ZERO + Span::secs(1) + RETRANSMITS_FOR;
-        assert_eq!(given_up(watch, Time::ZERO), (end, ConnectionLoss::NoReply));
+        let end = Time::ZERO + Span::secs(1) + RETRANSMIT_TIMEOUT;
+        assert_eq!(run_until_lost(watch, Time::ZERO), (end, ConnectionLoss::NoReply));
     }
 
     #[test]
-    fn who_forgot_the_connection_resets_it_at_the_next_probe() {
-        let mut watch = Keepalive::heard(Time::ZERO);
+    fn probe_detects_reset_connection() {
+        let mut watch = Keepalive::after_receive(Time::ZERO);
         watch.probed(Time::ZERO + IDLE, Probe::Unanswered, false);
         assert_eq!(watch.next(), Time::ZERO + Span::secs(20));
         watch.probed(Time::ZERO + Span::secs(20), Probe::Reset, false);

@@ -1,16 +1,17 @@
-//! `redis-cli` at work on a virtual cluster: any number of runs at the same time.
+//! Concurrent `redis-cli` processes running against a simulated cluster.
 //!
-//! A tool itself takes no time; what takes time are its requests and its sleeps. Like clients, tools live outside
-//! the simulated machines. A [`Stage`](crate::stage::Stage) lets time pass for them and the world, and tells them what
-//! their clients experience.
+//! Each process is called a tool. A tool only consumes virtual time while it sleeps or waits for a
+//! request to complete. Like other clients, tools run outside the simulated machines. A
+//! [`Stage`](crate::stage::Stage) advances them together with the world and delivers their
+//! connection events.
 
-mod alone;
-mod desk;
 mod directories;
 mod keepalive;
-mod sent;
+mod mailbox;
+mod standalone;
 mod stdin;
 mod tool;
+mod wire_trace;
 
 #[cfg(test)]
 mod tests;
@@ -19,113 +20,106 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
-use crate::admin::{Address, ExitCode, Shell, Stuck, contacts};
+use crate::admin::{Address, CliRunError, ExitCode, Shell, initial_addresses};
 use crate::network::{NodeNo, Site};
 pub use crate::world::ToolNo;
-use crate::world::{News, Program, World};
-pub use sent::SentRequest;
+use crate::world::{ClientNotification, Program, World};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_store::rules::version::Release;
 use sim_store::time::Time;
 use tool::Tool;
 pub use tool::resolve;
+pub use wire_trace::SentRequest;
 
-/// How `redis-cli` is started.
+/// The arguments and environment for starting `redis-cli`.
 #[derive(Debug, Clone, Default)]
 pub struct Invocation {
-    /// The words behind the program's name.
+    /// The arguments, excluding the program name.
     pub words: Vec<String>,
-    /// What it finds around it.
     pub shell: Shell,
-    /// What is typed, or waits in the pipe, from the start.
+    /// The lines that are already available on stdin at startup.
     pub typed: Vec<String>,
-    /// The tool is killed (SIGKILL) as soon as it has sent its request of this number. It reads no
-    /// reply to it; the server still gets it, and behind it the end of the connection, as of every
-    /// other connection that was open. What counts is what recordings of the wire list: every
-    /// command, and neither connections nor sleeps.
+    /// If set, the process is killed with SIGKILL right after it has sent this many commands. The
+    /// server still receives the last command, and then sees all of the process's connections
+    /// close. Connection attempts and sleeps are not counted, so the count matches a packet
+    /// capture.
     pub dies_after: Option<NonZeroU32>,
 }
 
-/// A piece of what can be seen at a tool's terminal.
+/// A chunk of terminal output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Printed {
-    /// When it appeared.
     pub at: Time,
-    /// Where it came from.
     pub source: TextSource,
-    /// The bytes.
     pub text: Vec<u8>,
 }
 
-/// Where text at a terminal comes from.
+/// The origin of a chunk of terminal output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TextSource {
-    /// The tool's standard output.
     Stdout,
-    /// The tool's standard error.
     Stderr,
-    /// The person in front of it.
+    /// Echoed user input.
     Typed,
 }
 
-/// Where a tool stands.
+/// The state of a `redis-cli` process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Status {
-    /// It waits for a server or sleeps.
+    /// The process is waiting for a server or sleeping.
     Running,
-    /// It waits for a line to be typed.
-    Asks {
-        /// The question, or the prompt.
-        question: String,
-    },
-    /// It ended by itself.
+    /// The process is waiting for input.
+    Asks { question: String },
+    /// The process exited.
     Ended(ExitCode),
-    /// It was interrupted, or killed after as many requests as it was to send.
+    /// The process was interrupted, or was killed because it reached its request limit.
     Interrupted,
-    /// It has got to something that cannot be simulated.
-    Stuck(Stuck),
+    /// The process needs a feature that is not simulated.
+    Stuck(CliRunError),
 }
 
 impl Status {
-    /// Whether anything may still come of it.
+    /// Returns true if the process has not terminated.
     #[must_use]
     pub fn is_alive(&self) -> bool {
         matches!(self, Status::Running | Status::Asks { .. })
     }
 }
 
-/// What keeps a running tool from going on.
+/// The operation that a running tool is blocked on.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Awaited {
-    /// A server has not accepted its connection.
+pub enum BlockedOn {
+    /// Connecting to a server.
     Connection(Address),
-    /// This was not answered.
+    /// Waiting for the reply to a request.
     Reply(SentRequest),
-    /// The nodes of a cluster have not found each other.
+    /// Waiting for the nodes of a new cluster to join.
     Join,
 }
 
-/// All tools that were started and not forgotten.
+/// The set of simulated `redis-cli` processes.
 #[derive(Debug)]
 pub struct Tools {
     seed: Seed,
-    /// The release of the tools, if they do not have that of the servers.
+    /// The redis-cli release to use for new processes, or `None` to use the same release as the
+    /// server.
     release: Option<Release>,
     started: usize,
     tools: BTreeMap<ToolNo, Tool>,
-    /// Those that are not over, in the order of their start: nothing that happens concerns the others.
-    at_work: Vec<ToolNo>,
+    /// The tools that are still running, in start order.
+    running: Vec<ToolNo>,
 }
 
 impl Tools {
-    /// No tools yet. The seed decides what the tools leave to chance.
+    /// Creates an empty set. The seed drives redis-cli's random choices.
     #[must_use]
     pub fn new(seed: Seed) -> Tools {
-        Tools { seed, release: None, started: 0, tools: BTreeMap::new(), at_work: Vec::new() }
+        Tools { seed, release: None, started: 0, tools: BTreeMap::new(), running: Vec::new() }
     }
 
-    /// From now on, tools have this release and not that of the server which they talk to first.
+    /// Sets the redis-cli release for new processes. By default, a process has the same release as
+    /// the first server it connects to.
     pub fn install(&mut self, release: Release) {
         self.release = Some(release);
     }
@@ -134,21 +128,21 @@ impl Tools {
         &self.tools[&tool]
     }
 
-    /// Lets something happen to a tool, which may be over then.
-    fn touch(&mut self, no: ToolNo, what: impl FnOnce(&mut Tool)) {
+    /// Applies a function to a tool, and removes it from the running list if it has terminated.
+    fn update(&mut self, no: ToolNo, action: impl FnOnce(&mut Tool)) {
         let Some(tool) = self.tools.get_mut(&no) else { return };
-        what(tool);
-        if tool.is_over() {
-            self.at_work.retain(|&other| other != no);
+        action(tool);
+        if tool.has_terminated() {
+            self.running.retain(|&other| other != no);
         }
     }
 
-    /// Starts a tool.
     pub fn start<P: Program>(&mut self, world: &mut World<P>, invocation: Invocation) -> ToolNo {
         self.start_at(world, Site::Clients, invocation)
     }
 
-    /// Starts a tool at a place. Beside a node, what cuts the node off cuts it off, too.
+    /// Starts a tool at the given site. A tool on a node's machine is affected by the same
+    /// partitions as that node.
     pub fn start_at<P: Program>(
         &mut self,
         world: &mut World<P>,
@@ -157,117 +151,112 @@ impl Tools {
     ) -> ToolNo {
         let no = ToolNo(self.started);
         self.started += 1;
-        let release = self.release.unwrap_or_else(|| release_beside(world, &invocation.words));
+        let release = self.release.unwrap_or_else(|| default_release(world, &invocation.words));
         self.tools.insert(no, Tool::new(no, (self.seed, release), site, invocation));
-        self.at_work.push(no);
-        self.touch(no, |tool| tool.launch(world));
+        self.running.push(no);
+        self.update(no, |tool| tool.launch(world));
         no
     }
 
-    /// Forgets a tool that is over, with all that it has printed. One that is not is killed. Its
-    /// number means nothing from now on.
+    /// Kills a tool if it is still running and discards its output. The `ToolNo` must not be used
+    /// afterwards.
     pub fn forget<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
         self.interrupt(world, tool);
         self.tools.remove(&tool);
     }
 
-    /// Where a tool stands.
     #[must_use]
     pub fn status(&self, tool: ToolNo) -> Status {
         self.tool(tool).status()
     }
 
-    /// What can be seen at a tool's terminal, from its start.
-    pub fn printed<T>(&self, tool: ToolNo, look: impl FnOnce(&[Printed]) -> T) -> T {
-        look(&self.tool(tool).desk().printed)
+    /// Calls `inspect` with all of a tool's terminal output so far.
+    pub fn printed<T>(&self, tool: ToolNo, inspect: impl FnOnce(&[Printed]) -> T) -> T {
+        inspect(&self.tool(tool).mailbox().printed)
     }
 
-    /// How many requests a tool has sent.
     #[must_use]
     pub fn requests(&self, tool: ToolNo) -> u32 {
         self.tool(tool).requests()
     }
 
-    /// What a tool has sent last.
     #[must_use]
     pub fn last_sent(&self, tool: ToolNo) -> Option<&SentRequest> {
         self.tool(tool).last_sent()
     }
 
-    /// What a tool waits for, unless it is over or only takes a pause.
+    /// Returns the operation that a tool is blocked on, or `None` if it is sleeping or has
+    /// terminated.
     #[must_use]
-    pub fn awaited(&self, tool: ToolNo) -> Option<Awaited> {
-        self.tool(tool).awaited()
+    pub fn blocked_on(&self, tool: ToolNo) -> Option<BlockedOn> {
+        self.tool(tool).blocked_on()
     }
 
-    /// The files that a tool has written.
     #[must_use]
     pub fn files(&self, tool: ToolNo) -> BTreeMap<String, Vec<u8>> {
-        self.tool(tool).desk().files.clone()
+        self.tool(tool).mailbox().files.clone()
     }
 
-    /// Types a line at a tool's terminal, or writes one into its pipe.
+    /// Writes a line to a tool's stdin.
     pub fn type_line<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo, line: &str) {
-        self.touch(tool, |tool| {
-            tool.desk().stdin.push_line(line);
+        self.update(tool, |tool| {
+            tool.mailbox().stdin.push_line(line);
             tool.advance(world);
         });
     }
 
-    /// Nothing more will be typed: `^D`, or the pipe is closed.
+    /// Closes a tool's stdin.
     pub fn end_input<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
-        self.touch(tool, |tool| {
-            tool.desk().stdin.end();
+        self.update(tool, |tool| {
+            tool.mailbox().stdin.end();
             tool.advance(world);
         });
     }
 
-    /// Kills a tool where it stands. Its connections are closed.
+    /// Kills a tool and closes its connections.
     pub fn interrupt<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
-        self.touch(tool, |tool| tool.interrupt(world));
+        self.update(tool, |tool| tool.interrupt(world));
     }
 
-    /// Whether any tool is not over.
     #[must_use]
-    pub fn are_at_work(&self) -> bool {
-        !self.at_work.is_empty()
+    pub fn any_running(&self) -> bool {
+        !self.running.is_empty()
     }
 
-    /// Whether each tool that is not over waits until the nodes of a cluster have found each other.
+    /// Returns true if every running redis-cli process is waiting for nodes to join a cluster.
     #[must_use]
-    pub(crate) fn only_await_joins(&self) -> bool {
-        self.at_work.iter().all(|&tool| self.awaited(tool) == Some(Awaited::Join))
+    pub(crate) fn all_waiting_for_join(&self) -> bool {
+        self.running.iter().all(|&tool| self.blocked_on(tool) == Some(BlockedOn::Join))
     }
 
-    /// When the first tool goes on, whatever else happens.
+    /// Returns the earliest time at which a tool's timer fires.
     #[must_use]
     pub fn next_wake(&self) -> Option<Time> {
-        self.at_work.iter().filter_map(|&tool| self.tool(tool).wakes_at()).min()
+        self.running.iter().filter_map(|&tool| self.tool(tool).wakes_at()).min()
     }
 
-    /// Tells a tool what a client of it has experienced. It acts on that as soon as the tools
-    /// [go on](Tools::advance).
-    pub(crate) fn hear(&mut self, tool: ToolNo, news: News) {
+    /// Delivers a connection event to a tool, which handles it on the next [`Tools::advance`].
+    pub(crate) fn deliver(&mut self, tool: ToolNo, event: ClientNotification) {
         if let Some(tool) = self.tools.get_mut(&tool) {
-            tool.hear(news);
+            tool.deliver(event);
         }
     }
 
-    /// Lets those tools go on that have what they wait for, in the order of their start.
+    /// Resumes every tool that is ready, in start order.
     pub(crate) fn advance<P: Program>(&mut self, world: &mut World<P>) {
-        let Tools { tools, at_work, .. } = self;
+        let Tools { tools, running: at_work, .. } = self;
         at_work.retain(|no| {
             tools.get_mut(no).is_some_and(|tool| {
                 tool.advance(world);
-                !tool.is_over()
+                !tool.has_terminated()
             })
         });
     }
 }
 
-/// The release of the server that a tool talks to first, or of the first server if it talks to none.
-fn release_beside<P: Program>(world: &World<P>, words: &[String]) -> Release {
-    let contact = contacts(words).first().and_then(|contact| resolve(contact).ok());
+/// Returns the release of the first server that a tool connects to, falling back to node 0.
+fn default_release<P: Program>(world: &World<P>, words: &[String]) -> Release {
+    let contact = initial_addresses(words).first().and_then(|contact| resolve(contact).ok());
     let contact = contact.map(SocketAddr::from);
     let mut nodes = (0..world.node_count() as u32).map(NodeNo);
     let node = nodes.find(|node| contact == Some(world.address(*node))).unwrap_or(NodeNo(0));

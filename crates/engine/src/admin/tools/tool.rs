@@ -1,4 +1,5 @@
-//! One run of `redis-cli`: carries out its requests and lets it go on when they are answered.
+//! The driver for one `redis-cli` process. The driver executes the process's requests and resumes
+//! the process with the results.
 
 use std::cell::{RefCell, RefMut};
 use std::collections::BTreeMap;
@@ -7,66 +8,68 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU32;
 use std::rc::Rc;
 
-use super::desk::{Desk, DeskHost, Request, RequestFate};
 use super::keepalive::Keepalive;
+use super::mailbox::{MailboxHost, Request, ToolMailbox, ToolResponse};
 use super::stdin::Stdin;
-use super::{Awaited, Invocation, SentRequest, Status};
+use super::{BlockedOn, Invocation, SentRequest, Status};
 use crate::admin::cluster::JOINING;
 use crate::admin::executor::Task;
 use crate::admin::host::{Address, Connection, Echo, Lost};
-use crate::admin::{ExitCode, Stuck, run};
+use crate::admin::{CliRunError, ExitCode, run};
 use crate::network::Site;
-use crate::world::{ClientEvent, ClientNo, ClientOwner, News, Program, ToolNo, World};
+use crate::world::{
+    ClientEvent, ClientNo, ClientNotification, ClientOwner, Program, ToolNo, World,
+};
 use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Span, Time};
 
-/// A connection without an answer is given up after this long: six doublings of a second.
-const CONNECT_PATIENCE: Span = Span::secs(127);
+/// The connect timeout. This is the sum of seven SYN timeouts, starting at one second and doubling
+/// each time.
+const CONNECT_TIMEOUT: Span = Span::secs(127);
 
 const NEVER: Time = Time(u64::MAX);
 
-/// A tool and its desk.
+/// A `redis-cli` process.
 pub(super) struct Tool {
     no: ToolNo,
-    /// The program, until it is over.
-    task: Option<Task<'static, Result<ExitCode, Stuck>>>,
-    desk: Rc<RefCell<Desk>>,
+    /// The process's future, or `None` once it has terminated.
+    task: Option<Task<'static, Result<ExitCode, CliRunError>>>,
+    mailbox: Rc<RefCell<ToolMailbox>>,
     waiting: Suspension,
     end: Option<Status>,
-    /// The open connections. The tool's numbers are the world's.
+    /// The open connections. Each handle's number matches its `ClientNo` in the world.
     open: BTreeMap<Connection, OpenConnection>,
-    /// What its clients have experienced and it has not read yet.
-    unread: Vec<News>,
-    /// Before this time no kernel sends anything on them of its own accord.
+    /// Connection events that the process has not consumed yet.
+    unread: Vec<ClientNotification>,
+    /// A lower bound on the time of the next keepalive probe or retransmission.
     next_probe: Time,
-    /// How many requests were sent, and the last of them.
+    /// The number of commands sent so far.
     requests: u32,
     last_sent: Option<SentRequest>,
-    dies_after: Option<NonZeroU32>,
+    kill_after: Option<NonZeroU32>,
     site: Site,
-    /// The event during which it heard what it acts on.
+    /// The event recorded as the cause of the tool's next action.
     reason: EventId,
 }
 
-/// An open connection.
 #[derive(Debug)]
 struct OpenConnection {
     client: ClientNo,
     to: Address,
-    watch: Keepalive,
+    keepalive: Keepalive,
 }
 
-/// What a tool's program is suspended at.
+/// The operation that a suspended tool is waiting for.
 #[derive(Debug)]
 enum Suspension {
-    /// It is not: it was not started yet, or is running.
+    /// The tool is not suspended, because it is running or has not started.
     Nothing,
-    /// A connection, dialled at this time.
+    /// Waiting for a connection attempt that started at the given time.
     Connect(ClientNo, Address, Time),
     Reply(Connection, ClientNo),
-    /// A reply on a connection that was given up.
-    Nobody,
+    /// Waiting for a reply on a connection that the kernel has dropped.
+    LostReply,
     Sleep(Time),
     Input(usize, Echo),
 }
@@ -87,12 +90,12 @@ impl Tool {
         let Invocation { words, shell, typed, dies_after } = invocation;
         let mut stdin = Stdin::new(shell.stdin_is_terminal);
         typed.iter().for_each(|line| stdin.push_line(line));
-        let desk = Rc::new(RefCell::new(Desk::new(seed, release, stdin)));
-        let mut host = DeskHost(Rc::clone(&desk));
+        let mailbox = Rc::new(RefCell::new(ToolMailbox::new(seed, release, stdin)));
+        let mut host = MailboxHost(Rc::clone(&mailbox));
         Tool {
             no,
             task: Some(Task::new(async move { run(&mut host, &shell, &words).await })),
-            desk,
+            mailbox,
             waiting: Suspension::Nothing,
             end: None,
             open: BTreeMap::new(),
@@ -100,27 +103,27 @@ impl Tool {
             next_probe: NEVER,
             requests: 0,
             last_sent: None,
-            dies_after,
+            kill_after: dies_after,
             site,
             reason: EventId::OUTSIDE,
         }
     }
 
-    pub(super) fn desk(&self) -> RefMut<'_, Desk> {
-        self.desk.borrow_mut()
+    pub(super) fn mailbox(&self) -> RefMut<'_, ToolMailbox> {
+        self.mailbox.borrow_mut()
     }
 
     pub(super) fn status(&self) -> Status {
         match (&self.end, &self.waiting) {
             (Some(end), _) => end.clone(),
             (None, Suspension::Input(..)) => {
-                Status::Asks { question: self.desk().unfinished_line() }
+                Status::Asks { question: self.mailbox().unfinished_line() }
             }
             (None, _) => Status::Running,
         }
     }
 
-    pub(super) fn is_over(&self) -> bool {
+    pub(super) fn has_terminated(&self) -> bool {
         self.end.is_some()
     }
 
@@ -132,19 +135,19 @@ impl Tool {
         self.last_sent.as_ref()
     }
 
-    pub(super) fn awaited(&self) -> Option<Awaited> {
+    pub(super) fn blocked_on(&self) -> Option<BlockedOn> {
         if self.end.is_some() {
             return None;
         }
         Some(match &self.waiting {
-            _ if self.desk().is_behind(JOINING, ">>>") => Awaited::Join,
-            Suspension::Connect(_, to, _) => Awaited::Connection(to.clone()),
-            Suspension::Reply(..) => Awaited::Reply(self.last_sent.clone()?),
+            _ if self.mailbox().printed_without(JOINING, ">>>") => BlockedOn::Join,
+            Suspension::Connect(_, to, _) => BlockedOn::Connection(to.clone()),
+            Suspension::Reply(..) => BlockedOn::Reply(self.last_sent.clone()?),
             _ => return None,
         })
     }
 
-    /// When it goes on, or a kernel looks after its connections, whatever else happens.
+    /// Returns the time at which the tool's sleep ends or its next keepalive timer fires.
     pub(super) fn wakes_at(&self) -> Option<Time> {
         let sleeps_until = match self.waiting {
             Suspension::Sleep(until) => until,
@@ -154,133 +157,136 @@ impl Tool {
         (self.end.is_none() && wakes_at != NEVER).then_some(wakes_at)
     }
 
-    /// Starts the program.
     pub(super) fn launch<P: Program>(&mut self, world: &mut World<P>) {
         world.react_to(self.reason);
         let answer = self.resume(world, None);
-        self.go_on(world, answer);
+        self.run_until_blocked(world, answer);
     }
 
-    /// Keeps what a client of it has experienced until the program reads that.
-    pub(super) fn hear(&mut self, news: News) {
+    /// Queues a connection event for the process to consume.
+    pub(super) fn deliver(&mut self, event: ClientNotification) {
         if self.end.is_none() {
-            self.unread.push(news);
+            self.unread.push(event);
         }
     }
 
-    /// Goes on if what the program waits for is there.
+    /// Fires any due keepalive timers and resumes the process if it is ready.
     pub(super) fn advance<P: Program>(&mut self, world: &mut World<P>) {
         world.react_to(self.reason);
         if self.next_probe <= world.now() {
             self.probe(world);
         }
-        self.go_on(world, None);
+        self.run_until_blocked(world, None);
     }
 
-    /// Lets the kernel look after the connections on which nothing was heard for long.
+    /// Sends the keepalive probes that are due, and drops the connections that have failed.
     fn probe<P: Program>(&mut self, world: &mut World<P>) {
         let now = world.now();
         let awaited = match self.waiting {
             Suspension::Reply(connection, _) => Some(connection),
             _ => None,
         };
-        let Tool { desk, waiting, next_probe, open, .. } = self;
+        let Tool { mailbox: desk, waiting, next_probe, open, .. } = self;
         *next_probe = NEVER;
         open.retain(|&connection, open| {
-            if open.watch.next() <= now {
+            if open.keepalive.next() <= now {
                 let probe = world.client_probe(open.client);
-                open.watch.probed(now, probe, awaited == Some(connection));
+                open.keepalive.probed(now, probe, awaited == Some(connection));
             }
-            let Some(loss) = open.watch.lost() else {
-                *next_probe = (*next_probe).min(open.watch.next());
+            let Some(loss) = open.keepalive.lost() else {
+                *next_probe = (*next_probe).min(open.keepalive.next());
                 return true;
             };
-            world.client_give_up(open.client);
+            world.client_abort(open.client);
             desk.borrow_mut().losses.insert(connection, loss);
             if awaited == Some(connection) {
-                *waiting = Suspension::Nobody;
+                *waiting = Suspension::LostReply;
             }
             false
         });
     }
 
-    fn go_on<P: Program>(&mut self, world: &mut World<P>, mut ready: Option<RequestFate>) {
+    fn run_until_blocked<P: Program>(
+        &mut self,
+        world: &mut World<P>,
+        mut ready: Option<ToolResponse>,
+    ) {
         while self.end.is_none()
-            && let Some(answer) = ready.take().or_else(|| self.take_answer(world))
+            && let Some(answer) = ready.take().or_else(|| self.take_response(world))
         {
             ready = self.resume(world, Some(answer));
         }
         self.reason = world.reason();
     }
 
-    /// What the program waits for, if it is there.
-    fn take_answer<P: Program>(&mut self, world: &mut World<P>) -> Option<RequestFate> {
+    /// Returns the response to the pending request, if it is available.
+    fn take_response<P: Program>(&mut self, world: &mut World<P>) -> Option<ToolResponse> {
         Some(match self.waiting {
             Suspension::Nothing => return None,
             Suspension::Connect(client, ref to, since) => {
                 let outcome = match read(&mut self.unread, client, world)? {
                     ClientEvent::Connected => {
                         let connection = Connection(client.0);
-                        let watch = Keepalive::heard(world.now());
+                        let watch = Keepalive::after_receive(world.now());
                         self.next_probe = self.next_probe.min(watch.next());
-                        self.open
-                            .insert(connection, OpenConnection { client, to: to.clone(), watch });
+                        self.open.insert(
+                            connection,
+                            OpenConnection { client, to: to.clone(), keepalive: watch },
+                        );
                         Ok(connection)
                     }
-                    _ if world.now().since(since) >= CONNECT_PATIENCE => {
-                        Err("Connection timed out")
-                    }
+                    _ if world.now().since(since) >= CONNECT_TIMEOUT => Err("Connection timed out"),
                     _ => Err("Connection refused"),
                 };
-                RequestFate::Connected(outcome.map_err(str::to_owned))
+                ToolResponse::Connected(outcome.map_err(str::to_owned))
             }
             Suspension::Reply(connection, client) => {
                 let reply = loop {
                     match read(&mut self.unread, client, world)? {
-                        ClientEvent::Reply(reply) => break Some(RequestFate::Replied(Ok(reply))),
+                        ClientEvent::Reply(reply) => break Some(ToolResponse::Replied(Ok(reply))),
                         ClientEvent::Frame(frame) if frame.ends_command => {
-                            break Some(RequestFate::RepliedTyped(frame.reply));
+                            break Some(ToolResponse::RepliedTyped(frame.reply));
                         }
-                        // redis-cli discards pushes unless it shows them.
+                        // Push messages are discarded.
                         ClientEvent::Frame(_) => {}
                         _ => break None,
                     }
                 };
                 match (reply, self.open.get_mut(&connection)) {
                     (Some(reply), Some(open)) => {
-                        open.watch = Keepalive::heard(world.now());
+                        open.keepalive = Keepalive::after_receive(world.now());
                         reply
                     }
                     _ => {
                         self.open.remove(&connection);
-                        RequestFate::Replied(Err(Lost))
+                        ToolResponse::Replied(Err(Lost))
                     }
                 }
             }
-            Suspension::Nobody => RequestFate::Replied(Err(Lost)),
+            Suspension::LostReply => ToolResponse::Replied(Err(Lost)),
             Suspension::Sleep(until) => {
                 if world.now() < until {
                     return None;
                 }
-                RequestFate::Woken
+                ToolResponse::Woken
             }
             Suspension::Input(limit, echo) => {
-                RequestFate::Read(self.desk().stdin.read(limit, echo)?)
+                ToolResponse::Read(self.mailbox().stdin.read(limit, echo)?)
             }
         })
     }
 
-    /// Lets the program run to its next request, and begins to carry that out. The answer is there
-    /// already if it takes no time.
+    /// Resumes the process and starts executing its next request. Returns the response if it is
+    /// available immediately.
     fn resume<P: Program>(
         &mut self,
         world: &mut World<P>,
-        answer: Option<RequestFate>,
-    ) -> Option<RequestFate> {
+        answer: Option<ToolResponse>,
+    ) -> Option<ToolResponse> {
         self.waiting = Suspension::Nothing;
-        self.desk().admit(world.now(), world.wall(), answer);
+        self.mailbox().prepare_resume(world.now(), world.wall(), answer);
         let outcome = self.task.as_mut()?.run();
-        let (closed, request) = self.desk().collect();
+        let (closed, request) = self.mailbox().collect();
         for connection in closed {
             if let Some(open) = self.open.remove(&connection) {
                 world.client_close(open.client);
@@ -290,12 +296,16 @@ impl Tool {
             (Some(Ok(code)), _) => self.finish(world, Status::Ended(code)),
             (Some(Err(stuck)), _) => self.finish(world, Status::Stuck(stuck)),
             (None, Some(request)) => return self.begin(world, request),
-            (None, None) => unreachable!("a tool waits for nothing but its requests"),
+            (None, None) => unreachable!("tool suspended without posting a request"),
         }
         None
     }
 
-    fn begin<P: Program>(&mut self, world: &mut World<P>, request: Request) -> Option<RequestFate> {
+    fn begin<P: Program>(
+        &mut self,
+        world: &mut World<P>,
+        request: Request,
+    ) -> Option<ToolResponse> {
         self.waiting = match request {
             Request::Connect(to) => match resolve(&to) {
                 Ok(address) => {
@@ -303,20 +313,20 @@ impl Tool {
                     let client = world.client_connect_from(self.site, address.into(), owner);
                     Suspension::Connect(client, to, world.now())
                 }
-                Err(error) => return Some(RequestFate::Connected(Err(error.to_owned()))),
+                Err(error) => return Some(ToolResponse::Connected(Err(error.to_owned()))),
             },
             Request::Call(connection, command) => {
                 let Some(open) = self.open.get_mut(&connection) else {
-                    return Some(RequestFate::Replied(Err(Lost)));
+                    return Some(ToolResponse::Replied(Err(Lost)));
                 };
                 let client = open.client;
                 self.last_sent =
                     Some(SentRequest { to: open.to.clone(), command: command.clone() });
                 self.requests += 1;
-                open.watch.sent(world.now(), world.client_probe(client));
-                self.next_probe = self.next_probe.min(open.watch.next());
+                open.keepalive.sent(world.now(), world.client_probe(client));
+                self.next_probe = self.next_probe.min(open.keepalive.next());
                 world.client_send(client, command);
-                if self.dies_after.is_some_and(|last| self.requests >= last.get()) {
+                if self.kill_after.is_some_and(|last| self.requests >= last.get()) {
                     self.interrupt(world);
                     return None;
                 }
@@ -335,7 +345,7 @@ impl Tool {
         }
     }
 
-    /// The process is gone; the system closes what it had open.
+    /// Terminates the process and closes its connections.
     fn finish<P: Program>(&mut self, world: &mut World<P>, end: Status) {
         self.task = None;
         self.end = Some(end);
@@ -349,18 +359,20 @@ impl Tool {
     }
 }
 
-/// Takes out the first thing that a client has experienced. What is done now is because of that.
+/// Pops a client's oldest queued event and records it as the cause of the client's next actions.
 fn read<P: Program>(
-    unread: &mut Vec<News>,
+    unread: &mut Vec<ClientNotification>,
     client: ClientNo,
     world: &mut World<P>,
 ) -> Option<ClientEvent> {
-    let news = unread.remove(unread.iter().position(|news| news.client == client)?);
-    world.react_to(news.during);
-    Some(news.event)
+    let notification =
+        unread.remove(unread.iter().position(|notification| notification.client == client)?);
+    world.react_to(notification.during);
+    Some(notification.event)
 }
 
-/// Where an address leads, or what the resolver says. The only name that is known is localhost.
+/// Resolves an address, returning a `getaddrinfo` error message on failure. The only known host
+/// name is `localhost`.
 pub fn resolve(address: &Address) -> Result<(IpAddr, u16), &'static str> {
     let ip = match address.host.as_str() {
         "localhost" => IpAddr::V4(Ipv4Addr::LOCALHOST),

@@ -1,85 +1,82 @@
-//! Faults and when they come: made before a run, printed, cut down, and handed to a
+//! Fault schedules, which are generated before a run and executed by a
 //! [`Stage`](crate::stage::Stage).
 //!
-//! [`flap()`], [`swizzle()`] and [`RandomPartitions`] make schedules of partitions that come and go. They cut
-//! only what is not cut already, and mend only what they have cut. [`Turns`] are the faults of a pattern, made
-//! one after another.
+//! [`flap()`], [`swizzle()`] and [`RandomPartitions`] generate recurring partitions. They only
+//! restore paths that they cut themselves, so existing cuts are not affected. [`FaultPattern`]
+//! yields the faults of a pattern lazily.
 
 mod flap;
+mod pattern;
 mod random;
 mod swizzle;
-mod turns;
 
 use std::collections::{BTreeSet, VecDeque};
 
 pub use flap::{Flap, flap};
+pub use pattern::FaultPattern;
 pub use random::{RandomCuts, RandomPartitions};
 pub use swizzle::swizzle;
-pub use turns::Turns;
 
 use crate::network::graph::Paths;
 use crate::network::{NodeNo, Site};
 use crate::world::{Fault, Program, World};
 use sim_store::time::Time;
 
-/// No time lies between two turns of a pattern: it would never get on.
+/// The error returned when a partition pattern has a zero interval and would never advance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("partitions that change again and again after no time at all never end")]
-pub struct Endless;
+#[error("the interval between partitions must be greater than zero")]
+pub struct ZeroIntervalError;
 
-/// A path from one node to another.
-pub type Way = (NodeNo, NodeNo);
+/// A directed path between two nodes.
+pub type NodePath = (NodeNo, NodeNo);
 
-/// Faults in the order in which they come. Those of one moment keep the order in which they were put in.
+/// A list of faults sorted by time. Faults at the same time keep their insertion order.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Schedule {
     faults: VecDeque<(Time, Fault)>,
 }
 
 impl Schedule {
-    /// Nothing at all.
     #[must_use]
     pub fn new() -> Schedule {
         Schedule::default()
     }
 
-    /// Puts a fault in.
+    /// Inserts a fault after any others at the same time.
     pub fn add(&mut self, at: Time, fault: Fault) {
-        let behind = self.faults.partition_point(|(other, _)| *other <= at);
-        self.faults.insert(behind, (at, fault));
+        let index = self.faults.partition_point(|(other, _)| *other <= at);
+        self.faults.insert(index, (at, fault));
     }
 
-    /// The faults and their times.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &(Time, Fault)> + ExactSizeIterator {
         self.faults.iter()
     }
 
-    /// How many faults there are.
     #[must_use]
     pub fn len(&self) -> usize {
         self.faults.len()
     }
 
-    /// Whether there are none.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.faults.is_empty()
     }
 
-    /// When the first fault comes.
+    /// Returns the time of the first fault.
     #[must_use]
     #[inline]
     pub fn next(&self) -> Option<Time> {
         self.faults.front().map(|(at, _)| *at)
     }
 
-    /// Takes the first fault out if it comes at this time at the latest.
+    /// Removes and returns the first fault if it is due by `now`.
     pub fn take_due(&mut self, now: Time) -> Option<(Time, Fault)> {
         self.next().filter(|at| *at <= now)?;
         self.faults.pop_front()
     }
 
-    /// Keeps only some of the faults; what counts is their number from the front and what they are.
+    /// Retains the faults that satisfy a predicate, which also receives each fault's original
+    /// index.
     pub fn retain(&mut self, mut keeps: impl FnMut(usize, &(Time, Fault)) -> bool) {
         let mut number = 0;
         self.faults.retain(|fault| {
@@ -88,11 +85,11 @@ impl Schedule {
         });
     }
 
-    fn change(&mut self, at: Time, ways: impl IntoIterator<Item = Way>, cut: bool) {
-        let ways: Vec<(Site, Site)> =
-            ways.into_iter().map(|(from, to)| (from.into(), to.into())).collect();
-        if !ways.is_empty() {
-            self.add(at, if cut { Fault::Cut(ways) } else { Fault::Mend(ways) });
+    fn change(&mut self, at: Time, paths: impl IntoIterator<Item = NodePath>, cut: bool) {
+        let paths: Vec<(Site, Site)> =
+            paths.into_iter().map(|(from, to)| (from.into(), to.into())).collect();
+        if !paths.is_empty() {
+            self.add(at, if cut { Fault::Cut(paths) } else { Fault::Mend(paths) });
         }
     }
 }
@@ -120,67 +117,65 @@ impl IntoIterator for Schedule {
     }
 }
 
-/// What a pattern of partitions starts from.
+/// The network state at the start of a partition pattern.
 #[derive(Debug, Clone)]
-pub struct Ground {
-    /// When it begins.
+pub struct NetworkBaseline {
     pub begin: Time,
-    /// How many nodes there are.
     pub nodes: u32,
-    /// What is cut already. It stays so.
-    pub cut: BTreeSet<Way>,
+    /// The paths that are already cut, which the pattern leaves unchanged.
+    pub cut: BTreeSet<NodePath>,
 }
 
-impl Ground {
-    /// A world as it is now.
+impl NetworkBaseline {
+    /// Captures the current state of a world.
     #[must_use]
-    pub fn of<P: Program>(world: &World<P>) -> Ground {
-        Ground::on(world.graph(), world.node_count(), world.now())
+    pub fn of<P: Program>(world: &World<P>) -> NetworkBaseline {
+        NetworkBaseline::on(world.graph(), world.node_count(), world.now())
     }
 
-    /// A network of so many nodes, at the time `begin`.
+    /// Captures the state of a network at time `begin`.
     #[must_use]
-    pub fn on(paths: &Paths, nodes: usize, begin: Time) -> Ground {
+    pub fn on(paths: &Paths, nodes: usize, begin: Time) -> NetworkBaseline {
         let cut = paths.impaired().filter(|(_, _, path)| path.cut);
         let cut = cut.filter_map(|(from, to, _)| Some((from.node()?, to.node()?))).collect();
-        Ground { begin, nodes: nodes as u32, cut }
+        NetworkBaseline { begin, nodes: nodes as u32, cut }
     }
 
     fn all(&self) -> impl Iterator<Item = NodeNo> + use<> {
         (0..self.nodes).map(NodeNo)
     }
 
-    /// The number of each node's group. Nodes that are in none are one more group.
+    /// Returns the group index of each node. Unlisted nodes share one extra group.
     #[must_use]
     pub fn group_of(&self, groups: &[Vec<NodeNo>]) -> Vec<usize> {
         let mut group_of = vec![groups.len(); self.nodes as usize];
         for (number, group) in groups.iter().enumerate() {
             for node in group {
-                if let Some(its) = group_of.get_mut(node.index()) {
-                    *its = number;
+                if let Some(entry) = group_of.get_mut(node.index()) {
+                    *entry = number;
                 }
             }
         }
         group_of
     }
 
-    /// All ways between nodes of different groups that are open.
+    /// Returns the paths that connect different groups and are not already cut.
     #[must_use]
-    pub fn between(&self, groups: &[Vec<NodeNo>]) -> Vec<Way> {
+    pub fn between(&self, groups: &[Vec<NodeNo>]) -> Vec<NodePath> {
         let group_of = self.group_of(groups);
-        let ways = self.all().flat_map(|from| self.all().map(move |to| (from, to)));
-        let apart = |&(from, to): &Way| group_of[from.index()] != group_of[to.index()];
-        ways.filter(apart).filter(|way| !self.cut.contains(way)).collect()
+        let paths = self.all().flat_map(|from| self.all().map(move |to| (from, to)));
+        let apart = |&(from, to): &NodePath| group_of[from.index()] != group_of[to.index()];
+        paths.filter(apart).filter(|path| !self.cut.contains(path)).collect()
     }
 
-    /// All open ways from and to some nodes.
+    /// Returns the open paths to and from the given nodes.
     #[must_use]
-    pub fn around(&self, nodes: &[NodeNo]) -> BTreeSet<Way> {
+    pub fn around(&self, nodes: &[NodeNo]) -> BTreeSet<NodePath> {
         let around = |&node: &NodeNo| {
             let others = self.all().filter(move |other| *other != node);
             others.flat_map(move |other| [(node, other), (other, node)])
         };
-        nodes.iter().flat_map(around).filter(|way| !self.cut.contains(way)).collect()
+        nodes.iter().flat_map(around).filter(|path| !self.cut.contains(path)).collect()
     }
 }
 
@@ -189,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_come_in_the_order_of_their_times_and_then_of_their_putting_in() {
+    fn faults_are_ordered_by_time_then_insertion() {
         let kill = |node| Fault::Kill(NodeNo(node));
         let mut schedule: Schedule =
             [(Time(5), kill(0)), (Time(3), kill(1)), (Time(5), kill(2))].into_iter().collect();

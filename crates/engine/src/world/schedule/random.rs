@@ -1,87 +1,89 @@
-//! Nodes that block others at random.
+//! Random overlapping partitions.
 //!
-//! Each node has a stream of its own. Now and then it takes some others to its side, and all of them block all other
-//! nodes, each for a time of its own, so that a partition begins at once and falls apart slowly. Two nodes cannot
-//! reach each other as long as either blocks the other.
+//! Each node has its own random stream. At random intervals, a node picks a group of nodes, and
+//! each member of the group then blocks every node outside the group. Each block has its own
+//! duration, so a partition starts all at once and heals gradually. Two nodes are disconnected as
+//! long as either one blocks the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::NodeNo;
 use crate::world::Fault;
-use crate::world::schedule::{Endless, Ground, Schedule, Way};
+use crate::world::schedule::{NetworkBaseline, NodePath, Schedule, ZeroIntervalError};
 use sim_store::rng::SmallStream;
 use sim_store::time::{Span, Time};
 
-/// Again and again some node parts the network, at random.
+/// The parameters of a random partition pattern.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RandomPartitions {
-    /// How much time lies between two partitions on the average, whichever nodes make them.
+    /// The mean interval between partitions across the whole cluster.
     pub every: Span,
-    /// How long two nodes are kept apart: at least, and at most.
+    /// The minimum and maximum duration of a block between two nodes.
     pub lasts: (Span, Span),
-    /// When it is over and everything that was blocked is mended.
+    /// The time at which the pattern ends and all of its cuts are restored.
     pub until: Time,
 }
 
 impl RandomPartitions {
-    /// All of them. Each node draws from a stream of its own.
+    /// Generates the complete schedule, using a separate random stream for each node.
     ///
     /// # Errors
-    /// If they come after no time at all.
+    /// Returns an error if `every` is zero.
     pub fn schedule(
         self,
-        ground: &Ground,
-        draws: impl Fn(NodeNo) -> SmallStream,
-    ) -> Result<Schedule, Endless> {
-        self.storm(ground, draws).map(Iterator::collect)
+        baseline: &NetworkBaseline,
+        rng: impl Fn(NodeNo) -> SmallStream,
+    ) -> Result<Schedule, ZeroIntervalError> {
+        self.generate(baseline, rng).map(Iterator::collect)
     }
 
-    /// The same faults, made one after another.
+    /// Returns a lazy iterator over the same faults as [`Self::schedule`].
     ///
     /// # Errors
-    /// If they come after no time at all.
-    pub fn storm(
+    /// Returns an error if `every` is zero.
+    pub fn generate(
         self,
-        ground: &Ground,
-        draws: impl Fn(NodeNo) -> SmallStream,
-    ) -> Result<RandomCuts, Endless> {
+        baseline: &NetworkBaseline,
+        rng: impl Fn(NodeNo) -> SmallStream,
+    ) -> Result<RandomCuts, ZeroIntervalError> {
         if self.every == Span::ZERO {
-            return Err(Endless);
+            return Err(ZeroIntervalError);
         }
         let node = |node: NodeNo| {
-            let mut draws = draws(node);
-            (ground.begin + self.pause(ground.nodes, &mut draws), draws)
+            let mut rng = rng(node);
+            (baseline.begin + self.pause(baseline.nodes, &mut rng), rng)
         };
-        let nodes = ground.all().map(node).collect();
+        let nodes = baseline.all().map(node).collect();
         let state =
-            PartitionState { weather: self, count: ground.nodes, nodes, blocked: BTreeMap::new() };
-        let (now, cut, ready) = (ground.begin, ground.cut.clone(), Schedule::new());
+            PartitionState { params: self, count: baseline.nodes, nodes, blocked: BTreeMap::new() };
+        let (now, cut, ready) = (baseline.begin, baseline.cut.clone(), Schedule::new());
         Ok(RandomCuts { state, cut, now, ready, is_over: false })
     }
 
-    /// How long a node waits, so that all of them together part the network so often.
-    fn pause(self, nodes: u32, draws: &mut SmallStream) -> Span {
+    /// Samples the delay until a node starts its next partition. The delay is scaled so that the
+    /// mean interval between partitions across the whole cluster is `every`.
+    fn pause(self, nodes: u32, rng: &mut SmallStream) -> Span {
         let mean = self.every.0.saturating_mul(u64::from(nodes));
-        draws.span(Span::ZERO, Span(mean.saturating_mul(2)))
+        rng.span(Span::ZERO, Span(mean.saturating_mul(2)))
     }
 }
 
-/// The faults of [`RandomPartitions`], made one after another.
+/// A lazy iterator over the faults of [`RandomPartitions`].
 #[derive(Debug, Clone)]
 pub struct RandomCuts {
     state: PartitionState,
-    /// What was cut before. It stays so.
-    cut: BTreeSet<Way>,
+    /// Paths that were cut before the pattern started. The pattern leaves them alone.
+    cut: BTreeSet<NodePath>,
     now: Time,
-    /// The faults of this moment that are still to be handed out.
+    /// The faults at the current instant that have not been yielded yet.
     ready: Schedule,
     is_over: bool,
 }
 
 impl RandomCuts {
-    fn change(&mut self, ways: Vec<Way>, cut: bool) {
-        let ours = ways.into_iter().filter(|way| !self.cut.contains(way));
-        self.ready.change(self.now, ours, cut);
+    fn change(&mut self, paths: Vec<NodePath>, cut: bool) {
+        let changed = paths.into_iter().filter(|path| !self.cut.contains(path));
+        self.ready.change(self.now, changed, cut);
     }
 }
 
@@ -90,15 +92,15 @@ impl Iterator for RandomCuts {
 
     fn next(&mut self) -> Option<(Time, Fault)> {
         while self.ready.is_empty() && !self.is_over {
-            if self.now < self.state.weather.until {
+            if self.now < self.state.params.until {
                 self.now = self.state.next();
-                let mended = self.state.mended(self.now);
+                let mended = self.state.expire_blocks(self.now);
                 self.change(mended, false);
                 let blocked = self.state.block(self.now);
                 self.change(blocked, true);
             } else {
-                let rest = self.state.mended(Time(u64::MAX));
-                self.change(rest, false);
+                let remaining = self.state.expire_blocks(Time(u64::MAX));
+                self.change(remaining, false);
                 self.is_over = true;
             }
         }
@@ -108,57 +110,66 @@ impl Iterator for RandomCuts {
 
 #[derive(Debug, Clone)]
 struct PartitionState {
-    weather: RandomPartitions,
+    params: RandomPartitions,
     count: u32,
-    /// When each node parts the network next, and what it draws from.
+    /// Each node's next partition time and random stream.
     nodes: Vec<(Time, SmallStream)>,
-    /// Until when which node blocks which.
-    blocked: BTreeMap<Way, Time>,
+    /// The expiry time of each `(blocker, blocked)` pair.
+    blocked: BTreeMap<NodePath, Time>,
 }
 
 impl PartitionState {
-    /// When something changes next.
+    /// Returns the time of the next change: either a partition starting or a block expiring.
     fn next(&self) -> Time {
         let blocks = self.nodes.iter().map(|(at, _)| *at);
         let times = blocks.chain(self.blocked.values().copied());
-        times.min().unwrap_or(self.weather.until).min(self.weather.until)
+        times.min().unwrap_or(self.params.until).min(self.params.until)
     }
 
-    /// Whether either of two nodes blocks the other.
+    /// Returns true if either node blocks the other.
     fn are_apart(&self, a: NodeNo, b: NodeNo) -> bool {
         self.blocked.contains_key(&(a, b)) || self.blocked.contains_key(&(b, a))
     }
 
-    /// Lets those nodes part the network whose time has come. Gives the paths that are cut newly.
-    fn block(&mut self, now: Time) -> Vec<Way> {
+    /// Starts the partitions that are due and returns the newly cut paths.
+    fn block(&mut self, now: Time) -> Vec<NodePath> {
         let mut fresh = Vec::new();
         for number in 0..self.nodes.len() {
-            let (at, draws) = &mut self.nodes[number];
+            let (at, rng) = &mut self.nodes[number];
             if *at > now {
                 continue;
             }
-            *at += self.weather.pause(self.count, draws);
-            let mut draws = draws.clone();
-            self.part(now, NodeNo(number as u32), &mut draws, &mut fresh);
-            self.nodes[number].1 = draws;
+            *at += self.params.pause(self.count, rng);
+            let mut rng = rng.clone();
+            self.start_partition(now, NodeNo(number as u32), &mut rng, &mut fresh);
+            self.nodes[number].1 = rng;
         }
         fresh
     }
 
-    /// A node takes some of those that it does not block to its side, never all of them. Those of them that it can
-    /// reach, and itself, block all nodes that are not on that side, each for a time of its own, from now on if they
-    /// do already.
-    fn part(&mut self, now: Time, by: NodeNo, draws: &mut SmallStream, fresh: &mut Vec<Way>) {
+    /// Starts a partition initiated by node `by`.
+    ///
+    /// The node picks a random proper subset of the peers that it is not already blocking. Those
+    /// peers form its side of the partition. The node and its reachable peers on that side then
+    /// block all other nodes for a random duration. A new block replaces any existing block between
+    /// the same nodes.
+    fn start_partition(
+        &mut self,
+        now: Time,
+        by: NodeNo,
+        rng: &mut SmallStream,
+        fresh: &mut Vec<NodePath>,
+    ) {
         let others = (0..self.count).map(NodeNo).filter(|&other| other != by);
         let mut side: Vec<NodeNo> =
             others.filter(|&other| !self.blocked.contains_key(&(by, other))).collect();
-        // A node that blocks many already parts the network less often.
-        if side.is_empty() || draws.below(self.count) > side.len() as u32 {
+        // A node that already blocks many peers is less likely to start another partition.
+        if side.is_empty() || rng.below(self.count) > side.len() as u32 {
             return;
         }
-        let taken = draws.below((side.len() as u32 - 1).max(1));
+        let taken = rng.below((side.len() as u32 - 1).max(1));
         while side.len() > taken as usize {
-            let at = draws.below(side.len() as u32);
+            let at = rng.below(side.len() as u32);
             side.remove(at as usize);
         }
         let mut members: Vec<NodeNo> =
@@ -166,24 +177,24 @@ impl PartitionState {
         side.push(by);
         members.push(by);
         for &member in &members {
-            for stranger in (0..self.count).map(NodeNo).filter(|node| !side.contains(node)) {
-                let until = now + draws.span(self.weather.lasts.0, self.weather.lasts.1);
+            for outsider in (0..self.count).map(NodeNo).filter(|node| !side.contains(node)) {
+                let until = now + rng.span(self.params.lasts.0, self.params.lasts.1);
                 if until == now {
                     continue;
                 }
-                if !self.are_apart(member, stranger) {
-                    fresh.extend([(member, stranger), (stranger, member)]);
+                if !self.are_apart(member, outsider) {
+                    fresh.extend([(member, outsider), (outsider, member)]);
                 }
-                self.blocked.insert((member, stranger), until);
+                self.blocked.insert((member, outsider), until);
             }
         }
     }
 
-    /// The paths that no node blocks any more.
-    fn mended(&mut self, now: Time) -> Vec<Way> {
+    /// Removes expired blocks and returns the paths that have reopened.
+    fn expire_blocks(&mut self, now: Time) -> Vec<NodePath> {
         let over = self.blocked.iter().filter(|(_, until)| **until <= now);
-        let mut over: Vec<Way> =
-            over.map(|(&(by, whom), _)| (by.min(whom), by.max(whom))).collect();
+        let mut over: Vec<NodePath> =
+            over.map(|(&(by, target), _)| (by.min(target), by.max(target))).collect();
         over.sort_unstable();
         over.dedup();
         self.blocked.retain(|_, until| *until > now);
@@ -198,19 +209,19 @@ mod tests {
     use sim_store::rng::{Purpose, Seed};
 
     #[test]
-    fn at_the_end_nothing_is_cut_any_more() {
-        let ground = Ground { begin: Time(0), nodes: 6, cut: BTreeSet::new() };
+    fn all_cuts_are_restored_at_the_end() {
+        let baseline = NetworkBaseline { begin: Time(0), nodes: 6, cut: BTreeSet::new() };
         let until = Time::ZERO + Span::secs(600);
         let lasts = (Span::ZERO, Span::secs(20));
         let partitions = RandomPartitions { every: Span::secs(20), lasts, until };
-        let draws = |node: NodeNo| Seed(1).small_stream(Purpose::Schedule, node.0.into(), 0);
-        let schedule = partitions.schedule(&ground, draws).unwrap();
+        let rng = |node: NodeNo| Seed(1).small_stream(Purpose::Schedule, node.0.into(), 0);
+        let schedule = partitions.schedule(&baseline, rng).unwrap();
         let mut cut = BTreeSet::new();
         for (at, fault) in schedule.iter() {
             assert!(*at <= until);
             match fault {
-                Fault::Cut(ways) => ways.iter().for_each(|way| assert!(cut.insert(*way))),
-                Fault::Mend(ways) => ways.iter().for_each(|way| assert!(cut.remove(way))),
+                Fault::Cut(ways) => ways.iter().for_each(|path| assert!(cut.insert(*path))),
+                Fault::Mend(ways) => ways.iter().for_each(|path| assert!(cut.remove(path))),
                 other => panic!("{other:?}"),
             }
         }

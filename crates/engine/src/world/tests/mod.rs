@@ -1,16 +1,16 @@
-//! The engine on its own, with programs that do exactly what a test tells them.
+//! Tests of the engine, most of which use a scripted program in place of Redis.
 
 mod causes;
 mod clients;
-mod copies;
+mod cloning;
 mod determinism;
 mod faults;
+mod harness;
 mod kernel;
 mod links;
 mod loading;
 mod nagle;
 mod processes;
-mod puppet;
 mod remote;
 mod replication;
 mod settled;

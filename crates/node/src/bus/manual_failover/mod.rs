@@ -1,7 +1,12 @@
-//! Manual failover: a replica and its master agree on the moment (§8.5, §9.15).
+//! Manual failover with `CLUSTER FAILOVER` (§8.5, §9.15).
 //!
-//! The replica asks; the master stops writing and says how far its stream goes; the replica waits
-//! until it has processed all of it, and then has itself elected although the master is well.
+//! 1. The replica sends MFSTART to its master.
+//! 2. The master pauses writes and sends its replication offset with the PAUSED flag.
+//! 3. The replica waits until it has applied the stream up to that offset.
+//! 4. The replica starts an election immediately. The FORCEACK flag lets masters vote even though
+//!    the old master has not failed.
+//!
+//! `FORCE` skips the first three steps, and `TAKEOVER` also skips the election.
 
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::{LinkId, Notice};
@@ -12,63 +17,64 @@ use sim_store::resp3::Reply;
 use sim_store::rules::{Defect, Rule};
 use sim_store::time::Millis;
 
-/// A manual failover, on either side of it (§8.1).
+/// Manual failover state on either the master or the replica: the `mf_*` fields in Redis (§8.1).
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ManualFailover {
-    /// When it is given up; never = none is going on.
+    /// The deadline, or `Millis::NEVER` if no manual failover is in progress.
     pub end: Millis,
-    /// Replica: whether nothing need be waited for any more.
+    /// On the replica, true once the election may start.
     pub can_start: bool,
-    /// Master: the replica that wants my place.
+    /// On the master, the replica that requested the failover.
     pub replica: Option<PeerIx>,
-    /// Replica: where the paused master's stream ends.
+    /// On the replica, the offset reported by the paused master.
     pub master_offset: Option<u64>,
 }
 
-/// The ways of CLUSTER FAILOVER (§9.15).
+/// The variants of `CLUSTER FAILOVER` (§9.15).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailoverMode {
-    /// With the master's help.
+    /// The default, which coordinates with the master so that no writes are lost.
     Agreed,
-    /// FORCE: without the master, with the votes of the others.
+    /// `FORCE`: holds an election without contacting the master.
     Force,
-    /// The same, because the master is about to exit (since Valkey 9.0).
+    /// `FORCE`, requested by a master that is shutting down (since Valkey 9.0).
     ForcedByMaster,
-    /// TAKEOVER: without asking any node.
+    /// `TAKEOVER`: promotes the replica without an election.
     Takeover,
 }
 
-/// How it is begun.
+/// How a manual failover starts.
 enum FailoverStart {
     TakeOver,
     Force,
-    /// By asking the master, to which this is my link.
+    /// Sends MFSTART to the master on this link.
     Ask(LinkId),
 }
 
 impl ManualFailover {
-    /// Whether one is going on.
     #[must_use]
-    pub fn runs(&self) -> bool {
+    pub fn in_progress(&self) -> bool {
         !self.end.is_never()
     }
 
-    /// Whether the replica may have itself elected now.
+    /// Returns true if a manual failover is in progress and its election may start.
     #[must_use]
-    pub fn may_go_on(&self) -> bool {
-        self.runs() && self.can_start
+    pub fn is_ready(&self) -> bool {
+        self.in_progress() && self.can_start
     }
 }
 
 impl Bus {
-    /// The replica that wants my place. The cron pings it each time, so that it hears of the end of the stream at
-    /// once (§7.4.4).
-    pub(super) fn successor(&self) -> Option<PeerIx> {
+    /// Returns the replica that requested the current manual failover from this master. The cron
+    /// pings that replica on every run, so that the replica promptly learns the master's final
+    /// replication offset (§7.4.4).
+    pub(super) fn manual_failover_replica(&self) -> Option<PeerIx> {
         let manual = self.manual_failover;
-        manual.replica.filter(|_| manual.runs() && self.is_master())
+        manual.replica.filter(|_| manual.in_progress() && self.is_master())
     }
 
-    /// Starts CLUSTER FAILOVER for `client`, or returns why it cannot start (§9.15, §8.5.1).
+    /// Starts `CLUSTER FAILOVER` for `client`, or returns an error reply if a precondition fails
+    /// (§9.15, §8.5.1).
     pub(crate) fn start_manual_failover(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -86,7 +92,7 @@ impl Bus {
         }
         let link = self.table.link(master);
         let reachable = link.filter(|_| !self.table.flags(master).any(Flags::FAIL));
-        let way = match (mode, reachable) {
+        let start = match (mode, reachable) {
             (FailoverMode::Takeover, _) => FailoverStart::TakeOver,
             (FailoverMode::Force | FailoverMode::ForcedByMaster, _) => FailoverStart::Force,
             (FailoverMode::Agreed, Some(_))
@@ -101,7 +107,7 @@ impl Bus {
         };
         self.reset_manual_failover(ctx);
         self.then_with(ctx, client, move |bus, ctx, client| {
-            bus.begin_failover(ctx, mode, way, client)
+            bus.begin_failover(ctx, mode, start, client)
         });
         Reply::ok()
     }
@@ -110,11 +116,11 @@ impl Bus {
         &mut self,
         ctx: &mut BusCtx<'_>,
         mode: FailoverMode,
-        way: FailoverStart,
+        start: FailoverStart,
         client: &str,
     ) {
         self.manual_failover.end = ctx.now.millis() + ctx.config.timing().manual_failover();
-        let line = match way {
+        let line = match start {
             FailoverStart::TakeOver => BusLine::TakesOver { client },
             FailoverStart::Ask(_) => BusLine::FailoverAccepted { client },
             FailoverStart::Force if mode == FailoverMode::ForcedByMaster => {
@@ -123,9 +129,9 @@ impl Bus {
             FailoverStart::Force => BusLine::ForceAccepted { client },
         };
         self.log(ctx, line);
-        match way {
+        match start {
             FailoverStart::TakeOver => {
-                self.leap(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
+                self.skip_epochs(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
                 self.bump_epoch_without_consensus(ctx);
                 self.replace_my_master(ctx, false);
             }
@@ -137,13 +143,8 @@ impl Bus {
         }
     }
 
-    /// MFSTART: a replica wants my place. I stop writing and tell it how far my stream goes (§5.10).
-    pub(super) fn manual_failover_asked(
-        &mut self,
-        ctx: &mut BusCtx<'_>,
-        link: LinkId,
-        from: PeerIx,
-    ) {
+    /// Handles MFSTART by pausing writes and sending the replication offset to the replica (§5.10).
+    pub(super) fn receive_mfstart(&mut self, ctx: &mut BusCtx<'_>, link: LinkId, from: PeerIx) {
         if self.table.peer(from).replica_of() != Some(self.myself) {
             return;
         }
@@ -156,19 +157,21 @@ impl Bus {
         self.then(ctx, move |bus, ctx| {
             ctx.out.notice(Notice::Yields(bus.table.node(from)));
             bus.log(ctx, BusLine::FailoverRequested { by: bus.id_of(ctx.ids, from) });
-            // The inbound link belongs to no peer, so no pending ping is overwritten.
+            // Pass `None` as the peer. This is an inbound link, so the peer's pending ping time
+            // must not be overwritten.
             bus.send_heartbeat(ctx, link, None, MessageType::Ping);
         });
     }
 
-    /// The paused master has said how far its stream goes (§5.1.5d).
+    /// Records the master's replication offset from the first packet that has the PAUSED flag
+    /// (§5.1.5d).
     pub(super) fn note_paused_offset(
         &mut self,
         ctx: &mut BusCtx<'_>,
         from: PeerIx,
         packet: &Packet,
     ) {
-        let awaited = self.manual_failover.runs()
+        let awaited = self.manual_failover.in_progress()
             && self.manual_failover.master_offset.is_none()
             && !self.is_master()
             && self.my_master() == Some(from);
@@ -181,15 +184,17 @@ impl Bus {
         self.log(ctx, BusLine::PausedOffset { offset });
     }
 
-    /// Looks whether all of the paused master's stream is processed (§8.5.6).
+    /// Allows the election to start once the replica has reached the paused master's offset
+    /// (`clusterHandleManualFailover`, §8.5.6).
     pub(super) fn manual_failover_step(&mut self, ctx: &mut BusCtx<'_>) {
         let manual = self.manual_failover;
-        if !manual.runs() || manual.can_start {
+        if !manual.in_progress() || manual.can_start {
             return;
         }
         let Some(goal) = manual.master_offset else { return };
         let replication = ctx.replication();
-        // Without a link, the offset may belong to another replication history.
+        // If the replication link is down, the replica's offset may belong to a different
+        // replication history.
         let is_unsure = self.rules.version.has(Rule::PlannedFailoversNeedALink)
             && replication.has_master
             && !replication.is_connected;
@@ -202,18 +207,19 @@ impl Bus {
         self.log(ctx, BusLine::StreamProcessed);
     }
 
-    /// Gives up a manual failover that takes too long (§7.6).
+    /// Aborts a manual failover that has passed its deadline (§7.6).
     pub(super) fn time_out_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
         let manual = self.manual_failover;
-        if manual.runs() && manual.end < ctx.now.millis() {
+        if manual.in_progress() && manual.end < ctx.now.millis() {
             self.log(ctx, BusLine::FailoverTimedOut);
             self.reset_manual_failover(ctx);
         }
     }
 
-    /// Forgets the manual failover (§8.5.8). In 6.2.3 the pause goes on until it expires.
+    /// Clears the manual failover state (§8.5.8). In Redis 6.2.3, clients stay paused until the
+    /// pause expires.
     pub(super) fn reset_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
-        if self.manual_failover.runs() {
+        if self.manual_failover.in_progress() {
             ctx.decide(Decision::ExpirePause);
         }
         if self.manual_failover.replica.is_some() && self.rules.version.has(Rule::FailoverPauseEnds)

@@ -1,4 +1,4 @@
-//! Users and passwords: ACL, and whether a client may say a command.
+//! Authentication, permission checks and the ACL command.
 
 mod log;
 mod user;
@@ -11,29 +11,30 @@ use user::{AclUser, Forbidden};
 use crate::Node;
 use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
-use crate::clients::command::{CommandCall, CommandError, Spec, Traits, lookup, server, state};
+use crate::clients::command::{
+    CommandCall, CommandError, CommandFlags, Spec, lookup, server, state,
+};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-/// NOPERM errors name the user, and scripts report the same text.
+/// Since Redis 7.2, NOPERM errors include the user name, and scripts report the same error message.
 const DETAILED_DENIALS: Since = Since::redis(7, 2);
 const JOINS_PATTERNS: Since = Since::redis(7, 0);
 const HAS_SELECTORS: Since = Since::redis(7, 0);
 const HAS_DATABASE_RULES: Since = Since::valkey(9, 1);
 
-/// The user that each client is at first.
+/// The user that new connections are initially authenticated as.
 pub(crate) const DEFAULT: &[u8] = b"default";
 
-/// All users of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct AclUsers {
     users: BTreeMap<Vec<u8>, AclUser>,
-    /// There is no other user than the first, and that may do all without a password.
-    are_free: bool,
+    /// True if `default` is the only user and is unrestricted, so ACL checks can be skipped.
+    is_unrestricted: bool,
     log: AclLog,
-    /// How many passwords ACL GENPASS has made.
+    /// The number of hashes generated for ACL GENPASS.
     passwords_made: u64,
 }
 
@@ -44,15 +45,16 @@ impl Default for AclUsers {
 }
 
 impl AclUsers {
-    /// The first user with this password, or with none.
+    /// Creates the default user. An empty password means that none is required.
     pub(crate) fn new(release: Release, password: &str) -> AclUsers {
-        let users = BTreeMap::from([(DEFAULT.to_vec(), AclUser::first(release))]);
-        let mut all = AclUsers { users, are_free: true, log: AclLog::default(), passwords_made: 0 };
+        let users = BTreeMap::from([(DEFAULT.to_vec(), AclUser::default_user(release))]);
+        let mut all =
+            AclUsers { users, is_unrestricted: true, log: AclLog::default(), passwords_made: 0 };
         all.set_password(password);
         all
     }
 
-    /// CONFIG SET requirepass
+    /// Sets the default user's password, as `CONFIG SET requirepass` does.
     pub(crate) fn set_password(&mut self, password: &str) {
         if let Some(first) = self.users.get_mut(DEFAULT) {
             first.set_password(password);
@@ -61,32 +63,32 @@ impl AclUsers {
     }
 
     fn changed(&mut self) {
-        self.are_free = self.is_open() && self.users.len() == 1 && self.users[DEFAULT].may_do_all();
+        self.is_unrestricted =
+            self.is_open() && self.users.len() == 1 && self.users[DEFAULT].is_unrestricted();
     }
 
-    /// Whether clients need no password.
+    /// Returns true if clients can connect without authenticating.
     pub(crate) fn is_open(&self) -> bool {
         self.users.get(DEFAULT).is_some_and(|first| first.is_on && first.needs_no_password)
     }
 
-    /// Whether there is a user of this name.
     pub(super) fn has(&self, name: &[u8]) -> bool {
         self.users.contains_key(name)
     }
 
-    /// Whether this is the password of a user.
-    pub(crate) fn know(&self, name: &[u8], password: &[u8]) -> bool {
-        self.users.get(name).is_some_and(|user| user.knows(password))
+    /// Returns true if the user is enabled and accepts `password`.
+    pub(crate) fn authenticate(&self, name: &[u8], password: &[u8]) -> bool {
+        self.users.get(name).is_some_and(|user| user.accepts_password(password))
     }
 }
 
-/// Whether a client has still to log in.
-pub(super) fn is_unknown(node: &Node, client: LinkId) -> bool {
+/// Returns true if the client must authenticate before running commands.
+pub(super) fn needs_auth(node: &Node, client: LinkId) -> bool {
     let user = node.clients.get(client).and_then(|client| client.user.as_ref());
     user.is_none() && !node.clients.acl.is_open()
 }
 
-/// Whether a client may say a command, before anything else is looked at.
+/// Checks that the client is authenticated and has permission to run the command.
 #[inline]
 pub(super) fn check(
     node: &mut Node,
@@ -95,10 +97,10 @@ pub(super) fn check(
     args: &[Vec<u8>],
     ctx: &Ctx<'_>,
 ) -> Result<(), CommandError> {
-    if node.clients.acl.are_free {
+    if node.clients.acl.is_unrestricted {
         return Ok(());
     }
-    if is_unknown(node, client) && !spec.traits.any(Traits::NO_AUTH) {
+    if needs_auth(node, client) && !spec.flags.any(CommandFlags::NO_AUTH) {
         return Err(CommandError::NOT_AUTHENTICATED);
     }
     let user = node.clients.get(client).and_then(|client| client.user.as_deref());
@@ -109,11 +111,11 @@ pub(super) fn check(
         _ => return Ok(()),
     };
     let error = describe(&denial, &name, spec, args, release);
-    note(node, client, &name, &denial, spec, args, ctx);
+    log_denial(node, client, &name, &denial, spec, args, ctx);
     Err(CommandError::coded(format_args!("NOPERM {error}")))
 }
 
-/// Why the user of a client may not say a command in a script.
+/// Checks ACL permissions for a command called from a script.
 #[cfg(feature = "scripts")]
 pub(super) fn check_in_script(
     node: &Node,
@@ -121,7 +123,7 @@ pub(super) fn check_in_script(
     spec: &Spec,
     args: &[Vec<u8>],
 ) -> Result<(), String> {
-    if node.clients.acl.are_free {
+    if node.clients.acl.is_unrestricted {
         return Ok(());
     }
     let name =
@@ -157,7 +159,7 @@ fn describe(
     args: &[Vec<u8>],
     release: Release,
 ) -> String {
-    let name = called(spec, args, release);
+    let name = full_command_name(spec, args, release);
     match denial {
         Forbidden::Command if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) => {
             format!("this user has no permissions to run the '{name}' command or its subcommand")
@@ -180,15 +182,16 @@ fn describe(
     }
 }
 
-/// A command with its subcommand, if the release has names for those.
-fn called(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'static str {
+/// Returns the command name to show in ACL errors. Depending on the release, the name includes the
+/// subcommand.
+fn full_command_name(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'static str {
     match SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
         true => spec.subcommand(args, release).unwrap_or(spec.name),
         false => spec.name,
     }
 }
 
-fn note(
+fn log_denial(
     node: &mut Node,
     client: LinkId,
     user: &[u8],
@@ -197,34 +200,34 @@ fn note(
     args: &[Vec<u8>],
     ctx: &Ctx<'_>,
 ) {
-    let name = || called(spec, args, node.config.version.release()).as_bytes().to_vec();
+    let name = || full_command_name(spec, args, node.config.version.release()).as_bytes().to_vec();
     let (reason, object) = match denial {
         Forbidden::Command => (DenialReason::Command, name()),
         Forbidden::Key(key) => (DenialReason::Key, key.clone()),
         Forbidden::Channel(channel) => (DenialReason::Channel, channel.clone()),
     };
     let line = super::client_list::line_of(node, client, ctx.now.secs());
-    node.clients.acl.log.note(reason, &object, user, line, ctx.now.millis());
+    node.clients.acl.log.record(reason, &object, user, line, ctx.now.millis());
 }
 
-/// A client logs in. Its password may be wrong.
+/// Authenticates a client, recording a failed attempt in the ACL log.
 pub(super) fn log_in(
     call: &mut CommandCall<'_, '_>,
     user: &[u8],
     password: &[u8],
 ) -> Result<(), CommandError> {
-    if !call.node.clients.acl.know(user, password) {
+    if !call.node.clients.acl.authenticate(user, password) {
         let line = super::client_list::line_of(call.node, call.client, call.ctx.now.secs());
-        let object = text(call.word(0)).to_uppercase();
+        let object = text(call.arg(0)).to_uppercase();
         let log = &mut call.node.clients.acl.log;
-        log.note(DenialReason::Auth, object.as_bytes(), user, line, call.ctx.now.millis());
+        log.record(DenialReason::Auth, object.as_bytes(), user, line, call.ctx.now.millis());
         return Err(CommandError::BAD_PASSWORD);
     }
     state(call.node, call.client, call.ctx).user = Some(user.to_vec());
     Ok(())
 }
 
-/// `AUTH [username] password`
+/// Implements `AUTH [username] password`.
 pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (user, password) = match call.args {
         [_, _] if call.node.clients.acl.is_open() => {
@@ -241,7 +244,8 @@ pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// There is no file for users. Valkey 9 does not name Redis.
+/// The error that ACL SAVE and ACL LOAD return. Since Valkey 9, the message no longer mentions
+/// Redis.
 const NO_FILE: ByRelease<&str> = ByRelease(
     "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER \
      command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store \
@@ -254,12 +258,11 @@ const NO_FILE: ByRelease<&str> = ByRelease(
     )],
 );
 
-/// `ACL subcommand …`
 pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     let users = &call.node.clients.acl.users;
     match (subcommand.as_str(), call.args.len()) {
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("whoami", 2) => {
             let user = &state(call.node, call.client, call.ctx).user;
@@ -271,7 +274,7 @@ pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
             Ok(Reply::Array(lines.collect()))
         }
         ("getuser", 3) => {
-            let user = users.get(call.word(2));
+            let user = users.get(call.arg(2));
             Ok(user.map_or(Reply::Nil, |user| fields(user, call.release())))
         }
         ("setuser", 3..) => set_user(call),
@@ -286,7 +289,7 @@ pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 fn fields(user: &AclUser, release: Release) -> Reply {
     let bulks = |texts: &[String]| Reply::Array(texts.iter().map(Reply::bulk).collect());
-    // Later releases answer with one text, of which each pattern keeps its sign.
+    // Since Redis 7.0, patterns are returned as a single string and keep their prefixes.
     let patterns = |patterns: Vec<String>| match JOINS_PATTERNS.is_in(release) {
         true => Reply::bulk(patterns.join(" ")),
         false => Reply::Array(patterns.iter().map(|pattern| Reply::bulk(&pattern[1..])).collect()),
@@ -309,7 +312,7 @@ fn fields(user: &AclUser, release: Release) -> Reply {
 }
 
 fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (name, release) = (call.word(2), call.release());
+    let (name, release) = (call.arg(2), call.release());
     if name.iter().any(|byte| matches!(byte, b' ' | 0)) {
         return Err(CommandError::err("Usernames can't contain spaces or null characters"));
     }
@@ -338,11 +341,11 @@ fn delete_users(call: &mut CommandCall<'_, '_>) -> CommandResult {
             continue;
         }
         deleted += 1;
-        let is_its = |(_, client): &(_, &super::Client)| client.user.as_ref() == Some(name);
-        let its: Vec<LinkId> =
-            call.node.clients.iter().filter(is_its).map(|(link, _)| link).collect();
-        for link in its {
-            call.node.clients.leave(link);
+        let is_this_user = |(_, client): &(_, &super::Client)| client.user.as_ref() == Some(name);
+        let links: Vec<LinkId> =
+            call.node.clients.iter().filter(is_this_user).map(|(link, _)| link).collect();
+        for link in links {
+            call.node.clients.remove(link);
             call.ctx.out.effects.push(Effect::CloseClient(link));
         }
     }
@@ -350,7 +353,7 @@ fn delete_users(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Int(deleted))
 }
 
-/// `ACL CAT [category]`
+/// Implements `ACL CAT [category]`.
 fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
     let release = call.release();
     let Some(category) = call.args.get(2) else {
@@ -365,7 +368,8 @@ fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(specs.map(|spec| Reply::bulk(spec.name)).collect()))
 }
 
-/// `ACL GENPASS [bits]`: no two are the same, and a run repeats itself.
+/// Implements `ACL GENPASS [bits]`. Each call returns a different password, but the sequence is
+/// deterministic.
 fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let bits = call.args.get(2).map_or(Ok(256), |bits| integer(bits))?;
     if !(1..=4096).contains(&bits) {
@@ -385,7 +389,7 @@ fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::bulk(password))
 }
 
-/// `ACL LOG [count|RESET]`
+/// Implements `ACL LOG [count|RESET]`.
 fn show_log(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() == 3 && call.is(2, "reset") {
         call.node.clients.acl.log.clear();

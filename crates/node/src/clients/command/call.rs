@@ -1,4 +1,5 @@
-//! The context of a command that needs the node, and lazy expiry.
+//! The execution context for commands that need node state. This module also implements lazy key
+//! expiry.
 
 use crate::Node;
 use crate::clients::command::error::{self, CommandError};
@@ -12,21 +13,19 @@ use sim_store::rules::version::Release;
 use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
-/// A running command.
 pub(crate) struct CommandCall<'a, 'c> {
     pub(crate) node: &'a mut Node,
     pub(crate) ctx: &'a mut Ctx<'c>,
-    /// The sender.
     pub(crate) client: LinkId,
-    /// The arguments, starting with the name.
+    /// The arguments, starting with the command name.
     pub(crate) args: &'a [Vec<u8>],
     pub(crate) spec: &'static Spec,
-    /// The slot of all keys, if it is known.
+    /// The slot of the command's keys, if known.
     pub(crate) slot: Option<Slot>,
-    /// The command runs inside a transaction or a script.
+    /// True inside a transaction or a script.
     pub(crate) in_exec: bool,
     /// The commands to propagate in place of this one.
-    pub(crate) instead: Vec<Args>,
+    pub(crate) rewritten: Vec<Args>,
 }
 
 impl<'a> CommandCall<'a, '_> {
@@ -35,19 +34,19 @@ impl<'a> CommandCall<'a, '_> {
         self.ctx.now.millis()
     }
 
-    /// Returns an argument, which must exist.
-    pub(crate) fn word(&self, at: usize) -> &'a [u8] {
+    /// Returns the argument at index `at`. Panics if the index is out of bounds.
+    pub(crate) fn arg(&self, at: usize) -> &'a [u8] {
         &self.args[at]
     }
 
-    /// Returns true if an argument is this keyword, ignoring case.
+    /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
     pub(crate) fn is(&self, at: usize, keyword: &str) -> bool {
         self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
     }
 
     /// Parses an integer argument.
     pub(crate) fn integer(&self, at: usize) -> Result<i64, CommandError> {
-        error::integer(self.word(at))
+        error::integer(self.arg(at))
     }
 
     /// Returns true if the command comes from the replication stream.
@@ -60,14 +59,14 @@ impl<'a> CommandCall<'a, '_> {
         self.node.config.version.release()
     }
 
-    /// Returns true if the subcommand was added after this release.
-    pub(crate) fn comes_later(&self) -> bool {
+    /// Returns true if the subcommand is newer than the release that this node runs.
+    pub(crate) fn is_from_later_release(&self) -> bool {
         lookup::later(self.args).is_some_and(|(since, _)| !since.is_in(self.release()))
     }
 
     /// Returns the error for a variadic subcommand with invalid arguments.
-    pub(crate) fn wrong_words(&self) -> CommandError {
-        unknown::wrong_words(self.args, self.release())
+    pub(crate) fn subcommand_syntax_error(&self) -> CommandError {
+        unknown::syntax_error(self.args, self.release())
     }
 
     /// Returns the error for an unknown subcommand, or one with the wrong number of arguments (§9.0.1).
@@ -80,22 +79,22 @@ impl<'a> CommandCall<'a, '_> {
         help::reply(self.spec.name, self.release())
     }
 
-    /// Counts changes for save points. A command that counts none is not propagated.
-    pub(crate) fn also_changed(&mut self, times: usize) {
+    /// Increments the dirty counter. A command is only propagated if it increments this counter.
+    pub(crate) fn add_dirty(&mut self, times: usize) {
         self.node.server.storage.dirty += times as u64;
     }
 }
 
 impl Node {
-    /// Looks a key up for a command that reads. Counts as a hit or a miss.
+    /// Looks up a key for reading and records a keyspace hit or miss.
     pub(crate) fn look_up<'k>(
         &mut self,
         ctx: &mut Ctx<'_>,
         key: impl Into<Key<'k>>,
     ) -> Option<&StoredValue> {
         let key = key.into();
-        let dead = self.expire_if_needed(ctx, key);
-        let found = if dead { None } else { self.keys.get(key) };
+        let expired = self.expire_if_needed(ctx, key);
+        let found = if expired { None } else { self.keys.get(key) };
         let stats = &mut self.server.stats;
         match found {
             Some(_) => stats.hits += 1,
@@ -104,15 +103,15 @@ impl Node {
         found
     }
 
-    /// Returns true if a key has expired. A master deletes it unless writes are paused; a replica waits for the DEL
-    /// of its master.
+    /// Returns true if a key has expired. A master also deletes the key, unless writes are paused.
+    /// A replica keeps the key until its master sends a DEL.
     pub(crate) fn expire_if_needed<'k>(
         &mut self,
         ctx: &mut Ctx<'_>,
         key: impl Into<Key<'k>>,
     ) -> bool {
         let now = ctx.now.millis();
-        if self.keys.has_dead_fields(now) {
+        if self.keys.has_expired_fields(now) {
             self.expire_fields(ctx);
         }
         if self.keys.expiring() == 0 {
@@ -129,13 +128,13 @@ impl Node {
         true
     }
 
-    /// Deletes expired hash fields on a master, and the hashes that become empty.
+    /// On a master, deletes expired hash fields, along with any hashes that become empty.
     pub(crate) fn expire_fields(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.millis();
         if self.replication.master.is_some() || self.clients.is_paused(now) {
             return;
         }
-        while let Some((key, fields)) = self.keys.take_dead_fields(now) {
+        while let Some((key, fields)) = self.keys.take_expired_fields(now) {
             if let Some(Value::Hash(hash)) = self.keys.value_mut(&key) {
                 hash.fields.retain(|field, _| !fields.contains(field));
                 fields.iter().for_each(|field| hash.set_deadline(field, None));

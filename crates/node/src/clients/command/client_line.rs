@@ -1,4 +1,4 @@
-//! A line of CLIENT LIST: what a server tells of a connection.
+//! Formatting of CLIENT LIST lines.
 
 use std::fmt::Write as _;
 
@@ -21,7 +21,7 @@ const SHOWS_IO_THREAD: Since = Since::redis(8, 0);
 const SHOWS_TRAFFIC: Since = Since::redis(8, 0).and_valkey(8, 0);
 const SHOWS_PIPELINING: Since = Since::redis(8, 10);
 
-/// What is at the other end of a connection.
+/// The client type, as used by CLIENT LIST and CLIENT KILL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PeerKind {
     Normal,
@@ -46,33 +46,30 @@ impl PeerKind {
     }
 }
 
-/// A connection as the list shows it. Sizes of buffers are not modelled.
+/// One connection in CLIENT LIST. Buffer sizes are not modelled.
 pub(crate) struct ClientLine<'n> {
     pub(crate) link: LinkId,
     pub(crate) kind: PeerKind,
     pub(crate) registration: Registration,
-    /// When anything last passed, in Unix seconds.
+    /// The time of the last activity, in Unix seconds.
     pub(crate) last_seen: i64,
-    /// The other end.
     pub(crate) address: String,
-    /// The own end.
     pub(crate) local_address: String,
-    /// Whether it waits for something.
-    pub(crate) waits: bool,
-    /// How many commands of a transaction it has sent, if it is in one.
+    pub(crate) is_blocked: bool,
+    /// The number of queued commands, or `None` outside a transaction.
     pub(crate) queued: Option<usize>,
-    /// What a client has said of itself and asked for.
+    /// The client state, or `None` for a replication link.
     pub(crate) client: Option<&'n Client>,
 }
 
 impl ClientLine<'_> {
-    /// Whether it is a user's: what comes from the master may do everything.
+    /// Returns false for the master link, which bypasses ACLs and has no user.
     pub(super) fn has_user(&self) -> bool {
         self.kind != PeerKind::Master
     }
 
-    /// Whether it is this user's.
-    pub(super) fn is_of(&self, user: &[u8]) -> bool {
+    /// Returns true if the connection is authenticated as `user`.
+    pub(super) fn belongs_to(&self, user: &[u8]) -> bool {
         let own = self.client.and_then(|client| client.user.as_deref());
         self.has_user() && own.unwrap_or(DEFAULT_USER) == user
     }
@@ -84,9 +81,9 @@ impl ClientLine<'_> {
             (self.kind == PeerKind::Replica, 'S'),
             (self.kind == PeerKind::Master, 'M'),
             (is(|client| client.monitors), 'O'),
-            (is(Client::listens), 'P'),
+            (is(Client::is_subscribed), 'P'),
             (self.queued.is_some(), 'x'),
-            (self.waits, 'b'),
+            (self.is_blocked, 'b'),
             (is(|client| client.touched), 'd'),
             (is(|client| client.readonly), 'r'),
             (is(|client| client.tracking.is_some()), 't'),
@@ -100,7 +97,8 @@ impl ClientLine<'_> {
         if flags.is_empty() { "N".to_owned() } else { flags }
     }
 
-    /// The line of the list, as a release writes it. Sizes and counts of bytes are not modelled.
+    /// Formats the line, including only the fields that exist in `release`. Byte counts are always
+    /// zero.
     pub(super) fn describe(&self, now: i64, release: Release) -> String {
         let has = |since: Since| since.is_in(release);
         let Registration { id, since, last_command } = self.registration;

@@ -1,4 +1,4 @@
-//! CLIENT LIST, INFO and KILL: every connection to clients, replicas and the master, one line each.
+//! CLIENT LIST, CLIENT INFO and CLIENT KILL, covering client, replica and master connections.
 
 use crate::Node;
 use crate::clients::client::Client;
@@ -8,22 +8,22 @@ use crate::clients::command::{CommandCall, CommandError, CommandOutcome, Control
 use crate::effect::{Effect, LinkId};
 use sim_store::resp3::Reply;
 
-/// The port that the opener of a connection seems to have. A node learns only the number of the
-/// connection, so it is made from that.
+/// Returns a plausible source port for a connection. The simulated network has no source ports, so
+/// this is derived from the link ID.
 pub(crate) fn ephemeral_port(link: LinkId) -> usize {
-    /// Where Linux begins to take ports from by itself.
+    /// The start of Linux's default ephemeral port range.
     const EPHEMERAL: usize = 32_768;
     const PORTS: usize = 28_232;
     EPHEMERAL + link.connection() % PORTS
 }
 
-/// The address that a client comes from, or seems to.
+/// Returns a client's address, using its real port if it has one.
 pub(crate) fn client_address(node: &Node, link: LinkId) -> String {
     let known = node.clients.ports.get(&link).map(|port| usize::from(*port));
     format!("127.0.0.1:{}", known.unwrap_or_else(|| ephemeral_port(link)))
 }
 
-/// All connections, in the order in which they were made.
+/// Returns all connections, oldest first.
 fn lines(node: &Node) -> Vec<ClientLine<'_>> {
     let clients = node.clients.iter().map(|(link, client)| of_client(node, link, client));
     let mut lines: Vec<ClientLine<'_>> = clients.chain(node.replication_lines()).collect();
@@ -38,7 +38,7 @@ pub(crate) fn own_address(node: &Node) -> String {
 fn of_client<'n>(node: &Node, link: LinkId, client: &'n Client) -> ClientLine<'n> {
     let kind = if node.replication.replica(link).is_some() {
         PeerKind::Replica
-    } else if client.listens() {
+    } else if client.is_subscribed() {
         PeerKind::Pubsub
     } else {
         PeerKind::Normal
@@ -50,7 +50,7 @@ fn of_client<'n>(node: &Node, link: LinkId, client: &'n Client) -> ClientLine<'n
         last_seen: client.last_seen,
         address: client_address(node, link),
         local_address: own_address(node),
-        waits: client.block.is_some(),
+        is_blocked: client.block.is_some(),
         queued: client.transaction.as_ref().map(|transaction| transaction.queue.len()),
         client: Some(client),
     }
@@ -67,18 +67,17 @@ fn describe_all(call: &CommandCall<'_, '_>, wanted: impl Fn(&ClientLine<'_>) -> 
     Reply::verbatim(text_of_all(call, wanted))
 }
 
-/// The line of the client that says the command.
+/// Returns the CLIENT LIST line of the calling client.
 pub(super) fn own_line(call: &CommandCall<'_, '_>) -> String {
     text_of_all(call, |line| line.link == call.client)
 }
 
-/// The line of a client.
 pub(super) fn line_of(node: &Node, link: LinkId, now: i64) -> String {
     let client = node.clients.get(link).map(|client| of_client(node, link, client));
     client.map_or_else(String::new, |line| line.describe(now, node.config.version.release()))
 }
 
-/// `CLIENT LIST [TYPE type|ID id …]`
+/// Implements `CLIENT LIST [TYPE type|ID id …]`.
 pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     match call.args {
         [_, _] => Ok(describe_all(call, |_| true)),
@@ -97,25 +96,27 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// Which connections CLIENT KILL closes.
+/// The filter options of CLIENT KILL.
 #[derive(Debug, Default)]
-struct Victims {
+struct KillFilter {
     address: Option<String>,
     local_address: Option<String>,
     id: Option<u64>,
     kind: Option<PeerKind>,
-    /// Only those of this user are meant.
     user: Option<Vec<u8>>,
-    /// Whether the sender is spared.
-    spare_me: bool,
+    /// The SKIPME option: do not kill the calling client.
+    skip_me: bool,
 }
 
-impl Victims {
-    fn read(call: &CommandCall<'_, '_>) -> Result<Victims, CommandError> {
+impl KillFilter {
+    fn read(call: &CommandCall<'_, '_>) -> Result<KillFilter, CommandError> {
         if let [_, _, address] = call.args {
-            return Ok(Victims { address: Some(text(address).into_owned()), ..Victims::default() });
+            return Ok(KillFilter {
+                address: Some(text(address).into_owned()),
+                ..KillFilter::default()
+            });
         }
-        let mut victims = Victims { spare_me: true, ..Victims::default() };
+        let mut filter = KillFilter { skip_me: true, ..KillFilter::default() };
         let options = &call.args[2..];
         if options.is_empty() || !options.len().is_multiple_of(2) {
             return Err(CommandError::SYNTAX);
@@ -123,59 +124,59 @@ impl Victims {
         for pair in options.chunks_exact(2) {
             let value = &pair[1];
             match text(&pair[0]).to_ascii_lowercase().as_str() {
-                "id" => victims.id = Some(integer(value)? as u64),
-                "type" => victims.kind = Some(PeerKind::parse(value)?),
-                "addr" => victims.address = Some(text(value).into_owned()),
-                "laddr" => victims.local_address = Some(text(value).into_owned()),
-                "user" if call.node.clients.acl.has(value) => victims.user = Some(value.clone()),
+                "id" => filter.id = Some(integer(value)? as u64),
+                "type" => filter.kind = Some(PeerKind::parse(value)?),
+                "addr" => filter.address = Some(text(value).into_owned()),
+                "laddr" => filter.local_address = Some(text(value).into_owned()),
+                "user" if call.node.clients.acl.has(value) => filter.user = Some(value.clone()),
                 "user" => {
                     return Err(CommandError::err(format_args!("No such user '{}'", text(value))));
                 }
-                "skipme" if value.eq_ignore_ascii_case(b"yes") => victims.spare_me = true,
-                "skipme" if value.eq_ignore_ascii_case(b"no") => victims.spare_me = false,
+                "skipme" if value.eq_ignore_ascii_case(b"yes") => filter.skip_me = true,
+                "skipme" if value.eq_ignore_ascii_case(b"no") => filter.skip_me = false,
                 _ => return Err(CommandError::SYNTAX),
             }
         }
-        Ok(victims)
+        Ok(filter)
     }
 
-    fn include(&self, line: &ClientLine<'_>, me: LinkId) -> bool {
+    fn matches(&self, line: &ClientLine<'_>, me: LinkId) -> bool {
         self.address.as_ref().is_none_or(|wanted| *wanted == line.address)
             && self.local_address.as_ref().is_none_or(|wanted| *wanted == line.local_address)
             && self.id.is_none_or(|id| id == 0 || id == line.registration.id)
             && self.kind.is_none_or(|kind| kind == line.kind)
-            && self.user.as_ref().is_none_or(|user| line.is_of(user))
-            && !(self.spare_me && line.link == me)
+            && self.user.as_ref().is_none_or(|user| line.belongs_to(user))
+            && !(self.skip_me && line.link == me)
     }
 }
 
-/// CLIENT KILL address, or CLIENT KILL option value …
+/// Implements both forms of CLIENT KILL: a single address, or a list of filters.
 pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let victims = Victims::read(call)?;
-    let mut doomed = Vec::new();
+    let filter = KillFilter::read(call)?;
+    let mut targets = Vec::new();
     for line in lines(call.node) {
-        if victims.include(&line, call.client) {
-            doomed.push((line.link, line.kind, line.client.is_some()));
+        if filter.matches(&line, call.client) {
+            targets.push((line.link, line.kind, line.client.is_some()));
         }
     }
-    for &(link, kind, is_client) in doomed.iter().filter(|(link, ..)| *link != call.client) {
+    for &(link, kind, is_client) in targets.iter().filter(|(link, ..)| *link != call.client) {
         match kind {
             PeerKind::Master => call.node.drop_master(call.ctx),
             _ if is_client => {
-                call.node.clients.leave(link);
+                call.node.clients.remove(link);
                 call.node.replica_gone(call.ctx, link);
                 call.ctx.out.effects.push(Effect::CloseClient(link));
             }
             _ => call.node.drop_replica(call.ctx, link),
         }
     }
-    let reply = match (call.args.len(), doomed.is_empty()) {
+    let reply = match (call.args.len(), targets.is_empty()) {
         (3, true) => CommandError::err("No such client").into(),
         (3, false) => Reply::ok(),
-        _ => Reply::Int(doomed.len() as i64),
+        _ => Reply::Int(targets.len() as i64),
     };
-    match doomed.iter().any(|(link, ..)| *link == call.client) {
-        true => Ok(CommandOutcome::Farewell(reply)),
+    match targets.iter().any(|(link, ..)| *link == call.client) {
+        true => Ok(CommandOutcome::ReplyAndClose(reply)),
         false => Ok(CommandOutcome::Reply(reply)),
     }
 }
@@ -185,7 +186,7 @@ mod tests {
     use crate::lab::{CLIENT, Lab};
     use sim_store::resp::Reply;
 
-    /// A master and its replica, which has got the data set, and a client at each.
+    /// Returns a master and a synced replica, each with one client.
     fn replicated() -> Lab {
         let mut lab = Lab::formed(1, 1, 15_000);
         for node in 0..2 {
@@ -230,9 +231,9 @@ mod tests {
     }
 
     #[test]
-    fn the_last_command_of_a_master_is_that_of_its_stream() {
+    fn master_link_shows_last_replicated_command() {
         let mut lab = replicated();
-        // A master that has just started waits before it serves its slots.
+        // Wait out the delay before a newly started master serves its slots.
         lab.run(3_000);
         assert_eq!(lab.ask(0, "SET key value"), Reply::ok());
         assert_eq!(field(&list(&mut lab, 1, " TYPE master")[0], "cmd"), "set");
@@ -241,7 +242,7 @@ mod tests {
     #[test]
     fn the_protocol_of_a_client_is_listed() {
         let mut lab = Lab::formed(1, 0, 15_000);
-        lab.follow_version(sim_store::rules::Version::named("redis-7.0").unwrap());
+        lab.set_version(sim_store::rules::Version::named("redis-7.0").unwrap());
         for protocol in ["3", "2"] {
             lab.ask(0, &format!("HELLO {protocol}"));
             assert_eq!(field(&list(&mut lab, 0, "")[0], "resp"), protocol);
@@ -263,18 +264,18 @@ mod tests {
             let kill = format!("CLIENT KILL {}", field(&line, "addr"));
             let before = lab.node(0).server.stats.sync_partial;
             assert_eq!(lab.ask(node, &kill), Reply::ok(), "{kind}");
-            assert_eq!(lab.node(0).server.stats.sync_partial, before + 1, "it comes again");
+            assert_eq!(lab.node(0).server.stats.sync_partial, before + 1, "the replica reconnects");
             let line = list(&mut lab, node, &format!(" TYPE {kind}")).remove(0);
             let kill = format!("CLIENT KILL ID {}", field(&line, "id"));
             assert_eq!(lab.ask(node, &kill), Reply::Int(1), "{kind}");
-            assert_eq!(lab.node(0).server.stats.sync_partial, before + 2, "it comes again");
+            assert_eq!(lab.node(0).server.stats.sync_partial, before + 2, "the replica reconnects");
         }
         let kill = "CLIENT KILL USER default LADDR 10.0.0.2:7000";
-        assert_eq!(lab.ask(1, kill), Reply::Int(0), "the master's is no user's");
+        assert_eq!(lab.ask(1, kill), Reply::Int(0), "the master link has no user");
     }
 
     #[test]
-    fn a_master_that_is_followed_again_keeps_its_id() {
+    fn master_link_keeps_its_id_after_partial_resync() {
         let mut lab = replicated();
         let id = |lab: &mut Lab| {
             let line = list(lab, 1, " TYPE master").remove(0);

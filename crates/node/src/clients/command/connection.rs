@@ -1,4 +1,4 @@
-//! A client's own connection: PING, CLIENT, ASKING and the like.
+//! Connection commands, such as PING, HELLO, CLIENT and ASKING.
 
 use crate::clients::client::{Block, Client, ReplyMode};
 use crate::clients::command::error::{self, CommandResult, integer, text};
@@ -11,7 +11,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-/// `PING [message]`
+/// Implements `PING [message]`.
 pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let message = match call.args {
         [_] => None,
@@ -19,21 +19,21 @@ pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
         _ => return Err(CommandError::arity("ping")),
     };
     let client = state(call.node, call.client, call.ctx);
-    if client.listens() && !client.speaks_resp3 {
+    if client.is_subscribed() && !client.speaks_resp3 {
         let message = message.map(Vec::as_slice).unwrap_or_default();
         return Ok(Reply::Array(vec![Reply::bulk("pong"), Reply::bulk(message)]));
     }
     Ok(message.map_or_else(|| Reply::Status("PONG".to_owned()), Reply::bulk))
 }
 
-/// ECHO message
+/// Implements `ECHO message`.
 pub(super) fn echo(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Ok(Reply::bulk(call.word(1)))
+    Ok(Reply::bulk(call.arg(1)))
 }
 
-/// SELECT index: a cluster has one database (§11.15).
+/// Implements SELECT. Cluster mode only allows database 0 (§11.15).
 pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let number = error::database(call.word(1))?;
+    let number = error::database(call.arg(1))?;
     if call.node.in_cluster_mode() && number != 0 {
         return Err(CommandError::fixed("ERR SELECT is not allowed in cluster mode"));
     }
@@ -43,7 +43,7 @@ pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// The answer to HELLO of a client that has not logged in. Since Redis 7.2 it names an option more.
+/// The HELLO error for an unauthenticated client. Redis 7.2 added `<proto>` to the text.
 const NOT_AUTHENTICATED_YET: ByRelease<&str> = ByRelease(
     "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option \
      can be used to authenticate the client and select the RESP protocol version at the same time",
@@ -54,9 +54,9 @@ const NOT_AUTHENTICATED_YET: ByRelease<&str> = ByRelease(
     )],
 );
 
-/// `HELLO [2|3 [AUTH user password] [SETNAME name]]`
+/// Implements `HELLO [2|3 [AUTH user password] [SETNAME name]]`.
 pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let mut speaks_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
+    let mut uses_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
     if let Some(version) = call.args.get(1) {
         let version = integer(version).map_err(|_| {
             CommandError::fixed("ERR Protocol version is not an integer or out of range")
@@ -64,7 +64,7 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
         if version != 2 && version != 3 {
             return Err(CommandError::fixed("NOPROTO unsupported protocol version"));
         }
-        speaks_resp3 = version == 3;
+        uses_resp3 = version == 3;
     }
     let (mut name, mut login) = (None, None);
     let mut at = 2;
@@ -79,37 +79,37 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
         } else {
             return Err(CommandError::err(format_args!(
                 "Syntax error in HELLO option '{}'",
-                text(call.word(at))
+                text(call.arg(at))
             )));
         }
     }
     if let Some(at) = login {
-        acl::log_in(call, call.word(at), call.word(at + 1))?;
+        acl::log_in(call, call.arg(at), call.arg(at + 1))?;
     }
-    let is_known = state(call.node, call.client, call.ctx).user.is_some();
-    if !is_known && !call.node.clients.acl.is_open() {
+    let is_authenticated = state(call.node, call.client, call.ctx).user.is_some();
+    if !is_authenticated && !call.node.clients.acl.is_open() {
         return Err(CommandError::fixed(NOT_AUTHENTICATED_YET.get(call.release())));
     }
     if let Some(at) = name {
         set_name(call, at)?;
     }
-    state(call.node, call.client, call.ctx).speaks_resp3 = speaks_resp3;
+    state(call.node, call.client, call.ctx).speaks_resp3 = uses_resp3;
     let role = if call.node.replication.master.is_some() { "replica" } else { "master" };
     let id = state(call.node, call.client, call.ctx).registration.id;
     let version = call.node.config.version;
     let fields = [
         ("server", Reply::bulk(version.product().to_lowercase())),
         ("version", Reply::bulk(version.to_string())),
-        ("proto", Reply::Int(if speaks_resp3 { 3 } else { 2 })),
+        ("proto", Reply::Int(if uses_resp3 { 3 } else { 2 })),
         ("id", Reply::Int(id as i64)),
-        ("mode", Reply::bulk(call.node.config.mode.word())),
+        ("mode", Reply::bulk(call.node.config.mode.as_str())),
         ("role", Reply::bulk(role)),
         ("modules", Reply::Array(modules(call.release()))),
     ];
     Ok(Reply::map(fields))
 }
 
-/// The modules that come with a server.
+/// Returns the built-in modules that HELLO lists.
 fn modules(release: Release) -> Vec<Reply> {
     let Some(BuiltinModule { name, path, .. }) = BUILTIN_MODULE.get(release) else {
         return Vec::new();
@@ -123,14 +123,13 @@ fn modules(release: Release) -> Vec<Reply> {
     vec![Reply::map(fields)]
 }
 
-/// RESET
 pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
     transaction::discard(call.node, call.client);
-    call.node.clients.stop_watching(call.client);
+    call.node.clients.stop_tracking_and_monitoring(call.client);
     if let Some(client) = call.node.clients.get(call.client).cloned() {
-        call.node.clients.subscriptions.leave(call.client, &client);
+        call.node.clients.subscriptions.remove_client(call.client, &client);
     }
-    let user = call.node.clients.first_user();
+    let user = call.node.clients.initial_user();
     let client = state(call.node, call.client, call.ctx);
     *client = Client {
         user,
@@ -143,27 +142,26 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Reply(Reply::Status("RESET".to_owned())))
 }
 
-/// ASKING (§11.11)
+/// Implements `ASKING` (§11.11).
 pub(super) fn asking(call: &mut CommandCall<'_, '_>) -> CommandResult {
     state(call.node, call.client, call.ctx).asking = true;
     Ok(Reply::ok())
 }
 
-/// READONLY (§11.7)
+/// Implements `READONLY` (§11.7).
 pub(super) fn readonly(call: &mut CommandCall<'_, '_>) -> CommandResult {
     state(call.node, call.client, call.ctx).readonly = true;
     Ok(Reply::ok())
 }
 
-/// READWRITE (§11.11)
+/// Implements `READWRITE` (§11.11).
 pub(super) fn readwrite(call: &mut CommandCall<'_, '_>) -> CommandResult {
     state(call.node, call.client, call.ctx).readonly = false;
     Ok(Reply::ok())
 }
 
-/// CLIENT subcommand …
 pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
         ("reply", 3) => reply(call),
         ("kill", _) => client_list::kill(call),
@@ -174,7 +172,7 @@ pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
 fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
     let words = call.args.len();
     match (subcommand, words) {
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("id", 2) => Ok(Reply::Int(state(call.node, call.client, call.ctx).registration.id as i64)),
         ("getname", 2) => {
@@ -211,7 +209,7 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
 }
 
 fn check_name(call: &CommandCall<'_, '_>, at: usize) -> Result<(), CommandError> {
-    match call.word(at).iter().all(u8::is_ascii_graphic) {
+    match call.arg(at).iter().all(u8::is_ascii_graphic) {
         true => Ok(()),
         false => Err(CommandError::fixed(
             "ERR Client names cannot contain spaces, newlines or special characters.",
@@ -221,15 +219,15 @@ fn check_name(call: &CommandCall<'_, '_>, at: usize) -> Result<(), CommandError>
 
 fn set_name(call: &mut CommandCall<'_, '_>, at: usize) -> CommandResult {
     check_name(call, at)?;
-    let name = call.word(at);
+    let name = call.arg(at);
     state(call.node, call.client, call.ctx).name =
         Some(name.to_vec()).filter(|name| !name.is_empty());
     Ok(Reply::ok())
 }
 
-/// CLIENT SETINFO LIB-NAME|LIB-VER value
+/// Implements `CLIENT SETINFO LIB-NAME|LIB-VER value`.
 fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (option, value) = (text(call.word(2)).into_owned(), call.word(3));
+    let (option, value) = (text(call.arg(2)).into_owned(), call.arg(3));
     let is_name = call.is(2, "lib-name");
     if !is_name && !call.is(2, "lib-ver") {
         return Err(CommandError::err(format_args!("Unrecognized option '{option}'")));
@@ -240,8 +238,8 @@ fn set_info(call: &mut CommandCall<'_, '_>) -> CommandResult {
         )));
     }
     let client = state(call.node, call.client, call.ctx);
-    let place = if is_name { &mut client.library_name } else { &mut client.library_version };
-    *place = Some(value.to_vec());
+    let field = if is_name { &mut client.library_name } else { &mut client.library_version };
+    *field = Some(value.to_vec());
     Ok(Reply::ok())
 }
 
@@ -253,7 +251,7 @@ fn on_or_off(call: &CommandCall<'_, '_>) -> Result<bool, CommandError> {
     }
 }
 
-/// `CLIENT CAPA capability …`: what is not known is ignored.
+/// Implements CLIENT CAPA. Unknown capabilities are ignored.
 fn capabilities(call: &mut CommandCall<'_, '_>) -> Reply {
     if (2..call.args.len()).any(|at| call.is(at, "redirect")) {
         state(call.node, call.client, call.ctx).follows_redirects = true;
@@ -261,7 +259,7 @@ fn capabilities(call: &mut CommandCall<'_, '_>) -> Reply {
     Reply::ok()
 }
 
-/// CLIENT REPLY ON|OFF|SKIP
+/// Implements `CLIENT REPLY ON|OFF|SKIP`.
 fn reply(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (on, off, skip) = (call.is(2, "on"), call.is(2, "off"), call.is(2, "skip"));
     let client = state(call.node, call.client, call.ctx);
@@ -278,7 +276,7 @@ fn reply(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(Vec::new()))
 }
 
-/// `CLIENT UNBLOCK id [TIMEOUT|ERROR]`
+/// Implements `CLIENT UNBLOCK id [TIMEOUT|ERROR]`.
 fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let error = match call.args.get(3) {
         None => false,

@@ -1,5 +1,5 @@
-//! What a server tells of its memory and its slow moments: MEMORY, LATENCY, and LOLWUT. Nothing is slow here, and memory is
-//! not modelled.
+//! MEMORY, LATENCY and LOLWUT. Memory use and latency spikes are not modelled, so most replies are
+//! constant.
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
@@ -10,8 +10,8 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
-/// The product name and the closing advice of LATENCY DOCTOR.
-const DOCTOR_WORDS: ByRelease<(&str, &str)> = ByRelease(
+/// The product name and the final sentence of the LATENCY DOCTOR report.
+const DOCTOR_TEXT: ByRelease<(&str, &str)> = ByRelease(
     (
         "Redis",
         " If we weren't in a deep space mission I'd suggest to take a look at \
@@ -20,9 +20,8 @@ const DOCTOR_WORDS: ByRelease<(&str, &str)> = ByRelease(
     &[(Since::VALKEY, ("Valkey", ""))],
 );
 
-/// `MEMORY subcommand …`
 pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
         ("help", 2) => Ok(call.help()),
         ("usage", 3..) => usage(call),
@@ -38,7 +37,7 @@ pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// MEMORY STATS: of all figures, only the number of keys is a fact.
+/// Implements MEMORY STATS. Only the key count is real; the other fields are placeholders.
 fn statistics(call: &CommandCall<'_, '_>) -> Reply {
     let (used, keys) = (info::USED_MEMORY as i64, call.node.keys.len() as i64);
     let number = Reply::Int;
@@ -84,7 +83,7 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
     Reply::map(fields)
 }
 
-/// `MEMORY USAGE key [SAMPLES count]`: about what a server takes for a small value.
+/// Implements `MEMORY USAGE key [SAMPLES count]`. The estimate is only realistic for small values.
 fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut at = 3;
     while at < call.args.len() {
@@ -96,28 +95,27 @@ fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
         at += 2;
     }
-    let key = call.word(2);
+    let key = call.arg(2);
     let size = call.db().read(key).map(|value| memory_of(key, value));
     Ok(size.map_or(Reply::Nil, |size| Reply::Int(size as i64)))
 }
 
-/// About how many bytes a key takes, with its value.
+/// Estimates the memory used by a key and its value, in bytes.
 pub(super) fn memory_of(key: &[u8], value: &Value) -> usize {
-    /// What a key takes beside its name and its value as DUMP has it.
+    /// The per-key overhead, on top of the key name and the DUMP payload.
     const OVERHEAD: usize = 49;
     OVERHEAD + key.len() + rdb::dump(value).len()
 }
 
-/// `LATENCY subcommand …`
 pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("latest", 2) | ("history", 3) => Ok(Reply::Array(Vec::new())),
         ("reset", _) => Ok(Reply::Int(0)),
         ("graph", 3) => {
-            let event = text(call.word(2));
+            let event = text(call.arg(2));
             Err(CommandError::err(format_args!("No samples available for event '{event}'")))
         }
         ("doctor", 2) => Ok(Reply::verbatim(doctor(call.release()))),
@@ -126,14 +124,14 @@ pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn doctor(release: Release) -> String {
-    let (product, more) = DOCTOR_WORDS.get(release);
+    let (product, more) = DOCTOR_TEXT.get(release);
     format!(
         "I'm sorry, Dave, I can't do that. Latency monitoring is disabled in this {product} instance. You may use \
          \"CONFIG SET latency-monitor-threshold <milliseconds>.\" in order to enable it.{more}\n"
     )
 }
 
-/// `LOLWUT`: the version, without the picture.
+/// Implements LOLWUT, without the artwork.
 pub(super) fn lolwut(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let version = call.node.config.version;
     Ok(Reply::verbatim(format!("{} ver. {version}\n", version.product())))

@@ -1,4 +1,4 @@
-//! FUNCTION: the libraries of functions that clients have loaded.
+//! The FUNCTION command, which manages Lua function libraries.
 
 use std::sync::Arc;
 
@@ -20,9 +20,8 @@ const RDB_VERSION: ByRelease<u16> = ByRelease(
     ],
 );
 
-/// `FUNCTION subcommand …`
 pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     if matches!(subcommand.as_str(), "load" | "delete" | "flush" | "restore")
         && call.args.len() > 2 - usize::from(subcommand == "flush")
     {
@@ -46,7 +45,8 @@ pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// Replicas have the functions of their master.
+/// Prevents clients from changing libraries on a read-only replica. Commands from the master are
+/// allowed.
 fn check_writable(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     let is_replica = call.node.replication.master.is_some() && call.node.config.replica_read_only;
     match is_replica && !call.is_from_master() {
@@ -55,38 +55,38 @@ fn check_writable(call: &CommandCall<'_, '_>) -> Result<(), CommandError> {
     }
 }
 
-/// Puts other libraries in the place of those that are there. Replicas do the same.
+/// Replaces the loaded libraries and marks the dataset dirty so that the command is replicated.
 fn set(call: &mut CommandCall<'_, '_>, libraries: Libraries) {
     call.node.keys.libraries = Arc::new(libraries);
     call.node.server.storage.dirty += 1;
 }
 
-/// `FUNCTION LOAD [REPLACE] code`
+/// Implements `FUNCTION LOAD [REPLACE] code`.
 fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let last = call.args.len() - 1;
     if let Some(unknown) = (2..last).find(|at| !call.is(*at, "replace")) {
-        let unknown = text(call.word(unknown));
+        let unknown = text(call.arg(unknown));
         return Err(CommandError::err(format_args!("Unknown option given: {unknown}")));
     }
-    call.reserve(call.word(last).len() as u64)?;
-    let (name, library) = script::load_library(call, call.word(last))?;
+    call.reserve(call.arg(last).len() as u64)?;
+    let (name, library) = script::load_library(call, call.arg(last))?;
     let mut libraries = Libraries::clone(&call.node.keys.libraries);
     if last == 2 && libraries.0.contains_key(&name) {
         return Err(CommandError::err(format_args!("Library '{name}' already exists")));
     }
-    libraries.insert(name.clone(), library).map_err(|taken| is_taken(&taken))?;
+    libraries.insert(name.clone(), library).map_err(|taken| duplicate_function(&taken))?;
     set(call, libraries);
     Ok(Reply::bulk(name))
 }
 
-fn is_taken(function: &str) -> CommandError {
+fn duplicate_function(function: &str) -> CommandError {
     CommandError::err(format_args!("Function {function} already exists"))
 }
 
-/// `FUNCTION DELETE library`
+/// Implements `FUNCTION DELETE library`.
 fn delete(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut libraries = Libraries::clone(&call.node.keys.libraries);
-    if libraries.0.remove(&*text(call.word(2))).is_none() {
+    if libraries.0.remove(&*text(call.arg(2))).is_none() {
         return Err(CommandError::fixed("ERR Library not found"));
     }
     set(call, libraries);
@@ -103,10 +103,10 @@ fn dump(call: &CommandCall<'_, '_>) -> Vec<u8> {
     rdb::dump_libraries(libraries.map(|library| &*library.code), RDB_VERSION.get(call.release()))
 }
 
-/// `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`
+/// Implements `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`.
 fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() > 4 {
-        return Err(call.wrong_words());
+        return Err(call.subcommand_syntax_error());
     }
     let is_policy = |word: &str| call.args.len() == 4 && call.is(3, word);
     let (flushes, replaces) = (is_policy("flush"), is_policy("replace"));
@@ -114,12 +114,12 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         let text = "Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
         return Err(CommandError::err(text));
     }
-    let (payload, version) = (call.word(2), RDB_VERSION.get(call.release()));
+    let (payload, version) = (call.arg(2), RDB_VERSION.get(call.release()));
     let codes = call.decode(|limit| rdb::restore_libraries_within(payload, version, limit))?;
     let codes = codes.map_err(|why| {
         CommandError::fixed(match why {
-            rdb::Unreadable::Footer => "ERR DUMP payload version or checksum are wrong",
-            rdb::Unreadable::Value => "ERR given type is not a function",
+            rdb::RestoreError::Footer => "ERR DUMP payload version or checksum are wrong",
+            rdb::RestoreError::Value => "ERR given type is not a function",
         })
     })?;
     let mut libraries = match flushes {
@@ -132,13 +132,13 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         if !replaces && libraries.0.contains_key(&name) {
             return Err(CommandError::err(format_args!("Library {name} already exists")));
         }
-        libraries.insert(name, library).map_err(|taken| is_taken(&taken))?;
+        libraries.insert(name, library).map_err(|taken| duplicate_function(&taken))?;
     }
     set(call, libraries);
     Ok(Reply::ok())
 }
 
-/// `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`
+/// Implements `FUNCTION LIST [LIBRARYNAME pattern] [WITHCODE]`.
 fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     let (mut pattern, mut with_code) = (None, false);
     let mut at = 2;
@@ -151,14 +151,14 @@ fn list(call: &CommandCall<'_, '_>) -> CommandResult {
             pattern = Some(given.ok_or(CommandError::err("library name argument was not given"))?);
             at += 2;
         } else {
-            let unknown = format_args!("Unknown argument {}", text(call.word(at))).to_string();
+            let unknown = format_args!("Unknown argument {}", text(call.arg(at))).to_string();
             return Err(CommandError::err(unknown));
         }
     }
     let is_wanted =
         |name: &str| pattern.is_none_or(|pattern| glob::matches(pattern, name.as_bytes()));
     let libraries = call.node.keys.libraries.0.iter().filter(|(name, _)| is_wanted(name));
-    Ok(Reply::Array(libraries.map(|(name, its)| describe(name, its, with_code)).collect()))
+    Ok(Reply::Array(libraries.map(|(name, library)| describe(name, library, with_code)).collect()))
 }
 
 fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
@@ -172,13 +172,13 @@ fn describe(name: &str, library: &Library, with_code: bool) -> Reply {
         ])
     });
     let functions = Reply::Array(functions.collect());
-    let told = [
+    let fields = [
         ("library_name", Reply::bulk(name)),
         ("engine", Reply::bulk("LUA")),
         ("functions", functions),
     ];
     let code = with_code.then(|| ("library_code", Reply::bulk(&*library.code)));
-    Reply::map(told.into_iter().chain(code))
+    Reply::map(fields.into_iter().chain(code))
 }
 
 fn stats(libraries: &Libraries, running: Reply) -> Reply {
@@ -201,7 +201,7 @@ mod tests {
 
     fn cluster() -> Lab {
         let mut lab = Lab::formed(3, 3, 15_000);
-        lab.follow_version(Version::named("redis-7.0").unwrap());
+        lab.set_version(Version::named("redis-7.0").unwrap());
         lab.run(4_000);
         assert_eq!(
             lab.ask_as(0, CLIENT, args(["FUNCTION", "LOAD", LIBRARY])),
@@ -211,16 +211,16 @@ mod tests {
     }
 
     #[test]
-    fn replicas_have_the_functions_of_their_master() {
+    fn functions_are_replicated() {
         let mut lab = cluster();
         assert_eq!(lab.ask(0, "FCALL put 1 {b} 5"), Reply::ok());
         lab.ask(3, "READONLY");
-        assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("5"), "its writes are replicated");
+        assert_eq!(lab.ask(3, "GET {b}"), Reply::bulk("5"), "the function's writes are replicated");
         assert_eq!(lab.node(3).keys.libraries.functions(), 1);
         let refused = lab.ask(3, "FUNCTION FLUSH");
         assert!(refused.error().is_some_and(|error| error.starts_with("READONLY")), "{refused:?}");
         lab.ask(0, "FLUSHALL");
-        assert_eq!(lab.node(3).keys.libraries.functions(), 1, "functions are no keys");
+        assert_eq!(lab.node(3).keys.libraries.functions(), 1, "FLUSHALL keeps functions");
         lab.ask(0, "FUNCTION DELETE mylib");
         assert_eq!(lab.node(3).keys.libraries.functions(), 0);
         let offsets = [0, 3].map(|node| lab.node(node).replication.history.offset);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn functions_outlive_the_process_like_keys() {
+    fn functions_are_saved_in_the_rdb() {
         let mut lab = cluster();
         assert_eq!(lab.ask(0, "SAVE"), Reply::ok());
         let saved = lab.node(0).server.storage.file.as_ref().unwrap();

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use crate::clients::command::spec::{Action, Spec, Traits, V6_2};
+use crate::clients::command::spec::{Action, CommandFlags, Spec, V6_2};
 use crate::clients::command::table::COMMANDS;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
 const LONGEST_NAME: usize = 24;
 
-/// Chains of the commands whose names have the same initial and length. An index beyond the table ends a chain.
+/// An index of commands by first letter and name length. Each bucket is a linked list, terminated
+/// by an out-of-range index.
 struct NameIndex {
     first: [[u16; LONGEST_NAME + 1]; 26],
     next: [u16; COMMANDS.len()],
@@ -30,7 +31,7 @@ static INDEX: NameIndex = {
     index
 };
 
-/// Finds any row of the table, ignoring case.
+/// Looks up a name in the command table, ignoring case. Also finds `NameOnly` entries.
 #[inline]
 fn row(name: &[u8]) -> Option<&'static Spec> {
     let letter = name.first()?.to_ascii_lowercase().checked_sub(b'a')?;
@@ -44,12 +45,13 @@ fn row(name: &[u8]) -> Option<&'static Spec> {
     }
 }
 
-/// Finds a command of any release, ignoring case. Commands of which only the name is known are left out.
+/// Looks up a command by name, ignoring case and regardless of release. `NameOnly` entries are
+/// skipped.
 pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
     row(name).filter(|spec| !matches!(spec.action, Action::NameOnly))
 }
 
-/// Finds a command that `release` has.
+/// Looks up a command by name. Returns `None` if the command does not exist in `release`.
 pub(super) fn find_in(name: &[u8], release: Release) -> Option<&'static Spec> {
     find(name).filter(|spec| spec.since.is_in(release))
 }
@@ -59,12 +61,13 @@ pub fn spec_of(args: &[Vec<u8>]) -> Option<&'static Spec> {
     find(args.first()?)
 }
 
-/// Returns the command for a literal name.
+/// Returns the command for a name that is known to be in the table.
 pub(crate) fn known(name: &str) -> &'static Spec {
     find(name.as_bytes()).expect("the name is in the command table")
 }
 
-/// Returns the commands in the order of listings: those of Redis 6.2 by name, then the later ones by name.
+/// Returns the commands in the order in which they are listed. Redis 6.2 commands come before newer
+/// commands, and both groups are sorted by name.
 pub(super) fn sorted() -> impl Iterator<Item = &'static Spec> {
     static SORTED: LazyLock<Vec<&Spec>> = LazyLock::new(|| {
         let specs = COMMANDS.iter().filter(|spec| !matches!(spec.action, Action::NameOnly));
@@ -75,20 +78,20 @@ pub(super) fn sorted() -> impl Iterator<Item = &'static Spec> {
     SORTED.iter().copied()
 }
 
-/// Returns the commands of Redis 6.2, sorted by name.
+/// Returns the Redis 6.2 commands, sorted by name.
 pub(crate) fn baseline() -> impl Iterator<Item = &'static Spec> {
     sorted().take_while(|spec| spec.since == V6_2)
 }
 
-/// Returns the names of the commands of Redis 6.2, sorted.
+/// Returns the names of the Redis 6.2 commands in alphabetical order.
 pub fn names() -> impl Iterator<Item = &'static str> {
     baseline().map(|spec| spec.name)
 }
 
-/// Returns true if `name` is a command of Redis 6.2 that a virtual node executes for clients.
+/// Returns true if `name` is a Redis 6.2 command that clients can run on a virtual node.
 #[must_use]
 pub fn is_modelled(name: &str) -> bool {
-    // Replication links are not client connections here.
+    // These commands are only partly modelled, because simulated replicas use dedicated links.
     let for_replicas = ["psync", "sync"];
     find(name.as_bytes()).is_some_and(|spec| {
         spec.since == V6_2
@@ -97,7 +100,8 @@ pub fn is_modelled(name: &str) -> bool {
     })
 }
 
-/// Returns the first releases and the name of the command or subcommand in `words`, if Redis 6.2 lacks it.
+/// Looks up a command or subcommand that was added after Redis 6.2. Returns its first release and
+/// its name.
 #[must_use]
 pub fn later<W: AsRef<[u8]>>(words: &[W]) -> Option<(Since, &'static str)> {
     let spec = row(words.first()?.as_ref())?;
@@ -117,13 +121,14 @@ pub fn is_later_and_not_modelled<W: AsRef<[u8]>>(words: &[W]) -> bool {
         || subcommand.is_some_and(|(group, _)| !group.is_modelled)
 }
 
-/// Returns true if a command changes nothing but its own connection.
+/// Returns true if a command has no side effects beyond its own connection.
 #[must_use]
-pub fn only_asks(args: &[Vec<u8>]) -> bool {
+pub fn is_query(args: &[Vec<u8>]) -> bool {
     let Some(spec) = spec_of(args) else { return true };
     let is_given =
         |word: &&str| args.get(1).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()));
-    spec.traits.any(Traits::READONLY | Traits::QUERY) || spec.queries.iter().any(is_given)
+    spec.flags.any(CommandFlags::READONLY | CommandFlags::QUERY)
+        || spec.queries.iter().any(is_given)
 }
 
 #[cfg(test)]
@@ -132,7 +137,7 @@ mod tests {
     use sim_store::resp::args;
 
     #[test]
-    fn commands_are_sorted_and_know_their_numbers() {
+    fn commands_are_sorted_and_numbered() {
         assert!(names().is_sorted_by(|a, b| a < b));
         assert_eq!(names().count(), 224);
         assert!(COMMANDS.iter().enumerate().all(|(number, spec)| spec.number == number));
@@ -183,25 +188,30 @@ mod tests {
     }
 
     #[test]
-    fn there_are_as_many_as_command_list_tells() {
+    fn subcommand_count_matches_command_list() {
         let count = |release| -> usize {
             let groups = COMMANDS.iter().flat_map(|spec| spec.subcommands);
             groups.filter(|group| group.since.is_in(release)).map(|group| group.names.len()).sum()
         };
         assert_eq!(count(Release::Redis(7, 0, 15)), 126);
-        assert_eq!(count(Release::Valkey(8, 1, 8)), 137 - 4, "and those of COMMANDLOG");
+        assert_eq!(
+            count(Release::Valkey(8, 1, 8)),
+            137 - 4,
+            "excluding the four COMMANDLOG subcommands"
+        );
     }
 
     #[test]
-    fn what_reads_only_asks_and_what_writes_or_administrates_does_not() {
-        let asks = |words: &str| only_asks(&args(words.split(' ')));
+    fn only_reads_are_queries() {
+        let is_query_text = |words: &str| is_query(&args(words.split(' ')));
         for question in
             ["GET a", "info replication", "Cluster NODES", "config get port", "nonsense"]
         {
-            assert!(asks(question), "{question}");
+            assert!(is_query_text(question), "{question}");
         }
-        for deed in ["set a 1", "config set port 1", "cluster forget x", "publish a b", "client"] {
-            assert!(!asks(deed), "{deed}");
+        for command in ["set a 1", "config set port 1", "cluster forget x", "publish a b", "client"]
+        {
+            assert!(!is_query_text(command), "{command}");
         }
     }
 
@@ -209,9 +219,13 @@ mod tests {
     fn no_query_writes() {
         for spec in COMMANDS
             .iter()
-            .filter(|spec| spec.traits.any(Traits::QUERY) || !spec.queries.is_empty())
+            .filter(|spec| spec.flags.any(CommandFlags::QUERY) || !spec.queries.is_empty())
         {
-            assert!(!spec.traits.any(Traits::WRITE | Traits::MAY_REPLICATE), "{}", spec.name);
+            assert!(
+                !spec.flags.any(CommandFlags::WRITE | CommandFlags::MAY_REPLICATE),
+                "{}",
+                spec.name
+            );
         }
     }
 }

@@ -1,4 +1,4 @@
-//! DUMP, RESTORE and MIGRATE: moving keys to another server (§11.16).
+//! DUMP, RESTORE and MIGRATE (§11.16).
 
 use crate::Node;
 use crate::clients::command::error::{CommandResult, integer, text};
@@ -7,18 +7,16 @@ use crate::clients::command::transaction::{self, Execution};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, known, wait};
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
 use sim_store::id::Endpoint;
-use sim_store::keys::rdb::{self, Unreadable};
+use sim_store::keys::rdb::{self, RestoreError};
 use sim_store::resp::{self, Args, args};
 use sim_store::resp3::Reply;
 use sim_store::time::{Millis, Span};
 
-/// DUMP key
 pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let key = call.word(1);
+    let key = call.arg(1);
     Ok(call.db().read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump(value))))
 }
 
-/// The options of RESTORE.
 #[derive(Debug, Default)]
 struct RestoreOptions {
     replace: bool,
@@ -53,10 +51,10 @@ fn restore_options(words: &[Vec<u8>]) -> Result<RestoreOptions, CommandError> {
     Ok(options)
 }
 
-/// `RESTORE key ttl dump [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]`; RESTORE-ASKING is the same for a
-/// slot that is being imported (§11.6).
+/// Implements `RESTORE key ttl dump [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]`, and RESTORE-ASKING
+/// for a slot that is being imported (§11.6).
 pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let key = call.word(1);
+    let key = call.arg(1);
     let options = restore_options(&call.args[4..])?;
     if !options.replace && call.db().exists(key) {
         return Err(CommandError::fixed("BUSYKEY Target key name already exists."));
@@ -65,11 +63,13 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if ttl < 0 {
         return Err(CommandError::fixed("ERR Invalid TTL value, must be >= 0"));
     }
-    let payload = call.word(3);
+    let payload = call.arg(3);
     let value = call.decode(|limit| rdb::restore_within(payload, limit))?;
     let value = value.map_err(|unreadable| match unreadable {
-        Unreadable::Footer => CommandError::fixed("ERR DUMP payload version or checksum are wrong"),
-        Unreadable::Value => CommandError::fixed("ERR Bad data format"),
+        RestoreError::Footer => {
+            CommandError::fixed("ERR DUMP payload version or checksum are wrong")
+        }
+        RestoreError::Value => CommandError::fixed("ERR Bad data format"),
     })?;
     let base = if options.absolute { Millis(0) } else { call.now() };
     let deadline = (ttl != 0).then(|| base + Millis(ttl));
@@ -82,23 +82,23 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// A MIGRATE that waits for its target.
+/// A MIGRATE command that is waiting for the target's replies.
 #[derive(Debug, Clone)]
 pub(crate) struct PendingMigrate {
     client: LinkId,
-    /// What is sent once more if the first connection breaks before any key has arrived.
-    again: Option<MigratePayload>,
+    /// The payload to resend if the first connection fails before any key is acknowledged.
+    retry: Option<MigratePayload>,
     /// The keys that were sent, in order.
     keys: Vec<Vec<u8>>,
-    /// How many replies come before those about keys.
+    /// The number of replies (AUTH, SELECT) that precede the per-key replies.
     preamble: usize,
-    /// Whether the keys stay.
+    /// The COPY option: keep the local keys.
     copy: bool,
-    /// The transaction that it is part of.
+    /// The enclosing transaction, if MIGRATE was called from EXEC.
     pub(crate) execution: Option<Execution>,
 }
 
-/// What is sent to a target, and how long each step of it may take.
+/// The commands to send to the target, and the timeout for each I/O step.
 #[derive(Debug, Clone)]
 struct MigratePayload {
     to: Endpoint,
@@ -112,7 +112,6 @@ impl MigratePayload {
     }
 }
 
-/// What MIGRATE was told.
 struct MigrateArgs<'a> {
     copy: bool,
     replace: bool,
@@ -122,8 +121,8 @@ struct MigrateArgs<'a> {
     database: i64,
 }
 
-fn order<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError> {
-    /// What a time limit of zero or less means.
+fn parse_migrate_args<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError> {
+    /// The timeout, in milliseconds, to use if the timeout argument is zero or negative.
     const DEFAULT_TIMEOUT: i64 = 1_000;
     let words = call.args;
     let (mut copy, mut replace, mut auth, mut keys) = (false, false, None, &words[3..4]);
@@ -160,37 +159,38 @@ fn order<'a>(call: &CommandCall<'a, '_>) -> Result<MigrateArgs<'a>, CommandError
     Ok(MigrateArgs { copy, replace, auth, keys, timeout: Span::millis(timeout as u64), database })
 }
 
-/// `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password] [KEYS key …]`
+/// Implements `MIGRATE host port key|"" db timeout [COPY] [REPLACE] [AUTH password] [KEYS key …]`.
 pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let order = order(call)?;
+    let options = parse_migrate_args(call)?;
     let present: Vec<Vec<u8>> =
-        order.keys.iter().filter(|key| call.db().read(*key).is_some()).cloned().collect();
+        options.keys.iter().filter(|key| call.db().read(*key).is_some()).cloned().collect();
     if present.is_empty() {
         return Ok(CommandOutcome::Reply(Reply::Status("NOKEY".to_owned())));
     }
-    let (Ok(ip), Ok(port)) = (text(call.word(1)).parse(), text(call.word(2)).parse()) else {
-        // There are no names here, and no such port: no server is there.
+    let (Ok(ip), Ok(port)) = (text(call.arg(1)).parse(), text(call.arg(2)).parse()) else {
+        // Hostnames are not resolved, so the target is unreachable unless it is given as an IP
+        // address and a valid port.
         return Err(unreachable());
     };
-    let mut requests: Vec<Args> = order.auth.into_iter().collect();
-    requests.push(args(["SELECT".to_owned(), order.database.to_string()]));
+    let mut requests: Vec<Args> = options.auth.into_iter().collect();
+    requests.push(args(["SELECT".to_owned(), options.database.to_string()]));
     let preamble = requests.len();
-    requests.extend(present.iter().filter_map(|key| send(call, key, order.replace)));
+    requests.extend(present.iter().filter_map(|key| restore_command(call, key, options.replace)));
     let to = Endpoint { ip: Some(ip), port, cport: 0, pport: 0 };
-    let sending = MigratePayload { to, requests, timeout: order.timeout };
+    let sending = MigratePayload { to, requests, timeout: options.timeout };
     call.ctx.out.effects.push(sending.clone().call());
-    Ok(CommandOutcome::Awaits(Box::new(PendingMigrate {
+    Ok(CommandOutcome::Migrating(Box::new(PendingMigrate {
         client: call.client,
-        again: Some(sending),
+        retry: Some(sending),
         keys: present,
         preamble,
-        copy: order.copy,
+        copy: options.copy,
         execution: None,
     })))
 }
 
-/// The command that creates a key at the target.
-fn send(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Option<Args> {
+/// Builds the RESTORE command for one key.
+fn restore_command(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Option<Args> {
     let entry = call.node.keys.get(key)?;
     let ttl = entry.expires.map_or(0, |deadline| (deadline - call.now()).0.max(1));
     let dump = rdb::dump(&entry.value);
@@ -206,23 +206,23 @@ fn unreachable() -> CommandError {
     CommandError::fixed("IOERR error or timeout connecting to the client")
 }
 
-/// Goes on with the command that waited for a synchronous call (§11.16).
+/// Resumes a pending MIGRATE once the call to the target has completed (§11.16).
 pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
-    let Some(mut awaited) = node.clients.awaited.take() else { return };
+    let Some(mut awaited) = node.clients.pending_migrate.take() else { return };
     let CallResult { replies, error } = result;
     let broken = matches!(error, Some(CallError::Refused | CallError::Lost));
     if broken
         && replies.len() <= awaited.preamble
-        && let Some(sending) = awaited.again.take()
+        && let Some(sending) = awaited.retry.take()
     {
         ctx.out.effects.push(sending.call());
-        node.clients.awaited = Some(awaited);
+        node.clients.pending_migrate = Some(awaited);
         return;
     }
     let PendingMigrate { client, keys, preamble, copy, execution, .. } = *awaited;
-    let settled = settle(node, ctx, &keys, preamble, copy, &replies);
+    let settled = apply_restore_replies(node, ctx, &keys, preamble, copy, &replies);
     let reply = match (settled, error.map(failure)) {
-        // What the target has said outweighs that it has not said everything.
+        // An error reply from the target takes precedence over an I/O error.
         (Err(refusal), _) => refusal.into(),
         (Ok(_), Some(failure)) => failure.into(),
         (Ok(reply), None) => reply,
@@ -235,10 +235,11 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         None => CommandOutcome::Reply(reply),
     };
     conclude(node, client, outcome, false, ctx);
-    wait::catch_up(node, client, ctx);
+    wait::process_pending(node, client, ctx);
 }
 
-/// Neither a refusal nor a connection that takes too long is noticed before it is written to.
+/// Converts a `CallError` to the error that MIGRATE returns. Redis uses a non-blocking connect, so
+/// it reports connection failures as write errors.
 fn failure(error: CallError) -> CommandError {
     CommandError::fixed(match error {
         CallError::Refused | CallError::Connect => {
@@ -248,8 +249,8 @@ fn failure(error: CallError) -> CommandError {
     })
 }
 
-/// Deletes the keys that the target has taken.
-fn settle(
+/// Deletes the keys that the target accepted. Returns the first error that the target reported.
+fn apply_restore_replies(
     node: &mut Node,
     ctx: &mut Ctx<'_>,
     keys: &[Vec<u8>],
@@ -257,12 +258,12 @@ fn settle(
     copy: bool,
     replies: &[resp::Reply],
 ) -> CommandResult {
-    let (before, about_keys) = replies.split_at(preamble.min(replies.len()));
+    let (before, key_replies) = replies.split_at(preamble.min(replies.len()));
     let refused = before.iter().find_map(resp::Reply::error);
-    // It is told only together with what was said of a key.
-    let mut error = refused.filter(|_| !about_keys.is_empty());
+    // An AUTH or SELECT error is only reported once at least one RESTORE reply has arrived.
+    let mut error = refused.filter(|_| !key_replies.is_empty());
     let mut deleted = vec![b"DEL".to_vec()];
-    for (key, reply) in keys.iter().zip(about_keys) {
+    for (key, reply) in keys.iter().zip(key_replies) {
         match refused.or(reply.error()) {
             Some(text) => error = error.or(Some(text)),
             None if !copy => {

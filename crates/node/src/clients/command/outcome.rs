@@ -1,4 +1,4 @@
-//! What comes of a command, and handing it to the client.
+//! Command outcomes, and delivery of their replies to the client.
 
 use crate::Node;
 use crate::clients::client::{Block, ReplyMode};
@@ -8,21 +8,20 @@ use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::commands::blocking::BlockingOutcome;
 use sim_store::resp3::Reply;
 
-/// What comes of a command.
+/// The result of executing a command.
 pub(crate) enum CommandOutcome {
-    /// An answer.
     Reply(Reply),
-    /// Several answers, or none at all.
+    /// Zero or more replies.
     Replies(Vec<Reply>),
-    /// An answer, then the connection is closed.
-    Farewell(Reply),
-    /// The client waits.
+    /// A final reply, after which the connection is closed.
+    ReplyAndClose(Reply),
+    /// The client is blocked.
     Blocked(Block),
-    /// The process waits for another server.
-    Awaits(Box<PendingMigrate>),
+    /// The whole server is blocked on a synchronous MIGRATE call.
+    Migrating(Box<PendingMigrate>),
 }
 
-/// The result of a command that may do more than reply once.
+/// The result of a command that can block, close the connection or send several replies.
 pub(crate) type ControlResult = Result<CommandOutcome, CommandError>;
 
 impl From<BlockingOutcome> for CommandOutcome {
@@ -40,8 +39,8 @@ impl From<CommandError> for CommandOutcome {
     }
 }
 
-/// Hands a command's outcome to the client. One that waits, be it only for the end of a pause, is not
-/// over.
+/// Replies to the client or blocks it, depending on the command's outcome. Per-command flags such
+/// as ASKING stay set while the client is blocked.
 pub(super) fn conclude(
     node: &mut Node,
     client: LinkId,
@@ -52,33 +51,34 @@ pub(super) fn conclude(
     match outcome {
         CommandOutcome::Reply(reply) => {
             let wanted = finish(node, client, asking);
-            answer(node, client, reply, wanted, true, ctx);
+            send_reply(node, client, reply, wanted, true, ctx);
         }
         CommandOutcome::Replies(replies) => {
             let wanted = finish(node, client, asking);
-            // Pushes may accompany a reply. If there are only pushes, the last one completes the command.
+            // A reply may be accompanied by push messages. If there is no regular reply, the last
+            // push message completes the command.
             let reply = replies.iter().position(|reply| !matches!(reply, Reply::Push(_)));
             let last = reply.or(replies.len().checked_sub(1));
             for (at, reply) in replies.into_iter().enumerate() {
-                answer(node, client, reply, wanted, Some(at) == last, ctx);
+                send_reply(node, client, reply, wanted, Some(at) == last, ctx);
             }
         }
-        CommandOutcome::Farewell(reply) => {
+        CommandOutcome::ReplyAndClose(reply) => {
             let wanted = finish(node, client, asking);
-            answer(node, client, reply, wanted, true, ctx);
-            node.clients.leave(client);
+            send_reply(node, client, reply, wanted, true, ctx);
+            node.clients.remove(client);
             ctx.out.effects.push(Effect::CloseClient(client));
         }
         CommandOutcome::Blocked(block) => node.clients.block(client, block),
-        CommandOutcome::Awaits(awaited) => node.clients.awaited = Some(awaited),
+        CommandOutcome::Migrating(awaited) => node.clients.pending_migrate = Some(awaited),
     }
 }
 
-/// A command is over: what was said for it alone no longer holds. Says whether the client wants to hear
-/// what has come of it.
+/// Resets the flags that only apply to one command. Returns false if CLIENT REPLY suppresses the
+/// reply.
 fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
     let Some(state) = node.clients.get_mut(client) else { return true };
-    // ASKING holds for one command, or for a whole transaction (§11.11).
+    // ASKING applies to one command, or to a whole transaction (§11.11).
     state.asking &= asking || state.transaction.is_some();
     state.is_acknowledged = false;
     if let Some(tracking) = &mut state.tracking
@@ -97,7 +97,7 @@ fn finish(node: &mut Node, client: LinkId, asking: bool) -> bool {
 }
 
 #[inline(always)]
-fn answer(
+fn send_reply(
     node: &mut Node,
     client: LinkId,
     reply: Reply,

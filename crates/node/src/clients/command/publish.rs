@@ -1,20 +1,21 @@
-//! Channels: PUBLISH, SUBSCRIBE and the like (§4.7).
+//! Pub/sub commands, such as PUBLISH and SUBSCRIBE (§4.7).
 
 use std::collections::BTreeSet;
 
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandOutcome, ControlResult, Spec, state};
-use crate::clients::pubsub::{self, Listeners};
+use crate::clients::pubsub::{self, Subscribers};
 use crate::effect::Effect;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::text::glob;
 
-/// A publisher that is also a subscriber gets the reply before the message.
+/// Since Redis 7.2, a client that publishes to a channel it subscribes to receives the PUBLISH
+/// reply before the message.
 const REPLY_PRECEDES_OWN_MESSAGE: Since = Since::redis(7, 2);
 
-/// Whether a client that listens may say this.
-pub(super) fn may_be_said_while_listening(spec: &Spec) -> bool {
+/// Returns true if a RESP2 client may run this command in subscriber mode.
+pub(super) fn is_allowed_in_subscriber_mode(spec: &Spec) -> bool {
     matches!(
         spec.name,
         "ping"
@@ -28,17 +29,17 @@ pub(super) fn may_be_said_while_listening(spec: &Spec) -> bool {
     )
 }
 
-/// One confirmation: what was done, to what, and how many subscriptions the client has now.
-fn confirmation(call: &mut CommandCall<'_, '_>, done: &str, name: Option<&[u8]>) -> Reply {
-    confirmed(done, name, state(call.node, call.client, call.ctx).subscriptions())
+/// Builds a subscribe or unsubscribe confirmation with the client's current subscription count.
+fn confirmation(call: &mut CommandCall<'_, '_>, kind: &str, name: Option<&[u8]>) -> Reply {
+    confirmed(kind, name, state(call.node, call.client, call.ctx).subscriptions())
 }
 
-pub(super) fn confirmed(done: &str, name: Option<&[u8]>, count: usize) -> Reply {
+pub(super) fn confirmed(kind: &str, name: Option<&[u8]>, count: usize) -> Reply {
     let name = name.map_or(Reply::Nil, Reply::bulk);
-    Reply::Push(vec![Reply::bulk(done), name, Reply::Int(count as i64)])
+    Reply::Push(vec![Reply::bulk(kind), name, Reply::Int(count as i64)])
 }
 
-/// `SUBSCRIBE channel [channel …]`
+/// Implements `SUBSCRIBE channel [channel …]`.
 pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let mut replies = Vec::new();
     for channel in &call.args[1..] {
@@ -51,7 +52,7 @@ pub(super) fn subscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// `PSUBSCRIBE pattern [pattern …]`
+/// Implements `PSUBSCRIBE pattern [pattern …]`.
 pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let mut replies = Vec::new();
     for pattern in &call.args[1..] {
@@ -66,7 +67,7 @@ pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// `UNSUBSCRIBE [channel …]`
+/// Implements `UNSUBSCRIBE [channel …]`.
 pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
         [] => state(call.node, call.client, call.ctx).channels.clone(),
@@ -84,7 +85,7 @@ pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// `PUNSUBSCRIBE [pattern …]`
+/// Implements `PUNSUBSCRIBE [pattern …]`.
 pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let patterns = match &call.args[1..] {
         [] => state(call.node, call.client, call.ctx).patterns.clone(),
@@ -102,22 +103,23 @@ pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// PUBLISH channel message: answers how many listen here, then tells the other nodes (§4.7). A plain
-/// server tells its replicas.
+/// Implements PUBLISH. The message is broadcast on the cluster bus or, in standalone mode, sent to
+/// the replicas. The reply only counts local subscribers (§4.7).
 pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let (channel, message) = (call.word(1), call.word(2));
+    let (channel, message) = (call.arg(1), call.arg(2));
     let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
         call.node.with_bus(call.ctx, |bus, ctx| bus.broadcast_publish(ctx, channel, message));
     } else {
-        call.node.tell_replicas(call.ctx, call.args.to_vec());
+        call.node.propagate_to_replicas(call.ctx, call.args.to_vec());
     }
     Ok(published(call, receivers, before))
 }
 
-/// The answer to a client that has published something. One that listens to the same channel gets the message, too:
-/// since Redis 7.2 behind the answer. Messages were sent since there were so many effects.
+/// Builds the reply to PUBLISH. Since Redis 7.2, a publisher that subscribes to the channel gets
+/// the message after this reply. `before` is the length of the effect list before the message was
+/// delivered.
 pub(super) fn published(
     call: &mut CommandCall<'_, '_>,
     receivers: usize,
@@ -136,12 +138,12 @@ pub(super) fn published(
     CommandOutcome::Replies(replies)
 }
 
-/// PUBSUB CHANNELS|NUMSUB|NUMPAT, and since Redis 7.0 SHARDCHANNELS|SHARDNUMSUB
+/// Implements PUBSUB CHANNELS, NUMSUB, NUMPAT and, since Redis 7.0, SHARDCHANNELS and SHARDNUMSUB.
 pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subscriptions = &call.node.clients.subscriptions;
     match call.args {
         [_, _] if call.is(1, "help") => Ok(call.help()),
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         [_, _, pattern @ ..] if call.is(1, "channels") && pattern.len() <= 1 => {
             Ok(matching(&subscriptions.channels, pattern))
         }
@@ -149,7 +151,7 @@ pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
             Ok(matching(&subscriptions.shard_channels, pattern))
         }
         [_, _, ..] if call.is(1, "channels") || call.is(1, "shardchannels") => {
-            Err(call.wrong_words())
+            Err(call.subcommand_syntax_error())
         }
         [_, _, names @ ..] if call.is(1, "numsub") => Ok(counts(&subscriptions.channels, names)),
         [_, _, names @ ..] if call.is(1, "shardnumsub") => {
@@ -160,15 +162,14 @@ pub(super) fn pubsub(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// The channels that match a pattern.
-fn matching(channels: &Listeners, pattern: &[Vec<u8>]) -> Reply {
+fn matching(channels: &Subscribers, pattern: &[Vec<u8>]) -> Reply {
     let pattern = pattern.first().map_or(b"*".as_slice(), Vec::as_slice);
     let matching = channels.keys().filter(|channel| glob::matches(pattern, channel));
     Reply::Array(matching.map(Reply::bulk).collect())
 }
 
-/// Channels, each with the number of its subscribers.
-fn counts(channels: &Listeners, names: &[Vec<u8>]) -> Reply {
+/// Returns each channel name followed by its subscriber count.
+fn counts(channels: &Subscribers, names: &[Vec<u8>]) -> Reply {
     let counts = names.iter().flat_map(|name| {
         let count = channels.get(name).map_or(0, Vec::len);
         [Reply::bulk(name), Reply::Int(count as i64)]

@@ -1,7 +1,7 @@
-//! Scripts: EVAL, EVALSHA, SCRIPT.
+//! EVAL, EVALSHA and SCRIPT.
 //!
-//! A node keeps the texts of scripts. The interpreter is made anew for each run, as a node has to be a value that can be
-//! copied. Builds without the feature `scripts` have none.
+//! A node only stores script sources. The interpreter is recreated for each call because nodes must
+//! be cloneable. Builds without the `scripts` feature have no interpreter.
 
 mod busy;
 #[cfg(feature = "scripts")]
@@ -38,34 +38,34 @@ const NO_SCRIPT: ByRelease<&str> = ByRelease(
     &[(Since::VALKEY, "NOSCRIPT No matching script.")],
 );
 const EXISTS_NEEDS_A_DIGEST: Since = Since::redis(7, 0);
-/// SCRIPT LOAD and SCRIPT FLUSH are not replicated.
+/// Since Redis 7.0, SCRIPT LOAD and SCRIPT FLUSH are not replicated.
 const SCRIPT_CACHE_IS_LOCAL: Since = Since::redis(7, 0);
 
-/// The scripts that a node knows.
+/// The script cache and the scripting state of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct ScriptCache {
-    /// The texts by their digests.
+    /// Script sources, keyed by SHA1 digest.
     texts: BTreeMap<String, Arc<[u8]>>,
-    /// Where the generator behind `math.random` is.
+    /// The state of the `math.random` generator.
     #[cfg(feature = "scripts")]
     random: u64,
-    /// A script is being carried out.
     pub(super) is_running: bool,
-    /// A script that does not end by itself.
+    /// The busy script, if any. A script that exhausts its work budget is treated as an infinite
+    /// loop.
     busy: Option<Box<busy::BusyScript>>,
-    /// What a script changes now is kept from the replicas.
+    /// True if the running script has turned off replication with `redis.set_repl`.
     pub(super) is_unreplicated: bool,
 }
 
 impl ScriptCache {
-    /// How many scripts it has.
     pub(crate) fn count(&self) -> usize {
         self.texts.len()
     }
 
-    /// Whether a script goes on for ever, so that the process has no time for its cron.
+    /// Returns true if a busy script is blocking the event loop, which prevents the cron from
+    /// running.
     #[inline]
-    pub(crate) fn are_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.busy.is_some()
     }
 }
@@ -81,7 +81,7 @@ impl Default for ScriptCache {
     fn default() -> ScriptCache {
         ScriptCache {
             texts: BTreeMap::new(),
-            // As each process begins.
+            // The default `rand48` seed.
             #[cfg(feature = "scripts")]
             random: 0x1234_ABCD_330E,
             is_running: false,
@@ -91,36 +91,36 @@ impl Default for ScriptCache {
     }
 }
 
-/// A script that a client wants to be carried out.
-pub(super) struct ScriptOrder {
+/// A script or function that is ready to run.
+pub(super) struct ScriptRequest {
     text: Arc<[u8]>,
-    /// Its digest, or the name of the function.
+    /// The script's SHA1 digest, or the function name.
     digest: String,
-    /// The text is a library of functions.
+    /// True if `text` is a function library.
     is_function: bool,
     flags: shebang::ScriptFlags,
-    /// How many of the words behind the script are keys.
+    /// The `numkeys` argument.
     keys: usize,
 }
 
-/// Whether a command replicates what it does, command by command.
-pub(super) fn is_run_by(spec: &Spec) -> bool {
+/// Returns true if the command runs a script, whose writes are replicated individually.
+pub(super) fn is_script_command(spec: &Spec) -> bool {
     matches!(spec.name, "eval" | "evalsha" | "eval_ro" | "evalsha_ro" | "fcall" | "fcall_ro")
 }
 
-/// `EVAL script numkeys [key …] [argument …]`
+/// Implements `EVAL script numkeys [key …] [argument …]`.
 pub(super) fn eval(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let text = call.word(1);
-    carry_out(call, of_script(text), Some(text.into()))
+    let text = call.arg(1);
+    run_eval(call, of_script(text), Some(text.into()))
 }
 
-/// `EVALSHA digest numkeys [key …] [argument …]`
+/// Implements `EVALSHA digest numkeys [key …] [argument …]`.
 pub(super) fn evalsha(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let digest = text(call.word(1)).to_ascii_lowercase();
-    carry_out(call, digest, None)
+    let digest = text(call.arg(1)).to_ascii_lowercase();
+    run_eval(call, digest, None)
 }
 
-fn carry_out(
+fn run_eval(
     call: &mut CommandCall<'_, '_>,
     digest: String,
     text: Option<Arc<[u8]>>,
@@ -129,7 +129,7 @@ fn carry_out(
     if digest.len() != DIGEST_LENGTH {
         return Err(unknown(call.release()));
     }
-    let keys = key_count(call, integer(call.word(2))?)?;
+    let keys = key_count(call, integer(call.arg(2))?)?;
     let known = call.node.clients.scripts.texts.get(&digest).cloned();
     let is_new = known.is_none();
     let text = known.or(text).ok_or_else(|| unknown(call.release()))?;
@@ -138,8 +138,8 @@ fn carry_out(
         compile(call, &text)?;
         call.node.clients.scripts.texts.insert(digest.clone(), Arc::clone(&text));
     }
-    flags.only_reads |= call.spec.name.ends_with("_ro");
-    run(call, &ScriptOrder { text, digest, is_function: false, flags, keys })
+    flags.no_writes |= call.spec.name.ends_with("_ro");
+    run(call, &ScriptRequest { text, digest, is_function: false, flags, keys })
 }
 
 fn unknown(release: Release) -> CommandError {
@@ -149,17 +149,15 @@ fn unknown(release: Release) -> CommandError {
 /// Checks that a script fits into the script cache, and that its syntax is valid.
 fn compile(call: &mut CommandCall<'_, '_>, text: &[u8]) -> Result<(), CommandError> {
     call.reserve(text.footprint())?;
-    let wrong = |mistake| {
-        CommandError::err(format_args!("Error compiling script (new function): {mistake}"))
-    };
-    check(shebang::without(text, call.release())).map_err(wrong)
+    let compile_error =
+        |error| CommandError::err(format_args!("Error compiling script (new function): {error}"));
+    check(shebang::strip(text, call.release())).map_err(compile_error)
 }
 
-/// `SCRIPT subcommand …`
 pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.word(1)).to_ascii_lowercase();
+    let subcommand = text(call.arg(1)).to_ascii_lowercase();
     match (subcommand.as_str(), call.args.len()) {
-        _ if call.comes_later() => Err(call.unknown_subcommand()),
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("load", 3) => load(call),
         ("exists", 3..) => Ok(exists(call)),
@@ -169,7 +167,7 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("flush", _) => flush(call),
         ("kill", 2) => kill(call),
         ("show", 3) => {
-            let digest = text(call.word(2)).to_ascii_lowercase();
+            let digest = text(call.arg(2)).to_ascii_lowercase();
             let script = call.node.clients.scripts.texts.get(&digest);
             script.map(Reply::bulk).ok_or_else(|| unknown(call.release()))
         }
@@ -183,12 +181,12 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let text = call.word(2);
+    let text = call.arg(2);
     shebang::read(text, call.release())?;
     compile(call, text)?;
     let digest = of_script(text);
     call.node.clients.scripts.texts.insert(digest.clone(), text.into());
-    tell_replicas(call);
+    replicate_cache_change(call);
     Ok(Reply::bulk(digest))
 }
 
@@ -203,12 +201,12 @@ fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::err("SCRIPT FLUSH only support SYNC|ASYNC option"));
     }
     call.node.clients.scripts.texts.clear();
-    tell_replicas(call);
+    replicate_cache_change(call);
     Ok(Reply::ok())
 }
 
-/// Replicas of Redis 6.2 know the scripts of their master.
-fn tell_replicas(call: &mut CommandCall<'_, '_>) {
+/// Replicates SCRIPT LOAD and SCRIPT FLUSH in releases before Redis 7.0.
+fn replicate_cache_change(call: &mut CommandCall<'_, '_>) {
     if !SCRIPT_CACHE_IS_LOCAL.is_in(call.release()) && call.node.replication.master.is_none() {
         call.node.propagate(call.ctx, call.args.to_vec());
     }

@@ -1,4 +1,5 @@
-//! Channels that belong to a shard: SPUBLISH, SSUBSCRIBE, SUNSUBSCRIBE (since Redis 7.0). Each has a slot, as keys have.
+//! Sharded pub/sub, added in Redis 7.0: SPUBLISH, SSUBSCRIBE and SUNSUBSCRIBE. Shard channels hash
+//! to slots like keys do.
 
 use std::collections::BTreeSet;
 
@@ -12,12 +13,12 @@ use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
 use sim_store::slot::Slot;
 
-/// Whether a command names channels of a shard in the place of keys.
-pub(crate) fn is_about_them(spec: &Spec) -> bool {
+/// Returns true if the command's key arguments are shard channels.
+pub(crate) fn is_shard_channel_command(spec: &Spec) -> bool {
     matches!(spec.name, "spublish" | "ssubscribe" | "sunsubscribe")
 }
 
-/// `SSUBSCRIBE channel [channel …]`
+/// Implements `SSUBSCRIBE channel [channel …]`.
 pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if call.in_exec {
         let text = "ERR SSUBSCRIBE isn't allowed for a DENY BLOCKING client";
@@ -36,7 +37,7 @@ pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// `SUNSUBSCRIBE [channel …]`
+/// Implements `SUNSUBSCRIBE [channel …]`.
 pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
         [] => state(call.node, call.client, call.ctx).shard_channels.clone(),
@@ -50,22 +51,22 @@ pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Replies(replies))
 }
 
-/// SPUBLISH channel message: answers how many listen here, then tells the other nodes of the shard. A plain server tells
-/// its replicas.
+/// Implements SPUBLISH. The message is sent to the other nodes in the shard or, in standalone mode,
+/// to the replicas. The reply only counts local subscribers.
 pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let (channel, message) = (call.word(1), call.word(2));
+    let (channel, message) = (call.arg(1), call.arg(2));
     let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver_in_shard(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
         call.node.with_bus(call.ctx, |bus, ctx| bus.publish_in_shard(ctx, channel, message));
     } else {
-        call.node.tell_replicas(call.ctx, call.args.to_vec());
+        call.node.propagate_to_replicas(call.ctx, call.args.to_vec());
     }
     Ok(published(call, receivers, before))
 }
 
 impl Node {
-    /// A client does not listen to a channel of the shard any more. Returns what it is told.
+    /// Unsubscribes a client from a shard channel and returns the confirmation.
     fn leave_channel(&mut self, link: LinkId, channel: &[u8]) -> Reply {
         pubsub::remove(&mut self.clients.subscriptions.shard_channels, channel, link);
         let left = self.clients.get_mut(link).map_or(0, |client| {
@@ -75,7 +76,8 @@ impl Node {
         confirmed("sunsubscribe", Some(channel), left)
     }
 
-    /// Channels whose slots have left my shard lose their subscribers, and these are told so.
+    /// Unsubscribes clients from shard channels whose slot has moved to another shard, and notifies
+    /// those clients.
     pub(super) fn close_lost_channels(&mut self, ctx: &mut Ctx<'_>) {
         let channels = &self.clients.subscriptions.shard_channels;
         if !self.in_cluster_mode() {
@@ -90,8 +92,8 @@ impl Node {
         for channel in lost {
             let listeners = self.clients.subscriptions.shard_channels.get(&channel).cloned();
             for link in listeners.into_iter().flatten() {
-                let told = self.leave_channel(link, &channel);
-                self.clients.push(ctx, link, told);
+                let confirmation = self.leave_channel(link, &channel);
+                self.clients.push(ctx, link, confirmation);
             }
         }
     }
@@ -108,19 +110,19 @@ mod tests {
     #[test]
     fn a_message_stays_in_the_shard_of_its_channel() {
         let mut lab = Lab::formed(2, 2, 3_000);
-        lab.follow_version(Version::named("redis-7.0").unwrap());
+        lab.set_version(Version::named("redis-7.0").unwrap());
         lab.run(4_000);
         for node in 0..4 {
             lab.input(node, Input::Command(CLIENT, args(["SSUBSCRIBE", "b"]).into()));
         }
         let publisher = LinkId(1_000_005);
-        lab.forget_records();
+        lab.clear_records();
         let receivers = lab.ask_as(0, publisher, args(["SPUBLISH", "b", "hi"]));
         assert_eq!(receivers, Reply::Int(1));
-        let heard = Some(Reply::Array(["smessage", "b", "hi"].map(Reply::bulk).to_vec()));
-        let hears = |node| lab.replies.contains(&(node, CLIENT, heard.clone()));
-        assert_eq!([0, 1, 2, 3].map(hears), [true, false, true, false]);
-        let told = |node| lab.count(0, node, MessageType::Module);
-        assert_eq!([1, 2, 3].map(told), [0, 1, 0]);
+        let message = Some(Reply::Array(["smessage", "b", "hi"].map(Reply::bulk).to_vec()));
+        let received = |node| lab.replies.contains(&(node, CLIENT, message.clone()));
+        assert_eq!([0, 1, 2, 3].map(received), [true, false, true, false]);
+        let sent_to = |node| lab.count(0, node, MessageType::Module);
+        assert_eq!([1, 2, 3].map(sent_to), [0, 1, 0]);
     }
 }

@@ -12,24 +12,24 @@ use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::number;
 
-/// The oldest release that is modelled.
+/// The oldest modelled release.
 pub(super) const V6_2: Since = Since::redis(6, 2);
 
-/// The flags of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Traits(pub(crate) u32);
+pub(crate) struct CommandFlags(pub(crate) u32);
 
-/// Defines each flag as a [`Traits`] constant and as a bit, which the table can combine in a constant expression.
+/// Defines each flag twice: as a [`CommandFlags`] constant, and as a plain integer that the command
+/// table can combine with `|` in constant expressions.
 macro_rules! flags {
     ($($(#[$doc:meta])* $flag:ident = $bit:literal $(as $name:literal)?,)+) => {
         pub(super) mod bits {
             $(pub(crate) const $flag: u32 = 1 << $bit;)+
         }
 
-        impl Traits {
-            $($(#[$doc])* pub(crate) const $flag: Traits = Traits(bits::$flag);)+
-            /// The flags that COMMAND shows, in its order.
-            pub(crate) const NAMES: &[(Traits, &str)] = &[$($((Traits::$flag, $name),)?)+];
+        impl CommandFlags {
+            $($(#[$doc])* pub(crate) const $flag: CommandFlags = CommandFlags(bits::$flag);)+
+            /// The flags reported by COMMAND, in the order Redis lists them.
+            pub(crate) const NAMES: &[(CommandFlags, &str)] = &[$($((CommandFlags::$flag, $name),)?)+];
         }
     };
 }
@@ -52,28 +52,28 @@ flags! {
     NO_AUTH = 14 as "no_auth",
     MAY_REPLICATE = 15 as "may_replicate",
     MOVABLEKEYS = 16 as "movablekeys",
-    /// The command has no keys and changes nothing but its own connection.
+    /// The command takes no keys and has no side effects beyond its own connection.
     QUERY = 17,
-    /// CLIENT LIST shows the subcommand as the last command.
+    /// CLIENT LIST includes the subcommand in its `cmd` field.
     LISTS_SUBCOMMAND = 18,
 }
 
-impl Traits {
-    /// Returns true if any of `traits` is set.
-    pub(crate) const fn any(self, traits: Traits) -> bool {
+impl CommandFlags {
+    /// Returns true if any of the flags in `traits` is set.
+    pub(crate) const fn any(self, traits: CommandFlags) -> bool {
         self.0 & traits.0 != 0
     }
 }
 
-impl std::ops::BitOr for Traits {
-    type Output = Traits;
-    fn bitor(self, other: Traits) -> Traits {
-        Traits(self.0 | other.0)
+impl std::ops::BitOr for CommandFlags {
+    type Output = CommandFlags;
+    fn bitor(self, other: CommandFlags) -> CommandFlags {
+        CommandFlags(self.0 | other.0)
     }
 }
 
-/// The indices of the first and the last key (from the end, if negative), and the step between keys. All are zero if
-/// no key has a fixed position.
+/// The first key index, the last key index and the step, as reported by COMMAND. A negative `last`
+/// counts from the end. All three fields are zero if the command has no keys at fixed positions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyPositions {
     pub first: u8,
@@ -84,13 +84,13 @@ pub struct KeyPositions {
 /// How to find the keys that [`KeyPositions`] does not cover.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum KeySearch {
-    /// There are none.
     Fixed,
-    /// They follow the `numkeys` argument at this index.
+    /// The keys follow the `numkeys` argument at this index.
     Counted(usize),
-    /// `destination numkeys key [key …]`
+    /// Keys are laid out as `destination numkeys key [key …]`.
     DestinationAndCounted,
-    /// An optional destination follows one of these keywords, at or after this index.
+    /// An optional destination key follows one of these keywords. The search starts at the given
+    /// index.
     Destination(usize, &'static [&'static str]),
     MemoryUsage,
     Migrate,
@@ -98,26 +98,29 @@ pub(super) enum KeySearch {
     Streams,
 }
 
-/// The handler of a command.
+/// A command handler.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Action {
-    /// A data-type command, which sees only the database.
+    /// A data type command, which only has access to the database.
     Data(fn(&mut Db<'_>) -> CommandResult),
     /// A data-type command that may block on keys.
     Blocking(fn(&mut Db<'_>) -> BlockingResult),
-    /// Replies at once.
+    /// A command that needs node state and replies immediately.
     Answer(fn(&mut CommandCall<'_, '_>) -> CommandResult),
-    /// May reply later, several times or not at all.
+    /// A command that may reply later, several times or not at all.
     Control(fn(&mut CommandCall<'_, '_>) -> ControlResult),
-    /// Replies at once, in cluster mode only.
+    /// Like `Answer`, but only available in cluster mode.
     InCluster(fn(&mut CommandCall<'_, '_>) -> CommandResult),
-    /// Not modelled. Arity and ACL are still checked as in Redis.
+    /// The command is not modelled, but its arity and ACL permissions are still checked as in
+    /// Redis.
     NotModelled,
-    /// Not modelled, and only the name and the first release are known.
+    /// The command is not modelled. The table only records its name and the release that introduced
+    /// it.
     NameOnly,
 }
 
-/// The subcommands that one release added to a command. Redis 7 treats each as a command, named like `client|id`.
+/// A group of subcommands that were added in the same release. Redis 7 treats each subcommand as a
+/// separate command with a name like `client|id`.
 #[derive(Debug)]
 pub(super) struct Subcommands {
     pub(super) since: Since,
@@ -133,25 +136,26 @@ pub(super) const fn not_modelled(since: Since, names: &'static [&'static str]) -
     Subcommands { since, is_modelled: false, names }
 }
 
-/// A command.
 #[derive(Debug)]
+/// A command table entry.
 pub struct Spec {
-    /// The index in the table.
+    /// The command's index in the table.
     pub(crate) number: usize,
     pub name: &'static str,
     pub(crate) since: Since,
-    /// The number of arguments, including the name. A negative arity is a minimum.
+    /// The number of arguments, including the command name. A negative value `-n` means at least
+    /// `n` arguments.
     pub(crate) arity: i8,
-    /// The releases that accept options beyond a fixed arity.
+    /// The first release in which the command accepts extra optional arguments.
     options: Option<Since>,
-    pub(crate) traits: Traits,
+    pub(crate) flags: CommandFlags,
     pub keys: KeyPositions,
     key_search: KeySearch,
-    /// The ACL categories that do not follow from the flags.
+    /// The ACL categories that are not implied by the flags.
     pub(crate) categories: &'static [&'static str],
     pub(crate) action: Action,
     pub(super) subcommands: &'static [Subcommands],
-    /// The first arguments with which the command counts as a [query](Traits::QUERY).
+    /// The subcommands that count as [queries](CommandFlags::QUERY).
     pub(super) queries: &'static [&'static str],
 }
 
@@ -170,7 +174,7 @@ pub(super) const fn command(
         since,
         arity,
         options: None,
-        traits: Traits(traits),
+        flags: CommandFlags(traits),
         keys: KeyPositions { first: first as u8, last, step: step as u8 },
         key_search: KeySearch::Fixed,
         categories,
@@ -184,11 +188,11 @@ pub(super) const fn name_only(name: &'static str, since: Since) -> Spec {
     command(name, since, -1, 0, [0, 0, 0], &[], Action::NameOnly)
 }
 
-/// The indices of a command's keys among its words.
+/// An iterator over the argument indices of a command's keys.
 #[derive(Debug, Clone)]
 pub(crate) struct Positions {
-    row: StepBy<Range<usize>>,
-    /// The destination key, if it is not in the row.
+    keys: StepBy<Range<usize>>,
+    /// The index of a destination key that is not in `keys`.
     target: Option<usize>,
 }
 
@@ -197,19 +201,19 @@ impl Iterator for Positions {
 
     #[inline]
     fn next(&mut self) -> Option<usize> {
-        self.row.next().or_else(|| self.target.take())
+        self.keys.next().or_else(|| self.target.take())
     }
 
     fn size_hint(&self) -> (usize, Option<usize>) {
-        let count = self.row.len() + usize::from(self.target.is_some());
+        let count = self.keys.len() + usize::from(self.target.is_some());
         (count, Some(count))
     }
 }
 
 impl ExactSizeIterator for Positions {}
 
-fn every(step: u8, words: Range<usize>) -> Positions {
-    Positions { row: words.step_by(usize::from(step)), target: None }
+fn every(step: u8, range: Range<usize>) -> Positions {
+    Positions { keys: range.step_by(usize::from(step)), target: None }
 }
 
 const NONE: Range<usize> = 0..0;
@@ -232,24 +236,25 @@ impl Spec {
     }
 
     /// Returns true if the arity allows this many arguments, including the name.
-    pub(crate) fn takes(&self, words: usize) -> bool {
+    pub(crate) fn accepts_argc(&self, argc: usize) -> bool {
         let arity = usize::from(self.arity.unsigned_abs());
-        if self.arity < 0 { words >= arity } else { words == arity }
+        if self.arity < 0 { argc >= arity } else { argc == arity }
     }
 
-    /// Returns true if `release` accepts the arguments beyond the arity as options.
-    pub(crate) fn takes_options(&self, release: Release, words: usize) -> bool {
+    /// Returns true if `argc` exceeds the arity and `release` treats the extra arguments as
+    /// options.
+    pub(crate) fn takes_options(&self, release: Release, argc: usize) -> bool {
         self.options.is_some_and(|since| since.is_in(release))
-            && words > usize::from(self.arity.unsigned_abs())
+            && argc > usize::from(self.arity.unsigned_abs())
     }
 
-    /// Returns the full name of the subcommand in `args`, if `release` has it.
+    /// Returns the full name of the subcommand in `args`, if the subcommand exists in `release`.
     pub(super) fn subcommand(&self, args: &[Vec<u8>], release: Release) -> Option<&'static str> {
         let (group, name) = self.find_subcommand(args.get(1)?)?;
         group.since.is_in(release).then_some(name)
     }
 
-    /// Finds a subcommand of any release, ignoring case.
+    /// Looks up a subcommand by name, ignoring case and regardless of release.
     pub(super) fn find_subcommand(
         &self,
         word: &[u8],
@@ -260,7 +265,7 @@ impl Spec {
     }
 
     pub(crate) fn may_have_keys(&self) -> bool {
-        self.keys.first != 0 || self.traits.any(Traits::MOVABLEKEYS)
+        self.keys.first != 0 || self.flags.any(CommandFlags::MOVABLEKEYS)
     }
 
     /// Returns the indices of the keys in `args`.
@@ -274,7 +279,7 @@ impl Spec {
             Err(_) => args.len().saturating_sub(usize::from(self.keys.last.unsigned_abs())),
         };
         if last >= args.len() {
-            // The command checks its arguments itself.
+            // Too few arguments. The handler reports the error.
             return every(1, NONE);
         }
         let row = every(self.keys.step, usize::from(self.keys.first)..last + 1);
@@ -283,13 +288,13 @@ impl Spec {
                 Positions { target: Some(1), ..every(1, counted_keys(args, 2)) }
             }
             KeySearch::Destination(first, keywords) => {
-                Positions { target: behind(args, first, keywords), ..row }
+                Positions { target: after_keyword(args, first, keywords), ..row }
             }
             _ => row,
         }
     }
 
-    /// Finds the keys of a command that has none at a fixed position.
+    /// Finds the keys of a command whose keys are not at fixed positions.
     fn movable_keys(&self, args: &[Vec<u8>]) -> Range<usize> {
         match self.key_search {
             KeySearch::Counted(at) => counted_keys(args, at),
@@ -298,7 +303,7 @@ impl Spec {
             KeySearch::MemoryUsage if args.len() > 2 && args[1].eq_ignore_ascii_case(b"usage") => {
                 2..3
             }
-            KeySearch::Stralgo => behind(args, 2, &["keys"])
+            KeySearch::Stralgo => after_keyword(args, 2, &["keys"])
                 .filter(|at| at + 1 < args.len())
                 .map_or(NONE, |at| at..at + 2),
             _ => NONE,
@@ -313,14 +318,14 @@ fn counted_keys(args: &[Vec<u8>], at: usize) -> Range<usize> {
     end.filter(|&end| end <= args.len()).map_or(NONE, |end| at + 1..end)
 }
 
-/// Returns the index of the argument after the last of these keywords.
-fn behind(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<usize> {
+/// Finds the last argument that matches one of `keywords` and returns the index after it.
+fn after_keyword(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<usize> {
     let is_keyword =
         |at: &usize| keywords.iter().any(|word| args[*at].eq_ignore_ascii_case(word.as_bytes()));
     (first..args.len().saturating_sub(1)).rev().find(is_keyword).map(|at| at + 1)
 }
 
-/// XREAD names its keys behind STREAMS, and as many ids behind them.
+/// Finds the keys of XREAD, which are the first half of the arguments after STREAMS.
 fn xread_keys(args: &[Vec<u8>]) -> Range<usize> {
     let is = |at: usize, word: &str| args[at].eq_ignore_ascii_case(word.as_bytes());
     let mut at = 1;
@@ -338,7 +343,7 @@ fn xread_keys(args: &[Vec<u8>]) -> Range<usize> {
     at + 1..at + 1 + (args.len() - at - 1) / 2
 }
 
-/// MIGRATE names one key, or several behind KEYS.
+/// Finds the keys of MIGRATE, which are either the `key` argument or the list after KEYS.
 fn migrate_keys(args: &[Vec<u8>]) -> Range<usize> {
     let keyword = (6..args.len()).find(|&at| args[at].eq_ignore_ascii_case(b"keys"));
     match keyword {

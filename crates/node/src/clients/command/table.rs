@@ -1,7 +1,8 @@
-//! The command table: every command and subcommand of every release, by subject.
+//! The command table, which lists every command and subcommand of every release, grouped by topic.
 //!
-//! The columns are name, first release, arity, flags, key positions, ACL categories and handler. For a command of
-//! Redis 6.2 they match that release's COMMAND reply. Later releases reply from recordings, in `catalog`.
+//! The columns are name, first release, arity, flags, key positions, ACL categories and handler.
+//! The Redis 6.2 entries match that release's COMMAND output. For later releases, the `catalog`
+//! module serves COMMAND replies recorded from real servers.
 
 use crate::clients::command::spec::Action::{
     Answer, Blocking, Control, Data, InCluster, NotModelled,
@@ -18,7 +19,7 @@ use crate::clients::command::{
 use sim_store::commands::Direction::{Forward, Reverse};
 use sim_store::commands::geo::GeoForm;
 use sim_store::commands::list::ListEnd::{Head, Tail};
-use sim_store::commands::set::Combination::{Difference, Intersection, Union};
+use sim_store::commands::set::SetOperation::{Difference, Intersection, Union};
 use sim_store::commands::sorted_set::RangeKind::{Members, Ranks, Scores};
 use sim_store::commands::sorted_set::ScoreEnd::{Highest, Lowest};
 use sim_store::commands::{

@@ -7,7 +7,7 @@ use crate::clients::command::{CommandCall, CommandError, state};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use sim_store::resp3::Reply;
 
-/// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix …] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`
+/// Implements CLIENT TRACKING.
 pub(super) fn tracking(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut options = read(call)?;
     if call.is(2, "off") {
@@ -35,12 +35,12 @@ fn read(call: &CommandCall<'_, '_>) -> Result<ClientTracking, CommandError> {
     let mut at = 3;
     while at < call.args.len() {
         let has_more = at + 1 < call.args.len();
-        match text(call.word(at)).to_ascii_lowercase().as_str() {
+        match text(call.arg(at)).to_ascii_lowercase().as_str() {
             "redirect" if has_more => {
                 let id = call.integer(at + 1)?;
-                let is_there =
+                let exists =
                     call.node.clients.iter().any(|(_, client)| client.registration.id as i64 == id);
-                if !is_there {
+                if !exists {
                     return Err(CommandError::err(
                         "The client ID you want redirect to does not exist",
                     ));
@@ -49,7 +49,7 @@ fn read(call: &CommandCall<'_, '_>) -> Result<ClientTracking, CommandError> {
                 at += 1;
             }
             "prefix" if has_more => {
-                prefixes.push(call.word(at + 1).to_vec());
+                prefixes.push(call.arg(at + 1).to_vec());
                 at += 1;
             }
             "bcast" => is_broadcast = true,
@@ -101,7 +101,8 @@ fn check_prefixes(prefixes: &[Vec<u8>]) -> Result<(), CommandError> {
     Ok(())
 }
 
-/// Compares with what the client has said before, and adds the prefixes of that.
+/// Checks that the new tracking options are compatible with the client's current options, and
+/// merges the two sets of prefixes.
 fn check(
     options: &mut ClientTracking,
     before: Option<&ClientTracking>,
@@ -141,17 +142,17 @@ fn check(
     Ok(())
 }
 
-/// `CLIENT CACHING YES|NO`: for the next command.
+/// Implements `CLIENT CACHING YES|NO`, which applies to the next command only.
 pub(super) fn caching(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let says_yes = call.is(2, "yes");
-    let is_known = says_yes || call.is(2, "no");
+    let is_yes = call.is(2, "yes");
+    let is_known = is_yes || call.is(2, "no");
     let tracking = state(call.node, call.client, call.ctx).tracking.as_mut();
     let Some(tracking) = tracking.filter(|tracking| tracking.reads != TrackedReads::All) else {
         return Err(CommandError::err(
             "CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled",
         ));
     };
-    match (says_yes, tracking.reads) {
+    match (is_yes, tracking.reads) {
         _ if !is_known => Err(CommandError::SYNTAX),
         (true, TrackedReads::OptOut) => Err(CommandError::err(
             "CLIENT CACHING YES is only valid when tracking is enabled in OPTIN mode.",
@@ -166,13 +167,11 @@ pub(super) fn caching(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// CLIENT GETREDIR
 pub(super) fn redirection(call: &mut CommandCall<'_, '_>) -> Reply {
     let tracking = state(call.node, call.client, call.ctx).tracking.as_ref();
     Reply::Int(tracking.map_or(-1, |tracking| tracking.redirect.unwrap_or(0) as i64))
 }
 
-/// CLIENT TRACKINGINFO
 pub(super) fn info(call: &mut CommandCall<'_, '_>) -> Reply {
     let redirect = redirection(call);
     let tracking = state(call.node, call.client, call.ctx).tracking.as_ref();

@@ -1,4 +1,4 @@
-//! Fields of INFO that came after Redis 6.2, as later servers show them.
+//! INFO fields added after Redis 6.2.
 
 use std::fmt::Write as _;
 
@@ -17,8 +17,9 @@ const VALKEY: Since = Since::valkey(7, 2);
 const VALKEY_9: Since = Since::valkey(9, 0);
 const NEWEST: Since = Since::redis(8, 10).and_valkey(9, 1);
 
-/// The first releases that have them, the old field that they stand before, and their names. Without such a field they
-/// stand at the end of their section, of which the first field is named then.
+/// Each entry is `(first release, anchor, new fields)`. The new fields are inserted before the
+/// anchor, which is a Redis 6.2 field. An anchor of the form `name$` means the end of the section
+/// that starts with the field `name`.
 const FIELDS: &[(Since, &str, &[&str])] = &[
     (VALKEY, "redis_git_sha1", &["server_name", "valkey_version", "valkey_release_stage"]),
     (VALKEY, "lru_clock", &["clients_hz"]),
@@ -166,13 +167,14 @@ const FIELDS: &[(Since, &str, &[&str])] = &[
     (VALKEY_9, "used_cpu_sys$", &["used_active_time_main_thread"]),
 ];
 
-/// Adds to a section of INFO what a later release tells, too.
+/// Takes a Redis 6.2 INFO section and inserts the additional fields that exist in the node's
+/// release.
 pub(super) fn add(node: &Node, section: &str) -> String {
     let release = node.config.version.release();
     let mut text = String::new();
-    let mut write = |place: &str| {
+    let mut write = |anchor: &str| {
         for (_, _, names) in
-            FIELDS.iter().filter(|(since, at, _)| *at == place && since.is_in(release))
+            FIELDS.iter().filter(|(since, at, _)| *at == anchor && since.is_in(release))
         {
             for name in *names {
                 let _ = write!(text, "{name}:{}\r\n", value(node, name));
@@ -196,7 +198,7 @@ pub(super) fn add(node: &Node, section: &str) -> String {
     whole + &write(&format!("{first}$"))
 }
 
-/// What a field says. Most of them are about things that a virtual process does not have.
+/// Returns the value of a field. Fields that are not simulated are zero.
 fn value(node: &Node, name: &str) -> String {
     let clients = &node.clients;
     let count = |is: fn(&Client) -> bool| clients.iter().filter(|(_, client)| is(client)).count();
@@ -217,7 +219,7 @@ fn value(node: &Node, name: &str) -> String {
         "used_memory_vm_total_human" => return memory::human(2 * memory::INTERPRETER as u64),
         "paused_reason" | "paused_actions" => return "none".to_owned(),
         "clients_hz" => node.config.hz as usize,
-        "pubsub_clients" => count(Client::listens),
+        "pubsub_clients" => count(Client::is_subscribed),
         "watching_clients" => count(|client| !client.watched.is_empty()),
         "total_watched_keys" => clients.watched_keys().len(),
         "pubsubshard_channels" => clients.subscriptions.shard_channels.len(),
@@ -234,17 +236,17 @@ mod tests {
     use crate::lab::Lab;
     use sim_store::rules::Version;
 
-    /// The names that a section of INFO has, in order.
+    /// Returns the field names of an INFO section, in order.
     fn names(version: &str, section: &str) -> Vec<String> {
         let mut lab = Lab::alone(1);
-        lab.follow_version(Version::named(version).unwrap());
+        lab.set_version(Version::named(version).unwrap());
         let reply = lab.ask(0, &format!("INFO {section}"));
         let lines = reply.text().unwrap().lines().skip(1);
         lines.filter_map(|line| line.split_once(':')).map(|(name, _)| name.to_owned()).collect()
     }
 
     #[test]
-    fn clients_find_out_which_server_it_is() {
+    fn server_section_identifies_the_product() {
         assert_eq!(
             names("valkey-9.1", "server")[..3],
             ["redis_version", "server_name", "valkey_version"]
@@ -254,19 +256,20 @@ mod tests {
         assert!(names("valkey-8.1", "server").contains(&"availability_zone".to_owned()));
     }
 
-    /// `tests/data/info` has the sections and fields of real servers that have just been started.
+    /// Compares the INFO output with `tests/data/info`, which lists the sections and fields
+    /// reported by freshly started real servers.
     #[test]
-    fn later_sections_and_fields_stand_where_they_stand_on_a_real_server() {
-        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/info");
+    fn field_order_matches_real_servers() {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/info");
         for version in ["redis-7.0", "redis-8.2", "redis-8.10", "valkey-8.1", "valkey-9.1"] {
             let mut lab = Lab::alone(1);
-            lab.follow_version(Version::named(version).unwrap());
+            lab.set_version(Version::named(version).unwrap());
             let reply = lab.ask(0, "INFO everything");
             let names = reply.text().unwrap().lines().filter(|line| !line.is_empty());
             let names = names.filter_map(|line| line.split(':').next());
             let changes = ["cmdstat_", "errorstat_", "latency_percentiles_"];
             let names = names.filter(|name| !changes.iter().any(|change| name.starts_with(change)));
-            let real = fs::read_to_string(folder.join(format!("{version}.txt"))).unwrap();
+            let real = fs::read_to_string(dir.join(format!("{version}.txt"))).unwrap();
             assert_eq!(names.collect::<Vec<_>>(), real.lines().collect::<Vec<_>>(), "{version}");
         }
         assert_eq!(names("6.2.3", "persistence")[..2], ["loading", "current_cow_size"]);

@@ -1,7 +1,8 @@
-//! INFO: what a server tells of itself, section by section.
+//! The INFO command.
 //!
-//! Names and order are those of 6.2.3; `fields` and `sections` have what came later. What a virtual process does not
-//! have (memory, processor time) has fixed plausible values, so that tools find what they look for.
+//! The field names and their order follow Redis 6.2.3. The `fields` and `sections` modules add the
+//! fields of later releases. Values that are not simulated, such as memory and CPU usage, are
+//! reported as plausible constants so that monitoring tools can parse them.
 
 mod fields;
 mod memory;
@@ -21,12 +22,12 @@ type InfoWriter = fn(&mut String, &Node, &Ctx<'_>) -> fmt::Result;
 
 pub(crate) use memory::USED_MEMORY;
 
-/// A section: the first releases that have it, its title, what it says, and whether INFO shows it unasked.
+/// An INFO section: its first release, title, writer function and whether it is shown by default.
 struct Section(Since, &'static str, InfoWriter, bool);
 
 const OLD: Since = Since::redis(6, 2);
 
-/// The sections in order.
+/// The INFO sections, in output order.
 const SECTIONS: [Section; 19] = [
     Section(OLD, "Server", server, true),
     Section(Since::valkey(9, 1), "TLS", sections::tls, false),
@@ -49,20 +50,21 @@ const SECTIONS: [Section; 19] = [
     Section(Since::redis(8, 0), "Keysizes", sections::key_sizes, true),
 ];
 
-/// The text of INFO for a section, or for `default`, `all` or `everything`.
+/// Returns the INFO output for one section, or for `default`, `all` or `everything`.
 #[must_use]
 pub fn text(node: &Node, ctx: &Ctx<'_>, section: &str) -> String {
     text_of(node, ctx, &[section])
 }
 
-/// The same for several sections: since Redis 7.0 a client may ask for them together.
+/// Returns the INFO output for several sections. Since Redis 7.0, INFO accepts more than one
+/// section name.
 pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
     let is = |name: &str| sections.iter().any(|section| section.eq_ignore_ascii_case(name));
     let (all, default) = (is("all") || is("everything"), is("default"));
     let release = node.config.version.release();
     written(|out| {
         for Section(since, title, write_section, shown) in SECTIONS {
-            let wanted = all || (default && shown) || is(asked_for(title));
+            let wanted = all || (default && shown) || is(section_argument(title));
             if !wanted || !since.is_in(release) {
                 continue;
             }
@@ -80,8 +82,8 @@ pub(crate) fn text_of(node: &Node, ctx: &Ctx<'_>, sections: &[&str]) -> String {
     })
 }
 
-/// The word by which a client asks for a section.
-fn asked_for(title: &'static str) -> &'static str {
+/// Returns the INFO argument that selects the section with this title.
+fn section_argument(title: &'static str) -> &'static str {
     match title {
         "Cluster Info" => "cluster_info",
         "Scripting Engines" => "scriptingengines",
@@ -99,7 +101,7 @@ macro_rules! lines {
 use lines;
 use sim_store::rules::Since;
 
-/// Sections have fields that Redis 6.2 lacks, which `fields` adds.
+/// Since Redis 7.0, INFO has additional fields, which the `fields` module inserts.
 const HAS_LATER_FIELDS: Since = Since::redis(7, 0);
 const SHOWS_SUBEXPIRY: Since = Since::redis(7, 4);
 const SHOWS_VOLATILE_ITEMS: Since = Since::valkey(9, 0);
@@ -111,11 +113,11 @@ fn nothing(_: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
 fn server(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
     let uptime = ctx.now.secs() - node.process.started.0 / 1_000;
     lines!(out,
-        "redis_version": node.config.version.told_to_clients(),
+        "redis_version": node.config.version.redis_compat_version(),
         "redis_git_sha1": "00000000",
         "redis_git_dirty": 0,
         "redis_build_id": "0",
-        "redis_mode": node.config.mode.word(),
+        "redis_mode": node.config.mode.as_str(),
         "os": "Linux 5.4.0 x86_64",
         "arch_bits": 64,
         "multiplexing_api": "epoll",
@@ -248,7 +250,7 @@ fn cpu(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
     )
 }
 
-/// Commands take no time of the processor here.
+/// Writes the Commandstats section. CPU time is not modelled, so `usec` is always zero.
 fn commands(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     node.server.stats.of_commands().try_for_each(|(name, stats)| {
         write!(out, "cmdstat_{name}:calls={},usec=0,usec_per_call=0.00,", stats.calls)?;
@@ -289,22 +291,24 @@ mod tests {
     use crate::lab::{Lab, endpoint};
     use sim_store::resp::Reply;
 
-    /// What INFO says of one thing.
+    /// Returns the value of an INFO field.
     fn info(lab: &mut Lab, node: usize, name: &str) -> String {
-        let Reply::Bulk(text) = lab.ask(node, "INFO everything") else { panic!("a text") };
+        let Reply::Bulk(text) = lab.ask(node, "INFO everything") else {
+            panic!("expected a bulk string")
+        };
         let text = String::from_utf8(text).unwrap();
         let mut values = text.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         values.next().unwrap_or_default().to_owned()
     }
 
-    fn calls(carried_out: u32, rejected: u32, failed: u32) -> String {
+    fn calls(executed: u32, rejected: u32, failed: u32) -> String {
         format!(
-            "calls={carried_out},usec=0,usec_per_call=0.00,rejected_calls={rejected},failed_calls={failed}"
+            "calls={executed},usec=0,usec_per_call=0.00,rejected_calls={rejected},failed_calls={failed}"
         )
     }
 
     #[test]
-    fn commandstats_tell_refused_from_failed_commands() {
+    fn commandstats_separate_rejected_from_failed() {
         let mut lab = Lab::formed(3, 0, 2_000);
         lab.run(3_000);
         for words in ["SET {b} v", "GET {b}", "GET {a}", "GET", "LPUSH {b} v", "MULTI", "INCR {b}"]
@@ -328,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn what_replicas_and_masters_say_counts_as_commands_0_3_2() {
+    fn replication_commands_are_counted_0_3_2() {
         let mut lab = Lab::formed(3, 0, 2_000);
         lab.run(3_000);
         lab.act(1, |node, ctx| node.follow(ctx, endpoint(0)));
@@ -340,15 +344,15 @@ mod tests {
             lab.ask(node, "CONFIG RESETSTAT");
         }
         lab.run(20_000);
-        let told = (info(&mut lab, 0, "cmdstat_replconf"), info(&mut lab, 1, "cmdstat_ping"));
-        assert_eq!(told, (calls(20, 0, 0), calls(2, 0, 0)));
+        let stats = (info(&mut lab, 0, "cmdstat_replconf"), info(&mut lab, 1, "cmdstat_ping"));
+        assert_eq!(stats, (calls(20, 0, 0), calls(2, 0, 0)));
         lab.ask(0, "SET {b} v");
         let now = lab.now.millis();
         assert_eq!(lab.node(1).process.cached_time, now, "set by the master's command");
     }
 
     #[test]
-    fn looking_where_a_migrating_slot_is_counts_hits_and_misses_11_3() {
+    fn redirect_lookups_count_as_hits_and_misses_11_3() {
         let mut lab = Lab::formed(3, 0, 2_000);
         lab.run(3_000);
         lab.ask(0, "SET {b} v");
@@ -357,6 +361,6 @@ mod tests {
         lab.ask(0, "MGET {b}x {b}y");
         assert_eq!(info(&mut lab, 0, "keyspace_misses"), "3");
         lab.ask(0, "GET {b}");
-        assert_eq!(info(&mut lab, 0, "keyspace_hits"), "2", "found twice");
+        assert_eq!(info(&mut lab, 0, "keyspace_hits"), "2", "the key is looked up twice");
     }
 }

@@ -1,32 +1,31 @@
-//! How large the append-only file is (INFO persistence).
+//! Tracks the size of the append-only file for `INFO persistence`.
 
 use crate::wire::replication::{StreamCommand, Write, command_bytes, digits};
 use sim_store::keys::dump::Dump;
 use sim_store::text::number;
 use sim_store::time::Millis;
 
-/// How large the file is, in bytes.
+/// The size of the append-only file, in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Size {
-    /// What it has now.
+pub(crate) struct AofSize {
     pub(crate) current: u64,
-    /// What it had when it was read or rewritten.
+    /// The size after the last load or rewrite (`aof_base_size`).
     pub(crate) base: u64,
-    /// Whether a write need not be preceded by SELECT.
+    /// True once a `SELECT` has been written to the file.
     selected: bool,
-    /// The size of the keys that a child is writing, and that of the file when it began to.
+    /// The snapshot size and the starting file size of the rewrite in progress, if any.
     rewriting: Option<(u64, u64)>,
 }
 
-impl Size {
-    /// That of a file of which only the keys are known: as if it had just been rewritten.
-    pub(crate) fn found(dump: &Dump) -> Size {
+impl AofSize {
+    /// Estimates the size of an existing file from its keys, as if it had just been rewritten.
+    pub(crate) fn found(dump: &Dump) -> AofSize {
         let is_new = dump.keys.is_empty() && dump.keys.saved_at.is_none();
         let bytes = if is_new { 0 } else { dump.bytes_of_keys() };
-        Size { current: bytes, base: bytes, ..Size::default() }
+        AofSize { current: bytes, base: bytes, ..AofSize::default() }
     }
 
-    /// A write was appended.
+    /// Accounts for an appended write.
     pub(crate) fn grow(&mut self, write: &Write, now: Millis) {
         if !std::mem::replace(&mut self.selected, true) {
             self.current += StreamCommand::Select.wire_bytes();
@@ -34,21 +33,23 @@ impl Size {
         self.current += bytes_in_file(write, now);
     }
 
-    /// A child begins to write the file anew.
+    /// Records the start of a rewrite.
     pub(crate) fn begin_rewrite(&mut self, dump: &Dump) {
         self.rewriting = Some((dump.bytes_of_keys(), self.current));
     }
 
-    /// Its file has taken the place of the old one, with what came meanwhile.
+    /// Records the end of a rewrite. The new file holds the snapshot plus the writes made since it
+    /// was taken.
     pub(crate) fn end_rewrite(&mut self) {
         if let Some((keys, before)) = self.rewriting {
             let size = keys + self.current.saturating_sub(before);
-            *self = Size { current: size, base: size, ..Size::default() };
+            *self = AofSize { current: size, base: size, ..AofSize::default() };
         }
     }
 }
 
-/// How long a write is in the file, where every time to die is a date in milliseconds.
+/// Returns the number of bytes that a write takes up in the file. TTLs are stored as absolute times
+/// in milliseconds.
 fn bytes_in_file(write: &Write, now: Millis) -> u64 {
     let is = |word: &[u8], name: &str| word.eq_ignore_ascii_case(name.as_bytes());
     let date_bytes = |number: &[u8], unit: i64, from: Millis| {
@@ -82,9 +83,9 @@ mod tests {
     use sim_store::resp::args;
 
     #[test]
-    fn times_to_die_are_dates_in_the_file() {
+    fn ttls_are_stored_as_absolute_times() {
         let now = Millis(1_622_073_600_000);
-        for (said, written) in [
+        for (command, written) in [
             ("SET b 1 PX 100000", "SET b 1 PXAT 1622073700000"),
             ("EXPIRE b 100", "PEXPIREAT b 1622073700000"),
             ("PEXPIRE b 100000", "PEXPIREAT b 1622073700000"),
@@ -93,12 +94,16 @@ mod tests {
             ("DEL b", "DEL b"),
         ] {
             let write = |words: &str| Write::new(args(words.split(' ')), None);
-            assert_eq!(bytes_in_file(&write(said), now), write(written).wire_bytes(), "{said}");
+            assert_eq!(
+                bytes_in_file(&write(command), now),
+                write(written).wire_bytes(),
+                "{command}"
+            );
         }
     }
 
     #[test]
-    fn info_tells_how_large_the_file_is() {
+    fn info_reports_aof_size() {
         let mut config = Config::default();
         config.set("appendonly", "yes").unwrap();
         let mut lab = Lab::start(1, |_| Disk::default(), config);
@@ -111,14 +116,14 @@ mod tests {
             let sizes = lines.filter_map(|line| line.strip_prefix("aof_")?.split_once("_size:"));
             sizes.map(|(_, size)| size.parse().unwrap()).collect::<Vec<u64>>()
         };
-        assert_eq!(size(&mut lab), [0, 0, 0], "aof_last_cow_size comes first");
+        assert_eq!(size(&mut lab), [0, 0, 0], "the first size should be aof_last_cow_size");
         lab.ask(0, "SET a 1");
         assert_eq!(size(&mut lab), [0, 50, 0]);
         lab.ask(0, "SET b 1");
         assert_eq!(size(&mut lab), [0, 77, 0]);
         lab.ask(0, "BGREWRITEAOF");
         lab.run(1_500);
-        let [_, rewritten, base] = size(&mut lab)[..] else { panic!("three sizes") };
+        let [_, rewritten, base] = size(&mut lab)[..] else { panic!("expected three sizes") };
         assert_eq!(rewritten, base);
         lab.ask(0, "SET c 1");
         assert_eq!(size(&mut lab), [0, base + 50, base]);

@@ -1,13 +1,14 @@
-//! Full resynchronizations without a file, on either side (A.9).
+//! Tests for diskless full resyncs, on the master and on the replica (A.9).
 
 use crate::lab::{Lab, endpoint};
 use crate::replication::downstream::ReplicaStage;
 use sim_store::resp::Reply;
 use sim_store::text::log::Level;
 
-use super::{masked, offsets, told, write};
+use super::{log_since, masked, offsets, write};
 
-/// Three masters; the first has five megabytes and hands them on without a file.
+/// Returns a cluster of three masters in which node 0 has 5 MB of data and has diskless sync
+/// enabled.
 fn streaming(delay: &str) -> Lab {
     let mut lab = Lab::formed(3, 0, 60_000);
     lab.run(3_000);
@@ -27,7 +28,7 @@ fn info(lab: &mut Lab, node: usize, section: &str) -> String {
 }
 
 #[test]
-fn a_child_writes_to_a_replica_which_gets_the_stream_when_it_has_all_a9() {
+fn diskless_sync_sends_rdb_then_stream_a9() {
     let mut lab = streaming("0");
     let from = lab.lines.len();
     follow(&mut lab, 1);
@@ -38,7 +39,7 @@ fn a_child_writes_to_a_replica_which_gets_the_stream_when_it_has_all_a9() {
     assert!(info(&mut lab, 1, "replication").contains("master_sync_total_bytes:0\r\n"));
     lab.run(2_000);
     assert_eq!(
-        masked(&told(&lab, 0, from)),
+        masked(&log_since(&lab, 0, from)),
         [
             "M Replica 10.0.0.2:7000 asks for synchronization",
             "M Partial resynchronization not accepted: Replication ID mismatch (Replica asked for \
@@ -60,11 +61,11 @@ fn a_child_writes_to_a_replica_which_gets_the_stream_when_it_has_all_a9() {
     assert_eq!(lab.node(1).keys.len(), 1_001);
     let all = offsets(&mut lab, &[0, 1]);
     assert_eq!(all[0], all[1]);
-    assert!(lab.node(0).server.storage.file.is_none(), "no file was written");
+    assert!(lab.node(0).server.storage.file.is_none(), "no file should be written");
 }
 
 #[test]
-fn more_replicas_are_waited_for_and_those_who_come_too_late_get_their_own_child_a9() {
+fn late_replica_waits_for_next_diskless_sync_a9() {
     let mut lab = streaming("5");
     follow(&mut lab, 1);
     assert!(lab.logged(0, "Delay next BGSAVE for diskless SYNC"));
@@ -96,7 +97,7 @@ fn a_child_whose_last_replica_is_gone_is_killed_a9() {
 }
 
 #[test]
-fn a_replica_that_loads_from_the_connection_refuses_commands_meanwhile_9_0_2() {
+fn diskless_load_rejects_commands_9_0_2() {
     let mut lab = streaming("0");
     lab.ask(1, "CONFIG SET repl-diskless-load swapdb");
     follow(&mut lab, 1);
@@ -108,7 +109,7 @@ fn a_replica_that_loads_from_the_connection_refuses_commands_meanwhile_9_0_2() {
     let persistence = info(&mut lab, 1, "persistence");
     assert!(persistence.contains("loading:1\r\n"), "{persistence}");
     assert!(persistence.contains("loading_total_bytes:0\r\n"), "{persistence}");
-    assert!(info(&mut lab, 1, "keyspace").contains("db0:keys=418,"), "one part is loaded");
+    assert!(info(&mut lab, 1, "keyspace").contains("db0:keys=418,"), "one part should be loaded");
     assert_eq!(lab.ask(1, "MULTI"), Reply::ok());
     assert_eq!(lab.ask(1, "PING"), refusal);
     assert!(lab.ask(1, "EXEC").error().unwrap().starts_with("EXECABORT"));
@@ -116,10 +117,10 @@ fn a_replica_that_loads_from_the_connection_refuses_commands_meanwhile_9_0_2() {
     assert!(lab.logged(1, "MASTER <-> REPLICA sync: Finished with success"));
     assert!(info(&mut lab, 1, "persistence").starts_with("# Persistence\r\nloading:0\r\n"));
     assert_eq!(lab.node(1).keys.len(), 1_000);
-    assert!(lab.node(1).server.storage.file.is_none(), "no file was written");
+    assert!(lab.node(1).server.storage.file.is_none(), "no file should be written");
 }
 
-/// The second node loads from the first one, which dies amid that.
+/// Kills node 0 while node 1 is doing a diskless sync from it.
 fn cut_off(load: &str) -> Lab {
     let mut lab = streaming("0");
     lab.act(1, |node, _| node.keys.insert_string(b"old", b"v"));
@@ -135,7 +136,7 @@ fn cut_off(load: &str) -> Lab {
 }
 
 #[test]
-fn a_replica_whose_load_is_cut_off_has_its_old_keys_again_a9() {
+fn swapdb_restores_keys_after_failed_load_a9() {
     let mut lab = cut_off("swapdb");
     let from = lab
         .lines
@@ -167,27 +168,27 @@ fn a_replica_whose_load_is_cut_off_has_its_old_keys_again_a9() {
 }
 
 #[test]
-fn a_replica_that_had_nothing_to_keep_is_empty_after_a_load_that_failed_a9() {
+fn on_empty_db_is_empty_after_failed_load_a9() {
     let mut lab = cut_off("on-empty-db");
     assert!(lab.logged(1, "Failed trying to load the MASTER synchronization DB from socket"));
     assert!(lab.node(1).keys.is_empty());
 }
 
 #[test]
-fn a_replica_with_keys_loads_from_a_file_unless_it_may_swap_a9() {
+fn on_empty_db_uses_file_if_replica_has_keys_a9() {
     let mut lab = streaming("0");
     lab.act(1, |node, _| node.keys.insert_string(b"old", b"v"));
     lab.ask(1, "CONFIG SET repl-diskless-load on-empty-db");
     follow(&mut lab, 1);
     lab.run(800);
-    assert!(!lab.node(1).is_loading(), "not before all has arrived");
+    assert!(!lab.node(1).is_loading(), "loading should wait for the whole file");
     assert_eq!(lab.node(1).keys.len(), 1);
     lab.run(2_000);
     assert_eq!(lab.node(1).keys.len(), 1_000);
 }
 
 #[test]
-fn a_load_ends_when_the_master_says_nothing_for_too_long_a9() {
+fn diskless_load_times_out_a9() {
     let mut lab = streaming("0");
     lab.ask(1, "CONFIG SET repl-diskless-load swapdb");
     follow(&mut lab, 1);
@@ -199,7 +200,7 @@ fn a_load_ends_when_the_master_says_nothing_for_too_long_a9() {
 }
 
 #[test]
-fn what_follows_the_data_set_waits_until_it_is_loaded_a9() {
+fn stream_is_deferred_until_load_completes_a9() {
     let mut lab = streaming("0");
     lab.ask(0, "CONFIG SET repl-diskless-sync no");
     lab.ask(0, "CONFIG SET rdb-key-save-delay 0");
@@ -209,7 +210,7 @@ fn what_follows_the_data_set_waits_until_it_is_loaded_a9() {
     write(&mut lab, 0, "SET {b}:last v");
     assert!(lab.node(1).is_loading());
     let file = lab.node(1).server.storage.file.as_ref().map(|file| file.keys.len());
-    assert_eq!(file, Some(1_000), "the file is there already");
+    assert_eq!(file, Some(1_000), "the file should already exist");
     lab.run(3_000);
     assert_eq!(lab.node(1).keys.len(), 1_001);
     let all = offsets(&mut lab, &[0, 1]);
@@ -217,7 +218,7 @@ fn what_follows_the_data_set_waits_until_it_is_loaded_a9() {
 }
 
 #[test]
-fn a_loading_replica_has_replicas_wait_for_it_9_0_2() {
+fn loading_replica_refuses_sub_replicas_9_0_2() {
     let mut lab = streaming("0");
     lab.ask(1, "CONFIG SET repl-diskless-load swapdb");
     follow(&mut lab, 1);

@@ -1,43 +1,40 @@
-//! Which nodes have columns of their own, and what stands in them.
+//! Chooses the node columns of a timeline and renders their cells.
 
 use anstyle::{AnsiColor, Style};
 
 use crate::report::width::Width;
-use crate::story::timeline::{Activity, Cell, Line, Shard, Sign, Timeline};
+use crate::story::timeline::{Activity, Cell, Line, NodeSymbol, Shard, Timeline};
 use sim_engine::network::NodeNo;
 
-/// Up to so many nodes have a column of their own, if they leave room for the sentences.
+/// The maximum number of nodes that get their own column.
 const SINGLE_MAX: usize = 8;
 const WIDTH_MIN: usize = 5;
-/// A sentence has this much room at least.
+/// The minimum width reserved for a row's description.
 const TEXT_MIN: usize = 24;
 
-/// A node, or all that are not worth a column.
+/// A column for one node, or a shared column for all remaining masters or replicas.
 #[derive(Debug)]
 pub(super) struct TimelineColumn {
-    /// What stands above it.
     pub(super) title: String,
-    /// Whether those are replicas.
     pub(super) is_replica: bool,
-    /// Whose column it is.
     pub(super) nodes: Vec<NodeNo>,
-    /// How wide it is.
     pub(super) width: usize,
 }
 
-/// The columns of a time line, of which these lines are shown: as many as leave room for the sentences.
+/// Returns as many columns as will fit in `room`, leaving space for the descriptions.
 pub(super) fn columns(timeline: &Timeline, lines: &[&Line], room: Width) -> Vec<TimelineColumn> {
-    let fits = |columns: &Vec<TimelineColumn>| taken(columns) + TEXT_MIN <= room.columns();
+    let fits = |columns: &Vec<TimelineColumn>| total_width(columns) + TEXT_MIN <= room.columns();
     let mut fewer = (1..=SINGLE_MAX).rev().map(|single| with_single(single, timeline, lines));
     fewer.find(fits).unwrap_or_else(|| with_single(0, timeline, lines))
 }
 
-/// How much of a line some columns take.
-pub(super) fn taken(columns: &[TimelineColumn]) -> usize {
+/// Returns the total width of the columns, including separators.
+pub(super) fn total_width(columns: &[TimelineColumn]) -> usize {
     columns.iter().map(|column| column.width + 1).sum()
 }
 
-/// The columns if at most so many nodes have one of their own: all, or the shards that take part.
+/// Lays out the columns. At most `single_max` nodes get their own column. In a larger cluster, only
+/// the shards that appear in `lines` are eligible.
 fn with_single(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<TimelineColumn> {
     let nodes: usize = timeline.shards.iter().map(|shard| 1 + shard.replicas.len()).sum();
 
@@ -78,19 +75,20 @@ fn with_single(single_max: usize, timeline: &Timeline, lines: &[&Line]) -> Vec<T
 }
 
 impl TimelineColumn {
-    /// Whether several nodes share it.
     pub(super) fn is_shared(&self) -> bool {
         self.title.starts_with('+')
     }
 
-    /// What stands in a line, and its colours. Of several nodes it is what matters most, and how many of
-    /// them it is about if it is not about all that run.
+    /// Returns the text and style of this column's cell in a row.
+    ///
+    /// A shared column shows the most significant state among its nodes. If only some of the
+    /// running nodes are in that state, the cell includes their count.
     pub(super) fn text(&self, line: &Line) -> (String, Style) {
         let cells = self.nodes.iter().filter_map(|node| line.cells.get(node.index()).copied());
-        let most = cells.clone().max().unwrap_or(Cell::Sign(Sign::Gone));
+        let most = cells.clone().max().unwrap_or(Cell::Sign(NodeSymbol::Gone));
         let is_alike = |cell: &Cell| text(*cell) == text(most);
         let count = cells.clone().filter(is_alike).count();
-        let all = cells.filter(|cell| *cell != Cell::Sign(Sign::Gone)).count();
+        let all = cells.filter(|cell| *cell != Cell::Sign(NodeSymbol::Gone)).count();
         let text = match count == all || all == 0 {
             true => text(most),
             false => format!("{count} {}", text(most)),
@@ -106,14 +104,15 @@ fn text(cell: Cell) -> String {
     }
 }
 
-/// Fills, as letters in colour cannot be read on every background. Nothing is said by them alone.
+/// Returns the style of a cell. Cells use background colours because coloured text is unreadable in
+/// some terminal themes. No information is conveyed by colour alone.
 fn style(cell: Cell) -> Style {
-    let fill = |text: AnsiColor, ground: AnsiColor| text.on(ground);
+    let fill = |text: AnsiColor, background: AnsiColor| text.on(background);
     match cell {
-        Cell::Sign(Sign::Suspects) | Cell::Word(Activity::Pfail | Activity::Reports(..)) => {
+        Cell::Sign(NodeSymbol::Suspects) | Cell::Word(Activity::Pfail | Activity::Reports(..)) => {
             fill(AnsiColor::Black, AnsiColor::Yellow)
         }
-        Cell::Sign(Sign::HasFailed) | Cell::Word(Activity::Fail) => {
+        Cell::Sign(NodeSymbol::HasFailed) | Cell::Word(Activity::Fail) => {
             fill(AnsiColor::BrightWhite, AnsiColor::Red)
         }
         Cell::Word(
@@ -124,7 +123,7 @@ fn style(cell: Cell) -> Style {
             | Activity::Wins
             | Activity::Lost,
         ) => fill(AnsiColor::BrightWhite, AnsiColor::Blue),
-        Cell::Sign(Sign::Refuses) | Cell::Word(Activity::Down) => Style::new().invert(),
+        Cell::Sign(NodeSymbol::Refuses) | Cell::Word(Activity::Down) => Style::new().invert(),
         _ => Style::new(),
     }
 }

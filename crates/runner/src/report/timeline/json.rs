@@ -1,4 +1,4 @@
-//! A time line as JSON: what it is about, and then one object for each of its lines.
+//! JSON Lines output for a timeline: a header object, then one object per row.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -9,7 +9,7 @@ use crate::report::json::VERSION;
 use crate::report::timeline::TimelineReport;
 use crate::report::write_json_line;
 use crate::story::Causes;
-use crate::story::timeline::{Cell, Sign};
+use crate::story::timeline::{Cell, NodeSymbol};
 
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
@@ -18,7 +18,7 @@ enum Object<'a> {
         v: u32,
         title: &'a str,
         seed: u64,
-        /// The same as text: some readers of JSON change great numbers.
+        /// The seed as a string, because some JSON parsers round large numbers.
         seed_text: String,
         zero_us: u64,
         zero_clock: String,
@@ -29,10 +29,11 @@ enum Object<'a> {
         v: u32,
         at_us: u64,
         until_us: u64,
-        /// What kind of line it is.
+        /// The kind of row.
         what: &'static str,
         text: &'a str,
-        /// The lines that have led to it directly, counted from 0. Those that are not printed are left out.
+        /// The zero-based indices of the rows that directly caused this one. Rows outside the time
+        /// range are omitted.
         because: Vec<usize>,
         does: BTreeMap<String, String>,
         believes: BTreeMap<String, &'static str>,
@@ -47,22 +48,19 @@ struct OutageRecord {
     lasts: bool,
 }
 
-/// A belief in one word.
-fn word(sign: Sign) -> &'static str {
+/// Returns the JSON name of a node's status.
+fn word(sign: NodeSymbol) -> &'static str {
     match sign {
-        Sign::Gone => "gone",
-        Sign::Well => "well",
-        Sign::Suspects => "suspects",
-        Sign::HasFailed => "has-failed",
-        Sign::Refuses => "refuses",
+        NodeSymbol::Gone => "gone",
+        NodeSymbol::Well => "well",
+        NodeSymbol::Suspects => "suspects",
+        NodeSymbol::HasFailed => "has-failed",
+        NodeSymbol::Refuses => "refuses",
     }
 }
 
 impl TimelineReport<'_> {
-    /// Prints it for programs.
-    ///
-    /// # Errors
-    /// If `out` does not take it.
+    /// Writes the timeline as JSON Lines.
     pub fn json(&self, out: &mut dyn Write) -> io::Result<()> {
         let (plan, timeline) = (self.story.plan, self.timeline);
         let outages = timeline.outages.iter().map(|outage| OutageRecord {
@@ -84,8 +82,8 @@ impl TimelineReport<'_> {
         };
         write_json_line(out, &first)?;
         let lines = self.lines();
-        let told: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
-        let links = Causes::of(self.story).links(&told);
+        let row_events: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
+        let links = Causes::of(self.story).links(&row_events);
         for (line, because) in lines.into_iter().zip(links) {
             let (mut does, mut believes) = (BTreeMap::new(), BTreeMap::new());
             for (node, cell) in plan.roster.all().zip(&line.cells) {

@@ -1,4 +1,5 @@
-//! Draws a timeline as SVG: a lane for each node and for each shard's service, and numbered key events.
+//! Draws a timeline as SVG. Each node has a lane, each shard has a lane that shows its
+//! availability, and key events are numbered.
 //!
 //! All coordinates are integers, so the file is the same on every machine.
 
@@ -7,15 +8,15 @@ use std::io::{self, Write};
 use crate::report::timeline::{TimelineReport, seconds};
 use crate::report::width::Width;
 use crate::report::xml::Escaped;
-use crate::story::playback::{Doubt, ElectionBid, Playback, ShardService};
-use crate::story::telling::{Names, the_slots};
+use crate::story::narration::{Names, the_slots};
+use crate::story::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
 use crate::story::timeline::Shard;
 use crate::story::{Moment, moments};
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::NodeRole;
 use sim_store::time::{Span, Time};
 
-/// The maximum number of nodes in a picture.
+/// The maximum number of nodes in an SVG timeline.
 pub const SVG_NODES_MAX: usize = 100;
 /// The maximum number of numbered events.
 const EVENTS_MAX: usize = 20;
@@ -34,7 +35,7 @@ const STYLE: &str = "text{font:12px system-ui,sans-serif;fill:#1f2328}\
     .title{font-size:16px;font-weight:600}.bold{font-weight:600}.faint{fill:#59636e}\
     .middle{text-anchor:middle}.light{fill:#fff}line,polyline{stroke:#8c959f;fill:none}";
 
-/// The fill of a segment, with its entry in the legend.
+/// A segment's fill colour and legend text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Fill {
     colour: &'static str,
@@ -44,7 +45,7 @@ struct Fill {
 
 impl Fill {
     const OK: Fill = Fill::light("#e6edf3", "no failure seen");
-    const SILENT: Fill = Fill::light("#fff3c4", "waits for a pong");
+    const SILENT: Fill = Fill::light("#fff3c4", "awaiting PONG");
     const PFAIL: Fill = Fill::light("#f7b955", "sees PFAIL");
     const FAIL: Fill = Fill::light("#f4978e", "sees FAIL");
     const ELECTION: Fill = Fill::light("#c4b1f5", "election");
@@ -71,7 +72,8 @@ impl Fill {
     }
 }
 
-/// The state of a lane at one instant. The second text is shown where the first does not fit.
+/// The state of a lane at one instant: its fill, its label, and a shorter label for narrow
+/// segments.
 type LaneState = (Fill, String, &'static str);
 
 enum LaneSubject<'t> {
@@ -82,7 +84,7 @@ enum LaneSubject<'t> {
 struct Lane<'t> {
     subject: LaneSubject<'t>,
     label: String,
-    /// The first pixel of each run of equal states.
+    /// The segments of the lane, each with its starting x coordinate and its state.
     segments: Vec<(u64, LaneState)>,
 }
 
@@ -105,10 +107,7 @@ impl TimeAxis {
 }
 
 impl TimelineReport<'_> {
-    /// Writes the timeline as an SVG image. The story must include deliveries.
-    ///
-    /// # Errors
-    /// Returns any error from `out`.
+    /// Writes the timeline as an SVG image. The story must include message deliveries.
     pub fn svg(&self, out: &mut dyn Write) -> io::Result<()> {
         let (from, to) = self.window();
         let mut lanes = self.lanes();
@@ -144,7 +143,7 @@ impl TimelineReport<'_> {
         writeln!(out, "</svg>")
     }
 
-    /// Returns the requested time range, by default that of the events with a margin.
+    /// Returns the requested time range. The default covers all events, plus a margin.
     fn window(&self) -> (Time, Time) {
         let zero = self.timeline.zero;
         let last = self.timeline.lines.iter().map(|line| line.until).max();
@@ -207,7 +206,7 @@ impl TimelineReport<'_> {
         Ok(())
     }
 
-    /// Returns the height of the image.
+    /// Draws the captions of the numbered events and returns the total height of the image.
     fn draw_captions(
         &self,
         out: &mut dyn Write,
@@ -244,31 +243,34 @@ fn shard_state(service: ShardService) -> LaneState {
 }
 
 fn node_state(playback: &Playback<'_>, node: NodeNo, names: &Names) -> LaneState {
-    if let Some(how) = playback.gone(node) {
+    if let Some(how) = playback.down_reason(node) {
         return (Fill::DOWN, how.to_owned(), "down");
     }
     match playback.candidacy(node) {
-        Some(ElectionBid::Waits(_)) => {
+        Some(ElectionProgress::Waits(_)) => {
             return (Fill::ELECTION, "election delay".to_owned(), "election");
         }
-        Some(ElectionBid::Asks { .. }) => {
+        Some(ElectionProgress::Asks { .. }) => {
             return (Fill::ELECTION, "requests votes".to_owned(), "election");
         }
         None => {}
     }
     let role = if playback.node(node).role() == NodeRole::Master { "master" } else { "replica" };
-    let doubts = playback.doubts(node);
-    let Some(&worst) = doubts.values().max() else { return (Fill::OK, role.to_owned(), "") };
-    let peers = doubts.iter().filter(|(_, doubt)| **doubt == worst).map(|(peer, _)| *peer);
+    let failure_flags = playback.unhealthy_peers(node);
+    let Some(&worst) = failure_flags.values().max() else { return (Fill::OK, role.to_owned(), "") };
+    let peers = failure_flags
+        .iter()
+        .filter(|(_, failure_flag)| **failure_flag == worst)
+        .map(|(peer, _)| *peer);
     let peers = names.list(&peers.collect::<Vec<_>>());
     match worst {
-        Doubt::Silent => (Fill::SILENT, format!("{role}, no pong from {peers}"), role),
-        Doubt::Suspected => (Fill::PFAIL, format!("{role}, sees {peers} PFAIL"), "sees PFAIL"),
-        Doubt::Failed => (Fill::FAIL, format!("{role}, sees {peers} FAIL"), "sees FAIL"),
+        PeerHealth::Silent => (Fill::SILENT, format!("{role}, no pong from {peers}"), role),
+        PeerHealth::Suspected => (Fill::PFAIL, format!("{role}, sees {peers} PFAIL"), "sees PFAIL"),
+        PeerHealth::Failed => (Fill::FAIL, format!("{role}, sees {peers} FAIL"), "sees FAIL"),
     }
 }
 
-/// Returns the y coordinate below the last lane.
+/// Draws the lanes and returns the y coordinate below the last one.
 fn draw_lanes(
     out: &mut dyn Write,
     lanes: &[Lane<'_>],
@@ -300,7 +302,8 @@ fn draw_lanes(
     Ok(y)
 }
 
-/// Draws a numbered marker above the lanes for each event. Markers of close events move apart.
+/// Draws a numbered marker above the lanes for each event. Markers that would overlap are moved
+/// apart.
 fn draw_markers(
     out: &mut dyn Write,
     events: &[Moment],

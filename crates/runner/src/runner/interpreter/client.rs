@@ -1,8 +1,7 @@
-//! A client of a cluster, as applications use one: it remembers the owner of each slot, and goes where redirections
-//! point.
+//! A minimal cluster client that caches slot owners and follows redirections.
 //!
-//! It works for steps that wait for its replies. Clients that work while the script goes on, and keep books, are
-//! [workloads](sim_engine::workload).
+//! Steps that wait for a reply use this client. For clients that run concurrently with the script
+//! and record their writes, see [workloads](sim_engine::workload).
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -13,99 +12,99 @@ use sim_store::resp::{Args, Reply, args};
 use sim_store::slot::Slot;
 use sim_store::time::{EventId, Span, Time};
 
-/// How long it waits before it tries once more.
-const PATIENCE: Span = Span::millis(100);
-/// How often it goes elsewhere, or tries once more, for one command.
-const TRIES: u32 = 100;
+/// The delay before a retry.
+const RETRY_DELAY: Span = Span::millis(100);
+/// The maximum number of redirections and retries per command.
+const MAX_ATTEMPTS: u32 = 100;
 
-/// A client and its connections.
+/// A client that executes one command at a time.
 #[derive(Debug)]
-pub(crate) struct TypingClient {
-    /// The address that it was given.
-    home: SocketAddr,
-    /// Whether it follows redirections.
-    follows: bool,
+pub(crate) struct StepClient {
+    /// The address of the seed node.
+    seed_address: SocketAddr,
+    follows_redirects: bool,
     connections: BTreeMap<SocketAddr, ClientNo>,
     owners: BTreeMap<Slot, SocketAddr>,
     call: Option<PendingCommand>,
 }
 
-/// A command under way.
+/// A command that has not received its final reply.
 #[derive(Debug)]
 struct PendingCommand {
     command: Args,
     to: SocketAddr,
     asking: bool,
     tries: u32,
-    stage: TypingStage,
-    /// The event during which it heard what makes it go on.
+    stage: StepClientStage,
+    /// The event that triggered the pending retry, for causal tracing.
     reason: EventId,
 }
 
 #[derive(Debug, Clone, Copy)]
-enum TypingStage {
+enum StepClientStage {
     Connecting(ClientNo),
-    /// ASKING was sent, and the command behind it.
+    /// ASKING and the command were both sent, and the reply to ASKING is pending.
     Asking(ClientNo),
     Waiting(ClientNo),
-    /// It tries once more at this time.
-    Resting(Time),
+    /// Waiting to retry at the given time.
+    Backoff(Time),
 }
 
-/// Why there is no reply.
+/// The reason why a command got no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoReply {
-    /// No process listens: the command was certainly not executed.
+    /// The connection was refused, so the command was not executed.
     Refused,
-    /// The connection was lost: the command was executed, or not.
+    /// The connection was lost, so the command may or may not have been executed.
     Lost,
 }
 
-impl TypingClient {
-    pub(crate) fn new(home: SocketAddr, follows: bool) -> TypingClient {
-        TypingClient {
-            home,
-            follows,
+impl StepClient {
+    pub(crate) fn new(home: SocketAddr, follows: bool) -> StepClient {
+        StepClient {
+            seed_address: home,
+            follows_redirects: follows,
             connections: BTreeMap::new(),
             owners: BTreeMap::new(),
             call: None,
         }
     }
 
-    /// Begins a command. Its second word is taken for its key; a wrong guess costs a redirection.
+    /// Starts a command. The first argument is assumed to be the key; a wrong guess only costs a
+    /// redirection.
     pub(crate) fn begin(&mut self, net: &mut dyn Transport, command: Args) {
         let slot = command.get(1).map(|key| Slot::of_key(key));
-        let known = slot.filter(|_| self.follows).and_then(|slot| self.owners.get(&slot));
-        let to = known.copied().unwrap_or(self.home);
-        let stage = TypingStage::Resting(net.now());
+        let known = slot.filter(|_| self.follows_redirects).and_then(|slot| self.owners.get(&slot));
+        let to = known.copied().unwrap_or(self.seed_address);
+        let stage = StepClientStage::Backoff(net.now());
         let reason = net.reason();
         self.call = Some(PendingCommand { command, to, asking: false, tries: 0, stage, reason });
-        self.go(net);
+        self.send_or_connect(net);
     }
 
-    /// When it has to be advanced again, whatever else happens.
+    /// Returns the time of the pending retry, if any.
     pub(crate) fn wakes_at(&self) -> Option<Time> {
         match self.call.as_ref()?.stage {
-            TypingStage::Resting(until) => Some(until),
+            StepClientStage::Backoff(until) => Some(until),
             _ => None,
         }
     }
 
-    /// Goes on if what it waits for is there. Gives the reply when that has come.
+    /// Processes pending events and returns the result once the command has completed.
     pub(crate) fn advance(&mut self, net: &mut dyn Transport) -> Option<Result<Reply, NoReply>> {
         loop {
             let stage = self.call.as_ref()?.stage;
             match stage {
-                TypingStage::Resting(until) if net.now() < until => return None,
-                TypingStage::Resting(_) => {
+                StepClientStage::Backoff(until) if net.now() < until => return None,
+                StepClientStage::Backoff(_) => {
                     net.react_to(self.call.as_ref()?.reason);
-                    self.go(net);
+                    self.send_or_connect(net);
                 }
-                TypingStage::Connecting(client) => match net.take(client)? {
+                StepClientStage::Connecting(client) => match net.take(client)? {
                     ClientEvent::Connected => {
                         let call = self.call.as_ref()?;
                         self.connections.insert(call.to, client);
-                        self.go(net);
+                        self.send_or_connect(net);
                     }
                     _ => {
                         if let Some(end) = self.refused(net) {
@@ -113,13 +112,13 @@ impl TypingClient {
                         }
                     }
                 },
-                TypingStage::Asking(client) => match net.take(client)? {
+                StepClientStage::Asking(client) => match net.take(client)? {
                     ClientEvent::Reply(_) => {
-                        self.call.as_mut()?.stage = TypingStage::Waiting(client)
+                        self.call.as_mut()?.stage = StepClientStage::Waiting(client)
                     }
                     _ => return self.lost(),
                 },
-                TypingStage::Waiting(client) => match net.take(client)? {
+                StepClientStage::Waiting(client) => match net.take(client)? {
                     ClientEvent::Reply(reply) => {
                         if !self.redirected(net, &reply) {
                             return self.end(Ok(reply));
@@ -131,12 +130,11 @@ impl TypingClient {
         }
     }
 
-    /// Closes all connections.
     pub(crate) fn close(&mut self, net: &mut dyn Transport) {
         for client in std::mem::take(&mut self.connections).into_values() {
             net.close(client);
         }
-        if let Some(PendingCommand { stage: TypingStage::Connecting(client), .. }) =
+        if let Some(PendingCommand { stage: StepClientStage::Connecting(client), .. }) =
             self.call.take()
         {
             net.close(client);
@@ -148,59 +146,64 @@ impl TypingClient {
         Some(result)
     }
 
-    /// Sends the command, or connects first.
-    fn go(&mut self, net: &mut dyn Transport) {
+    /// Sends the command, connecting first if necessary.
+    fn send_or_connect(&mut self, net: &mut dyn Transport) {
         let Some(call) = &mut self.call else { return };
         call.stage = match self.connections.get(&call.to) {
-            None => TypingStage::Connecting(net.connect(call.to)),
+            None => StepClientStage::Connecting(net.connect(call.to)),
             Some(&client) => {
                 let asking = std::mem::take(&mut call.asking);
                 if asking {
                     net.send(client, args(["ASKING"]).into());
                 }
                 net.send(client, call.command.clone().into());
-                if asking { TypingStage::Asking(client) } else { TypingStage::Waiting(client) }
+                if asking {
+                    StepClientStage::Asking(client)
+                } else {
+                    StepClientStage::Waiting(client)
+                }
             }
         };
     }
 
-    /// No process listens there: perhaps the node that the client was told first knows which one has taken over.
+    /// Handles a refused connection by retrying the command on the seed node, which may know the
+    /// slot's new owner. Returns an error if the command cannot be retried.
     fn refused(&mut self, net: &dyn Transport) -> Option<NoReply> {
         let call = self.call.as_mut()?;
-        let gone = call.to;
-        self.owners.retain(|_, owner| *owner != gone);
+        let closed = call.to;
+        self.owners.retain(|_, owner| *owner != closed);
         call.tries += 1;
-        if !self.follows || gone == self.home || call.tries > TRIES {
+        if !self.follows_redirects || closed == self.seed_address || call.tries > MAX_ATTEMPTS {
             return Some(NoReply::Refused);
         }
         call.reason = net.reason();
-        call.to = self.home;
+        call.to = self.seed_address;
         call.asking = false;
-        call.stage = TypingStage::Resting(net.now() + PATIENCE);
+        call.stage = StepClientStage::Backoff(net.now() + RETRY_DELAY);
         None
     }
 
     fn lost(&mut self) -> Option<Result<Reply, NoReply>> {
-        let gone = self.call.as_ref()?.to;
-        self.connections.remove(&gone);
-        self.owners.retain(|_, owner| *owner != gone);
+        let closed = self.call.as_ref()?.to;
+        self.connections.remove(&closed);
+        self.owners.retain(|_, owner| *owner != closed);
         self.end(Err(NoReply::Lost))
     }
 
-    /// Whether a reply sends it elsewhere, or asks it to come back later. If so, it is on its way.
+    /// Handles MOVED, ASK and TRYAGAIN. Returns true if the command is being retried.
     fn redirected(&mut self, net: &mut dyn Transport, reply: &Reply) -> bool {
         let (Some(text), Some(call)) = (reply.error(), &mut self.call) else { return false };
-        if !self.follows || call.tries >= TRIES {
+        if !self.follows_redirects || call.tries >= MAX_ATTEMPTS {
             return false;
         }
         let mut words = text.split(' ');
         let (code, slot, address) = (words.next(), words.next(), words.next());
-        let place = || {
+        let redirect_target = || {
             let slot = slot.and_then(|slot| slot.parse().ok()).and_then(Slot::new)?;
             let (ip, port) = address?.rsplit_once(':')?;
             Some((slot, SocketAddr::new(ip.parse::<IpAddr>().ok()?, port.parse().ok()?)))
         };
-        match (code, place()) {
+        match (code, redirect_target()) {
             (Some("MOVED"), Some((slot, owner))) => {
                 self.owners.insert(slot, owner);
                 call.to = owner;
@@ -212,13 +215,13 @@ impl TypingClient {
             (Some("TRYAGAIN"), _) => {
                 call.tries += 1;
                 call.reason = net.reason();
-                call.stage = TypingStage::Resting(net.now() + PATIENCE);
+                call.stage = StepClientStage::Backoff(net.now() + RETRY_DELAY);
                 return true;
             }
             _ => return false,
         }
         call.tries += 1;
-        self.go(net);
+        self.send_or_connect(net);
         true
     }
 }

@@ -1,6 +1,7 @@
 //! Evaluates conditions on a [`ClusterView`].
 //!
-//! Evaluation is generic because the simulator repeats it after every event. Descriptions and hints are not.
+//! Evaluation is generic over the view because the simulator repeats it after every event.
+//! Descriptions and hints are only built on failure and use dynamic dispatch.
 
 mod found;
 
@@ -9,18 +10,18 @@ use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry, info_fi
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_node::wire::flags::Flags;
-use sim_scenario::condition::{Condition, Field, Operand, Sight, State};
+use sim_scenario::condition::{Condition, Field, Operand, PeerStatus, State};
 use sim_scenario::plan::Plan;
 
-/// A condition that is asked again and again.
+/// A condition that is evaluated repeatedly.
 pub(crate) struct WatchedCondition<'a> {
     plan: &'a Plan,
     condition: &'a Condition,
     /// The last command's output.
     output: &'a str,
-    /// The node that said no last time: it is asked first the next time, which in a large cluster
-    /// mostly spares asking all others.
-    suspect: NodeNo,
+    /// The node that failed the condition last time. Checking it first usually avoids a scan of the
+    /// whole cluster.
+    last_failed: NodeNo,
 }
 
 impl<'a> WatchedCondition<'a> {
@@ -29,7 +30,7 @@ impl<'a> WatchedCondition<'a> {
         condition: &'a Condition,
         output: &'a str,
     ) -> WatchedCondition<'a> {
-        WatchedCondition { plan, condition, output, suspect: NodeNo(0) }
+        WatchedCondition { plan, condition, output, last_failed: NodeNo(0) }
     }
 
     /// Returns true if the condition holds.
@@ -48,7 +49,8 @@ impl<'a> WatchedCondition<'a> {
             Condition::All(parts) => parts.iter().all(|part| self.evaluate(view, part)),
             Condition::RangeOwner(first, last, owner) => {
                 let mut owns = |slot| self.evaluate(view, &Condition::SlotOwner(slot, *owner));
-                // A reshard moves slots in ascending order, so the last one usually decides.
+                // A reshard moves slots in ascending order, so checking the last slot first usually
+                // avoids a full scan.
                 owns(*last) && first.up_to(*last).all(owns)
             }
             Condition::EpochsDiffer => self.holds_on_all(view, |node, _| epochs_differ(view, node)),
@@ -74,7 +76,7 @@ impl<'a> WatchedCondition<'a> {
             Condition::Knows(node, count) => {
                 view.known_nodes(*node).is_some_and(|known| known as u64 == *count)
             }
-            Condition::Sees(node, subject, sight) => sees(view, *node, *subject, *sight),
+            Condition::Sees(node, subject, status) => sees(view, *node, *subject, *status),
             Condition::Field(node, field, comparison, value) => {
                 view.info(*node).is_some_and(|info| {
                     let right = match value {
@@ -91,7 +93,8 @@ impl<'a> WatchedCondition<'a> {
         }
     }
 
-    /// Returns true if a member of the cluster runs, and `holds` accepts all that do. It also gets the node's state.
+    /// Returns true if `holds` is true for every running cluster member, and there is at least one.
+    /// The callback's second argument is true if the node's cluster state is `ok`.
     fn holds_on_all<V: ClusterView + ?Sized>(
         &mut self,
         view: &V,
@@ -99,27 +102,30 @@ impl<'a> WatchedCondition<'a> {
     ) -> bool {
         let fails = |node: NodeNo| {
             view.is_up(node)
-                && view.state_ok(node).map_or_else(|| view.is_silent(node), |ok| !holds(node, ok))
+                && view
+                    .state_ok(node)
+                    .map_or_else(|| view.is_unresponsive(node), |ok| !holds(node, ok))
         };
-        if fails(self.suspect) {
+        if fails(self.last_failed) {
             return false;
         }
         match self.plan.roster.members().find(|&node| fails(node)) {
             Some(node) => {
-                self.suspect = node;
+                self.last_failed = node;
                 false
             }
             None => self.plan.roster.members().any(|node| view.is_up(node)),
         }
     }
 
-    /// Describes the actual state, with a hint.
+    /// Describes the actual state for an error message, and adds a hint if one applies.
     pub(crate) fn found(&self, view: &dyn ClusterView) -> Observed {
         let hint = self.advice(view, self.condition);
         Observed { hint, ..Observed::found(&self.describe(view, self.condition)) }
     }
 
-    /// Explains a wait that took no time. Warns if the cluster only looks healthy.
+    /// Explains why a wait returned immediately. Adds a warning if the cluster looks healthy only
+    /// because a failure has not been detected yet.
     pub(crate) fn already(&self, view: &dyn ClusterView) -> String {
         let is_about_health = match self.condition {
             Condition::Cluster(State::Ok) | Condition::State(_, State::Ok) => true,
@@ -129,42 +135,45 @@ impl<'a> WatchedCondition<'a> {
             _ => false,
         };
         let undetected = is_about_health.then(|| reasons::undetected(self.plan, view)).flatten();
-        undetected.map_or("already so".to_owned(), |why| format!("already so: {why}"))
+        undetected.map_or("already true".to_owned(), |why| format!("already true: {why}"))
     }
 
-    /// What would help, if the condition is not met.
+    /// Returns a hint for a condition that does not hold.
     fn advice(&self, view: &dyn ClusterView, condition: &Condition) -> Option<String> {
         let reason = |node| DownReason::of(self.plan, view, node);
-        let says_fail = |node: &NodeNo| view.is_up(*node) && view.state_ok(*node) == Some(false);
+        let reports_fail = |node: &NodeNo| view.is_up(*node) && view.state_ok(*node) == Some(false);
         let is_alone = |node| view.known_nodes(node) == Some(1);
         match condition {
             Condition::Cluster(State::Ok) => {
-                let node = self.plan.roster.members().find(says_fail)?;
+                let node = self.plan.roster.members().find(reports_fail)?;
                 reason(node)?.hint(self.plan, view)
             }
             Condition::Knows(node, _) | Condition::Sees(node, ..) if is_alone(*node) => {
                 DownReason::Alone.hint(self.plan, view)
             }
-            Condition::State(node, State::Ok) if says_fail(node) => {
+            Condition::State(node, State::Ok) if reports_fail(node) => {
                 reason(*node)?.hint(self.plan, view)
             }
-            Condition::Sees(node, subject, Sight::Pfail | Sight::Fail) if node == subject => {
+            Condition::Sees(node, subject, PeerStatus::Pfail | PeerStatus::Fail)
+                if node == subject =>
+            {
                 let name = self.plan.name(*node);
                 Some(format!(
-                    "a node never flags itself; `{name} is fail` asks only the other nodes"
+                    "a node never flags itself; `{name} is fail` checks only the other nodes"
                 ))
             }
-            Condition::Sees(node, subject, Sight::Master)
+            Condition::Sees(node, subject, PeerStatus::Master)
                 if node == subject && view.is_up(*node) =>
             {
                 let name = self.plan.name(*node);
                 Some(format!(
-                    "a replica logs why it does not fail over: replace this step by a `wait` and `log {name}`"
+                    "a replica logs why it does not fail over; replace this step with a `wait` \
+                        and `log {name}`"
                 ))
             }
             Condition::State(node, State::Fail)
-            | Condition::Sees(node, _, Sight::Pfail | Sight::Fail) => {
-                reasons::detection_takes(view, *node)
+            | Condition::Sees(node, _, PeerStatus::Pfail | PeerStatus::Fail) => {
+                reasons::detection_hint(view, *node)
             }
             Condition::Every(_) | Condition::Each(_) | Condition::All(_) => {
                 self.unmet(view, condition).and_then(|inner| self.advice(view, inner))
@@ -173,14 +182,15 @@ impl<'a> WatchedCondition<'a> {
         }
     }
 
-    /// Returns the first part of a condition on several nodes that is false.
+    /// Returns the first subcondition that is false.
     fn unmet<'c>(&self, view: &dyn ClusterView, condition: &'c Condition) -> Option<&'c Condition> {
         parts(view, condition)
             .find(|part| !WatchedCondition::new(self.plan, part, self.output).holds(view))
     }
 }
 
-/// Returns the parts of a condition on several nodes that count now.
+/// Returns the subconditions of a compound condition. For `Every`, nodes that are not running are
+/// skipped.
 fn parts<'c>(
     view: &dyn ClusterView,
     condition: &'c Condition,
@@ -195,27 +205,32 @@ fn parts<'c>(
     of_nodes.map(|(_, part)| part).chain(others)
 }
 
-fn sees<V: ClusterView + ?Sized>(view: &V, node: NodeNo, subject: NodeNo, sight: Sight) -> bool {
+fn sees<V: ClusterView + ?Sized>(
+    view: &V,
+    node: NodeNo,
+    subject: NodeNo,
+    status: PeerStatus,
+) -> bool {
     if view.state_ok(node).is_none() {
         return false;
     }
-    let matches = |peer: PeerEntry| match sight {
-        Sight::Unknown => true,
-        Sight::ReplicaOf(master) => {
+    let matches = |peer: PeerEntry| match status {
+        PeerStatus::Unknown => true,
+        PeerStatus::ReplicaOf(master) => {
             peer.flags.is_replica() && peer.master.is_some() && peer.master == view.id(master)
         }
-        _ => looks(&peer, sight),
+        _ => matches_sight(&peer, status),
     };
-    // The usual case, which is checked after every event, needs no iterator.
+    // Fast path: this code runs after every event, so try a lookup by ID before iterating.
     let is_found = match view.id(subject).and_then(|id| view.find(node, id)) {
         Some(peer) => matches(peer),
         None => entries_for(view, node, subject).any(matches),
     };
-    is_found != (sight == Sight::Unknown)
+    is_found != (status == PeerStatus::Unknown)
 }
 
-/// Returns the entries of a node's table for another node: by its ID, or else by its address, because it has a
-/// temporary ID during the handshake.
+/// Returns the entries for `subject` in a node's table. Falls back to matching by address, because
+/// a peer has a temporary ID during the handshake.
 fn entries_for<V: ClusterView + ?Sized>(
     view: &V,
     node: NodeNo,
@@ -234,22 +249,23 @@ fn epochs_differ<V: ClusterView + ?Sized>(view: &V, node: NodeNo) -> bool {
     epochs.windows(2).all(|pair| pair[0] != pair[1])
 }
 
-/// Returns a number of CLUSTER INFO. Counters of messages that were never sent are left out there (§10.1).
+/// Returns a numeric CLUSTER INFO field. Redis omits message counters that are zero, so a missing
+/// field is 0 (§10.1).
 pub(super) fn number(info: &str, field: &Field) -> u64 {
     info_field(info, &field.0).and_then(|value| value.parse().ok()).unwrap_or(0)
 }
 
-fn looks(&PeerEntry { flags, is_connected, .. }: &PeerEntry, sight: Sight) -> bool {
-    match sight {
-        Sight::Fail => flags.any(Flags::FAIL),
-        Sight::Pfail => flags.any(Flags::PFAIL),
-        Sight::Handshake => flags.any(Flags::HANDSHAKE),
-        Sight::Master => flags.is_master(),
-        Sight::Replica | Sight::ReplicaOf(_) => flags.is_replica(),
-        Sight::Connected => is_connected,
-        Sight::Disconnected => !is_connected,
-        Sight::Ok => !flags.is_failing() && !flags.any(Flags::HANDSHAKE | Flags::NOADDR),
-        Sight::Unknown => false,
+fn matches_sight(&PeerEntry { flags, is_connected, .. }: &PeerEntry, status: PeerStatus) -> bool {
+    match status {
+        PeerStatus::Fail => flags.any(Flags::FAIL),
+        PeerStatus::Pfail => flags.any(Flags::PFAIL),
+        PeerStatus::Handshake => flags.any(Flags::HANDSHAKE),
+        PeerStatus::Master => flags.is_master(),
+        PeerStatus::Replica | PeerStatus::ReplicaOf(_) => flags.is_replica(),
+        PeerStatus::Connected => is_connected,
+        PeerStatus::Disconnected => !is_connected,
+        PeerStatus::Ok => !flags.is_failing() && !flags.any(Flags::HANDSHAKE | Flags::NOADDR),
+        PeerStatus::Unknown => false,
     }
 }
 

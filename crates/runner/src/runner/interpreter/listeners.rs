@@ -1,11 +1,12 @@
-//! Clients that keep their connections and collect what arrives: subscribers, and clients of blocking commands.
+//! Listeners: clients that stay connected and collect replies, for subscriptions and blocking
+//! commands.
 
 use crate::runner::RunResult;
-use crate::runner::interpreter::{Already, Backend, answers};
-use crate::runner::record::What;
+use crate::runner::interpreter::{Already, Backend, replies};
+use crate::runner::record::RecordEvent;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ClientEvent, ClientNo};
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::inquiry::ClientQuery;
 use sim_store::resp::args;
 use sim_store::time::Span;
 
@@ -17,12 +18,13 @@ pub(super) struct Subscriber {
 }
 
 impl dyn Backend<'_> + '_ {
-    /// `listen on 7000 7001 subscribe news`. Earlier listeners disconnect.
-    pub(super) fn listen(&mut self, inquiry: &Inquiry) {
+    /// Executes a step such as `listen on 7000 7001 subscribe news`, after disconnecting any
+    /// earlier listeners.
+    pub(super) fn listen(&mut self, inquiry: &ClientQuery) {
         for listener in std::mem::take(&mut self.script_mut().listeners) {
             self.transport().close(listener.client);
         }
-        for node in self.asked(&inquiry.asked) {
+        for node in self.target_nodes(&inquiry.asked) {
             let net = self.transport();
             let client = net.connect(net.address(node));
             net.send(client, args(inquiry.command_at(0)).into());
@@ -30,8 +32,12 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// `wait until listeners heard TEXT within 5s`
-    pub(super) fn wait_heard(&mut self, text: &str, within: Option<Span>) -> RunResult<Already> {
+    /// Executes `wait until listeners heard TEXT`.
+    pub(super) fn wait_for_message(
+        &mut self,
+        text: &str,
+        within: Option<Span>,
+    ) -> RunResult<Already> {
         let (begin, deadline) = self.begin_wait(within);
         let mut missing = None;
         let outcome = self.advance_until(deadline, &mut |run| {
@@ -39,24 +45,24 @@ impl dyn Backend<'_> + '_ {
             missing.is_none()
         });
         self.end_wait(begin, outcome, &|_| missing.clone().unwrap_or_default().into())?;
-        Ok((self.now() == begin).then(|| "already so".to_owned()))
+        Ok((self.now() == begin).then(|| "already true".to_owned()))
     }
 
-    /// `expect listeners heard TEXT`
-    pub(super) fn expect_heard(&mut self, heard: &str, text: &str) -> RunResult {
-        match self.first_listener_without(heard) {
-            None => self.emit(What::Met(text.to_owned())),
+    /// Executes `expect listeners heard TEXT`.
+    pub(super) fn expect_message(&mut self, message: &str, text: &str) -> RunResult {
+        match self.first_listener_without(message) {
+            None => self.emit(RecordEvent::Met(text.to_owned())),
             Some(found) => self.script().unexpected("this expectation is not met", found),
         }
     }
 
-    /// Names the first listener that has not received a text, with its last message.
+    /// Returns the name and last message of the first listener that has not received `text`.
     fn first_listener_without(&mut self, text: &str) -> Option<String> {
         let mut listeners = std::mem::take(&mut self.script_mut().listeners);
         for listener in &mut listeners {
             while let Some(event) = self.transport().take(listener.client) {
                 if let ClientEvent::Reply(reply) = event {
-                    listener.received.push(answers::text(&reply).replace('\n', " "));
+                    listener.received.push(replies::text(&reply).replace('\n', " "));
                 }
             }
         }

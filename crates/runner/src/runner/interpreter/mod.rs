@@ -1,19 +1,20 @@
 //! The scenario interpreter: it sequences steps, runs timers, resolves names and evaluates conditions.
 //!
-//! *Architecture invariant:* the meaning of a step is defined here and nowhere else. The interpreter reaches nodes only
-//! through a [`Backend`], so the simulator and real servers cannot disagree about what a scenario asks for.
+//! *Architecture invariant:* the meaning of a step is defined here and nowhere else. The
+//! interpreter reaches nodes only through a [`Backend`], so a scenario means the same in the
+//! simulator and on real servers.
 
-mod answers;
 mod backend;
 mod client;
 mod commands;
 mod conditions;
 mod faults;
-mod inquiries;
 mod listeners;
 mod names;
 mod processes;
+mod queries;
 pub(crate) mod reasons;
+mod replies;
 mod timers;
 mod view;
 mod waits;
@@ -25,55 +26,56 @@ mod tests;
 use std::collections::BTreeMap;
 
 pub use backend::{Backend, ScriptEvent};
-pub use commands::put_through;
+pub use commands::run_pipeline;
 pub(crate) use conditions::{WatchedCondition, status_word};
-pub use inquiries::InquiryResult;
 pub use names::resolve;
+pub use queries::InquiryResult;
 pub use reasons::Observed;
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
 
-use crate::runner::record::{Ending, Took, What};
+use crate::runner::record::{Ending, RecordEvent, StepDuration};
 use crate::runner::{Halt, RunResult};
 use listeners::Subscriber;
 use sim_engine::network::NodeNo;
 use sim_engine::world::FaultError;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::source::Bytes;
+use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{ProcessAction, Step};
-use sim_scenario::template::Named;
+use sim_scenario::template::BoundValue;
 use sim_scenario::units::human;
 use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::time::{Span, Time};
 use timers::Timers;
 
-/// The explanation for a wait that took no time.
+/// A note that explains why a wait returned immediately, or `None` if the wait took time.
 type Already = Option<String>;
 
-/// The state of the interpreter. A backend stores it.
+/// The interpreter's state, which is owned by the backend.
 pub struct ScriptState {
-    /// The seed of the run.
     pub seed: Seed,
-    /// The position of the current step in the file.
-    pub span: Bytes,
+    /// The byte range of the current step in the scenario file.
+    pub span: ByteSpan,
     /// The output of the last command.
     pub output: String,
-    /// The time at which the run ends at the latest.
+    /// The latest time at which the run can end.
     pub horizon: Time,
-    /// The time at which the user has asked the run to stop.
+    /// The stop time that the user requested, if any.
     until: Option<Time>,
-    /// A foreground command has the terminal, so the output of other programs is held back.
+    /// True while a foreground command owns the terminal. Output from other programs is buffered
+    /// during this time.
     pub(crate) terminal_is_taken: bool,
     pub(crate) timers: Timers,
-    names: BTreeMap<String, Named>,
-    /// The source of random choices among nodes.
+    names: BTreeMap<String, BoundValue>,
+    /// The random number generator for selectors such as `any master`.
     choices: SmallStream,
     listeners: Vec<Subscriber>,
 }
 
 impl ScriptState {
-    /// Returns the state before the first step. The run stops at `until`, if that is before its limit.
+    /// Creates the initial state. The run stops at `until` or at the plan's limit, whichever is
+    /// earlier.
     #[must_use]
     pub fn new(plan: &Plan, seed: Seed, until: Option<Time>) -> ScriptState {
         let limit = Time::ZERO + plan.header.limit;
@@ -96,12 +98,13 @@ impl ScriptState {
         Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, self.span.clone(), label)))
     }
 
-    /// Ends the run because the outcome of the current step is not the expected one.
+    /// Ends the run because the current step had an unexpected outcome.
     fn unexpected<T>(&self, message: &str, label: String) -> RunResult<T> {
         Err(Halt::Failed(Ending::Unexpected, Diagnostic::new(message, self.span.clone(), label)))
     }
 
-    /// Fails the current step if a fault was rejected. Only faults of a node can be.
+    /// Fails the current step if a fault was rejected. Only faults that target a node can be
+    /// rejected.
     pub(crate) fn accept(
         &self,
         plan: &Plan,
@@ -109,29 +112,29 @@ impl ScriptState {
         result: Result<(), FaultError>,
     ) -> RunResult {
         let (Some(node), Err(error)) = (node, result) else { return Ok(()) };
-        let message = format!("this cannot be done to node {}", plan.name(node));
+        let message = format!("cannot apply this fault to node {}", plan.name(node));
         self.impossible(&message, error.to_string())
     }
 
-    /// Returns true if reaching the horizon is a requested stop rather than a failure.
+    /// Returns true if the user requested the run's end time. Reaching that time is then not a
+    /// failure.
     pub(crate) fn stops_on_request(&self) -> bool {
         self.until == Some(self.horizon)
     }
 
-    /// Converts the result of a run to its ending and its failure.
     #[must_use]
     pub fn ending(&self, plan: &Plan, result: RunResult) -> (Ending, Option<Diagnostic>) {
         match result {
             Ok(()) => (Ending::Done, None),
             Err(Halt::Failed(ending, diagnostic)) => (ending, Some(diagnostic)),
-            Err(Halt::Unheard) => (Ending::Unheard, None),
+            Err(Halt::Cancelled) => (Ending::Unheard, None),
             Err(Halt::TimeUp) if self.stops_on_request() => (Ending::Stopped, None),
             Err(Halt::TimeUp) => (Ending::Limit, Some(self.limit_reached(plan))),
         }
     }
 
     pub(crate) fn limit_reached(&self, plan: &Plan) -> Diagnostic {
-        let message = format!("the run has reached its limit of {}", human(plan.header.limit));
+        let message = format!("the run reached its time limit of {}", human(plan.header.limit));
         let (span, label) = match (self.span.is_empty(), plan.steps.first()) {
             (true, Some(first)) => {
                 (first.span.clone(), "before this step: the cluster is still starting")
@@ -149,7 +152,8 @@ impl dyn Backend<'_> + '_ {
         for workload in plan.workloads.iter().filter(|workload| workload.started) {
             self.start_workload(&workload.settings.name);
         }
-        // A step's number seeds its random choices. Questions have none, so adding one does not change the run.
+        // Each step's number is the seed for its random choices. Read-only steps are not numbered,
+        // so adding one does not change the run.
         let mut number = 0;
         for (index, step) in plan.steps.iter().enumerate() {
             self.script_mut().span = step.span.clone();
@@ -163,7 +167,7 @@ impl dyn Backend<'_> + '_ {
             };
             self.notify(ScriptEvent::Left)?;
             self.skip_if_impossible(outcome, &step.text)?;
-            number += u64::from(!step.step.is_question());
+            number += u64::from(!step.step.is_assertion());
         }
         Ok(())
     }
@@ -174,12 +178,15 @@ impl dyn Backend<'_> + '_ {
         self.check_no_step_is_pending()
     }
 
-    /// Skips an impossible step, unless the script is strict.
+    /// Skips a step that cannot be executed, unless the script is in strict mode.
     fn skip_if_impossible(&mut self, outcome: RunResult, text: &str) -> RunResult {
         match outcome {
             Err(Halt::Failed(Ending::Impossible, why)) if !self.plan().strict => {
-                let already = Some(format!("passed over: {}", why.label));
-                self.emit(What::Step(text.to_owned(), Took { time: Span::ZERO, already }))
+                let already = Some(format!("skipped: {}", why.label));
+                self.emit(RecordEvent::Step(
+                    text.to_owned(),
+                    StepDuration { time: Span::ZERO, already },
+                ))
             }
             other => other,
         }
@@ -187,13 +194,13 @@ impl dyn Backend<'_> + '_ {
 
     fn wait_for_date(&mut self, at: Time) -> RunResult {
         if at < self.now() && self.has_virtual_time() {
-            let label = format!("it is +{} already", human(Span(self.now().0)));
-            return self.script().impossible("the time of this step has passed", label);
+            let label = format!("the time is already +{}", human(Span(self.now().0)));
+            return self.script().impossible("this step is scheduled in the past", label);
         }
         self.advance(at)
     }
 
-    /// Executes one step whose names are resolved.
+    /// Executes one step whose variables have been resolved.
     pub(crate) fn step(&mut self, number: u64, step: &PlannedStep) -> RunResult {
         let text = step.text.as_str();
         self.notify(ScriptEvent::Starting)?;
@@ -211,14 +218,17 @@ impl dyn Backend<'_> + '_ {
                 self.script_mut().terminal_is_taken = false;
                 return outcome;
             }
-            Step::Note(text) => return self.emit(What::Note(text.clone())),
+            Step::Note(text) => return self.emit(RecordEvent::Note(text.clone())),
             Step::Ask => {
                 let Some(lesson) = &self.plan().lesson else { return Ok(()) };
-                return lesson.predict.lines().try_for_each(|line| self.emit(What::Note(line)));
+                return lesson
+                    .predict
+                    .lines()
+                    .try_for_each(|line| self.emit(RecordEvent::Note(line)));
             }
             Step::Expect(condition) => return self.expect(condition, text),
             Step::ExpectReply(inquiry) => return self.expect_reply(inquiry, text),
-            Step::ExpectHeard(heard) => return self.expect_heard(heard, text),
+            Step::ExpectHeard(message) => return self.expect_message(message, text),
             Step::ExpectWorkload(name, question) => {
                 return self.expect_workload(name, *question, text);
             }
@@ -236,21 +246,21 @@ impl dyn Backend<'_> + '_ {
                 self.change_machine_and_wait(&step.step, step.lasts.is_some())?;
             }
             Step::Process(action, nodes) => self.process(*action, nodes)?,
-            Step::Disturb(faults) => self.disturb(faults)?,
+            Step::Disturb(faults) => self.inject_checked(faults)?,
             Step::Wait(range) => {
                 let mut stream = self.script().seed.stream(Purpose::Script, number, 0);
                 self.advance(begin + stream.span(range.low, range.high))?;
             }
             Step::WaitUntil(condition, within) => already = self.wait_until(condition, *within)?,
             Step::WaitReply(inquiry, within) => already = self.wait_reply(inquiry, *within)?,
-            Step::WaitHeard(heard, within) => already = self.wait_heard(heard, *within)?,
+            Step::WaitHeard(heard, within) => already = self.wait_for_message(heard, *within)?,
             Step::WaitForTool(within) => already = self.wait_for_background(*within)?,
             Step::Log(_) => {}
         }
         self.schedule_undo(step, undo);
         self.notify(ScriptEvent::Completed(step))?;
-        let took = Took { time: self.now().since(begin), already };
-        self.emit(What::Step(step.text.clone(), took))?;
+        let took = StepDuration { time: self.now().since(begin), already };
+        self.emit(RecordEvent::Step(step.text.clone(), took))?;
         match &step.step {
             Step::Log(nodes) => self.show_logs(nodes),
             _ => Ok(()),

@@ -1,17 +1,17 @@
-//! Timers: steps with `after`, and the ends of faults with `for`.
+//! Timers for delayed steps (`after`) and for the expiry of faults (`for`).
 //!
-//! A timer fires on time whichever step the script is in, and never lets time pass itself. Timers that are due at the
-//! same moment fire in the order in which they were set.
+//! Timers fire on schedule no matter which step is running, but they never advance the clock.
+//! Timers with the same deadline fire in the order they were set.
 
 use std::collections::BTreeMap;
 use std::mem::replace;
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, ScriptEvent, ScriptState};
-use crate::runner::record::{Took, What};
+use crate::runner::record::{RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
-use sim_engine::world::traps::Trap;
+use sim_engine::world::interception::Interception;
 use sim_engine::world::{Fault, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::{Command, ProcessAction, Step};
@@ -24,20 +24,19 @@ struct Timer {
 }
 
 enum TimerAction {
-    /// Executes the step, which has this number.
+    /// Executes the step. The value is the step number.
     Execute(u64),
-    /// Ends the step's faults by applying these.
+    /// Reverts the step by applying these faults.
     Undo(Vec<Fault>),
 }
 
-/// A timer that starts when nodes have died.
+/// A timer that starts only once the given nodes have exited.
 struct AfterDeath {
     nodes: Vec<NodeNo>,
     delay: Span,
     timer: Timer,
 }
 
-/// The pending timers.
 #[derive(Default)]
 pub(crate) struct Timers {
     /// Keyed by due time and sequence number.
@@ -75,13 +74,14 @@ impl ScriptState {
 }
 
 impl dyn Backend<'_> + '_ {
-    /// `after 5s kill 7002`
+    /// Schedules a delayed step, such as `after 5s kill 7002`.
     pub(super) fn schedule_step(&mut self, after: Span, number: u64, step: &PlannedStep) {
         let (at, step) = (self.now() + after, PlannedStep { after: None, ..step.clone() });
         self.script_mut().timers.add(at, Timer { step, action: TimerAction::Execute(number) });
     }
 
-    /// Returns the faults that end a step with `for`. They depend on the network before the step.
+    /// Returns the faults that undo a step when its `for` duration expires. Must be called before
+    /// the step runs, because the result depends on the prior network state.
     pub(super) fn undo_of(&self, step: &PlannedStep) -> Vec<Fault> {
         match &step.step {
             _ if step.lasts.is_none() => Vec::new(),
@@ -90,13 +90,14 @@ impl dyn Backend<'_> + '_ {
             }
             Step::RestartAt(node, _) => vec![Fault::Start(*node)],
             other => {
-                let ground = self.ground();
-                other.faults().iter().filter_map(|fault| fault.undone(&ground)).collect()
+                let network = self.network_state();
+                other.faults().iter().filter_map(|fault| fault.undone(&network)).collect()
             }
         }
     }
 
-    /// `pause 7001 for 3s` counts from now, `crash 7001 before fsync for 3s` from the crash.
+    /// Schedules the end of a fault. For `pause 7001 for 3s`, the timer starts immediately. For
+    /// `crash 7001 before fsync for 3s`, it starts when the node crashes.
     pub(super) fn schedule_undo(&mut self, step: &PlannedStep, undo: Vec<Fault>) {
         let Some(delay) = step.lasts else { return };
         let nodes = match &step.step {
@@ -126,7 +127,7 @@ impl dyn Backend<'_> + '_ {
                 index += 1;
                 continue;
             }
-            // Nodes that still run were disarmed, not killed.
+            // If a node is still running at this point, its crash point must have been disarmed.
             let has_died = nodes.iter().any(|&node| self.status(node) == ProcessStatus::Down);
             let (now, timers) = (self.now(), &mut self.script_mut().timers);
             let AfterDeath { delay, timer, .. } = timers.after_deaths.remove(index);
@@ -136,12 +137,11 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    /// Fires the timers that are due.
     pub fn run_due_timers(&mut self) -> RunResult {
         loop {
             let (now, script) = (self.now(), self.script_mut());
             let Some(Timer { step, action }) = script.timers.take_due(now) else { return Ok(()) };
-            // A failure points at the timer's step, not at the one that it interrupts.
+            // Attribute a failure to the timer's step rather than to the interrupted step.
             let span = replace(&mut script.span, step.span.clone());
             match action {
                 TimerAction::Execute(number) => {
@@ -163,7 +163,7 @@ impl dyn Backend<'_> + '_ {
             Step::Process(action, nodes) => {
                 nodes.iter().try_for_each(|&node| self.signal(*action, node))?;
             }
-            Step::Disturb(faults) => self.disturb(faults)?,
+            Step::Disturb(faults) => self.inject_checked(faults)?,
             Step::Pattern(pattern) => {
                 self.start_pattern(number, pattern)?;
             }
@@ -171,15 +171,15 @@ impl dyn Backend<'_> + '_ {
             Step::Command(Command::RedisCli(cli)) => {
                 let connected = self.connect_direct(cli);
                 let text = connected.as_ref().map_or(&step.text, |cli| &cli.line);
-                self.emit_from_timer(What::Step(text.clone(), Took::default()))?;
+                self.emit_from_timer(RecordEvent::Step(text.clone(), StepDuration::default()))?;
                 return self.spawn_redis_cli(connected.as_ref().unwrap_or(cli));
             }
-            Step::Note(text) => return self.emit_from_timer(What::Note(text.clone())),
-            // The parser accepts `after` for no other step.
+            Step::Note(text) => return self.emit_from_timer(RecordEvent::Note(text.clone())),
+            // The parser rejects `after` on all other steps.
             _ => {}
         }
         self.schedule_undo(step, undo);
-        self.emit_from_timer(What::Step(step.text.clone(), Took::default()))
+        self.emit_from_timer(RecordEvent::Step(step.text.clone(), StepDuration::default()))
     }
 
     fn undo(&mut self, step: &PlannedStep, faults: &[Fault]) -> RunResult {
@@ -193,14 +193,18 @@ impl dyn Backend<'_> + '_ {
             }
         }
         let held = step.step.faults().into_iter().filter_map(|fault| match fault {
-            Fault::Trap(filter, Trap::Hold) => Some(filter),
+            Fault::Trap(filter, Interception::Hold) => Some(filter),
             _ => None,
         });
         self.notify(ScriptEvent::Undone(&held.collect::<Vec<_>>()))?;
-        self.emit_from_timer(What::Step(format!("{}: over", step.text), Took::default()))
+        self.emit_from_timer(RecordEvent::Step(
+            format!("{}: over", step.text),
+            StepDuration::default(),
+        ))
     }
 
-    /// Fails if the script ends before a step with `after`. A fault with `for` may outlast it.
+    /// Fails if a delayed step (`after`) has not run by the end of the script. Faults that have yet
+    /// to expire (`for`) are ignored.
     pub(super) fn check_no_step_is_pending(&mut self) -> RunResult {
         let mut timers = self.script().timers.queue.iter();
         let pending = timers.find(|(_, timer)| matches!(timer.action, TimerAction::Execute(_)));
@@ -208,6 +212,6 @@ impl dyn Backend<'_> + '_ {
         self.script_mut().span = timer.step.span.clone();
         let (now, at) = (human(Span(self.now().0)), human(Span(at.0)));
         let label = format!("it is due at +{at}, but the script ends at +{now}");
-        self.script().unexpected("this step was never done", label)
+        self.script().unexpected("this step never ran", label)
     }
 }

@@ -2,24 +2,24 @@
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
-use crate::runner::record::{self, What};
-use sim_scenario::step::{WorkloadOperand, WorkloadQuestion};
+use crate::runner::record::{self, RecordEvent};
+use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
 
 impl dyn Backend<'_> + '_ {
-    /// `stop workload NAME`
+    /// Executes `stop workload NAME`.
     pub(super) fn stop_and_report_workload(&mut self, name: &str, text: &str) -> RunResult {
         let begin = self.now();
         self.stop_workload(name)?;
         let summary = if self.has_reader() { self.workload_summary(name)? } else { None };
-        self.emit(What::Step(text.to_owned(), self.now().since(begin).into()))?;
+        self.emit(RecordEvent::Step(text.to_owned(), self.now().since(begin).into()))?;
         let Some(summary) = summary else { return Ok(()) };
         for loss in &summary.losses {
             let cause = summary.events[loss.event].cause;
-            self.emit(What::Lost(Box::new((summary.name.clone(), loss.clone(), cause))))?;
+            self.emit(RecordEvent::Lost(Box::new((summary.name.clone(), loss.clone(), cause))))?;
         }
         let plan = self.plan();
         let nodes = plan.roster.all().map(|node| plan.name(node)).collect();
-        self.emit(What::Workload(Box::new(record::Outcome { summary, nodes })))
+        self.emit(RecordEvent::Workload(Box::new(record::Outcome { summary, nodes })))
     }
 
     /// Stops the workloads that the script has left running.
@@ -33,11 +33,11 @@ impl dyn Backend<'_> + '_ {
         Ok(())
     }
 
-    /// `expect workload NAME FIGURE COMPARISON OPERAND`
+    /// Executes `expect workload NAME FIGURE COMPARISON OPERAND`.
     pub(super) fn expect_workload(
         &mut self,
         name: &str,
-        WorkloadQuestion { figure, comparison, operand }: WorkloadQuestion,
+        WorkloadAssertion { figure, comparison, operand }: WorkloadAssertion,
         text: &str,
     ) -> RunResult {
         if !self.can_count(figure)
@@ -48,14 +48,14 @@ impl dyn Backend<'_> + '_ {
         let Some(summary) = self.workload_summary(name)? else { return Ok(()) };
         let found = summary.figure(figure);
         let (other, label) = match operand {
-            WorkloadOperand::Number(number) => (number, format!("it is {found}")),
+            WorkloadOperand::Number(number) => (number, format!("the actual value is {found}")),
             WorkloadOperand::Figure(asked) => {
                 let other = summary.figure(asked);
                 (other, format!("`{}` is {found}, `{}` is {other}", figure.name(), asked.name()))
             }
         };
         if comparison.holds(found, other) {
-            return self.emit(What::Met(text.to_owned()));
+            return self.emit(RecordEvent::Met(text.to_owned()));
         }
         self.script().unexpected("this expectation is not met", label)
     }

@@ -1,29 +1,33 @@
-//! Executes one step of a session, so that its caller can serve clients and cancel it in the meantime.
+//! Executes a single step of a session. The caller can serve clients or cancel the step while it is
+//! running.
 //!
-//! A [`RunningStep`] owns the run and calls a [`Pacer`] between events. The pacer lends the stage back to the session.
-//! Client actions that arrive then are queued for the next microsecond, exactly like those of a recording, so the
-//! live step and its replay see the same sequence of events.
+//! A [`RunningStep`] owns the state of the run and calls a [`Pacer`] between events. The pacer
+//! gives the session temporary access to the `Stage`. Client actions that arrive during the step
+//! are queued for the next microsecond, exactly like recorded actions. As a result, the live step
+//! and its replay see the same sequence of events.
 
 use std::ops::ControlFlow;
 
-use crate::runner::record::{Ending, Record, Silence, Sink, What};
+use crate::runner::record::{Ending, Record, RecordEvent, Silence, Sink};
 use crate::runner::session::{
-    Actor, DoneStep, LiveSession, StepError, StepResult, USUAL_LIMIT, is_context,
+    Actor, DEFAULT_LIMIT, DoneStep, LiveSession, StepError, StepResult, is_context,
 };
-use crate::runner::{Halt, Options, Pacer, RunResult, Suspended, ask};
+use crate::runner::{Halt, Options, Pacer, RunResult, Suspended, query};
 use sim_engine::stage::Stage;
 use sim_engine::world::{Setup, World};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::inquiry::Inquiry;
+use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// The bound of a `wait until` without `within`. The limit of a session is a year, far too long to wait for.
+/// The default timeout for a `wait until` step without `within`. The session's one-year time limit
+/// would be far too long.
 pub const DEFAULT_WAIT: Span = Span::secs(300);
 
-/// A step that has been accepted. [`LiveSession::finish_step`] must follow.
+/// A step that has been parsed and is ready to run. Its result must be passed to
+/// [`LiveSession::finish_step`].
 pub struct RunningStep {
     line: String,
     plan: Plan,
@@ -34,10 +38,11 @@ pub struct RunningStep {
 }
 
 enum StepWork {
-    /// The step drives the run itself.
+    /// The step takes ownership of the run and advances it.
     InPlace(Box<Suspended>),
-    /// A read-only expectation is sent to a copy of the world, while the session keeps its run.
-    OnCopy(Box<(Inquiry, World)>),
+    /// The step is a read-only expectation that runs on a clone of the `World`. The session keeps
+    /// ownership of the run.
+    OnCopy(Box<(ClientQuery, World)>),
 }
 
 /// A step that has ended or was cancelled.
@@ -52,8 +57,8 @@ pub struct FinishedStep {
 }
 
 impl RunningStep {
-    /// Returns true if the step only observes the cluster, so that the session can continue after it is cancelled.
-    /// No scenario could replay half of any other step and then go on.
+    /// Returns true if the session can continue after this step is cancelled. Only steps that
+    /// observe the cluster qualify, because other steps cannot be partially replayed.
     #[must_use]
     pub fn is_cancellable(&self) -> bool {
         matches!(self.work, StepWork::OnCopy(_))
@@ -63,7 +68,7 @@ impl RunningStep {
             )
     }
 
-    /// Executes the step until it ends or the pacer breaks.
+    /// Executes the step until it ends or the pacer cancels it.
     pub fn run(self, pacer: Pacer<'_>) -> FinishedStep {
         let is_cancellable = self.is_cancellable();
         let RunningStep { line, plan, step, number, begin, work } = self;
@@ -79,15 +84,15 @@ impl RunningStep {
             }
             StepWork::OnCopy(copy) => {
                 let (inquiry, world) = *copy;
-                // A replay waits for a silent node no longer than this either.
-                let (seed, deadline) = (plan.header.seed, Some(begin + USUAL_LIMIT));
-                let verdict = ask::in_copy(&plan, seed, &inquiry, world, deadline, Some(pacer))
+                // Use the same timeout for an unresponsive node as a replay would.
+                let (seed, deadline) = (plan.header.seed, Some(begin + DEFAULT_LIMIT));
+                let verdict = query::in_copy(&plan, seed, &inquiry, world, deadline, Some(pacer))
                     .unwrap_or_else(|cause| Some(Err(cause.to_string())));
                 let unmet = |found| {
                     let why = Diagnostic::new("this expectation is not met", 0..0, found);
                     Halt::Failed(Ending::Unexpected, why)
                 };
-                (None, verdict.ok_or(Halt::Unheard).and_then(|verdict| verdict.map_err(unmet)))
+                (None, verdict.ok_or(Halt::Cancelled).and_then(|verdict| verdict.map_err(unmet)))
             }
         };
         let (step, output) = (step.step, printed.0);
@@ -96,10 +101,10 @@ impl RunningStep {
 }
 
 impl LiveSession<'_> {
-    /// Executes a step of a scenario to its end.
+    /// Executes one step to completion.
     ///
     /// # Errors
-    /// If it is invalid, cannot be executed, or expects something that is not true.
+    /// Returns an error if the step is invalid, cannot be executed, or has an unmet expectation.
     pub fn step(&mut self, line: &str) -> Result<StepResult, StepError> {
         let finished = self.start_step(line)?.run(&mut |_| ControlFlow::Continue(()));
         self.finish_step(finished)
@@ -108,25 +113,27 @@ impl LiveSession<'_> {
     /// Parses a step and prepares it to run.
     ///
     /// # Errors
-    /// If it is invalid.
+    /// Returns an error if the step is invalid.
     pub fn start_step(&mut self, line: &str) -> Result<RunningStep, StepError> {
         let mut line = line.to_owned();
         let plan = self.plan_of(&line)?;
         let mut step = plan.steps.last().cloned().ok_or_else(|| StepError::invalid("no step"))?;
         if step.at.is_some() {
-            return Err(StepError::invalid("a step is done at once here: leave its time out"));
+            return Err(StepError::invalid(
+                "steps in a session run immediately; remove the `at` time",
+            ));
         }
         if let Step::WaitUntil(_, limit @ None)
         | Step::WaitReply(_, limit @ None)
         | Step::WaitHeard(_, limit @ None) = &mut step.step
         {
             *limit = Some(DEFAULT_WAIT);
-            // The bound is part of the recorded line, so a replay times out at the same moment.
+            // Add the timeout to the recorded line, so that a replay times out at the same moment.
             let within = format!(" within {}", human(DEFAULT_WAIT));
             line.push_str(&within);
             step.text.push_str(&within);
         }
-        self.take_turns(Actor::Step);
+        self.switch_actor(Actor::Step);
         self.plan = plan.clone();
         if step.has_names {
             let resolved =
@@ -135,7 +142,7 @@ impl LiveSession<'_> {
         }
         let begin = self.now();
         let work = match &step.step {
-            Step::ExpectReply(inquiry) if inquiry.only_asks() => {
+            Step::ExpectReply(inquiry) if inquiry.is_read_only() => {
                 StepWork::OnCopy(Box::new((inquiry.clone(), self.stage().world.clone())))
             }
             _ => StepWork::InPlace(Box::new(self.run.take().expect("no other step is running"))),
@@ -143,14 +150,14 @@ impl LiveSession<'_> {
         Ok(RunningStep { line, plan, step, number: self.number, begin, work })
     }
 
-    /// Returns true while a running step owns the run. Only that step advances virtual time then.
+    /// Returns true while a step is running. During that time, only the step advances virtual time.
     #[must_use]
     pub fn is_in_step(&self) -> bool {
         self.run.is_none()
     }
 
-    /// Lends the stage of a running step to the session, or takes it back. A pacer calls this before and after it
-    /// uses the session.
+    /// Swaps the running step's `Stage` into or out of the session. A pacer must call this both
+    /// before and after using the session.
     pub fn swap_stage(&mut self, stage: &mut Stage) {
         if self.is_in_step() {
             let empty = || Stage::new(Setup::new(self.plan.header.seed, Vec::new()));
@@ -158,14 +165,11 @@ impl LiveSession<'_> {
         }
     }
 
-    /// Takes the run back from a step, and records the step.
-    ///
-    /// # Errors
-    /// If the step failed or was cancelled.
+    /// Records a finished step and returns ownership of the run to the session.
     pub fn finish_step(&mut self, finished: FinishedStep) -> Result<StepResult, StepError> {
         let FinishedStep { line, step, begin, run, is_cancellable, output, outcome } = finished;
         let mut took = Span::ZERO;
-        self.is_cut_short = matches!(outcome, Err(Halt::Unheard)) && !is_cancellable;
+        self.is_cut_short = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
         if let Some(run) = run {
             took = run.stage.now().since(begin);
             self.run = Some(*run);
@@ -174,7 +178,7 @@ impl LiveSession<'_> {
         let outcome = outcome.map_err(StepError::from_halt);
         let is_unmet = outcome.as_ref().is_err_and(|error| error.is_unmet);
         if outcome.is_ok() || is_unmet || self.is_cut_short {
-            self.number += u64::from(!step.is_question());
+            self.number += u64::from(!step.is_assertion());
             self.done.push(DoneStep { at: begin, line, is_unmet });
             if is_context(&step) {
                 self.context = self.plan.clone();
@@ -183,7 +187,8 @@ impl LiveSession<'_> {
         outcome.map(|()| StepResult { output, took })
     }
 
-    /// Executes the client actions that the step has left in the queue, before anything else can overtake them.
+    /// Executes the client actions that were queued during the step, so that later actions cannot
+    /// overtake them.
     fn catch_up(&mut self) {
         self.acted = Some((self.now(), Actor::Step));
         if let Some(last) = self.stage().external.last().filter(|_| !self.is_cut_short) {
@@ -199,8 +204,8 @@ impl StepError {
             Halt::Failed(ending, why) => {
                 StepError::of(&why, matches!(ending, Ending::Unexpected | Ending::InVain))
             }
-            Halt::TimeUp => StepError::invalid("the session has reached its end"),
-            Halt::Unheard => StepError::invalid("the step was interrupted"),
+            Halt::TimeUp => StepError::invalid("the session reached its time limit"),
+            Halt::Cancelled => StepError::invalid("the step was interrupted"),
         }
     }
 }
@@ -211,7 +216,7 @@ struct PrintedText(String);
 
 impl Sink for PrintedText {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        if let What::Output(_, _, text) = &record.what {
+        if let RecordEvent::Output(_, _, text) = &record.what {
             self.0.push_str(text);
         }
         ControlFlow::Continue(())

@@ -1,58 +1,58 @@
-//! Injects faults, and checks that each has an effect.
+//! Injects faults and checks that each one has an effect.
 //!
-//! A lesson whose fault does not come teaches nothing, so a fault that nothing ever met fails when it ends, or when the
-//! script does.
+//! A fault that never has any effect usually indicates a mistake in the scenario. In strict mode,
+//! the run fails as soon as such a fault ends, or at the end of the script.
 
 use crate::runner::record::Ending;
 use crate::runner::simulator::Runner;
-use crate::runner::simulator::sabotage::PendingFault;
+use crate::runner::simulator::pending_faults::PendingFault;
 use crate::runner::{Halt, RunResult};
 use sim_engine::network::graph::Delay;
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::schedule::Ground;
+use sim_engine::world::schedule::NetworkBaseline;
 use sim_engine::world::{Fault, World};
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::source::Bytes;
+use sim_scenario::source::ByteSpan;
 use sim_scenario::units;
 use sim_store::time::{Time, Wall};
 
-/// Paths, each from one site to another.
-type Ways = Vec<(Site, Site)>;
+/// A list of directed network paths.
+type DirectedPaths = Vec<(Site, Site)>;
 
-/// The faults that have yet to show an effect.
+/// The faults that have not had any effect yet.
 #[derive(Default)]
 pub(super) struct TrackedFaults {
-    in_force: Vec<InForce>,
+    active: Vec<ActiveNetworkFault>,
     pub(super) waiting: Vec<PendingFault>,
 }
 
-/// A fault of the network that is in force.
-struct InForce {
-    /// Where it stands in the file.
-    span: Bytes,
+/// An active network fault.
+struct ActiveNetworkFault {
+    /// The byte range of the fault's step in the scenario file.
+    span: ByteSpan,
     since: Time,
     paths: Affected,
-    /// Whether `heal` ends it.
+    /// True if `heal` ends the fault.
     is_cut: bool,
 }
 
-/// The paths that a fault is about.
+/// The paths that a network fault affects.
 pub(super) enum Affected {
-    /// Those between nodes of different groups, by the group of each node.
+    /// All paths that cross a group boundary. Holds the group index of each node.
     Between(Vec<usize>),
-    /// These.
-    Ways(Ways),
+    /// An explicit list of paths.
+    Paths(DirectedPaths),
 }
 
-impl InForce {
-    /// Whether something has met it.
+impl ActiveNetworkFault {
+    /// Returns true if the fault has affected any traffic.
     fn has_hit(&self, world: &World) -> bool {
         world.hits().any(|(from, to, at)| at >= self.since && self.covers(from, to))
     }
 
     fn covers(&self, from: Site, to: Site) -> bool {
         match (&self.paths, from, to) {
-            (Affected::Ways(ways), ..) => ways.contains(&(from, to)),
+            (Affected::Paths(ways), ..) => ways.contains(&(from, to)),
             (Affected::Between(group_of), Site::Node(from), Site::Node(to)) => {
                 group_of[from.index()] != group_of[to.index()]
             }
@@ -62,19 +62,19 @@ impl InForce {
 }
 
 impl Runner<'_> {
-    /// Applies the faults of a step, and remembers those that must have an effect.
+    /// Applies a step's faults, and tracks the ones that are required to have an effect.
     pub(super) fn inject_tracked(&mut self, faults: &[Fault]) -> RunResult {
         match faults {
             [Fault::Partition(groups)] => {
-                let group_of = Ground::of(&self.stage.world).group_of(groups);
-                self.put_in_force(Affected::Between(group_of), true);
+                let group_of = NetworkBaseline::of(&self.stage.world).group_of(groups);
+                self.track_network_fault(Affected::Between(group_of), true);
             }
-            [Fault::Cut(ways)] => self.put_in_force(Affected::Ways(ways.clone()), true),
+            [Fault::Cut(ways)] => self.track_network_fault(Affected::Paths(ways.clone()), true),
             [Fault::Heal] => {
-                let (over, still) = self.faults.in_force.drain(..).partition(|fault| fault.is_cut);
-                self.faults.in_force = still;
+                let (over, still) = self.faults.active.drain(..).partition(|fault| fault.is_cut);
+                self.faults.active = still;
                 self.interpreter().must_apply(&Fault::Heal)?;
-                return self.each_has_hit(&over);
+                return self.check_faults_had_effect(&over);
             }
             [Fault::Delay(..) | Fault::Loss(..), ..] => {
                 let impaired = faults.iter().filter_map(|fault| match *fault {
@@ -82,68 +82,69 @@ impl Runner<'_> {
                     Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => Some((from, to)),
                     _ => None,
                 });
-                let impaired: Ways = impaired.collect();
+                let impaired: DirectedPaths = impaired.collect();
                 if !impaired.is_empty() {
-                    self.put_in_force(Affected::Ways(impaired), false);
+                    self.track_network_fault(Affected::Paths(impaired), false);
                 }
             }
             [Fault::Release(..), ..] => return self.release(faults),
             _ => {}
         }
-        faults.iter().try_for_each(|fault| self.sabotage(fault))
+        faults.iter().try_for_each(|fault| self.apply_tracked(fault))
     }
 
     pub(crate) fn change_clock(&mut self, fault: &Fault) -> RunResult {
         match *fault {
-            Fault::ClockJump(node, by) => self.clock_can_show(node, by)?,
+            Fault::ClockJump(node, by) => self.check_clock_jump(node, by)?,
             Fault::Drift(node, drift) if drift == self.stage.world.drift(node) => {
                 let name = self.plan.name(node);
-                let label = format!("the clock of node {name} already runs like this");
-                return self.script.impossible("this changes nothing", label);
+                let label = format!("the clock of node {name} already has this drift");
+                return self.script.impossible("this step has no effect", label);
             }
             _ => {}
         }
         self.interpreter().must_apply(fault)
     }
 
-    /// A clock has to show a date that a scenario could start at.
-    fn clock_can_show(&self, node: NodeNo, by: i64) -> RunResult {
+    /// Fails if a jump would move a node's clock outside the range of dates that scenarios support.
+    fn check_clock_jump(&self, node: NodeNo, by: i64) -> RunResult {
         let shown = self.stage.world.clock(node).0.checked_add_signed(by);
-        match shown.is_some_and(|shown| units::can_be_lived_in(Wall(shown))) {
+        match shown.is_some_and(|shown| units::is_supported_date(Wall(shown))) {
             true => Ok(()),
             false => {
-                let label = "what it would show is not between the years 1970 and 2099";
+                let label = "the date must be between the years 1970 and 2099";
                 self.script.impossible("the clock would be out of range", label)
             }
         }
     }
 
-    pub(super) fn put_in_force(&mut self, paths: Affected, is_cut: bool) {
+    pub(super) fn track_network_fault(&mut self, paths: Affected, is_cut: bool) {
         let (span, since) = (self.script.span.clone(), self.stage.world.now());
-        self.faults.in_force.push(InForce { span, since, paths, is_cut });
+        self.faults.active.push(ActiveNetworkFault { span, since, paths, is_cut });
     }
 
-    /// The script is over: what was broken has broken something by now.
-    pub(crate) fn every_fault_has_done_something(&mut self) -> RunResult {
-        let all = std::mem::take(&mut self.faults.in_force);
-        self.each_has_hit(&all)?;
-        self.check(|_| true)
+    /// Checks at the end of the script that every remaining fault has had an effect.
+    pub(crate) fn check_all_faults_had_effect(&mut self) -> RunResult {
+        let all = std::mem::take(&mut self.faults.active);
+        self.check_faults_had_effect(&all)?;
+        self.check_pending_faults(|_| true)
     }
 
-    fn each_has_hit(&self, faults: &[InForce]) -> RunResult {
+    fn check_faults_had_effect(&self, faults: &[ActiveNetworkFault]) -> RunResult {
         match faults.iter().find(|fault| !fault.has_hit(&self.stage.world)) {
-            Some(idle) if self.plan.strict => {
-                self.never_came(&idle.span, "nothing was sent on these paths while it was in force")
-            }
+            Some(idle) if self.plan.strict => self.fail_without_effect(
+                &idle.span,
+                "nothing was sent on these paths while the fault was active",
+            ),
             _ => Ok(()),
         }
     }
 
-    /// A fault was brought about, and made no difference.
-    pub(crate) fn never_came<T>(&self, span: &Bytes, label: &str) -> RunResult<T> {
+    /// Fails the run because a fault had no effect.
+    pub(crate) fn fail_without_effect<T>(&self, span: &ByteSpan, label: &str) -> RunResult<T> {
         let message = "this fault had no effect";
-        let mistake = Diagnostic::new(message, span.clone(), label);
-        let hint = "leave it out, or let more time pass before it ends";
-        Err(Halt::Failed(Ending::Unexpected, mistake.hint(hint)))
+        let diagnostic = Diagnostic::new(message, span.clone(), label);
+        let hint = "remove the fault, or let more time pass before it ends";
+        Err(Halt::Failed(Ending::Unexpected, diagnostic.hint(hint)))
     }
 }

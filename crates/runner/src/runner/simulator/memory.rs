@@ -1,15 +1,15 @@
-//! Ends a run that needs too much memory with a diagnostic instead of an abort.
+//! Reports an error when a run needs too much memory, instead of letting the process abort.
 
 use crate::runner::record::Ending;
 use crate::runner::simulator::Runner;
 use crate::runner::{Halt, RunResult};
 use sim_node::effect::memory::MemoryExceeded;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::source::Bytes;
+use sim_scenario::source::ByteSpan;
 
 /// The memory that a formed cluster needs for each pair of nodes: a node table entry and a bus link.
 const BYTES_PER_PAIR: u64 = 180;
-/// Smaller node tables are not worth a trial allocation.
+/// The trial allocation is skipped if the node tables need fewer bytes than this.
 const SMALL_TABLES: u64 = 64 << 20;
 
 impl Runner<'_> {
@@ -28,13 +28,15 @@ impl Runner<'_> {
         let hint = format!(
             "raise `memory-budget` at the top of the file, or pass `--set memory-budget={larger}gb`"
         );
-        let mistake =
+        let diagnostic =
             Diagnostic::new(cause.to_string(), self.step_span(), "exceeded during this step");
-        Halt::Failed(Ending::Impossible, mistake.hint(hint))
+        Halt::Failed(Ending::Impossible, diagnostic.hint(hint))
     }
 
-    /// Fails if this process cannot allocate the node tables of a formed cluster. They are not part of the budget,
-    /// because their size is known in advance and only the machine limits it.
+    /// Fails if this process cannot allocate the node tables of a pre-formed cluster.
+    ///
+    /// The tables do not count against the memory budget. Their size is known in advance and is
+    /// limited only by the host's memory.
     pub(crate) fn check_node_tables(&self) -> RunResult {
         let nodes = self.plan.formation.map_or(0, |formation| formation.nodes());
         let bytes = nodes * nodes * BYTES_PER_PAIR;
@@ -52,14 +54,15 @@ impl Runner<'_> {
             "not enough memory for a cluster of {nodes} nodes: their node tables need {} MB",
             bytes / 1_000_000
         );
-        let mistake =
+        let diagnostic =
             Diagnostic::new(message, self.step_span(), "the cluster starts before this step");
         let hint = "memory grows with the square of the number of nodes; use fewer nodes or a larger machine";
-        Err(Halt::Failed(Ending::Impossible, mistake.hint(hint)))
+        Err(Halt::Failed(Ending::Impossible, diagnostic.hint(hint)))
     }
 
-    /// Returns the position of the current step, or of the first one while the cluster starts.
-    fn step_span(&self) -> Bytes {
+    /// Returns the source span of the current step. While the cluster is starting, returns the span
+    /// of the first step.
+    fn step_span(&self) -> ByteSpan {
         let first = self.plan.steps.first().filter(|_| self.script.span.is_empty());
         first.map_or(&self.script.span, |step| &step.span).clone()
     }

@@ -1,10 +1,11 @@
-//! Notes for results that are correct but surprise a newcomer, because the script did not wait for the cluster.
+//! Prints notes about results that are correct but may surprise new users. These usually occur when
+//! a script does not wait for the cluster to react.
 //!
-//! A note only reads the world, so it cannot change the run or its fingerprint.
+//! Notes never modify the `World`, so they do not affect the run or its fingerprint.
 
 use crate::runner::RunResult;
 use crate::runner::interpreter::{Backend, ClusterView, WatchedCondition, reasons};
-use crate::runner::record::What;
+use crate::runner::record::RecordEvent;
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::view::WorldView;
 use sim_engine::network::NodeNo;
@@ -15,10 +16,10 @@ use sim_scenario::step::{ProcessAction, RedisCli, Step};
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
 
-/// The recent steps whose effects need time to spread.
+/// Recent steps whose effects take time to propagate.
 #[derive(Debug, Default)]
 pub(crate) struct RecentChanges {
-    /// The last fault, unless the script has started or resumed a node since.
+    /// The most recent fault. Cleared when the script starts or resumes a node.
     fault: Option<RecentFault>,
     /// The nodes that `add-node` or CLUSTER MEET has introduced since the last fault.
     added: Vec<NodeNo>,
@@ -28,7 +29,7 @@ pub(crate) struct RecentChanges {
 struct RecentFault {
     step: String,
     at: Time,
-    /// A node whose process was hit; `None` for a partition.
+    /// A node targeted by the fault, or `None` for a partition.
     victim: Option<NodeNo>,
     is_noted: bool,
 }
@@ -47,14 +48,15 @@ impl Runner<'_> {
             _ => return,
         };
         self.recent.added.clear();
-        // A fault with `for` may be meant to end before it is detected.
+        // A temporary fault (one with `for`) may be intended to end before the cluster detects it.
         let is_permanent = step.lasts.is_none();
         let (step, at) = (step.text.clone(), self.stage.now());
         self.recent.fault =
             is_permanent.then_some(RecentFault { step, at, victim, is_noted: false });
     }
 
-    /// Explains that the cluster looks healthy because the last fault is younger than the node timeout.
+    /// Returns a note if the last fault has not been detected yet because the node timeout has not
+    /// elapsed.
     pub(crate) fn undetected_fault(&self) -> Option<String> {
         let fault = self.recent.fault.as_ref()?;
         let (elapsed, timeout) = (self.stage.now().since(fault.at), self.stage.node_timeout());
@@ -79,7 +81,8 @@ impl Runner<'_> {
         ))
     }
 
-    /// Explains that a `--cluster` command is about to run before gossip has spread a new node.
+    /// Returns a note if a `--cluster` command is about to run before a new node has finished
+    /// joining.
     pub(crate) fn unfinished_join(&self, cli: &RedisCli) -> Option<String> {
         let is_joining = |node: &NodeNo| {
             let joined = Condition::joined(*node, &self.plan.roster);
@@ -94,7 +97,8 @@ impl Runner<'_> {
         ))
     }
 
-    /// Returns the nodes without slots that a command names by their port. The new node is one of them.
+    /// Returns the nodes that a command may have just added, meaning those that it names by port
+    /// and that have no slots.
     fn slotless_nodes_in(&self, cli: &RedisCli) -> Vec<NodeNo> {
         let world = &self.stage.world;
         let is_named = |node: &NodeNo| {
@@ -107,7 +111,8 @@ impl Runner<'_> {
         self.plan.roster.members().filter(is_named).filter(is_empty).collect()
     }
 
-    /// Prints a note before a command that shows the cluster's health while a fault is still undetected.
+    /// Prints a note if a command is about to show the cluster's health before a recent fault has
+    /// been detected.
     pub(crate) fn note_before(&mut self, cli: &RedisCli) -> RunResult {
         let is_first = self.recent.fault.as_ref().is_some_and(|fault| !fault.is_noted);
         if !is_first
@@ -118,11 +123,11 @@ impl Runner<'_> {
         }
         let Some(note) = self.undetected_fault() else { return Ok(()) };
         self.recent.fault.iter_mut().for_each(|fault| fault.is_noted = true);
-        self.say_note(&note)
+        self.emit_note(&note)
     }
 
-    /// Tracks a run of redis-cli that has just ended. If it failed, prints the note about an unfinished join that was
-    /// taken when it started.
+    /// Called after a redis-cli process exits. If the command failed, prints the `join` note, which
+    /// says that a node had not finished joining the cluster.
     pub(crate) fn note_after(
         &mut self,
         cli: &RedisCli,
@@ -130,7 +135,7 @@ impl Runner<'_> {
         join: Option<String>,
     ) -> RunResult {
         if has_failed {
-            return join.map_or(Ok(()), |note| self.say_note(&note));
+            return join.map_or(Ok(()), |note| self.emit_note(&note));
         }
         if cli.cluster_command() == Some("add-node") || is_cluster_command(cli, &["meet"]) {
             self.recent.added.extend(self.slotless_nodes_in(cli));
@@ -138,8 +143,8 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn say_note(&mut self, note: &str) -> RunResult {
-        self.emit(What::Note(format!("note: {note}.")))
+    fn emit_note(&mut self, note: &str) -> RunResult {
+        self.emit(RecordEvent::Note(format!("note: {note}.")))
     }
 }
 

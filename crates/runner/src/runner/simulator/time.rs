@@ -1,4 +1,5 @@
-//! Advances virtual time: event by event, or in batches while nothing observes the events.
+//! Advances virtual time, either one event at a time or in batches if nothing needs to observe
+//! individual events.
 
 use crate::runner::interpreter::WatchedCondition;
 use crate::runner::simulator::Runner;
@@ -8,30 +9,29 @@ use sim_engine::admin::tools::Tools;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::{NEVER, Stage};
 use sim_engine::world::ProcessStatus;
-use sim_scenario::condition::{Condition, Sight, State};
+use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_store::time::{Span, Time};
 
 /// How often progress is reported, in virtual time.
 const PROGRESS: Span = Span::millis(500);
 
-/// After so many node timeouts a cluster that begins without some of its nodes has found out, and replaced the
-/// masters that it can.
+/// How many node timeouts a cluster gets to detect nodes that are down at startup and fail over.
 const TIMEOUTS_TO_SETTLE: u64 = 4;
 
 impl Runner<'_> {
-    /// Lets time pass until `time`.
+    /// Advances virtual time to `time`.
     pub(crate) fn pass_until(&mut self, time: Time) -> RunResult {
         let end = time.min(self.script.horizon);
-        if self.is_over_before_its_time() {
+        if self.can_end_early() {
             return Ok(());
         }
         while self.stage.now() < end {
-            if self.passes_at_once() {
-                self.pass_at_once(end)?;
+            if self.can_batch() {
+                self.run_batch(end)?;
             } else if !self.next_event(end)? {
                 break;
             }
-            if self.is_over_before_its_time() {
+            if self.can_end_early() {
                 return Ok(());
             }
         }
@@ -39,12 +39,12 @@ impl Runner<'_> {
         Ok(())
     }
 
-    /// Where nothing has to be looked at in between, the world goes through many events at once.
-    fn pass_at_once(&mut self, end: Time) -> RunResult {
-        // Where nothing happens for long, that is passed over at once.
+    /// Runs a batch of events without inspecting the world between them.
+    fn run_batch(&mut self, end: Time) -> RunResult {
+        // Skip straight to the next event if it is further away than one progress interval.
         let next = self.stage.next_event().unwrap_or(NEVER);
         let pause = (self.stage.now() + PROGRESS).max(next).min(end).min(self.script.next_timer());
-        // There is no budget of events that could be spent.
+        // No event budget is set, so this cannot fail.
         if self.terminals.detached.is_empty() {
             let _ = self.stage.run_until(pause);
             self.interpreter().run_due_timers()?;
@@ -60,8 +60,10 @@ impl Runner<'_> {
         self.report_progress()
     }
 
-    /// Lets time pass until `done` returns true, or returns false at `time`. Unlike the interpreter's method of this
-    /// name, it makes no dynamic call per event.
+    /// Advances time until `done` returns true. Returns false if `time` is reached first.
+    ///
+    /// Unlike the interpreter's method of the same name, this method avoids dynamic dispatch on
+    /// every event.
     pub(crate) fn advance_until(
         &mut self,
         time: Time,
@@ -76,27 +78,25 @@ impl Runner<'_> {
         Ok(true)
     }
 
-    /// Whether nothing has to be looked at after each event. What runs of redis-cli beside the script have printed is
-    /// shown when they end.
-    fn passes_at_once(&self) -> bool {
+    /// Returns true if nothing needs to be checked after each event. Timer-started redis-cli
+    /// processes do not prevent batching, because their output is shown only when they exit.
+    fn can_batch(&self) -> bool {
         self.options.live_logs == LiveLogs::None
             && !self.sink.looks_on()
             && self.terminals.background.is_none()
             && !self.script.timers.await_deaths()
     }
 
-    /// Lets the next thing happen, and whatever actors do because of it. Says whether anything did until
-    /// `end`.
+    /// Executes the next event or timer. Returns false if there is none before `end`.
     pub(crate) fn next_event(&mut self, end: Time) -> RunResult<bool> {
-        // There is no budget of events that could be spent.
         let due = self.script.next_timer();
         let mut happened = self.stage.step(end.min(due)).is_ok_and(|happened| happened);
         if !happened && due <= end {
             self.interpreter().run_due_timers()?;
             happened = true;
         }
-        self.let_look();
-        if !self.passes_at_once() || !self.terminals.detached.is_empty() {
+        self.show_world_to_sink();
+        if !self.can_batch() || !self.terminals.detached.is_empty() {
             self.show_fresh_logs()?;
             self.show_background()?;
             self.show_detached()?;
@@ -111,7 +111,7 @@ impl Runner<'_> {
     fn report_progress(&mut self) -> RunResult {
         self.check_memory_budget()?;
         if self.pacer.as_mut().is_some_and(|pacer| pacer(&mut self.stage).is_break()) {
-            return Err(Halt::Unheard);
+            return Err(Halt::Cancelled);
         }
         if self.stage.world.now() < self.progress {
             return Ok(());
@@ -119,14 +119,14 @@ impl Runner<'_> {
         self.progress = self.stage.world.now() + PROGRESS;
         self.sink.progress(self.stage.world.now());
         match (&self.judge, self.is_enough) {
-            (Some(judge), Some(is_enough)) if is_enough(judge.borrow().found()) => {
-                Err(Halt::Unheard)
+            (Some(judge), Some(is_enough)) if is_enough(judge.borrow().report_so_far()) => {
+                Err(Halt::Cancelled)
             }
             _ => Ok(()),
         }
     }
 
-    /// Waits until the nodes of a cluster that exists from the beginning run and serve.
+    /// Waits until the nodes of a pre-formed cluster are running and serving.
     pub(crate) fn settle(&mut self) -> RunResult {
         let Some(formation) = self.plan.formation else { return Ok(()) };
         let mut waiting = self.plan.roster.all().take(formation.nodes() as usize).peekable();
@@ -141,25 +141,26 @@ impl Runner<'_> {
         if absent.is_empty() {
             self.advance_until(NEVER, |stage| question.holds(&WorldView(&stage.world)))?;
         } else {
-            let patience = self.stage.now() + self.stage.node_timeout().times(TIMEOUTS_TO_SETTLE);
+            let deadline = self.stage.now() + self.stage.node_timeout().times(TIMEOUTS_TO_SETTLE);
             let known = self.all_see_fail(&absent);
             let mut is_known = WatchedCondition::new(self.plan, &known, "");
-            self.advance_until(patience, |stage| is_known.holds(&WorldView(&stage.world)))?;
-            self.advance_until(patience, |stage| question.holds(&WorldView(&stage.world)))?;
+            self.advance_until(deadline, |stage| is_known.holds(&WorldView(&stage.world)))?;
+            self.advance_until(deadline, |stage| question.holds(&WorldView(&stage.world)))?;
         }
-        // How they started is not what the script is about.
-        self.logs.borrow_mut().pass_over_all();
+        // Hide the startup logs from later `log` steps.
+        self.logs.borrow_mut().mark_all_shown();
         Ok(())
     }
 
-    /// That all nodes that run have marked these as failed.
+    /// Builds a condition that holds once every running node has marked all `absent` nodes as FAIL.
     fn all_see_fail(&self, absent: &[NodeNo]) -> Condition {
-        let sees =
-            |node| absent.iter().map(move |&down| (node, Condition::Sees(node, down, Sight::Fail)));
+        let sees = |node| {
+            absent.iter().map(move |&down| (node, Condition::Sees(node, down, PeerStatus::Fail)))
+        };
         Condition::Every(self.plan.roster.members().flat_map(sees).collect())
     }
 
-    /// Lets some time pass.
+    /// Advances virtual time by `span`.
     pub(crate) fn pass(&mut self, span: Span) -> RunResult {
         self.pass_until(self.stage.world.now() + span)
     }

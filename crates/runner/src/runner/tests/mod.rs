@@ -1,25 +1,26 @@
-//! What is said of waits: that they were none, and what stood in their way.
+//! Tests for the messages printed when a wait returns immediately or times out, and for related
+//! step behaviour.
 
 mod written;
 
 use std::ops::ControlFlow;
 
 use super::{Options, run};
-use crate::runner::record::{Ending, Record, Sink, Summary, What};
+use crate::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_scenario::load;
 
-/// Keeps what steps say of their time, and what programs print.
+/// A sink that collects step annotations and program output.
 #[derive(Default)]
-struct Witness {
+struct CollectingSink {
     already: Vec<String>,
     printed: String,
 }
 
-impl Sink for Witness {
+impl Sink for CollectingSink {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
         match &record.what {
-            What::Step(_, took) => self.already.extend(took.already.clone()),
-            What::Output(_, _, text) => self.printed += text,
+            RecordEvent::Step(_, took) => self.already.extend(took.already.clone()),
+            RecordEvent::Output(_, _, text) => self.printed += text,
             _ => {}
         }
         ControlFlow::Continue(())
@@ -29,18 +30,18 @@ impl Sink for Witness {
 const FORMED: &str = "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 3\nformed = true";
 const APART: &str = "[cluster]\nmasters = 3";
 
-/// Runs steps in a cluster.
-fn outcome(cluster: &str, steps: &[&str]) -> (Summary, Witness) {
+/// Runs the steps on the given cluster definition.
+fn outcome(cluster: &str, steps: &[&str]) -> (Summary, CollectingSink) {
     let steps = toml::Value::from(steps.to_vec());
     let text = format!("limit = \"5m\"\n{cluster}\n[script]\nsteps = {steps}\n");
     let plan =
         load("test.toml", text.as_bytes(), &[]).unwrap_or_else(|bad| panic!("{}", bad.render()));
-    let mut witness = Witness::default();
-    let finished = run(&plan, &Options::default(), &mut witness);
-    (finished.summary, witness)
+    let mut sink = CollectingSink::default();
+    let finished = run(&plan, &Options::default(), &mut sink);
+    (finished.summary, sink)
 }
 
-/// What is said of a run that does not get to its end: the message, what was found, and the hint.
+/// Runs steps that must fail, and returns the error's message, label and hint.
 #[track_caller]
 fn failure(cluster: &str, steps: &[&str]) -> [String; 3] {
     let failure = outcome(cluster, steps).0.failure.expect("the run fails");
@@ -55,7 +56,7 @@ fn already(steps: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn a_wait_for_what_is_so_already_says_so() {
+fn immediate_wait_is_annotated() {
     let steps = [
         "wait until cluster ok",
         "wait until 7000 info role = master within 5s",
@@ -63,51 +64,51 @@ fn a_wait_for_what_is_so_already_says_so() {
         "wait 1s",
         "wait for redis-cli",
     ];
-    assert_eq!(already(&steps), ["already so", "already so", "it had ended already"]);
+    assert_eq!(already(&steps), ["already true", "already true", "already exited"]);
     assert!(already(&["wait until 7000 cluster_stats_messages_sent > 1000"]).is_empty());
 }
 
 #[test]
-fn who_waits_for_ok_before_a_failure_is_detected_is_told() {
+fn wait_for_ok_warns_of_undetected_failure() {
     let killed = ["kill 7002", "wait until cluster ok within 1m"];
-    assert_eq!(already(&killed), ["already so: no node has marked 7002 as failed yet"]);
+    assert_eq!(already(&killed), ["already true: no node has marked 7002 as failed yet"]);
     let cut = ["partition 7000 | rest", "wait until cluster ok", "wait 1s"];
-    assert_eq!(already(&cut), ["already so: no node has detected the partition yet"]);
+    assert_eq!(already(&cut), ["already true: no node has detected the partition yet"]);
     let detected = ["kill 7002", "wait until 7000 state fail", "wait until cluster fail"];
-    assert!(already(&detected).iter().all(|already| already == "already so"));
+    assert!(already(&detected).iter().all(|already| already == "already true"));
 }
 
 #[test]
-fn nodes_that_were_never_joined_are_told_how_to_be() {
+fn unjoined_nodes_get_a_hint() {
     let [message, found, hint] = failure(APART, &["start all", "wait until cluster ok"]);
-    assert!(message.contains("the run has reached its limit of 5m"), "{message}");
-    assert_eq!(found, "found: 7000, 7001, 7002 say fail: they do not know each other");
+    assert!(message.contains("the run reached its time limit of 5m"), "{message}");
+    assert_eq!(found, "found: 7000, 7001, 7002 report fail: they do not know each other");
     assert!(hint.contains("--cluster create") && hint.contains("formed = true"), "{hint}");
     let [.., found, _] = failure(APART, &["start 7000", "expect 7000 state ok"]);
-    assert_eq!(found, "found: 7000 says fail: it knows no other node");
+    assert_eq!(found, "found: 7000 reports fail: it knows no other node");
 }
 
 #[test]
-fn why_nodes_say_fail_is_said() {
+fn failure_explains_cluster_state_fail() {
     let wait = "wait until cluster ok within 30s";
     let [message, found, hint] = failure(FORMED, &["kill 7002", "wait until cluster fail", wait]);
     assert_eq!(message, "timed out after 30s");
     let taken_over = "7002 has failed, and no other master has taken over 5461 slots";
-    assert_eq!(found, format!("found: 7000, 7001 say fail: {taken_over}"));
+    assert_eq!(found, format!("found: 7000, 7001 report fail: {taken_over}"));
     assert_eq!(hint, "not running: 7002");
     let cut = ["partition 7000 | 7001 7002", "wait until cluster fail", wait];
     let [_, found, hint] = failure(FORMED, &cut);
     let minority =
-        "found: 7000 says fail: only 1 of 3 masters can be reached, which is no majority";
+        "found: 7000 reports fail: only 1 of 3 masters are reachable, which is not a majority";
     assert!(found.starts_with(minority), "{found}");
-    assert_eq!(hint, "the network is cut; `heal` mends it");
+    assert_eq!(hint, "the network is partitioned; `heal` restores it");
     let del = ["redis-cli -p 7000 cluster delslots 0", "wait until 7000 state ok within 5s"];
     let [_, found, _] = failure(FORMED, &del);
-    assert_eq!(found, "found: 7000 says fail: 1 slot is assigned to no node");
+    assert_eq!(found, "found: 7000 reports fail: 1 slot is unassigned");
 }
 
 #[test]
-fn who_waits_too_short_for_a_failure_hears_of_the_node_timeout() {
+fn short_wait_hints_at_node_timeout() {
     let steps = ["kill 7002", "wait until 7000 sees 7002 fail within 1s"];
     let [_, found, hint] = failure(FORMED, &steps);
     assert!(found.contains("ok"), "{found}");
@@ -115,14 +116,14 @@ fn who_waits_too_short_for_a_failure_hears_of_the_node_timeout() {
 }
 
 #[test]
-fn nodes_that_do_not_agree_are_shown_where() {
+fn disagreement_names_the_slot() {
     let steps = ["redis-cli -p 7000 cluster delslots 5", "expect nodes agree"];
     let [_, found, _] = failure(FORMED, &steps);
-    assert_eq!(found, "found: slot 5: 7000 says none; 7001, 7002 say 7000");
+    assert_eq!(found, "found: slot 5: 7000 reports none; 7001, 7002 report 7000");
 }
 
 #[test]
-fn what_redis_cli_has_printed_is_shown_if_the_run_ends_first() {
+fn redis_cli_output_is_shown_if_the_run_ends_first() {
     let create =
         "redis-cli --cluster create 127.0.0.1:7000 127.0.0.1:7001 127.0.0.1:7002 --cluster-yes";
     let background = format!("in background: {create}");
@@ -150,7 +151,7 @@ fn what_redis_cli_has_printed_is_shown_if_the_run_ends_first() {
 }
 
 #[test]
-fn a_dialogue_that_never_gets_to_its_question_needs_no_answer() {
+fn input_is_optional_if_redis_cli_never_prompts() {
     let steps = [
         "start 7000 7001",
         "redis-cli --cluster create 127.0.0.1:7000 127.0.0.1:7001",
@@ -163,7 +164,7 @@ fn a_dialogue_that_never_gets_to_its_question_needs_no_answer() {
 }
 
 #[test]
-fn nobody_may_be_reached_where_a_scenario_shows_that() {
+fn connection_failures_do_not_fail_the_run() {
     let steps = [
         "redis-cli -p 7002 ping",
         "expect output contains 'Could not connect'",
@@ -179,7 +180,7 @@ fn nobody_may_be_reached_where_a_scenario_shows_that() {
 }
 
 #[test]
-fn who_types_beside_a_node_is_cut_off_with_it() {
+fn client_beside_a_node_is_partitioned_with_it() {
     let steps = [
         "partition 7000 | rest",
         "after 1ms beside 7000: redis-cli -p 7000 ping",
@@ -196,7 +197,7 @@ fn who_types_beside_a_node_is_cut_off_with_it() {
 }
 
 #[test]
-fn a_replica_can_fall_behind_while_the_bus_is_well() {
+fn replica_can_lag_while_the_bus_is_healthy() {
     let cluster = FORMED.replace("masters = 3", "masters = 3\nreplicas-per-master = 1");
     let steps = [
         "redis-cli -p 7000 set b old",
@@ -215,7 +216,7 @@ fn a_replica_can_fall_behind_while_the_bus_is_well() {
 }
 
 #[test]
-fn nothing_is_held_after_the_time_for_which_it_was_to_be() {
+fn hold_ends_after_its_duration() {
     let cluster = FORMED.replace("masters = 3", "masters = 3\nreplicas-per-master = 1");
     let steps = [
         "hold REPLICATION 7000 -> 7003 7004 for 2s",

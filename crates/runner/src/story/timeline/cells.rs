@@ -1,101 +1,93 @@
-//! What stands in the column of a node: a word where it does something, else a sign for what it believes.
+//! The cells of a timeline row. A cell shows a word if the node acts in that row, and a status
+//! symbol otherwise.
 
 use std::collections::BTreeSet;
 
-use crate::story::timeline::plot::{How, Plot, Return};
+use crate::story::timeline::row::{RowContent, StartKind, StopCause};
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 
-/// What a node does.
+/// What a node does in a timeline row. Variants are ordered from least to most significant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Activity {
-    /// It is told something.
+    /// The node receives an admin command.
     Told,
-    /// It comes to know another node, or forgets one.
+    /// The node discovers a new peer.
     Meets,
-    /// It forgets another one.
+    /// The node forgets a peer.
     Forgets,
-    /// It takes another one out of FAIL.
+    /// The node clears a peer's FAIL flag.
     Clear,
-    /// It hears a node again that it had suspected.
+    /// The node clears a peer's PFAIL flag.
     Hears,
-    /// It suspects another one.
+    /// The node flags a peer as PFAIL.
     Pfail,
-    /// It has heard so much of what it takes.
+    /// The node receives a failure report. Contains the count so far and the quorum.
     Reports(u32, u32),
-    /// It has another one in FAIL.
+    /// The node marks a peer as FAIL.
     Fail,
-    /// It refuses clients.
+    /// Enters `cluster_state:fail`.
     Down,
-    /// It serves clients.
+    /// Enters `cluster_state:ok`.
     Ok,
-    /// It does not vote for a replica, or may not ask for votes.
+    /// The node refuses a vote or a command, is ineligible for failover, or fails to import slots.
     No,
-    /// It votes for a replica.
     Votes,
-    /// It follows another master.
+    /// The node starts replicating a different master.
     Replica,
-    /// It has a new epoch.
+    /// The node gets a new config epoch.
     Epoch(Epoch),
-    /// It holds back writes.
+    /// The node pauses writes for a manual failover.
     Holds,
-    /// It loses slots.
     Gives,
-    /// It gets slots.
     Gets,
-    /// It will ask for votes.
+    /// The node schedules an election.
     Waits,
-    /// It asks for votes.
     Asks,
-    /// It was not elected.
+    /// The node loses an election.
     Lost,
-    /// It takes over.
+    /// The node is promoted to master.
     Wins,
-    /// It deletes its keys.
     Flush,
-    /// Its process runs again.
+    /// The process starts or resumes.
     Up,
-    /// Its process is stopped.
+    /// The process is paused by SIGSTOP.
     Stop,
-    /// Its process is gone.
+    /// The process exits or is killed.
     Dead,
 }
 
-/// What a node believes, the worst of it.
+/// A node's status, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Sign {
-    /// Its process does not answer.
+pub enum NodeSymbol {
+    /// The process is down or paused.
     Gone,
-    /// Nothing is wrong.
     Well,
-    /// It suspects a master.
+    /// The node has flagged a master as PFAIL.
     Suspects,
-    /// It has a master in FAIL.
+    /// The node has marked a master as FAIL.
     HasFailed,
-    /// It refuses clients.
+    /// The node is in `cluster_state:fail`.
     Refuses,
 }
 
-/// What stands in the column of a node.
+/// The content of a node's column in one row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cell {
-    /// What it believes.
-    Sign(Sign),
-    /// What it does.
+    Sign(NodeSymbol),
     Word(Activity),
 }
 
 impl Activity {
-    /// Whether this is a part that few nodes play: one that does has a column of its own, however many nodes there
-    /// are.
+    /// Returns true for significant actions, such as a promotion. Nodes that take them get their
+    /// own column even in a large cluster.
     #[must_use]
     pub fn is_leading(self) -> bool {
         self >= Activity::Holds || self == Activity::Replica
     }
 
-    /// The word.
     #[must_use]
     pub fn text(self) -> String {
         let word = match self {
@@ -129,80 +121,82 @@ impl Activity {
     }
 }
 
-impl Sign {
-    /// What a node believes. Of others only those failures count that are told of.
-    pub(super) fn of(its: &NodeView, told: &BTreeSet<NodeIx>) -> Sign {
-        if !its.answers() {
-            Sign::Gone
-        } else if !its.state_ok() {
-            Sign::Refuses
-        } else if told.iter().any(|&about| its.holds_failed(about)) {
-            Sign::HasFailed
-        } else if told.iter().any(|&about| its.suspects(about)) {
-            Sign::Suspects
+impl NodeSymbol {
+    /// Returns a node's status. PFAIL and FAIL flags are ignored unless the peer is in
+    /// `shown_failures`.
+    pub(super) fn of(node_view: &NodeView, shown_failures: &BTreeSet<NodeIx>) -> NodeSymbol {
+        if !node_view.is_responsive() {
+            NodeSymbol::Gone
+        } else if !node_view.state_ok() {
+            NodeSymbol::Refuses
+        } else if shown_failures.iter().any(|&about| node_view.marks_failed(about)) {
+            NodeSymbol::HasFailed
+        } else if shown_failures.iter().any(|&about| node_view.suspects(about)) {
+            NodeSymbol::Suspects
         } else {
-            Sign::Well
+            NodeSymbol::Well
         }
     }
 
-    /// The sign.
     #[must_use]
     pub const fn text(self) -> &'static str {
         match self {
-            Sign::Gone => "",
-            Sign::Well => ".",
-            Sign::Suspects => "?",
-            Sign::HasFailed => "F",
-            Sign::Refuses => "!",
+            NodeSymbol::Gone => "",
+            NodeSymbol::Well => ".",
+            NodeSymbol::Suspects => "?",
+            NodeSymbol::HasFailed => "F",
+            NodeSymbol::Refuses => "!",
         }
     }
 }
 
-/// What each node does in a line.
-pub(super) fn words(plot: &Plot) -> Vec<(NodeNo, Activity)> {
+/// Returns what each node does in a row.
+pub(super) fn words(content: &RowContent) -> Vec<(NodeNo, Activity)> {
     let all = |nodes: &[NodeNo], word: Activity| nodes.iter().map(|&node| (node, word)).collect();
     let firsts =
         |pairs: &[(NodeNo, NodeNo)], word| pairs.iter().map(|pair| (pair.0, word)).collect();
-    match plot {
-        Plot::Typed(_) | Plot::Disturbed(_) | Plot::Astray { .. } => Vec::new(),
-        Plot::Told(nodes, _) => all(nodes, Activity::Told),
-        Plot::Gone(how, nodes) => {
-            let word = if *how == How::Paused { Activity::Stop } else { Activity::Dead };
+    match content {
+        RowContent::Typed(_) | RowContent::Disturbed(_) | RowContent::Astray { .. } => Vec::new(),
+        RowContent::Told(nodes, _) => all(nodes, Activity::Told),
+        RowContent::Gone(how, nodes) => {
+            let word = if *how == StopCause::Paused { Activity::Stop } else { Activity::Dead };
             nodes.iter().map(|(node, _)| (*node, word)).collect()
         }
-        Plot::Back(Return::Started | Return::Restarted | Return::Resumed, nodes) => {
+        RowContent::Back(StartKind::Started | StartKind::Restarted | StartKind::Resumed, nodes) => {
             all(nodes, Activity::Up)
         }
-        Plot::Suspects { pairs, .. } => firsts(pairs, Activity::Pfail),
-        Plot::Relieved { pairs } => firsts(pairs, Activity::Hears),
-        Plot::Tells { to, tally, .. } => vec![(*to, Activity::Reports(tally.count, tally.needed))],
-        Plot::Decides { node, .. } => vec![(*node, Activity::Fail)],
-        Plot::Hears { nodes, .. } => all(nodes, Activity::Fail),
-        Plot::Refuses(nodes, _) => all(nodes, Activity::Down),
-        Plot::Serves(nodes) | Plot::Begins(nodes) => all(nodes, Activity::Ok),
-        Plot::Waits { node, .. } => vec![(*node, Activity::Waits)],
-        Plot::TooOld { node, .. } => vec![(*node, Activity::No)],
-        Plot::Asks(node, _) => vec![(*node, Activity::Asks)],
-        Plot::Votes { from, .. } => all(from, Activity::Votes),
-        Plot::Denies { from, .. } => all(from, Activity::No),
-        Plot::GivesUp { nodes, .. } => all(nodes, Activity::Lost),
-        Plot::Wins { node, .. } => vec![(*node, Activity::Wins)],
-        Plot::Follows(nodes, _) => all(nodes, Activity::Replica),
-        Plot::Migrates { node, .. } => vec![(*node, Activity::Replica)],
-        Plot::Clears { nodes, .. } => all(nodes, Activity::Clear),
-        Plot::Yields(node, _) => vec![(*node, Activity::Holds)],
-        Plot::Moves { from, to, .. } => {
+        RowContent::Suspects { pairs, .. } => firsts(pairs, Activity::Pfail),
+        RowContent::Relieved { pairs } => firsts(pairs, Activity::Hears),
+        RowContent::Tells { to, tally, .. } => {
+            vec![(*to, Activity::Reports(tally.count, tally.needed))]
+        }
+        RowContent::Decides { node, .. } => vec![(*node, Activity::Fail)],
+        RowContent::Hears { nodes, .. } => all(nodes, Activity::Fail),
+        RowContent::Refuses(nodes, _) => all(nodes, Activity::Down),
+        RowContent::Serves(nodes) | RowContent::Begins(nodes) => all(nodes, Activity::Ok),
+        RowContent::Waits { node, .. } => vec![(*node, Activity::Waits)],
+        RowContent::TooOld { node, .. } => vec![(*node, Activity::No)],
+        RowContent::Asks(node, _) => vec![(*node, Activity::Asks)],
+        RowContent::Votes { from, .. } => all(from, Activity::Votes),
+        RowContent::Denies { from, .. } => all(from, Activity::No),
+        RowContent::GivesUp { nodes, .. } => all(nodes, Activity::Lost),
+        RowContent::Wins { node, .. } => vec![(*node, Activity::Wins)],
+        RowContent::Follows(nodes, _) => all(nodes, Activity::Replica),
+        RowContent::Migrates { node, .. } => vec![(*node, Activity::Replica)],
+        RowContent::Clears { nodes, .. } => all(nodes, Activity::Clear),
+        RowContent::Yields(node, _) => vec![(*node, Activity::Holds)],
+        RowContent::Moves { from, to, .. } => {
             let from = from.map(|node| (node, Activity::Gives));
             from.into_iter().chain(to.map(|node| (node, Activity::Gets))).collect()
         }
-        Plot::MovesAtOnce { from, to, begins: true, .. } => {
+        RowContent::MovesAtOnce { from, to, begins: true, .. } => {
             vec![(*from, Activity::Gives), (*to, Activity::Gets)]
         }
-        Plot::MovesAtOnce { to, begins: false, .. } => vec![(*to, Activity::No)],
-        Plot::Epoch(node, epoch) => vec![(*node, Activity::Epoch(*epoch))],
-        Plot::Meets(pairs) => firsts(pairs, Activity::Meets),
-        Plot::Forgets(pairs) => firsts(pairs, Activity::Forgets),
-        Plot::Rejects(node, ..) => vec![(*node, Activity::No)],
-        Plot::Flushes(nodes) => all(nodes, Activity::Flush),
+        RowContent::MovesAtOnce { to, begins: false, .. } => vec![(*to, Activity::No)],
+        RowContent::Epoch(node, epoch) => vec![(*node, Activity::Epoch(*epoch))],
+        RowContent::Meets(pairs) => firsts(pairs, Activity::Meets),
+        RowContent::Forgets(pairs) => firsts(pairs, Activity::Forgets),
+        RowContent::Rejects(node, ..) => vec![(*node, Activity::No)],
+        RowContent::Flushes(nodes) => all(nodes, Activity::Flush),
     }
 }

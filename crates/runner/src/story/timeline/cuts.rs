@@ -1,17 +1,17 @@
-//! Which ways through the network are cut.
+//! Tracks which network paths are cut.
 
 use std::collections::BTreeSet;
 
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
 
-/// The ways that are cut, from one site to another.
+/// The set of directed paths that are currently cut.
 #[derive(Debug, Default)]
 pub(in crate::story) struct Cuts(BTreeSet<(Site, Site)>);
 
 impl Cuts {
-    /// Takes note of a fault. Says whether it has mended the last way that was cut.
-    pub(in crate::story) fn mends_all(
+    /// Applies a fault. Returns true if it healed the last remaining cut.
+    pub(in crate::story) fn apply(
         &mut self,
         fault: &Fault,
         nodes: impl Iterator<Item = NodeNo>,
@@ -22,19 +22,19 @@ impl Cuts {
                 let side = |node| groups.iter().position(|group| group.contains(&node));
                 let nodes: Vec<_> = nodes.map(|node| (node, side(node))).collect();
                 for &(from, here) in &nodes {
-                    let others = nodes.iter().filter(|(_, there)| *there != here);
+                    let others = nodes.iter().filter(|(_, other_group)| *other_group != here);
                     self.0.extend(others.map(|&(to, _)| (Site::Node(from), Site::Node(to))));
                 }
             }
             Fault::Cut(ways) => self.0.extend(ways),
-            Fault::Mend(ways) => self.0.retain(|way| !ways.contains(way)),
+            Fault::Mend(ways) => self.0.retain(|path| !ways.contains(path)),
             Fault::Heal => self.0.clear(),
             _ => return false,
         }
         was_cut && self.0.is_empty()
     }
 
-    /// Whether a node cannot reach some of the others, or they cannot reach it.
+    /// Returns true if any path to or from the node is cut.
     pub(in crate::story) fn is_cut_off(&self, node: NodeNo) -> bool {
         let node = Site::Node(node);
         self.0.iter().any(|&(from, to)| from == node || to == node)

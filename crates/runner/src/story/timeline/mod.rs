@@ -1,86 +1,82 @@
-//! A run as a time line: one line for each turn that changes what nodes decide or what clients get.
+//! Builds the timeline of a run. The timeline has a row for each event that affects the behaviour
+//! of a node or the availability of the cluster.
 //!
-//! What several nodes do about the same thing is one line. What matters is known only when the run is over,
-//! so the lines are made then: `foresight` finds out which reports were counted, `teller` goes through
-//! the turns and folds them, `sentence` puts each line into words.
+//! Similar events on several nodes are merged into one row. Rows are built after the run, because
+//! only then is it known which events mattered. The `annotations` module finds the failure reports
+//! that were counted, `builder` selects and merges events, and `sentence` describes each row.
 
+pub(super) mod annotations;
+pub(super) mod builder;
 mod cells;
 pub(super) mod cuts;
 mod failure;
+mod faults;
 mod fold;
-pub(super) mod foresight;
-mod interference;
-mod plot;
+mod row;
 pub(super) mod sentence;
 mod service;
-pub(super) mod teller;
 
-pub use cells::{Activity, Cell, Sign};
-pub use plot::{Found, How, MasterCount, Plot, Return};
+pub use cells::{Activity, Cell, NodeSymbol};
+pub use row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
 pub use sentence::was_never_linked;
 pub use service::SlotsOutage;
 
 use crate::story::Story;
-use crate::story::telling::Names;
-use crate::story::timeline::foresight::Foresight;
-use crate::story::timeline::sentence::Speaker;
+use crate::story::narration::Names;
+use crate::story::timeline::annotations::Hindsight;
+use crate::story::timeline::builder::TimelineBuilder;
+use crate::story::timeline::sentence::RowFormatter;
 use crate::story::timeline::service::SlotOutages;
-use crate::story::timeline::teller::Teller;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
-use sim_engine::world::served::{Holding, served, served_by};
+use sim_engine::world::served::{PausedMasters, served, served_by};
 use sim_node::effect::notice::NodeRole;
 use sim_store::time::Time;
 
-/// A run as a time line.
+/// The timeline of a run.
 #[derive(Debug)]
 pub struct Timeline {
-    /// What nodes are called.
     pub names: Names,
-    /// The first thing that was done to the cluster: times are counted from here.
+    /// The time of the first fault or command. All printed times are relative to it.
     pub zero: Time,
-    /// The nodes as they stood then: each master with its replicas.
+    /// The shards at time zero.
     pub shards: Vec<Shard>,
-    /// The lines.
     pub lines: Vec<Line>,
-    /// Which slots were not served, and for how long: those that were out for longest come first.
+    /// The slot outages, longest first.
     pub outages: Vec<SlotsOutage>,
-    /// No write was refused: they only had to wait.
+    /// True if writes were only paused and never refused.
     pub only_held: bool,
 }
 
-/// A master and its replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shard {
-    /// The master.
     pub master: NodeNo,
-    /// Its replicas.
     pub replicas: Vec<NodeNo>,
 }
 
-/// A line.
+/// A row of the timeline.
 #[derive(Debug, Clone)]
 pub struct Line {
-    /// When it began.
+    /// The time of the row's first event.
     pub at: Time,
-    /// When the last node did the same.
+    /// The time of the row's last event.
     pub until: Time,
-    /// What it tells.
-    pub plot: Plot,
-    /// The same in words.
+    /// The structured content of the row.
+    pub plot: RowContent,
+    /// The row's description.
     pub text: String,
-    /// What stands in the column of each node.
+    /// The cell for each node, indexed by node number.
     pub cells: Vec<Cell>,
-    /// How many slots are served then.
+    /// The number of slots served after the row.
     pub served: u16,
-    /// The numbers of the turns that it tells.
+    /// The indices of the events that the row describes.
     pub told: Vec<usize>,
-    /// The same, and those that happen meanwhile and are not told.
+    /// The indices of the row's own events and of any background events up to the next row.
     pub turns: Vec<usize>,
 }
 
 impl Line {
-    /// Returns true if a node of the shard does something here that few nodes do.
+    /// Returns true if any node in the shard takes a significant action in this row.
     #[must_use]
     pub fn involves(&self, shard: &Shard) -> bool {
         let nodes = [&shard.master].into_iter().chain(&shard.replicas);
@@ -90,55 +86,59 @@ impl Line {
 }
 
 impl Timeline {
-    /// The time line of a run.
     #[must_use]
     pub fn of(story: &Story<'_>) -> Timeline {
-        let known = Foresight::of(story);
-        let mut teller = Teller::new(story, &known, None);
+        let hindsight = Hindsight::of(story);
+        let mut builder = TimelineBuilder::new(story, &hindsight, None);
         let mut opening = None;
         let mut outages = SlotOutages::new(Time::ZERO);
-        for (at, turn) in story.turns.iter().enumerate() {
-            if at == known.first {
-                opening = Some(teller.view.clone());
-                outages = SlotOutages::new(turn.at);
+        for (at, event) in story.turns.iter().enumerate() {
+            if at == hindsight.first {
+                opening = Some(builder.view.clone());
+                outages = SlotOutages::new(event.at);
             }
-            teller.tell(at, turn);
-            if at >= known.first && turn.act.may_change_service() {
-                let now = served(&teller.view, &teller.holding, turn.at);
-                let unheld = served_by(&teller.view);
-                outages.change(turn.at, &now, unheld.len() > now.len());
+            builder.push(at, event);
+            if at >= hindsight.first && event.act.may_change_service() {
+                let now = served(&builder.view, &builder.holding, event.at);
+                let unheld = served_by(&builder.view);
+                outages.change(event.at, &now, unheld.len() > now.len());
             }
         }
-        let opening = opening.unwrap_or_else(|| teller.view.clone());
-        let zero = known.zero(story);
+        let opening = opening.unwrap_or_else(|| builder.view.clone());
+        let zero = hindsight.zero(story);
         let (outages, only_held) = outages.end(story.ended);
         let names = Names::of(&story.plan.roster);
         let shards = shards(story, &opening);
-        let lines = lines(story, &names, opening, &teller);
+        let lines = lines(story, &names, opening, &builder);
         Timeline { names, zero, shards, lines, outages, only_held }
     }
 }
 
-/// Puts lines into words, and looks how things are after each.
-fn lines(story: &Story<'_>, names: &Names, mut view: View, teller: &Teller<'_>) -> Vec<Line> {
-    let speaker = Speaker { names, roster: &story.plan.roster };
-    let mut holding = Holding::new();
-    let line = |draft: &teller::Draft| {
-        match draft.plot {
-            Plot::Yields(node, _) => {
+/// Describes each row and computes the cluster's state after it.
+fn lines(
+    story: &Story<'_>,
+    names: &Names,
+    mut view: View,
+    builder: &TimelineBuilder<'_>,
+) -> Vec<Line> {
+    let formatter = RowFormatter { names, roster: &story.plan.roster };
+    let mut holding = PausedMasters::new();
+    let line = |draft: &builder::Draft| {
+        match draft.content {
+            RowContent::Yields(node, _) => {
                 holding.insert(node, draft.at);
             }
-            Plot::Wins { .. } => holding.clear(),
+            RowContent::Wins { .. } => holding.clear(),
             _ => {}
         }
-        let (told, meanwhile): (Vec<usize>, Vec<usize>) =
-            draft.turns.iter().partition(|&&at| story.turns[at].at <= draft.until);
-        told.iter().for_each(|&at| story.turns[at].act.show_to(&mut view));
+        let (described, meanwhile): (Vec<usize>, Vec<usize>) =
+            draft.events.iter().partition(|&&at| story.turns[at].at <= draft.until);
+        described.iter().for_each(|&at| story.turns[at].act.apply_to(&mut view));
         let then = served(&view, &holding, draft.until).len();
-        meanwhile.iter().for_each(|&at| story.turns[at].act.show_to(&mut view));
-        let sign = |node| Cell::Sign(Sign::of(view.node(node), &teller.failures));
+        meanwhile.iter().for_each(|&at| story.turns[at].act.apply_to(&mut view));
+        let sign = |node| Cell::Sign(NodeSymbol::of(view.node(node), &builder.failures));
         let mut cells: Vec<Cell> = story.plan.roster.all().map(sign).collect();
-        for (node, word) in cells::words(&draft.plot) {
+        for (node, word) in cells::words(&draft.content) {
             if let Some(cell) = cells.get_mut(node.index()) {
                 *cell = Cell::Word(word);
             }
@@ -146,19 +146,20 @@ fn lines(story: &Story<'_>, names: &Names, mut view: View, teller: &Teller<'_>) 
         Line {
             at: draft.at,
             until: draft.until,
-            text: speaker.sentence(&draft.plot),
-            plot: draft.plot.clone(),
+            text: formatter.sentence(&draft.content),
+            plot: draft.content.clone(),
             cells,
-            // A node may have saved something before it tells of it.
+            // Notices can be delayed while the node saves nodes.conf, so use the higher of the two
+            // counts.
             served: served(&view, &holding, draft.until).len().max(then),
-            told: draft.told.clone(),
-            turns: draft.turns.clone(),
+            told: draft.described.clone(),
+            turns: draft.events.clone(),
         }
     };
-    teller.drafts.iter().map(line).collect()
+    builder.drafts.iter().map(line).collect()
 }
 
-/// Each master with its replicas. A node that is neither stands alone.
+/// Groups nodes into shards. A node without a known master forms its own shard.
 fn shards(story: &Story<'_>, view: &View) -> Vec<Shard> {
     let master = |node: NodeNo| match view.node(node).role() {
         NodeRole::Replica(Some(master)) => story.node(master),

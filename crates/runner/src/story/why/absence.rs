@@ -1,4 +1,4 @@
-//! When a node could not answer the others, and when it could again.
+//! Finds the periods in which a node was down, paused or partitioned.
 
 use std::ops::Range;
 
@@ -9,53 +9,61 @@ use sim_engine::world::Fault;
 use sim_node::effect::Notice;
 use sim_store::time::{Span, Time};
 
-/// A time in which a node could not answer some or all of the others.
+/// A period in which a node could not reply to some or all of its peers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Absence {
-    /// The turn with which it began.
-    pub(super) gone: usize,
-    /// When that was.
+    /// The index of the event at the start of the period.
+    pub(super) start_event: usize,
     pub(super) from: Time,
-    /// When it was over, if it was.
+    /// The end time, if the period ended.
     pub(super) to: Option<Time>,
-    /// The turn with which it ended, if one did.
+    /// The event that ended the period, if any.
     pub(super) back: Option<usize>,
-    /// Whether its process ran all the time, and only the network was cut.
+    /// True if the process kept running and only the network was cut.
     pub(super) is_cut: bool,
-    /// The turn with which the node was away again, or the end of the turns.
+    /// The index of the event that starts the next `Absence`, or the end of the search range if
+    /// there is none.
     pub(super) next: usize,
 }
 
 impl Absence {
-    /// For how long, until some time at most.
+    /// Returns the length of the period, ignoring any time after `until`.
     pub(super) fn length(&self, until: Time) -> Span {
         self.to.unwrap_or(until).min(until).since(self.from)
     }
 
-    /// For how long, if it was over by then.
+    /// Returns the length of the period, or `None` if it had not ended by `until`.
     pub(super) fn lasted(&self, until: Time) -> Option<Span> {
         self.to.filter(|&to| to <= until).map(|to| to.since(self.from))
     }
 
-    /// Whether another absence lasted from some time on, at the latest, until this one was over.
+    /// Returns true if `other` started no later than `since` and ended no earlier than this period.
     pub(super) fn is_covered_by(&self, other: &Absence, since: Time) -> bool {
         let is_longer = other.to.is_none_or(|to| self.to.is_some_and(|back| to >= back));
         other.from <= since && is_longer
     }
 }
 
-/// When a node could not answer, within some turns.
-pub(super) fn absences(story: &Story<'_>, node: NodeNo, turns: Range<usize>) -> Vec<Absence> {
+/// Returns the periods in which a node was unavailable, within a range of events.
+pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) -> Vec<Absence> {
     let (mut found, mut cuts) = (Vec::new(), Cuts::default());
     let (mut away, mut cut): (Option<Absence>, Option<Absence>) = (None, None);
-    let end = turns.end;
-    for (at, turn) in story.turns[..end].iter().enumerate() {
-        let begin =
-            |is_cut| Absence { gone: at, from: turn.at, to: None, back: None, is_cut, next: end };
-        let over = |absence| Absence { to: Some(turn.at), back: Some(at), ..absence };
-        match turn.act {
-            Act::Ended(who, _) | Act::Crashed(who) | Act::Fault(Fault::Pause(who))
-                if who == node =>
+    let end = events.end;
+    for (at, event) in story.turns[..end].iter().enumerate() {
+        let begin = |is_cut| Absence {
+            start_event: at,
+            from: event.at,
+            to: None,
+            back: None,
+            is_cut,
+            next: end,
+        };
+        let over = |absence| Absence { to: Some(event.at), back: Some(at), ..absence };
+        match event.act {
+            Act::Ended(affected, _)
+            | Act::Crashed(affected)
+            | Act::Fault(Fault::Pause(affected))
+                if affected == node =>
             {
                 away = away.or_else(|| Some(begin(false)));
             }
@@ -63,10 +71,10 @@ pub(super) fn absences(story: &Story<'_>, node: NodeNo, turns: Range<usize>) -> 
                 found.extend(away.take().map(over));
             }
             Act::Notice(who, Notice::Asleep(span)) if who == node => {
-                found.push(Absence { to: Some(turn.at + span), ..begin(false) });
+                found.push(Absence { to: Some(event.at + span), ..begin(false) });
             }
             Act::Fault(ref fault) => {
-                cuts.mends_all(fault, story.plan.roster.all());
+                cuts.apply(fault, story.plan.roster.all());
                 match cuts.is_cut_off(node) {
                     true => cut = cut.or_else(|| Some(begin(true))),
                     false => found.extend(cut.take().map(over)),
@@ -76,11 +84,11 @@ pub(super) fn absences(story: &Story<'_>, node: NodeNo, turns: Range<usize>) -> 
         }
     }
     found.extend(away.into_iter().chain(cut));
-    found.retain(|absence| absence.back.is_none_or(|back| back >= turns.start));
-    found.sort_by_key(|absence| absence.gone);
+    found.retain(|absence| absence.back.is_none_or(|back| back >= events.start));
+    found.sort_by_key(|absence| absence.start_event);
     for at in 0..found.len() {
         let is_later = |later: &&Absence| found[at].to.is_some_and(|to| later.from >= to);
-        if let Some(next) = found[at + 1..].iter().find(is_later).map(|later| later.gone) {
+        if let Some(next) = found[at + 1..].iter().find(is_later).map(|later| later.start_event) {
             found[at].next = next;
         }
     }

@@ -1,15 +1,17 @@
-//! What can be asked of a run, and how it reads: a condition of scenarios, with `not` for "why not"; a lost
-//! write; a refused command; a broken invariant.
+//! Parses `sim why` questions.
+//!
+//! A question can be written in plain English or as a scenario condition, prefixed with `not` to
+//! ask "why not". It can also refer to a lost write, a refused command or a violated invariant.
 
-use crate::story::Attention;
+use crate::story::RecordingOptions;
 use crate::story::why::incident::Incident;
-use crate::story::why::plain;
+use crate::story::why::natural_language;
 use crate::story::why::subject::Subject;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{self, Condition, Sight, State};
+use sim_scenario::condition::{self, Condition, PeerStatus, State};
 use sim_scenario::diagnostic::{Diagnostic, Rejected, Topic};
-use sim_scenario::inquiry::{self, Asked, Inquiry, Test};
+use sim_scenario::inquiry::{self, ClientQuery, QueryTarget, ReplyCheck};
 use sim_scenario::phrases;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::Source;
@@ -18,48 +20,49 @@ use sim_scenario::words::{self, Cursor, Line, Word, unknown};
 /// A question about a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
-    /// Why is this so?
+    /// Asks why the subject is true.
     Why(Subject),
-    /// Why is it not so?
+    /// Asks why the subject is false.
     WhyNot(Subject),
-    /// Why has this happened?
+    /// Asks why an incident occurred.
     Incident(Incident),
-    /// Why has it not?
+    /// Asks why an incident did not happen.
     Missing(Incident),
-    /// Why was the last write to this key that is lost lost, or any if no key is named?
+    /// Asks why a write was lost. The question can be limited to one key.
     Lost(Option<String>),
-    /// Why did a node refuse a command that begins like this?
+    /// Asks why a node refused a command. The string is a prefix of the command.
     Refused(NodeNo, String),
-    /// Why did any node refuse a command?
+    /// Asks why any node refused a command.
     Refusal,
-    /// Why was this invariant broken?
+    /// Asks why an invariant was violated.
     Broken(Invariant),
 }
 
-/// What a question can begin with, for hints.
-pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; what can stand behind `wait until` (`7001 sees 7000 fail`, `7003 info role = master`), with \
-    `not` before it for \"why not\"; `lost KEY`; `NODE refused COMMAND`; `broken INVARIANT`";
+/// The supported forms of questions, for use in hints.
+pub const FORMS: &str = "`why did 7000 fail?`, `why was there no failover?`; any `wait until` condition (`7001 sees \
+    7000 fail`, `7003 info role = master`), preceded by `not` for \"why not\"; `lost KEY`; `NODE \
+    refused COMMAND`; `broken INVARIANT`";
 
 impl Question {
-    /// What has to be paid attention to in the run that is asked about.
+    /// Returns the recording options needed to answer the question.
     #[must_use]
-    pub fn attention(&self) -> Attention {
+    pub fn recording_options(&self) -> RecordingOptions {
         match self {
-            Question::Why(subject) | Question::WhyNot(subject) => subject.attention(),
+            Question::Why(subject) | Question::WhyNot(subject) => subject.recording_options(),
             Question::Refused(..) | Question::Refusal => {
-                Attention { refusals: true, ..Attention::default() }
+                RecordingOptions { refusals: true, ..RecordingOptions::default() }
             }
             Question::Incident(_)
             | Question::Missing(_)
             | Question::Lost(_)
-            | Question::Broken(_) => Attention::default(),
+            | Question::Broken(_) => RecordingOptions::default(),
         }
     }
 
-    /// What is asked instead where this was never so. "The cluster fails" means to most people that some node
-    /// refuses clients, not that all do.
+    /// Returns a looser version of the question, for use if its premise is false. By "the cluster
+    /// failed", users usually mean that some node refused clients, not that all of them did.
     #[must_use]
-    pub fn milder(&self) -> Option<Question> {
+    pub fn fallback(&self) -> Option<Question> {
         match self {
             Question::Why(Subject::Condition(Condition::Cluster(State::Fail))) => {
                 Some(Question::WhyNot(Subject::Condition(Condition::Cluster(State::Ok))))
@@ -68,71 +71,74 @@ impl Question {
         }
     }
 
-    /// Reads a question.
+    /// Parses a question.
     ///
     /// # Errors
-    /// If it is none, with what would be one.
+    /// Returns a diagnostic with a hint if the question is not recognised.
     pub fn parse(text: &str, plan: &Plan) -> Result<Question, Box<Rejected>> {
-        // As a scenario would have it, so that mistakes are shown in their places.
+        // Quote the text as in a scenario file, so that diagnostic spans line up.
         let is_plain = !text.contains(['"', '\\', '\n']);
         let shown = if is_plain { format!("\"{text}\"") } else { text.to_owned() };
         let source = Source::new("the question", shown);
         if let Ok(question) = read(text, &source, plan, condition) {
             return Ok(question);
         }
-        // Plain words come before synonyms: "7002 failed" asks about an incident, not about a flag.
-        let unknown = match plain::read(text, &plan.roster) {
+        // Try plain English before the synonyms for conditions, so that "7002 failed" is read as a
+        // question about an incident and not about a flag.
+        let unknown = match natural_language::read(text, &plan.roster) {
             Ok(question) => return Ok(question),
             Err(unknown) => unknown,
         };
         let reworded =
             read(text, &source, plan, |cursor| phrases::parse_condition(cursor, condition));
-        reworded.map_err(|mistake| {
+        reworded.map_err(|diagnostic| {
             let is_question = text.trim_start().to_lowercase().starts_with("why");
             let unknown = unknown.filter(|_| is_question);
             let unknown = unknown.and_then(|word| not_understood(text, &word, &source, plan));
-            let mistake = unknown.unwrap_or_else(|| match is_question {
+            let diagnostic = unknown.unwrap_or_else(|| match is_question {
                 true => {
                     let all = 0..source.file().text.len();
-                    let label = "name the node that it is about, if it is about one";
-                    Diagnostic::new("this question is not understood", all, label)
+                    let label = "if the question is about a node, name that node";
+                    Diagnostic::new("unrecognised question", all, label)
                 }
-                false => mistake,
+                false => diagnostic,
             });
-            let mistake = match matches!(mistake.topic, Topic::UnknownNode | Topic::Wording) {
-                true => mistake,
-                false => mistake.hint(format!("a question is {FORMS}")),
+            let diagnostic = match matches!(diagnostic.topic, Topic::UnknownNode | Topic::Wording) {
+                true => diagnostic,
+                false => diagnostic.hint(format!("supported questions: {FORMS}")),
             };
-            Box::new(Rejected { source, diagnostics: vec![mistake] })
+            Box::new(Rejected { source, diagnostics: vec![diagnostic] })
         })
     }
 }
 
-/// The complaint about a word that is not known in plain questions.
+/// Builds the diagnostic for an unknown word in a plain-English question.
 fn not_understood(text: &str, word: &str, source: &Source, plan: &Plan) -> Option<Diagnostic> {
     let line = Line::new(text.to_owned(), 0..source.file().text.len(), source);
     let words = line.words().ok()?;
-    let found = words.into_iter().find(|its| its.text.to_lowercase().starts_with(word))?;
+    let found =
+        words.into_iter().find(|candidate| candidate.text.to_lowercase().starts_with(word))?;
     let found = Word { text: word.to_owned(), ..found };
     if word.starts_with(|first: char| first.is_ascii_digit()) {
         return words::node(&found, &plan.roster).err();
     }
-    let message = format!("a question with `{word}` is not understood");
-    Some(Diagnostic::new(message, found.span, "this word is not known"))
+    let message = format!("unknown word `{word}` in the question");
+    Some(Diagnostic::new(message, found.span, "not recognised"))
 }
 
-/// What a node replies as its role is what it believes of itself, and of that it is known when it changes.
-fn role(asked: &Inquiry) -> Option<Condition> {
-    let (Asked::Nodes(nodes), Test::Equal(value)) = (&asked.asked, &asked.test) else {
+/// Rewrites an `info role` query as a condition on the node's own view. A condition can be tracked
+/// exactly, whereas a query has to be polled.
+fn role(query: &ClientQuery) -> Option<Condition> {
+    let (QueryTarget::Nodes(nodes), ReplyCheck::Equal(value)) = (&query.asked, &query.test) else {
         return None;
     };
     let [node] = nodes.as_slice() else { return None };
-    let sight = match (asked.field.as_deref()?, value.at(0).as_str()) {
-        ("role", "master") => Sight::Master,
-        ("role", "slave") => Sight::Replica,
+    let status = match (query.field.as_deref()?, value.at(0).as_str()) {
+        ("role", "master") => PeerStatus::Master,
+        ("role", "slave") => PeerStatus::Replica,
         _ => return None,
     };
-    Some(Condition::Sees(*node, *node, sight))
+    Some(Condition::Sees(*node, *node, status))
 }
 
 fn read(
@@ -166,22 +172,22 @@ fn read(
 
 fn condition(cursor: &mut Cursor<'_>) -> Result<Question, Diagnostic> {
     if inquiry::begins(cursor) {
-        let asked = inquiry::parse(cursor)?;
-        if let Some(condition) = role(&asked) {
+        let query = inquiry::parse(cursor)?;
+        if let Some(condition) = role(&query) {
             let subject = Subject::Condition(condition);
-            return Ok(match asked.negated {
+            return Ok(match query.negated {
                 true => Question::WhyNot(subject),
                 false => Question::Why(subject),
             });
         }
-        let subject = Subject::Reply(Inquiry { negated: false, ..asked.clone() });
-        return Ok(if asked.negated { Question::WhyNot(subject) } else { Question::Why(subject) });
+        let subject = Subject::Reply(ClientQuery { negated: false, ..query.clone() });
+        return Ok(if query.negated { Question::WhyNot(subject) } else { Question::Why(subject) });
     }
     let condition = condition::parse(cursor)?;
     cursor.finish()?;
     Ok(match condition {
         Condition::Not(inner) => Question::WhyNot(Subject::Condition(*inner)),
-        // `7000 is not master`
+        // This is how a phrase such as `7000 is not master` is parsed.
         Condition::All(parts) => match parts.as_slice() {
             [Condition::Running(_, true), Condition::Not(inner)] => {
                 Question::WhyNot(Subject::Condition((**inner).clone()))

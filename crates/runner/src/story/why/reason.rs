@@ -1,43 +1,45 @@
-//! The reason in a few words: the evidence on which it was decided.
+//! Builds the "because" clause of an answer from the evidence behind a decision.
 
-use crate::story::telling::{millis, the_slots, verb};
-use crate::story::timeline::foresight::slots_of;
+use crate::story::narration::{millis, the_slots, verb};
+use crate::story::timeline::annotations::slots_of;
 use crate::story::timeline::sentence::was_never_linked;
-use crate::story::why::Inquirer;
+use crate::story::why::Explainer;
 use crate::story::why::chain::Chain;
-use crate::story::{Act, Turn};
+use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::{Coverage, FailEvidence, Mandate, NodeRole, Suspicion};
+use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, PromotionBasis, Suspicion};
 use sim_store::id::NodeIx;
 use sim_store::rules::majority;
 
-impl Inquirer<'_> {
-    /// The beliefs of all nodes before a turn.
-    pub(super) fn view_before(&self, turn: usize) -> View {
-        let mut view = self.story.opening().clone();
-        self.story.turns[..turn].iter().for_each(|turn| turn.act.show_to(&mut view));
+impl Explainer<'_> {
+    /// Returns the view of every node just before an event.
+    pub(super) fn view_before(&self, event: usize) -> View {
+        let mut view = self.story.initial_view().clone();
+        self.story.turns[..event].iter().for_each(|event| event.act.apply_to(&mut view));
         view
     }
 
-    /// Whose replica a node was when the first thing was done, or later if it was none then.
+    /// Returns a node's master at time zero. If the node was not a replica at that time, returns
+    /// its master just before event `before`.
     pub(super) fn master_of(&self, node: NodeNo, before: usize) -> Option<NodeNo> {
-        [self.known.first.min(before), before].into_iter().find_map(|turn| {
-            match self.view_before(turn).node(node).role() {
+        [self.hindsight.first.min(before), before].into_iter().find_map(|event| {
+            match self.view_before(event).node(node).role() {
                 NodeRole::Replica(Some(master)) => self.story.node(master),
                 _ => None,
             }
         })
     }
 
-    fn called(&self, name: NodeIx) -> &str {
+    fn name_of(&self, name: NodeIx) -> &str {
         self.story.node(name).map_or("an unknown node", |node| self.names.of_node(node))
     }
 
-    /// That too few masters suspected a node for it to fail, if that is what these turns come to.
+    /// Explains that too few masters flagged a peer as PFAIL to reach the quorum. Returns `None`
+    /// unless all `targets` are PFAIL events.
     pub(super) fn too_few(&self, targets: &[usize]) -> Option<String> {
-        let mut whom = None;
+        let mut peer = None;
         let mut masters: Vec<NodeNo> = Vec::new();
         let view = self.view_before(*targets.last()?);
         for &target in targets {
@@ -45,20 +47,21 @@ impl Inquirer<'_> {
             else {
                 return None;
             };
-            whom = Some(about);
+            peer = Some(about);
             if view.node(node).role() == NodeRole::Master && !masters.contains(&node) {
                 masters.push(node);
             }
         }
-        let (whom, first) = (whom?, *masters.first()?);
+        let (peer, first) = (peer?, *masters.first()?);
         let (count, all) = (masters.len(), view.node(first).voters().len());
         let needed = majority(all);
-        let suspect = verb(count, "suspects", "suspect");
-        let text = format!("{count} of {all} masters {suspect} {}", self.called(whom));
-        (count < needed).then(|| format!("only {text}, and FAIL takes {needed}"))
+        let flag = verb(count, "flags", "flag");
+        let text = format!("{count} of {all} masters {flag} {} as PFAIL", self.name_of(peer));
+        (count < needed).then(|| format!("only {text}, and the quorum is {needed}"))
     }
 
-    /// That another replica was elected, if that is what these turns are.
+    /// Explains that another replica was promoted first. Returns `None` unless `targets` is a
+    /// single promotion event.
     pub(super) fn rival(&self, targets: &[usize]) -> Option<String> {
         let [target] = targets else { return None };
         let Act::Notice(rival, Notice::Promoted { by, .. }) = self.story.turns[*target].act else {
@@ -66,22 +69,23 @@ impl Inquirer<'_> {
         };
         let rival = self.names.of_node(rival);
         Some(match by {
-            Mandate::Votes { from, needed } => {
+            PromotionBasis::Votes { from, needed } => {
                 let count = self.story.named(from).len();
-                format!("{rival} had {count} votes first, and {needed} were enough")
+                format!("{rival} won the election first, with {count} of the {needed} votes needed")
             }
-            Mandate::Nobody => format!("{rival} was told to take over"),
+            PromotionBasis::Nobody => format!("{rival} took over with CLUSTER FAILOVER TAKEOVER"),
         })
     }
 
-    /// Whether all that has happened is that nodes suspect others.
+    /// Returns true if all the events are PFAIL events.
     pub(super) fn are_suspicions(&self, targets: &[usize]) -> bool {
-        let is_one =
+        let is_match =
             |at: &usize| matches!(self.story.turns[*at].act, Act::Notice(_, Notice::Pfail { .. }));
-        targets.iter().all(is_one)
+        targets.iter().all(is_match)
     }
 
-    /// Why these turns were taken. Behind a claim about the same node, it is called "it".
+    /// Explains the events in `targets`. If `claim` starts with a node's name, the explanation
+    /// refers to that node as "it".
     pub(super) fn because(
         &self,
         claim: &str,
@@ -89,7 +93,7 @@ impl Inquirer<'_> {
         chain: &Chain<'_, '_>,
     ) -> Option<String> {
         let (&first, &last) = (targets.first()?, targets.last()?);
-        let of_turn = |at: usize| match self.story.turns[at].act {
+        let of_event = |at: usize| match self.story.turns[at].act {
             Act::Notice(node, notice) => {
                 let name = self.names.of_node(node);
                 let is_known = claim.split(' ').next() == Some(name);
@@ -99,38 +103,42 @@ impl Inquirer<'_> {
         };
         let is_refused = matches!(self.story.turns[last].act, Act::Refused(..));
         let state = self.causes.because(last).iter().copied().rev().filter(|_| is_refused);
-        let found = state.chain([first]).find_map(of_turn);
+        let found = state.chain([first]).find_map(of_event);
         found.or_else(|| chain.nearest(targets))
     }
 
-    /// Whether a replica that asked for votes before a turn did so by an order: then it does not wait before.
-    fn was_told_to_ask(&self, replica: NodeNo, turn: usize) -> bool {
-        let waited = self.story.turns[..turn].iter().rev().find_map(|turn| match turn.act {
+    /// Returns true if a replica's last election was a manual failover. A manual failover is
+    /// recognised by an election delay of zero.
+    fn was_manual_failover(&self, replica: NodeNo, event: usize) -> bool {
+        let waited = self.story.turns[..event].iter().rev().find_map(|event| match event.act {
             Act::Notice(node, Notice::Candidate { delay, .. }) if node == replica => Some(delay),
             _ => None,
         });
         waited.is_some_and(|delay| delay.0 == 0)
     }
 
-    /// Why a node refuses clients that has just started.
-    pub(super) fn has_just_started(&self, claim: &str, turn: usize) -> Option<String> {
-        let node = self.story.turns[turn].act.node()?;
-        // Behind its start stands what it has found on its disk.
-        let its = |at: &usize| self.story.turns[*at].act.node() == Some(node);
-        let start = (0..=turn).rev().filter(its).find(|&at| !self.story.turns[at].is_found)?;
+    /// Returns an explanation if the node refuses clients because it has just started.
+    pub(super) fn has_just_started(&self, claim: &str, event: usize) -> Option<String> {
+        let node = self.story.turns[event].act.node()?;
+        // Find the process start, skipping the notices for state that was loaded from disk.
+        let is_on_node = |at: &usize| self.story.turns[*at].act.node() == Some(node);
+        let start =
+            (0..=event).rev().filter(is_on_node).find(|&at| !self.story.turns[at].is_found)?;
         if !matches!(self.story.turns[start].act, Act::Started(..)) {
             return None;
         }
         let mut view = self.view_before(start + 1);
-        let its_disk = self.story.turns[start + 1..].iter();
-        let its_disk = its_disk.take_while(|turn| turn.act.node() != Some(node) || turn.is_found);
-        its_disk.filter(|turn| turn.is_found).for_each(|turn| turn.act.show_to(&mut view));
-        let (its, name) = (view.node(node), self.names.of_node(node));
+        let loaded = self.story.turns[start + 1..].iter();
+        let loaded = loaded.take_while(|event| event.act.node() != Some(node) || event.is_found);
+        loaded.filter(|event| event.is_found).for_each(|event| event.act.apply_to(&mut view));
+        let (node_view, name) = (view.node(node), self.names.of_node(node));
         let it = if claim.split(' ').next() == Some(name) { "it" } else { name };
-        Some(match its.role() {
-            _ if its.voters().is_empty() => format!("{it} has started and knows no other master"),
+        Some(match node_view.role() {
+            _ if node_view.voters().is_empty() => {
+                format!("{it} has just started and knows no other master")
+            }
             NodeRole::Master => {
-                format!("{it} has just started, and a master waits for 2 s before it serves")
+                format!("{it} has just started, and a master waits 2 s before serving")
             }
             NodeRole::Replica(_) | NodeRole::Unknown => format!("{it} has just started"),
         })
@@ -144,57 +152,58 @@ impl Inquirer<'_> {
         chain: &Chain<'_, '_>,
         it: &str,
     ) -> Option<String> {
-        let its = || self.view_before(at).node(node).clone();
+        let node_view = || self.view_before(at).node(node).clone();
         Some(match notice {
             Notice::Fail { about, .. } => {
-                let counted = |turn: &Turn| match turn.act {
+                let counted = |event: &StoryEvent| match event.act {
                     Act::Notice(
                         _,
                         Notice::Fail { about: same, by: FailEvidence::Majority { reporters, .. } },
                     ) if same == about => Some(reporters),
                     _ => None,
                 };
-                let mut turns = chain.turns().iter().rev();
-                let reporters = turns.find_map(|&turn| counted(&self.story.turns[turn]))?;
-                let (count, masters) = (self.story.named(reporters).len(), its().voters().len());
+                let mut events = chain.turns().iter().rev();
+                let reporters = events.find_map(|&event| counted(&self.story.turns[event]))?;
+                let (count, masters) =
+                    (self.story.named(reporters).len(), node_view().voters().len());
                 format!("{count} of {masters} masters could not reach it")
             }
             Notice::Pfail { about, why: Suspicion::Silent { allowed, .. } } => {
-                let silence = format!("for {}, the node timeout", millis(allowed));
-                format!("{it} has had no answer from {} {silence}", self.called(about))
+                let silence = format!("within the node timeout of {}", millis(allowed));
+                format!("{it} got no reply from {} {silence}", self.name_of(about))
             }
             Notice::State { ok: false, why } => match why {
                 Coverage::Minority { reachable, masters }
-                    if self.is_astray(node, chain.turns().iter().copied()) =>
+                    if self.has_stale_address(node, chain.turns().iter().copied()) =>
                 {
                     let reaches = format!("reaches {reachable} of {masters} masters");
-                    format!("{it} looks for the others at their old addresses, and {reaches}")
+                    format!("{it} has stale addresses for its peers and {reaches}")
                 }
                 Coverage::Minority { masters: 0, .. } => format!("{it} knows no master with slots"),
                 Coverage::Minority { reachable, masters } => {
-                    let its = its();
-                    let all = its.known().filter(|&it| its.role_of(it) == NodeRole::Master);
+                    let current = node_view();
+                    let all = current.known().filter(|&it| current.role_of(it) == NodeRole::Master);
                     let kind = if all.count() > masters as usize { " with slots" } else { "" };
                     format!("{it} reaches {reachable} of {masters} masters{kind}, not a majority")
                 }
                 Coverage::OwnerFailed(owner) => {
-                    let slots = slots_of(&its(), owner);
+                    let slots = slots_of(&node_view(), owner);
                     format!(
-                        "{} have no master: {} has failed",
+                        "{} are not served: their master {} is marked as FAIL",
                         the_slots(&slots),
-                        self.called(owner)
+                        self.name_of(owner)
                     )
                 }
-                Coverage::Unassigned(count) => format!("{count} slots have no master"),
+                Coverage::Unassigned(count) => format!("{count} slots are unassigned"),
                 Coverage::Served { .. } => return None,
             },
-            Notice::Promoted { over, by: Mandate::Votes { from, .. }, .. } => {
-                let (count, masters) = (self.story.named(from).len(), its().voters().len());
+            Notice::Promoted { over, by: PromotionBasis::Votes { from, .. }, .. } => {
+                let (count, masters) = (self.story.named(from).len(), node_view().voters().len());
                 let votes = format!("{count} of {masters} masters voted for {it}");
-                match self.was_told_to_ask(node, at) {
-                    true => format!("{it} was told to take over, and {votes}"),
-                    false if its().holds_failed(over) => {
-                        format!("{} had failed, and {votes}", self.called(over))
+                match self.was_manual_failover(node, at) {
+                    true => format!("{it} started a manual failover, and {votes}"),
+                    false if node_view().marks_failed(over) => {
+                        format!("{} was marked as FAIL, and {votes}", self.name_of(over))
                     }
                     false => votes,
                 }
@@ -202,22 +211,24 @@ impl Inquirer<'_> {
             Notice::Role { of, role: NodeRole::Replica(Some(master)) }
                 if self.story.node(of) == Some(node) =>
             {
-                format!("{} has the slots", self.called(master))
+                format!("{} owns the slots", self.name_of(master))
             }
-            Notice::Promoted { .. } => format!("{it} was told to take over without votes"),
+            Notice::Promoted { .. } => format!("{it} received CLUSTER FAILOVER TAKEOVER"),
             Notice::DataTooOld { age, .. } if was_never_linked(age) => {
-                format!("{it} had no data of its master")
+                format!("{it} had never synced with its master")
             }
             Notice::DataTooOld { age, allowed } => {
-                let patience = its().node_timeout();
-                let (age, allowed) = (millis(age + patience), millis(allowed + patience));
+                let node_timeout = node_view().node_timeout();
+                let (age, allowed) = (millis(age + node_timeout), millis(allowed + node_timeout));
                 match it {
-                    "it" => format!("its data was {age} old, and {allowed} are allowed"),
-                    _ => format!("the data of {it} was {age} old, and {allowed} are allowed"),
+                    "it" => format!("its data was {age} old, and the limit is {allowed}"),
+                    _ => format!("{it}'s data was {age} old, and the limit is {allowed}"),
                 }
             }
             Notice::ElectionExpired { votes, needed, .. } => {
-                format!("{it} had {votes} votes in time, and needed {needed}")
+                format!(
+                    "{it} got only {votes} of the {needed} votes needed before the election timed out"
+                )
             }
             _ => return None,
         })

@@ -1,59 +1,58 @@
-//! Something that can be so or not, and about which it is asked why.
+//! The subject of a "why" question.
 
-use crate::story::why::Inquirer;
+use crate::story::why::Explainer;
 use crate::story::why::addresses::MASTER_LINK;
-use crate::story::{Act, Attention, Turn};
+use crate::story::{Act, RecordingOptions, StoryEvent};
 use sim_node::effect::Notice;
 use sim_scenario::condition::Condition;
-use sim_scenario::inquiry::{Asked, Inquiry, Test};
+use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
 use sim_scenario::step::Step;
 
-/// Something that can be so or not.
+/// A statement about the cluster that is either true or false at any time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
-    /// A condition is met.
     Condition(Condition),
-    /// A node would reply so.
-    Reply(Inquiry),
+    /// An assertion on the reply to a command.
+    Reply(ClientQuery),
 }
 
 impl Subject {
-    /// What has to be paid attention to in the run that is asked about.
-    pub(super) fn attention(&self) -> Attention {
+    /// Returns the recording options needed to track the subject.
+    pub(super) fn recording_options(&self) -> RecordingOptions {
         let (condition, reply) = match self {
             Subject::Condition(condition) => (Some(condition.clone()), None),
             Subject::Reply(inquiry) => (None, Some(inquiry.clone())),
         };
-        Attention { condition, reply, refusals: false }
+        RecordingOptions { condition, reply, refusals: false }
     }
 }
 
-impl Inquirer<'_> {
-    /// What it means that something is so, or is not.
+impl Explainer<'_> {
+    /// Returns a sentence saying that the subject is true or false, depending on `holds`.
     pub(super) fn claim(&self, subject: &Subject, holds: bool) -> String {
         match subject {
             Subject::Condition(condition) => self.condition(condition, holds),
-            Subject::Reply(Inquiry {
+            Subject::Reply(ClientQuery {
                 field: Some(field),
-                asked: Asked::Nodes(nodes),
-                test: Test::Equal(value),
+                asked: QueryTarget::Nodes(nodes),
+                test: ReplyCheck::Equal(value),
                 ..
             }) if field == MASTER_LINK && nodes.len() == 1 => {
                 let is_up = (value.at(0) == "up") == holds;
-                let gets = if is_up { "gets" } else { "does not get" };
-                format!("{} {gets} its master's data", self.names.of_node(nodes[0]))
+                let is = if is_up { "is" } else { "is not" };
+                format!("{} {is} replicating from its master", self.names.of_node(nodes[0]))
             }
             Subject::Reply(inquiry) => self.quoted(Step::ExpectReply(inquiry.clone()), holds),
         }
     }
 
-    /// The same in the words of a scenario.
+    /// Formats a step's condition in scenario syntax, followed by "is true" or "is false".
     pub(super) fn quoted(&self, step: Step, holds: bool) -> String {
         let text = self.formal(step);
-        if holds { format!("`{text}` is so") } else { format!("`{text}` is not so") }
+        if holds { format!("`{text}` is true") } else { format!("`{text}` is false") }
     }
 
-    /// The question why something is so, as it can be typed.
+    /// Returns the subject as the user would type it in a question.
     pub(super) fn question_about(&self, subject: &Subject) -> String {
         self.formal(match subject {
             Subject::Condition(condition) => Step::Expect(condition.clone()),
@@ -67,22 +66,22 @@ impl Inquirer<'_> {
         text.trim_start_matches("expect ").to_owned()
     }
 
-    /// Whether a turn can have changed what a node replies.
-    pub(super) fn may_change(&self, inquiry: &Inquiry, turn: &Turn) -> bool {
-        let is_asked = turn.act.node().is_some_and(|node| match &inquiry.asked {
-            Asked::Nodes(nodes) => nodes.contains(&node),
-            Asked::Cluster(_) | Asked::Running => true,
+    /// Returns true if an event could have changed the reply to a query.
+    pub(super) fn may_change(&self, inquiry: &ClientQuery, event: &StoryEvent) -> bool {
+        let is_queried = event.act.node().is_some_and(|node| match &inquiry.asked {
+            QueryTarget::Nodes(nodes) => nodes.contains(&node),
+            QueryTarget::Cluster(_) | QueryTarget::Running => true,
         });
-        let is_own = |name| self.story.node(name) == turn.act.node();
-        match (inquiry.field.as_deref(), &turn.act) {
-            (Some("role"), Act::Notice(_, Notice::Role { of, .. })) => is_asked && is_own(*of),
-            (Some("role"), Act::Notice(_, Notice::Promoted { .. })) => is_asked,
+        let is_own = |name| self.story.node(name) == event.act.node();
+        match (inquiry.field.as_deref(), &event.act) {
+            (Some("role"), Act::Notice(_, Notice::Role { of, .. })) => is_queried && is_own(*of),
+            (Some("role"), Act::Notice(_, Notice::Promoted { .. })) => is_queried,
             (Some("role"), Act::Notice(..) | Act::Typed(_)) => false,
             (Some("master_link_status"), Act::Notice(_, notice)) => {
-                is_asked && matches!(notice, Notice::MasterLink { .. } | Notice::Loaded)
+                is_queried && matches!(notice, Notice::MasterLink { .. } | Notice::Loaded)
             }
             (_, Act::Typed(text)) => text.starts_with("redis-cli"),
-            _ => is_asked,
+            _ => is_queried,
         }
     }
 }

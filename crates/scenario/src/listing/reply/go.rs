@@ -1,16 +1,17 @@
-//! What Go prints of the structs of go-redis: `[{0 5460 [{ID 10.0.0.1:6379 map[]}]}]`, with or without the names of
-//! the fields. It is one line, which a log may begin with a date.
+//! Parses go-redis structs as Go prints them, with or without field names:
+//! `[{0 5460 [{ID 10.0.0.1:6379 map[]}]}]`. The output is a single line, possibly after a log
+//! timestamp.
 
-use crate::listing::Problem;
-use crate::listing::entry::{ListedEntry, Wrong};
+use crate::listing::ListingErrorKind;
+use crate::listing::entry::{EntryError, ListedEntry};
 use crate::listing::ids::ListedIds;
 use crate::listing::lines::TextLine;
 use crate::listing::reply::{ReplyForm, shards};
 use crate::listing::values::ListedValue;
 use sim_store::slot::{Slot, SlotSet};
 
-/// How the structs begin, and what they are.
-const BEGINNINGS: [(&str, ReplyForm); 6] = [
+/// The prefixes that identify each reply format.
+const PREFIXES: [(&str, ReplyForm); 6] = [
     ("[{Slots:", ReplyForm::Shards),
     ("[]redis.ClusterShard{", ReplyForm::Shards),
     ("[{[{", ReplyForm::GoShards),
@@ -19,7 +20,8 @@ const BEGINNINGS: [(&str, ReplyForm); 6] = [
     ("[]redis.ClusterSlot{", ReplyForm::Slots),
 ];
 
-/// The fields of a node, as CLUSTER SHARDS calls them. Any text may be empty.
+/// The fields of a node in struct order, using the names from CLUSTER SHARDS. Any string field may
+/// be empty.
 const FIELDS: [&str; 9] = [
     "id",
     "endpoint",
@@ -32,10 +34,10 @@ const FIELDS: [&str; 9] = [
     "health",
 ];
 
-/// The structs in a line, without what stands before them.
+/// Finds go-redis structs in a line, and returns their format and the line without any prefix.
 pub(super) fn structs<'t>(line: TextLine<'t>) -> Option<(ReplyForm, TextLine<'t>)> {
     let from = |at: usize| TextLine { text: &line.text[at..], at: line.at + at };
-    let known = BEGINNINGS.iter().find_map(|(beginning, form)| {
+    let known = PREFIXES.iter().find_map(|(beginning, form)| {
         let at = line.text.find(beginning)?;
         Some((*form, from(at)))
     });
@@ -43,8 +45,9 @@ pub(super) fn structs<'t>(line: TextLine<'t>) -> Option<(ReplyForm, TextLine<'t>
     known.or_else(|| line.text.find("[{").filter(is_range).map(|at| (ReplyForm::Slots, from(at))))
 }
 
-/// Reads shards without the names of their fields: `[{[{0 5460}] [{ID 10.0.0.1 10.0.0.1  6379 0 master 224 online}]}]`.
-pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntry>, Wrong> {
+/// Parses shards that were printed without field names: `[{[{0 5460}] [{ID 10.0.0.1 10.0.0.1  6379
+/// 0 master 224 online}]}]`.
+pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntry>, EntryError> {
     let mut entries = Vec::new();
     for shard in parts(line, "]} {[") {
         let [slots, nodes @ ..] = &parts(shard, "] [{")[..] else { continue };
@@ -55,19 +58,22 @@ pub(super) fn read(line: TextLine<'_>, ids: &ListedIds) -> Result<Vec<ListedEntr
             let words = parts(TextLine { text: &node.text[..end], ..node }, " ");
             if words.len() != FIELDS.len() {
                 let end = node.at + end;
-                return Err((Problem::CutOff("the rest of this node"), end..end));
+                return Err((
+                    ListingErrorKind::CutOff("the remaining fields of the node"),
+                    end..end,
+                ));
             }
             let values = words.iter().map(|word| ListedValue::new(word.text, word.at));
-            let said: Vec<_> = FIELDS.into_iter().zip(values).collect();
-            members.push(shards::member(&said, ids)?);
+            let fields: Vec<_> = FIELDS.into_iter().zip(values).collect();
+            members.push(shards::member(&fields, ids)?);
         }
         entries.extend(shards::shard(slots, members));
     }
     Ok(entries)
 }
 
-/// `0 5460} {7000 7001`, with other brackets around it.
-fn ranges(line: TextLine<'_>) -> Result<SlotSet, Wrong> {
+/// Parses slot ranges such as `0 5460} {7000 7001`, ignoring all brackets.
+fn ranges(line: TextLine<'_>) -> Result<SlotSet, EntryError> {
     let mut slots = SlotSet::default();
     let numbers = line.text.split(|c: char| !c.is_ascii_digit()).filter(|part| !part.is_empty());
     let numbers: Vec<Option<Slot>> =
@@ -75,13 +81,13 @@ fn ranges(line: TextLine<'_>) -> Result<SlotSet, Wrong> {
     for range in numbers.chunks(2) {
         match range {
             [Some(first), Some(last)] if first <= last => slots.insert_run(*first, *last),
-            _ => return Err((Problem::NoSlots, line.place())),
+            _ => return Err((ListingErrorKind::NoSlots, line.span())),
         }
     }
     Ok(slots)
 }
 
-/// The parts of a line between these marks.
+/// Splits a line at `mark`, keeping the byte offset of each part.
 fn parts<'t>(line: TextLine<'t>, mark: &str) -> Vec<TextLine<'t>> {
     let mut at = line.at;
     let part = |text: &'t str| {

@@ -1,4 +1,4 @@
-//! Whether what is typed into redis-cli fits what it asks, as far as its command line tells.
+//! Checks the input lines of a redis-cli step against the prompts that redis-cli will show.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -6,45 +6,47 @@ use std::net::SocketAddr;
 use crate::diagnostic::Diagnostic;
 use crate::plan::PlannedStep;
 use crate::plan::validate::{KnownStatus, ScriptCheck};
-use crate::step::{Command, Manner, ProcessAction, RedisCli, Step};
-use sim_engine::admin::contacts;
+use crate::step::{CliRunMode, Command, ProcessAction, RedisCli, Step};
+use sim_engine::admin::initial_addresses;
 use sim_engine::admin::tools::resolve;
 use sim_engine::network::NodeNo;
 
-/// Commands that leave a node as it is.
-const LOOKS: [&str; 6] =
+/// Commands that do not change a node's state.
+const READ_ONLY: [&str; 6] =
     ["ping", "info", "cluster info", "cluster nodes", "cluster slots", "dbsize"];
 
-/// How many answers a run of redis-cli takes.
+/// The prompts that a redis-cli invocation shows.
 struct Prompts {
-    /// Whether it asks anything, if it gets so far.
-    asks: bool,
-    most: usize,
-    /// What it asks.
+    /// Whether redis-cli shows at least one prompt, assuming that it does not fail first.
+    will_prompt: bool,
+    /// The maximum number of input lines that redis-cli reads.
+    max_lines: usize,
+    /// A description of the prompts, for diagnostics.
     questions: String,
 }
 
-/// The questions of `--cluster reshard`, and the options that answer them beforehand.
+/// The prompts of `--cluster reshard`, each paired with the command-line option that skips the
+/// prompt.
 const RESHARD: [(&str, &str); 4] = [
-    ("--cluster-slots", "how many slots"),
-    ("--cluster-to", "to which node"),
-    ("--cluster-from", "from which nodes"),
-    ("--cluster-yes", "whether to proceed"),
+    ("--cluster-slots", "the number of slots"),
+    ("--cluster-to", "the target node"),
+    ("--cluster-from", "the source nodes"),
+    ("--cluster-yes", "confirmation"),
 ];
 
 impl ScriptCheck<'_> {
-    /// Whether redis-cli gets to its first question for certain, if it has one. Whether it gets to those
-    /// behind it depends on the answers.
-    pub(super) fn certainly_asks(&self, cli: &RedisCli) -> bool {
+    /// Returns true if redis-cli is certain to reach its first prompt. Later prompts depend on the
+    /// answers.
+    pub(super) fn always_prompts(&self, cli: &RedisCli) -> bool {
         if cli.reads_argument() {
-            // It does so before it connects.
+            // With `-x`, redis-cli reads its input before it connects.
             return true;
         }
         let node = |address| {
             let (ip, port) = resolve(&address).ok()?;
             self.roster.at(SocketAddr::new(ip, port))
         };
-        let contacts = contacts(&cli.words);
+        let contacts = initial_addresses(&cli.words);
         let named = contacts.len();
         let nodes: Option<BTreeSet<NodeNo>> = contacts.into_iter().map(node).collect();
         let is_certain = |nodes: &BTreeSet<NodeNo>| self.is_untouched && nodes.len() == named;
@@ -52,7 +54,7 @@ impl ScriptCheck<'_> {
         match cli.cluster_command() {
             Some("create") => {
                 let is_fresh = |node: &NodeNo| {
-                    let runs = matches!(self.status[node.index()], KnownStatus::Runs(_));
+                    let runs = matches!(self.status[node.index()], KnownStatus::Running(_));
                     runs && self.nodes[node.index()].nodes_conf.is_none()
                         && node.index() >= self.formed
                         && self.roster.is_member(*node)
@@ -66,7 +68,7 @@ impl ScriptCheck<'_> {
     }
 }
 
-/// The number of `--cluster-replicas`, if it is a sensible one.
+/// Returns the value of `--cluster-replicas`, or `None` if it is invalid.
 fn replicas(cli: &RedisCli) -> Option<usize> {
     match cli.words.iter().position(|word| word == "--cluster-replicas") {
         None => Some(0),
@@ -74,8 +76,8 @@ fn replicas(cli: &RedisCli) -> Option<usize> {
     }
 }
 
-/// Whether a step leaves nodes as they are, apart from starting them.
-pub(super) fn only_looks(step: &PlannedStep) -> bool {
+/// Returns true if the step does not change any node, other than by starting it.
+pub(super) fn is_read_only(step: &PlannedStep) -> bool {
     match &step.step {
         Step::Wait(_)
         | Step::WaitUntil(..)
@@ -91,39 +93,46 @@ pub(super) fn only_looks(step: &PlannedStep) -> bool {
             {
                 words = rest;
             }
-            LOOKS.contains(&words.join(" ").to_ascii_lowercase().as_str())
+            READ_ONLY.contains(&words.join(" ").to_ascii_lowercase().as_str())
         }
         Step::Command(_) => true,
         _ => false,
     }
 }
 
-/// Checks the number of lines that are typed. `asks` says that the first question is certain to come.
+/// Checks the number of input lines. `will_prompt` is true if the first prompt is certain to appear.
 ///
 /// # Errors
-/// If an answer is missing, or nothing would read a line.
-pub(super) fn check(cli: &RedisCli, step: &PlannedStep, asks: bool) -> Result<(), Diagnostic> {
+/// Fails if a prompt has no answer, or if an input line would never be read.
+pub(super) fn check(
+    cli: &RedisCli,
+    step: &PlannedStep,
+    will_prompt: bool,
+) -> Result<(), Diagnostic> {
     let prompts = prompts(cli);
-    // It may die before it asks.
-    let may_die = matches!(cli.manner, Manner::Aborted(_));
-    if prompts.asks && asks && !may_die && cli.typed.is_empty() {
+    // An aborted redis-cli may be killed before it prompts.
+    let may_die = matches!(cli.manner, CliRunMode::Aborted(_));
+    if prompts.will_prompt && will_prompt && !may_die && cli.typed.is_empty() {
         if cli.reads_argument() {
-            let message = "the last argument is missing";
-            let mistake = Diagnostic::new(message, step.span.clone(), prompts.questions);
-            return Err(mistake.hint("type it in a step behind this one, such as \"> hello\""));
+            let message = "missing input for the last argument";
+            let error = Diagnostic::new(message, step.span.clone(), prompts.questions);
+            return Err(error.hint("provide it in the next step, such as \"> hello\""));
         }
-        let mistake = Diagnostic::new("an answer is missing", step.span.clone(), prompts.questions);
-        return Err(mistake.hint(
-            "answer with a step such as \"> yes\" behind this one, or beforehand with options such as \
-             `--cluster-yes`",
+        let error = Diagnostic::new(
+            "missing answer to a redis-cli prompt",
+            step.span.clone(),
+            prompts.questions,
+        );
+        return Err(error.hint(
+            "answer in the next step, such as \"> yes\", or pass an option such as `--cluster-yes`",
         ));
     }
-    match cli.typed.get(prompts.most) {
+    match cli.typed.get(prompts.max_lines) {
         None => Ok(()),
         Some(line) => {
             let message = "no redis-cli is waiting for this input";
-            let mistake = Diagnostic::new(message, line.span.clone(), "one line too many");
-            Err(mistake.see(step.span.clone(), prompts.questions))
+            let error = Diagnostic::new(message, line.span.clone(), "unexpected input line");
+            Err(error.see(step.span.clone(), prompts.questions))
         }
     }
 }
@@ -133,24 +142,31 @@ fn prompts(cli: &RedisCli) -> Prompts {
     match cli.cluster_command() {
         None if cli.is_session() => Prompts::any(),
         None if cli.reads_argument() => {
-            let questions = "with `-x`, it reads the last argument from what is typed".to_owned();
-            Prompts { asks: true, most: usize::MAX, questions }
+            let questions =
+                "with `-x`, redis-cli reads the last argument from its input".to_owned();
+            Prompts { will_prompt: true, max_lines: usize::MAX, questions }
         }
         Some("create") if has("--cluster-yes") => Prompts::none(),
-        Some("create") => {
-            Prompts { asks: true, most: 1, questions: "it asks whether to proceed".to_owned() }
-        }
+        Some("create") => Prompts {
+            will_prompt: true,
+            max_lines: 1,
+            questions: "this command prompts for confirmation".to_owned(),
+        },
         Some("reshard") => {
             let open = RESHARD.iter().filter(|(option, _)| !has(option));
             let questions: Vec<&str> = open.map(|(_, question)| *question).collect();
             match questions.len() {
                 0 => Prompts::none(),
                 _ => {
-                    let questions = format!("it asks {}", questions.join(", "));
-                    // How often a question is repeated depends on the answers.
+                    let questions = format!(
+                        "this command prompts for {}",
+                        crate::suggest::join_list(&questions, "and")
+                    );
+                    // redis-cli prompts again after an invalid answer, so it can read any number of
+                    // lines.
                     Prompts {
-                        asks: !has("--cluster-to") && !has("--cluster-from"),
-                        most: usize::MAX,
+                        will_prompt: !has("--cluster-to") && !has("--cluster-from"),
+                        max_lines: usize::MAX,
                         questions,
                     }
                 }
@@ -163,10 +179,14 @@ fn prompts(cli: &RedisCli) -> Prompts {
 
 impl Prompts {
     fn none() -> Prompts {
-        Prompts { asks: false, most: 0, questions: "it asks nothing".to_owned() }
+        Prompts {
+            will_prompt: false,
+            max_lines: 0,
+            questions: "this command does not prompt for input".to_owned(),
+        }
     }
 
     fn any() -> Prompts {
-        Prompts { asks: false, most: usize::MAX, questions: String::new() }
+        Prompts { will_prompt: false, max_lines: usize::MAX, questions: String::new() }
     }
 }

@@ -1,39 +1,39 @@
-//! Faults: the step that a list of them stands for. A step does one thing to some nodes, or to every path
-//! from some of them to others.
+//! Writes fault steps. Each step applies one kind of fault to a set of nodes or paths.
 
 use crate::roster::Roster;
-use crate::step::sabotage::{MESSAGES, REPLICATION};
-use crate::step::text::{Unsayable, groups, name, names, word_for};
+use crate::step::faults::{MESSAGES, REPLICATION};
+use crate::step::text::{UnwritableStep, groups, name, names, word_for};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
+use sim_engine::world::interception::{Interception, MessageMatch};
 use sim_engine::world::points::{Armed, DeathKind, Point};
-use sim_engine::world::traps::{MessageMatch, Trap};
 use sim_store::time::Span;
 
-/// What a step says that does all of this. It is taken from the first fault; the parser then tells whether it
-/// holds for all.
-pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayable> {
+/// Formats a list of faults as one step, using the parameters of the first fault. The round-trip
+/// check fails if the other faults have different parameters.
+pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, UnwritableStep> {
     let Some(first) = faults.first() else {
-        let (line, why) = (String::new(), "it does nothing".to_owned());
-        return Err(Unsayable::Misread { line, why });
+        let (line, why) = (String::new(), "it has no faults".to_owned());
+        return Err(UnwritableStep::Misread { line, why });
     };
     let nodes = || {
         let nodes: Vec<NodeNo> = faults.iter().flat_map(Fault::nodes).collect();
         names(&nodes, roster)
     };
-    let ways = || {
-        let ways: Result<Vec<_>, Unsayable> = faults.iter().map(way).collect();
+    let path_list = || {
+        let ways: Result<Vec<_>, UnwritableStep> = faults.iter().map(fault_path).collect();
         ways.map(|ways| paths(&ways, roster))
     };
     let all = |ends: &[(Site, Site)]| {
-        let is_said = |site: Site| !matches!(site, Site::Beside(_));
-        match ends.iter().all(|&(from, to)| is_said(from) && is_said(to)) {
+        let is_writable = |site: Site| !matches!(site, Site::Beside(_));
+        match ends.iter().all(|&(from, to)| is_writable(from) && is_writable(to)) {
             true => Ok(paths(ends, roster)),
-            false => Err(Unsayable::NoStep(first.clone())),
+            false => Err(UnwritableStep::NoStep(first.clone())),
         }
     };
     Ok(match first {
-        // What is done to a process is a step of another kind, and a clock is set by how much it jumps.
+        // Process faults are written as `Step::Process`. There is no step for setting the clock to
+        // an absolute value.
         Fault::Start(_)
         | Fault::Kill(_)
         | Fault::Crash(_)
@@ -41,7 +41,7 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayab
         | Fault::Pause(_)
         | Fault::Resume(_)
         | Fault::PowerOff(_)
-        | Fault::Clock(..) => return Err(Unsayable::NoStep(first.clone())),
+        | Fault::Clock(..) => return Err(UnwritableStep::NoStep(first.clone())),
         Fault::Arm(node, armed) => point(&name(*node, roster), *armed),
         Fault::Disarm(_) => format!("disarm {}", nodes()),
         Fault::ClockJump(_, by) => {
@@ -53,15 +53,15 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayab
         Fault::Cut(ends) => format!("cut {}", all(ends)?),
         Fault::Mend(ends) => format!("heal {}", all(ends)?),
         Fault::Heal => "heal".to_owned(),
-        Fault::Delay(_, _, delay) => format!("delay {} {delay}", ways()?),
-        Fault::Loss(_, _, per_mille) => format!("drop {} {}", share(*per_mille), ways()?),
-        Fault::Trap((_, _, kind), Trap::Lose(count)) => {
-            format!("drop {count} {} {}", messages(*kind), ways()?)
+        Fault::Delay(_, _, delay) => format!("delay {} {delay}", path_list()?),
+        Fault::Loss(_, _, per_mille) => format!("drop {} {}", share(*per_mille), path_list()?),
+        Fault::Trap((_, _, kind), Interception::Lose(count)) => {
+            format!("drop {count} {} {}", messages(*kind), path_list()?)
         }
-        Fault::Trap((_, _, kind), Trap::Hold) => {
-            format!("hold {} {}", messages(*kind), ways()?)
+        Fault::Trap((_, _, kind), Interception::Hold) => {
+            format!("hold {} {}", messages(*kind), path_list()?)
         }
-        Fault::Release(..) => format!("release {}", ways()?),
+        Fault::Release(..) => format!("release {}", path_list()?),
         Fault::SlowDisk(_, takes) => format!("slow disk {} {takes}", nodes()),
         Fault::LoseConfig(_) => format!("lose nodes.conf {}", nodes()),
         Fault::TearConfig(_) => format!("tear nodes.conf {}", nodes()),
@@ -72,7 +72,7 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unsayab
     })
 }
 
-/// What messages of a kind are called.
+/// Returns the keyword for a kind of message.
 fn messages(messages: MessageMatch) -> &'static str {
     match messages {
         MessageMatch::Bus(kind) => word_for(&MESSAGES, &kind),
@@ -80,21 +80,23 @@ fn messages(messages: MessageMatch) -> &'static str {
     }
 }
 
-/// The path that a fault is about. These steps know none from or to clients.
-fn way(fault: &Fault) -> Result<(Site, Site), Unsayable> {
-    let way = match *fault {
+/// Returns the network path that a fault applies to. Fails for client paths, which these steps
+/// cannot express.
+fn fault_path(fault: &Fault) -> Result<(Site, Site), UnwritableStep> {
+    let path = match *fault {
         Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => from.node().zip(to.node()),
         Fault::Trap((from, to, _), _) | Fault::Release(from, to) => Some((from, to)),
         _ => None,
     };
-    way.map(|(from, to)| (from.into(), to.into())).ok_or_else(|| Unsayable::NoStep(fault.clone()))
+    path.map(|(from, to)| (from.into(), to.into()))
+        .ok_or_else(|| UnwritableStep::NoStep(fault.clone()))
 }
 
-/// `7000 7001 -> 7002 and 7002 -> 7000 7001`
+/// Formats paths compactly, as in `7000 7001 -> 7002 and 7002 -> 7000 7001`.
 fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
     let mut products: Vec<(Vec<Site>, Vec<Site>)> = Vec::new();
     for run in ways.chunk_by(|one, next| one.0 == next.0) {
-        let to: Vec<Site> = run.iter().map(|way| way.1).collect();
+        let to: Vec<Site> = run.iter().map(|path| path.1).collect();
         match products.last_mut() {
             Some((from, same)) if *same == to => from.push(run[0].0),
             _ => products.push((vec![run[0].0], to)),
@@ -108,7 +110,7 @@ fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
     products.iter().map(ends).collect::<Vec<String>>().join(" and ")
 }
 
-/// `10%`, `2.5%`
+/// Formats a per-mille value as a percentage, such as `10%` or `2.5%`.
 fn share(per_mille: u16) -> String {
     match per_mille % 10 {
         0 => format!("{}%", per_mille / 10),
@@ -116,7 +118,7 @@ fn share(per_mille: u16) -> String {
     }
 }
 
-/// `crash 7000 before fsync`, `power-off 7000 before send FAIL`
+/// Formats a crash point, such as `crash 7000 before fsync` or `power-off 7000 before send FAIL`.
 fn point(node: &str, armed: Armed) -> String {
     let verb = match armed.blow {
         DeathKind::Kill => "crash",

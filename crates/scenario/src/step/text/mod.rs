@@ -1,11 +1,11 @@
-//! The way back: what a line of the script has to say so that it is read as this step.
+//! The step writer, which converts a [`Step`] back to a line of a script.
 //!
-//! Each family of steps has its words in a file of its own here, as it has its parser in one beside this
-//! folder. They check nothing: whatever they say is read again by that parser, and if it then means anything
-//! else, or nothing, the answer is [`Unsayable`]. So a line that is given stands for its step, always.
+//! The submodules format steps without validating them. The writer then parses each line back and
+//! returns [`UnwritableStep`] if the result differs from the original step. This guarantees that
+//! the output round-trips.
 
+mod assertion;
 mod fault;
-mod question;
 mod renaming;
 mod schedule;
 mod short;
@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use thiserror::Error;
 
 pub use renaming::Renaming;
-pub use schedule::beside_the_script;
+pub use schedule::schedule_lines;
 
 use crate::diagnostic::Diagnostic;
 use crate::roster::Roster;
@@ -30,51 +30,49 @@ use sim_engine::world::Fault;
 use sim_store::rules::Version;
 use sim_store::time::{Span, Time, Wall};
 
-/// Why something cannot be said in a scenario file.
+/// The error for a step or fault that cannot be written in a scenario file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
-pub enum Unsayable {
-    /// No step does this, for example to the place where clients are.
-    #[error("no step does this: {0:?}")]
+pub enum UnwritableStep {
+    /// The fault has no step syntax, such as a delay between a client and a node.
+    #[error("no step can express this fault: {0:?}")]
     NoStep(Fault),
-    /// It would have to be done before the script begins.
-    #[error("this is due before the script begins: {0:?}")]
+    #[error("this fault is scheduled before the script starts: {0:?}")]
     TooEarly(Fault),
-    /// The line that comes nearest is no step, or another one.
-    #[error("`{line}` would not mean this: {why}")]
+    /// The generated line is invalid, or parses as a different step.
+    #[error("the step cannot be written as `{line}`: {why}")]
     Misread {
-        /// The line.
         line: String,
-        /// What the parser has against it.
+        /// The parser's error, or a description of the mismatch.
         why: String,
     },
 }
 
-impl Unsayable {
-    /// Returns the closest line. Loading it reports the problem.
+impl UnwritableStep {
+    /// Returns the rejected line, or the error message if no line was generated.
     #[must_use]
     pub fn into_line(self) -> String {
         match self {
-            Unsayable::Misread { line, .. } => line,
+            UnwritableStep::Misread { line, .. } => line,
             other => other.to_string(),
         }
     }
 }
 
 impl TimedStep {
-    /// Returns the line of the script, without the input of redis-cli.
+    /// Formats the step as one script line, without any redis-cli input lines.
     ///
     /// # Errors
-    /// If no line loads as this step.
-    pub fn line(&self, roster: &Roster) -> Result<String, Unsayable> {
+    /// Fails if the step cannot be written.
+    pub fn line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
         let line = lines(None, self.after, self.lasts, &self.step, roster)?.swap_remove(0);
-        // The writer has escaped the placeholders.
+        // Unescape the braces so that placeholders still work.
         let is_command = matches!(self.step, Step::Command(_));
         Ok(if is_command { template::expand(&line, |_| None).text } else { line })
     }
 }
 
 impl Step {
-    /// Completes a partition of a single group with the other nodes, as the parser does for `| rest`.
+    /// Adds the implicit `| rest` group to a partition that has only one group.
     pub(crate) fn with_rest(mut self, roster: &Roster) -> Step {
         let groups = match &mut self {
             Step::Pattern(Pattern::Flap { groups, .. }) => groups,
@@ -90,21 +88,21 @@ impl Step {
         self
     }
 
-    /// The lines of the script that stand for this step: one, and those that are typed into it.
+    /// Formats the step as a script line, followed by any redis-cli input lines.
     ///
     /// # Errors
-    /// If there are none.
-    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, Unsayable> {
+    /// Fails if the step cannot be written.
+    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, UnwritableStep> {
         lines(None, None, None, self, roster)
     }
 }
 
 impl Entry {
-    /// The lines of the script that stand for this one: itself, and those that are typed into it.
+    /// Formats the entry as a script line with its timing, followed by any redis-cli input lines.
     ///
     /// # Errors
-    /// If there are none.
-    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, Unsayable> {
+    /// Fails if the entry cannot be written.
+    pub fn lines(&self, roster: &Roster) -> Result<Vec<String>, UnwritableStep> {
         match self {
             Entry::Step { at, after, lasts, begin: _, step } => {
                 lines(*at, *after, *lasts, step, roster)
@@ -113,11 +111,12 @@ impl Entry {
         }
     }
 
-    /// The same in one line and as short as it can be: `rest` stands for a last group of all other nodes.
+    /// Formats the entry as a single line. If the last group of a partition contains all remaining
+    /// nodes, it is abbreviated to `rest`.
     ///
     /// # Errors
-    /// If no line stands for it.
-    pub fn short_line(&self, roster: &Roster) -> Result<String, Unsayable> {
+    /// Fails if the entry cannot be written.
+    pub fn short_line(&self, roster: &Roster) -> Result<String, UnwritableStep> {
         let line = self.lines(roster)?.join(" ");
         let groups = match self {
             Entry::Step { step: Step::Pattern(Pattern::Flap { groups, .. }), .. } => groups,
@@ -130,13 +129,13 @@ impl Entry {
         let Some((last, before)) = groups.split_last() else { return Ok(line) };
         let before: BTreeSet<NodeNo> = before.iter().flatten().copied().collect();
         let is_rest = roster.all().filter(|node| !before.contains(node)).eq(last.iter().copied());
-        // A node is in one group only, so that no other group begins with the same names.
+        // Groups are disjoint, so this string can only match the last group.
         let named = format!("| {}", names(last, roster));
         Ok(if is_rest && last.len() > 1 { line.replacen(&named, "| rest", 1) } else { line })
     }
 }
 
-/// What stands in front of a step that is due at some time.
+/// Formats the `at` and `after` prefixes of a step.
 pub(crate) fn times(at: Option<Time>, after: Option<Span>) -> String {
     let at = at.map(|at| format!("at +{} ", Span(at.0)));
     let after = after.map(|after| format!("after {after} "));
@@ -149,23 +148,23 @@ fn lines(
     lasts: Option<Span>,
     step: &Step,
     roster: &Roster,
-) -> Result<Vec<String>, Unsayable> {
+) -> Result<Vec<String>, UnwritableStep> {
     let lasting = lasts.map_or_else(String::new, |lasts| format!(" for {lasts}"));
     let line = format!("{}{}{lasting}", times(at, after), words(step, roster)?);
-    let is_meant = |read: &Entry| match read {
+    let round_trips = |read: &Entry| match read {
         Entry::Step { at: at_too, after: after_too, lasts: lasts_too, begin: _, step: read } => {
             (*at_too, *after_too, *lasts_too) == (at, after, lasts)
-                && *read == untyped(step).with_rest(roster)
+                && *read == without_input(step).with_rest(roster)
         }
         Entry::Typed(_) => false,
     };
     let why = match read(&line, roster) {
-        Ok(read) if is_meant(&read) => None,
-        Ok(_) => Some("it is read as something else".to_owned()),
-        Err(mistake) => Some(format!("{}: {}", mistake.message, mistake.label)),
+        Ok(read) if round_trips(&read) => None,
+        Ok(_) => Some("it parses as a different step".to_owned()),
+        Err(error) => Some(format!("{}: {}", error.message, error.label)),
     };
     if let Some(why) = why {
-        return Err(Unsayable::Misread { line, why });
+        return Err(UnwritableStep::Misread { line, why });
     }
     let typed = match step {
         Step::Command(Command::RedisCli(cli)) => cli.typed.as_slice(),
@@ -175,8 +174,8 @@ fn lines(
     std::iter::once(Ok(line)).chain(typed).collect()
 }
 
-/// A step without what is typed into it, which stands in lines of its own.
-fn untyped(step: &Step) -> Step {
+/// Returns the step without its redis-cli input, which is written as separate lines.
+fn without_input(step: &Step) -> Step {
     match step {
         Step::Command(Command::RedisCli(cli)) => {
             Step::Command(Command::RedisCli(RedisCli { typed: Vec::new(), ..cli.clone() }))
@@ -185,46 +184,47 @@ fn untyped(step: &Step) -> Step {
     }
 }
 
-/// What stands for a line that is typed into the program of the step before.
+/// Formats a line of redis-cli input.
 pub(crate) fn typed(text: &str) -> String {
     if text.is_empty() { ">".to_owned() } else { format!("> {text}") }
 }
 
-/// The same, if it is read like this. Names in braces are left as they are.
-fn typed_line(text: &str) -> Result<String, Unsayable> {
+/// Formats a line of redis-cli input and checks that it round-trips. Placeholders are not escaped.
+fn typed_line(text: &str) -> Result<String, UnwritableStep> {
     let line = typed(text);
     let source = Source::new("", line.as_str());
-    let read = step::as_typed(Line::new(line.clone(), 0..line.len(), &source));
+    let read = step::normalise_line(Line::new(line.clone(), 0..line.len(), &source));
     let why = match read {
-        _ if line.contains(['\n', '\r']) => "it is more than one line".to_owned(),
+        _ if line.contains(['\n', '\r']) => "it contains a line break".to_owned(),
         Ok(read) if read.text == line => return Ok(line),
-        Ok(_) => "it is read as something else".to_owned(),
-        Err(mistake) => mistake.message,
+        Ok(_) => "it parses as different input".to_owned(),
+        Err(error) => error.message,
     };
-    Err(Unsayable::Misread { line, why })
+    Err(UnwritableStep::Misread { line, why })
 }
 
-/// Reads a line as a script is read. Nothing in it may stand for what is known only later.
+/// Parses a line as the loader would, but rejects placeholders, since they are only resolved at run
+/// time.
 fn read(text: &str, roster: &Roster) -> Result<Entry, Diagnostic> {
-    let place = 0..text.len();
+    let span = 0..text.len();
     let source = Source::new("", text);
-    let line = step::as_typed(Line::new(text.to_owned(), place.clone(), &source))?;
-    let is_remark = step::is_remark(&line);
+    let line = step::normalise_line(Line::new(text.to_owned(), span.clone(), &source))?;
+    let is_remark = step::is_comment(&line);
     let mut name = None;
     let expanded = template::expand(&line.text, |inner| {
-        let is_one = template::meaning(inner, roster, |_| None).is_some();
+        let is_one = template::resolve(inner, roster, |_| None).is_some();
         name = name.take().or_else(|| (is_one || is_remark).then(|| inner.to_owned()));
         None
     });
     if let Some(name) = name {
-        let message = format!("`{{{name}}}` has a meaning of its own");
-        return Err(Diagnostic::new(message, place, "it cannot be said here"));
+        let message = format!("`{{{name}}}` would be treated as a placeholder");
+        return Err(Diagnostic::new(message, span, "cannot be escaped here"));
     }
-    step::parse(&Line::expanded(expanded, place, &source), Context { roster, start: Wall(0) })
+    step::parse(&Line::expanded(expanded, span, &source), Context { roster, start: Wall(0) })
 }
 
-/// The words of a step, behind its times.
-fn words(step: &Step, roster: &Roster) -> Result<String, Unsayable> {
+/// Formats a step without its timing.
+fn words(step: &Step, roster: &Roster) -> Result<String, UnwritableStep> {
     Ok(match step {
         Step::Command(command) => terminal::command(command, roster),
         Step::Process(action, nodes) => short::process(*action, nodes, roster),
@@ -233,18 +233,18 @@ fn words(step: &Step, roster: &Roster) -> Result<String, Unsayable> {
         Step::Pattern(pattern) => short::pattern(pattern, roster),
         Step::Wait(range) => format!("wait {}", short::range(range.low, range.high)),
         Step::WaitUntil(condition, limit) => {
-            let condition = question::condition(condition, roster);
+            let condition = assertion::condition(condition, roster);
             format!("wait until {condition}{}", short::within(*limit))
         }
         Step::WaitForTool(limit) => format!("wait for redis-cli{}", short::within(*limit)),
-        Step::Expect(condition) => format!("expect {}", question::condition(condition, roster)),
-        Step::Send(inquiry) => format!("send {}", question::inquiry(inquiry, roster)),
-        Step::ExpectReply(inquiry) => format!("expect {}", question::inquiry(inquiry, roster)),
+        Step::Expect(condition) => format!("expect {}", assertion::condition(condition, roster)),
+        Step::Send(inquiry) => format!("send {}", assertion::inquiry(inquiry, roster)),
+        Step::ExpectReply(inquiry) => format!("expect {}", assertion::inquiry(inquiry, roster)),
         Step::WaitReply(inquiry, limit) => {
-            let inquiry = question::inquiry(inquiry, roster);
+            let inquiry = assertion::inquiry(inquiry, roster);
             format!("wait until {inquiry}{}", short::within(*limit))
         }
-        Step::Listen(inquiry) => format!("listen {}", question::inquiry(inquiry, roster)),
+        Step::Listen(inquiry) => format!("listen {}", assertion::inquiry(inquiry, roster)),
         Step::ExpectHeard(text) => format!("expect listeners heard {}", word::quoted(text)),
         Step::WaitHeard(text, limit) => {
             let text = word::quoted(text);
@@ -262,13 +262,13 @@ fn words(step: &Step, roster: &Roster) -> Result<String, Unsayable> {
             format!("upgrade {} to {}", names(nodes, roster), word_for(&Version::ALL, version))
         }
         Step::Log(nodes) => format!("log {}", all_or(nodes, roster)),
-        Step::Note(text) => word::remark(text),
+        Step::Note(text) => word::comment(text),
         Step::Ask => "ask".to_owned(),
     })
 }
 
-/// What a node is called. One that does not exist gets a name that no node has, so that the parser
-/// refuses it.
+/// Returns a node's name. Unknown nodes get a deliberately invalid name, so that the parser rejects
+/// the line.
 fn name(node: NodeNo, roster: &Roster) -> String {
     match node.index() < roster.len() {
         true => roster.name(node),
@@ -281,7 +281,7 @@ fn names(nodes: &[NodeNo], roster: &Roster) -> String {
     names.join(" ")
 }
 
-/// The names of some nodes where `all` can stand for every node.
+/// Formats a list of nodes, or `all` if it contains every node.
 fn all_or(nodes: &[NodeNo], roster: &Roster) -> String {
     match nodes.len() > 1 && roster.all().eq(nodes.iter().copied()) {
         true => "all".to_owned(),
@@ -289,13 +289,13 @@ fn all_or(nodes: &[NodeNo], roster: &Roster) -> String {
     }
 }
 
-/// Groups of nodes with bars in between. A single group is set against all other nodes.
+/// Formats groups separated by `|`. A single group is followed by `| rest`.
 fn groups(groups: &[Vec<NodeNo>], roster: &Roster) -> String {
     let groups: Vec<String> = groups.iter().map(|group| names(group, roster)).collect();
     if let [group] = &groups[..] { format!("{group} | rest") } else { groups.join(" | ") }
 }
 
-/// The word for one of some choices, as the parser's own list has it.
+/// Looks up the keyword for `value` in one of the parser's tables.
 fn word_for<T: PartialEq>(choices: &[(&'static str, T)], value: &T) -> &'static str {
     choices.iter().find(|(_, choice)| choice == value).map_or("?", |(word, _)| word)
 }

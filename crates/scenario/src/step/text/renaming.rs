@@ -1,38 +1,39 @@
-//! Other names for nodes, where they stand in what is typed at a terminal.
+//! Renames the nodes in redis-cli arguments and input.
 //!
-//! A word names a node by its place in the command: slots, keys and times can be the same numbers.
+//! Node arguments are identified by position, because a slot, key or time can look like a port.
 
 use std::net::SocketAddr;
 
-use crate::roster::{HOME, Roster};
+use crate::roster::{DEFAULT_IP, Roster};
 use crate::step::text::terminal::pipes;
 use crate::step::typed::client_options;
-use crate::step::{Manner, RedisCli};
-use crate::template::{self, Meaning, TemplatePiece};
+use crate::step::{CliRunMode, RedisCli};
+use crate::template::{self, PlaceholderValue, TemplatePiece};
 use sim_engine::network::NodeNo;
 
-/// Commands behind which the host and the port of a node stand.
+/// Commands whose next two arguments are a node's host and port.
 const WITH_ADDRESS: [&[&str]; 4] =
     [&["cluster", "meet"], &["migrate"], &["replicaof"], &["slaveof"]];
 
-/// What nodes are called in another cluster that takes the place of theirs.
+/// A mapping from old nodes to new nodes.
 #[derive(Clone, Copy)]
 pub struct Renaming<'a> {
-    /// The nodes that there were.
+    /// The original nodes.
     pub before: &'a Roster,
-    /// The nodes that there are now.
+    /// The new nodes.
     pub now: &'a Roster,
-    /// Which of these a node has become. None, if it is gone.
+    /// Maps an original node to its new number, or to `None` if it was removed.
     pub moved: &'a dyn Fn(NodeNo) -> Option<NodeNo>,
 }
 
 impl Renaming<'_> {
-    /// Which node a node has become. None, if it is gone.
+    /// Returns the node's new number, or `None` if it was removed.
     pub fn node(&self, node: NodeNo) -> Option<NodeNo> {
         (self.moved)(node)
     }
 
-    /// An address, which is another one now if it is that of a node. None, if the node is gone.
+    /// Maps a node's address to its new address, or to `None` if the node was removed. Other
+    /// addresses are unchanged.
     pub fn address(&self, address: SocketAddr) -> Option<SocketAddr> {
         match self.before.at(address) {
             Some(node) => self.node(node).map(|node| self.now.address(node)),
@@ -40,11 +41,11 @@ impl Renaming<'_> {
         }
     }
 
-    /// The same run of redis-cli. None, if it names a node that is gone.
+    /// Renames the nodes in a redis-cli step. Returns `None` if it refers to a removed node.
     pub fn redis_cli(&self, cli: &RedisCli) -> Option<RedisCli> {
         let manner = match cli.manner {
-            Manner::Beside(node) => Manner::Beside(self.node(node)?),
-            Manner::Direct(Some(node)) => Manner::Direct(Some(self.node(node)?)),
+            CliRunMode::Beside(node) => CliRunMode::Beside(self.node(node)?),
+            CliRunMode::Direct(Some(node)) => CliRunMode::Direct(Some(self.node(node)?)),
             other => other,
         };
         let words = self.command_line(&cli.words)?;
@@ -56,32 +57,33 @@ impl Renaming<'_> {
         Some(RedisCli { typed: cli.typed.clone(), filters: cli.filters.clone(), ..renamed })
     }
 
-    /// The same line, typed into redis-cli.
+    /// Renames the nodes in a line of redis-cli input.
     pub fn typed(&self, text: &str) -> Option<String> {
         let mut words: Vec<String> = text.split(' ').map(str::to_owned).collect();
         self.command(&mut words)?;
         self.braces(&words.join(" "))
     }
 
-    /// The words of a command that another client sends. They stay as they are if they name a node that is gone.
+    /// Renames the nodes in a client command. Returns the command unchanged if it refers to a
+    /// removed node.
     pub fn words(&self, words: &[String]) -> Vec<String> {
         let mut renamed = words.to_vec();
         self.command(&mut renamed).map_or_else(|| words.to_vec(), |()| renamed)
     }
 
-    /// The words behind `redis-cli`.
+    /// Renames the nodes in the arguments of redis-cli.
     fn command_line(&self, words: &[String]) -> Option<Vec<String>> {
         let texts: Vec<&str> = words.iter().map(String::as_str).collect();
         let mut renamed = words.to_vec();
         let options = client_options(&texts);
         let command = match texts.iter().position(|&word| word == "--cluster") {
-            // Whatever the cluster manager is told, an address is that of a node.
+            // Every `HOST:PORT` argument of `--cluster` is a node address.
             Some(at) => {
                 let is_call = texts.get(at + 1) == Some(&"call");
                 let end = if is_call { texts.len().min(at + 3) } else { texts.len() };
                 for word in renamed.iter_mut().take(end).skip(at + 2) {
                     if let Some((host, port)) = word.rsplit_once(':') {
-                        let (host, port) = self.place(host, port)?;
+                        let (host, port) = self.endpoint(host, port)?;
                         *word = format!("{host}:{port}");
                     }
                 }
@@ -92,7 +94,7 @@ impl Renaming<'_> {
                 let host = texts[..command].iter().position(|&word| word == "-h");
                 let host = host.map(|at| at + 1).filter(|&at| at < texts.len());
                 if let Some(at) = options.port {
-                    let (name, port) = self.place(host.map_or("", |at| texts[at]), texts[at])?;
+                    let (name, port) = self.endpoint(host.map_or("", |at| texts[at]), texts[at])?;
                     renamed[at] = port;
                     if let Some(at) = host {
                         renamed[at] = name;
@@ -105,22 +107,23 @@ impl Renaming<'_> {
         renamed.iter().map(|word| self.braces(word)).collect()
     }
 
-    /// The words of a command that redis-cli sends.
+    /// Rewrites the address argument of a command such as CLUSTER MEET or MIGRATE.
     fn command(&self, words: &mut [String]) -> Option<()> {
         let is_one = |name: &&&[&str]| {
             words.len() >= name.len() + 2
                 && name.iter().zip(words.iter()).all(|(name, word)| word.eq_ignore_ascii_case(name))
         };
         if let Some(at) = WITH_ADDRESS.iter().find(is_one).map(|name| name.len()) {
-            let (host, port) = self.place(&words[at], &words[at + 1])?;
+            let (host, port) = self.endpoint(&words[at], &words[at + 1])?;
             (words[at], words[at + 1]) = (host, port);
         }
         Some(())
     }
 
-    /// A host and the port behind it. A node that keeps its address but for the port keeps the name of its host.
-    fn place(&self, host: &str, port: &str) -> Option<(String, String)> {
-        let home = HOME.to_string();
+    /// Maps a host and port to the node's new address. The hostname is preserved if the IP address
+    /// is unchanged.
+    fn endpoint(&self, host: &str, port: &str) -> Option<(String, String)> {
+        let home = DEFAULT_IP.to_string();
         let known = if matches!(host, "" | "localhost") { &home } else { host };
         let Ok(node) = self.before.find(&format!("{known}:{port}")) else {
             return Some((host.to_owned(), port.to_owned()));
@@ -130,13 +133,13 @@ impl Renaming<'_> {
         Some((host, now.port().to_string()))
     }
 
-    /// A text in which `{7001.id}` and `{7001.port}` stand for what only the run knows.
+    /// Renames the nodes in placeholders such as `{7001.id}` and `{7001.port}`.
     fn braces(&self, text: &str) -> Option<String> {
         let mut renamed = text.to_owned();
         for piece in template::pieces(text).into_iter().rev() {
             let TemplatePiece::Pair(at, inner) = piece else { continue };
-            let meaning = template::meaning(inner, self.before, |_| None);
-            if let Some(Meaning::Id(node) | Meaning::Port(node)) = meaning
+            let meaning = template::resolve(inner, self.before, |_| None);
+            if let Some(PlaceholderValue::Id(node) | PlaceholderValue::Port(node)) = meaning
                 && let Some((name, _)) = inner.rsplit_once('.')
             {
                 let now = self.node(node)?;
@@ -153,15 +156,16 @@ impl Renaming<'_> {
 mod tests {
     use super::*;
 
-    /// Six nodes at home, of which 7001 is gone, and one that has a name.
+    /// Removes node 7001 from a test cluster and renames the nodes in `line` to match. The cluster
+    /// has six local nodes and one named host.
     fn renamed(line: &str) -> Option<String> {
         let of = |ports: std::ops::Range<u16>| {
             let mut roster = Roster::default();
             for port in ports {
-                roster.add(SocketAddr::new(HOME, port)).unwrap();
+                roster.add(SocketAddr::new(DEFAULT_IP, port)).unwrap();
             }
             let named = roster.add("10.0.0.1:6379".parse().unwrap()).unwrap();
-            roster.also_call(named, "cache-7001:6379", true);
+            roster.add_alias(named, "cache-7001:6379", true);
             roster
         };
         let (before, now) = (of(7_000..7_006), of(7_000..7_005));
@@ -172,12 +176,12 @@ mod tests {
         };
         let words = line.split(' ').map(str::to_owned).collect();
         let renaming = Renaming { before: &before, now: &now, moved: &moved };
-        let cli = renaming.redis_cli(&RedisCli::new(words, Manner::Whole))?;
+        let cli = renaming.redis_cli(&RedisCli::new(words, CliRunMode::Whole))?;
         cli.line.strip_prefix("redis-cli ").map(str::to_owned)
     }
 
     #[test]
-    fn a_word_names_a_node_by_its_place() {
+    fn nodes_are_recognised_by_argument_position() {
         for (before, now) in [
             ("-p 7003 cluster replicate {7002.id}", "-p 7002 cluster replicate {7001.id}"),
             ("-p 7003 cluster delslots 7001 7003", "-p 7002 cluster delslots 7001 7003"),
@@ -199,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_host_can_have_any_name() {
+    fn hostnames_that_contain_ports_are_unchanged() {
         for line in [
             "-h cache-7001 -p 6379 ping",
             "--cluster check cache-7001:6379",
@@ -210,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_names_a_node_that_is_gone_has_lost_its_meaning() {
+    fn reference_to_a_removed_node_yields_none() {
         for line in [
             "-p 7001 ping",
             "-p 7000 cluster forget {7001.id}",

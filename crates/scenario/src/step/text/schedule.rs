@@ -1,30 +1,30 @@
-//! Schedules of faults as lines of a script.
+//! Writes fault schedules as script lines.
 
 use std::collections::BTreeMap;
 
 use crate::roster::Roster;
-use crate::step::text::{Unsayable, lines};
+use crate::step::text::{UnwritableStep, lines};
 use crate::step::{ProcessAction, Step};
 use sim_engine::network::Site;
 use sim_engine::world::Fault;
 use sim_engine::world::schedule::Schedule;
 use sim_store::time::Time;
 
-/// The lines that bring the faults of a schedule about beside the script, if they are the first ones of a
-/// script that begins at `begin`: `after 5s kill 7002`. What is due at the beginning itself stands behind the
-/// others, without a time.
+/// Formats a fault schedule as delayed steps, such as `after 5s kill 7002`. The lines are meant to
+/// be placed at the top of a script that starts at `begin`. Faults that are due at `begin` are
+/// written last, without a delay.
 ///
 /// # Errors
-/// If no step does one of them, or one is due before.
-pub fn beside_the_script(
+/// Fails if a fault cannot be written or is due before `begin`.
+pub fn schedule_lines(
     schedule: &Schedule,
     begin: Time,
     roster: &Roster,
-) -> Result<Vec<String>, Unsayable> {
+) -> Result<Vec<String>, UnwritableStep> {
     let (mut later, mut at_once) = (Vec::new(), Vec::new());
     for (at, fault) in schedule.iter() {
         if *at < begin {
-            return Err(Unsayable::TooEarly(fault.clone()));
+            return Err(UnwritableStep::TooEarly(fault.clone()));
         }
         let after = (*at > begin).then(|| at.since(begin));
         let lines = lines(None, after, None, &step(fault).with_rest(roster), roster)?;
@@ -34,22 +34,23 @@ pub fn beside_the_script(
     Ok(later)
 }
 
-/// The step that brings a fault about.
+/// Returns the step that injects `fault`.
 fn step(fault: &Fault) -> Step {
     if let Some((action, node)) = ProcessAction::of(fault) {
         return Step::Process(action, vec![node]);
     }
     Step::Disturb(vec![match fault {
-        Fault::Cut(ways) => Fault::Cut(together(ways)),
-        Fault::Mend(ways) => Fault::Mend(together(ways)),
+        Fault::Cut(ways) => Fault::Cut(grouped(ways)),
+        Fault::Mend(ways) => Fault::Mend(grouped(ways)),
         _ => fault.clone(),
     }])
 }
 
-/// What is cut or mended all at once has no order: those paths stand together that lead to the same places.
-fn together(ways: &[(Site, Site)]) -> Vec<(Site, Site)> {
+/// Groups sources that have the same destinations, to shorten the line. Reordering is safe because
+/// all paths are cut or healed at once.
+fn grouped(paths: &[(Site, Site)]) -> Vec<(Site, Site)> {
     let mut leads_to: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
-    for &(from, to) in ways {
+    for &(from, to) in paths {
         leads_to.entry(from).or_default().push(to);
     }
     let mut begins: BTreeMap<Vec<Site>, Vec<Site>> = BTreeMap::new();

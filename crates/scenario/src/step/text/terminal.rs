@@ -1,14 +1,14 @@
-//! What is typed at a terminal.
+//! Writes terminal commands, such as redis-cli and `cat`.
 
 use crate::roster::Roster;
 use crate::shell::Filter;
 use crate::step::text::{name, word};
-use crate::step::{Command, Manner, RedisCli};
+use crate::step::{CliRunMode, Command, RedisCli};
 
 impl RedisCli {
-    /// A run that gets exactly these words, with nothing typed into it and no program behind it.
+    /// Creates a redis-cli invocation with these arguments, without input or pipes.
     #[must_use]
-    pub fn new(words: Vec<String>, manner: Manner) -> RedisCli {
+    pub fn new(words: Vec<String>, manner: CliRunMode) -> RedisCli {
         let quoted = words.iter().map(|word| word::quote(word));
         let line: Vec<String> = std::iter::once("redis-cli".to_owned()).chain(quoted).collect();
         let line = line.join(" ");
@@ -31,34 +31,35 @@ pub(super) fn command(command: &Command, roster: &Roster) -> String {
     }
 }
 
-/// A path as one word. Without quotes a shell would look for files of such names, also where it is only the
-/// address of a node: `[::1]:6379/redis.conf`.
+/// Formats a path as one word. Glob characters must be quoted, even when they are part of an
+/// address such as `[::1]:6379/redis.conf`.
 fn path(path: &str) -> String {
     if path.contains(['*', '?', '[']) { word::quoted(path) } else { word::word(path) }
 }
 
-/// The line of redis-cli is what was typed, its pipes included.
+/// Formats a redis-cli step from its original command line, including any pipes.
 fn redis_cli(cli: &RedisCli, roster: &Roster) -> String {
     let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
-    // A range of numbers stands for words of its own, unless it was a word itself.
+    // Leave ranges such as `{0..99}` unescaped so that the parser expands them. If an argument
+    // still contains the range, it was meant literally and must be escaped.
     let is_range = |inner: &str| {
         let pair = format!("{{{inner}}}");
         inner.contains("..")
             && inner.split("..").all(is_number)
             && !cli.words.iter().any(|word| word.contains(&pair))
     };
-    let text = if let Manner::Direct(_) = cli.manner { cli.command_text() } else { &cli.line };
+    let text = if let CliRunMode::Direct(_) = cli.manner { cli.command_text() } else { &cli.line };
     let line = word::with_braces(text, |_, inner| is_range(inner));
     match cli.manner {
-        Manner::Whole | Manner::Direct(None) => line,
-        Manner::Direct(Some(node)) => format!("on {} {line}", name(node, roster)),
-        Manner::Aborted(requests) => format!("abort after {requests}: {line}"),
-        Manner::Background => format!("in background: {line}"),
-        Manner::Beside(node) => format!("beside {}: {line}", name(node, roster)),
+        CliRunMode::Whole | CliRunMode::Direct(None) => line,
+        CliRunMode::Direct(Some(node)) => format!("on {} {line}", name(node, roster)),
+        CliRunMode::Aborted(requests) => format!("abort after {requests}: {line}"),
+        CliRunMode::Background => format!("in background: {line}"),
+        CliRunMode::Beside(node) => format!("beside {}: {line}", name(node, roster)),
     }
 }
 
-/// The programs behind a command, each with its pipe.
+/// Formats the pipeline after a command.
 pub(super) fn pipes(filters: &[Filter]) -> String {
     let filter = |filter: &Filter| {
         let words: Vec<String> =

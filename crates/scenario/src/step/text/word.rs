@@ -1,25 +1,25 @@
-//! Texts as single words of a step, with quotes and doubled braces where they are needed.
+//! Quotes strings and escapes their braces, so that they parse as single words.
 
-/// What means something behind a command unless it is in quotes.
+/// Words that must be quoted in a command, because they would start an assertion or a timeout.
 const KEYWORDS: [&str; 7] = ["=", "contains", "different", "matches", "same", "times", "within"];
 
-/// A text as one word, in quotes if it would be something else without them.
+/// Formats `text` as one word, quoting it if necessary.
 pub(super) fn word(text: &str) -> String {
     counted(text, &[])
 }
 
-/// The same for a text in which some `{n}`, those at these offsets, stand for numbers.
+/// Like [`word`], but does not escape the `{n}` placeholders at the offsets in `numbers`.
 pub(super) fn counted(text: &str, numbers: &[usize]) -> String {
     let written = with_braces(text, |at, _| numbers.contains(&at));
     if KEYWORDS.contains(&text) { in_quotes(&written) } else { quote(&written) }
 }
 
-/// A text in quotes in any case.
+/// Formats `text` as one word that is always quoted.
 pub(super) fn quoted(text: &str) -> String {
     in_quotes(&with_braces(text, |_, _| false))
 }
 
-/// A text as one word, its braces left alone.
+/// Quotes `text` if necessary, without escaping braces.
 pub(super) fn quote(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:/,+*?@%={}[]()^~".contains(c);
     let is_bare = !text.is_empty() && text.chars().all(is_plain);
@@ -41,7 +41,7 @@ fn in_quotes(text: &str) -> String {
     quoted
 }
 
-/// A word of a program behind a pipe, for which a shell does less in double quotes.
+/// Formats an argument of a piped program, using shell quoting rules.
 pub(super) fn for_a_shell(text: &str) -> String {
     let written = with_braces(text, |_, _| false);
     match text.contains(['\\', '"', '$', '`']) && !text.contains('\'') {
@@ -50,22 +50,23 @@ pub(super) fn for_a_shell(text: &str) -> String {
     }
 }
 
-/// A remark. Each pair of braces in one stands for something, unless it is doubled.
-pub(super) fn remark(text: &str) -> String {
+/// Formats a comment step. All braces are escaped by doubling them, because they would otherwise be
+/// parsed as placeholders.
+pub(super) fn comment(text: &str) -> String {
     format!("# {}", doubled(text, |_, _| true)).trim_end().to_owned()
 }
 
-/// A text of which nothing is taken for a name or a range, but what `stays` wants to be taken for one: it
-/// gets the offset and the inside of a pair of braces.
+/// Escapes braces that could be parsed as a placeholder or a range. A pair of braces is left
+/// unescaped if `stays` returns true for its offset and contents.
 pub(super) fn with_braces(text: &str, stays: impl Fn(usize, &str) -> bool) -> String {
     let is_name = |c: char| c.is_ascii_alphanumeric() || "-_.:".contains(c);
     let can_be_name = |inner: &str| !inner.is_empty() && inner.chars().all(is_name);
     doubled(text, |at, inner| can_be_name(inner) && !stays(at, inner))
 }
 
-/// Doubles the pairs of braces that have to be. Two and more around the same text are one more in a file:
-/// there the third pair is the one that stands for something.
-fn doubled(text: &str, has_to_be: impl Fn(usize, &str) -> bool) -> String {
+/// Escapes a pair of braces by doubling it if `needs_escape` returns true. Nested braces always get
+/// an extra pair, because the parser strips one.
+fn doubled(text: &str, needs_escape: impl Fn(usize, &str) -> bool) -> String {
     let mut written = String::with_capacity(text.len());
     let mut rest = text;
     while let Some(begin) = rest.find('{') {
@@ -76,7 +77,7 @@ fn doubled(text: &str, has_to_be: impl Fn(usize, &str) -> bool) -> String {
         let at = text.len() - rest.len() + inside - 1;
         let more = match opening.min(closing) {
             0 => false,
-            1 => has_to_be(at, &rest[inside..end]),
+            1 => needs_escape(at, &rest[inside..end]),
             _ => true,
         };
         let more = usize::from(more);
@@ -96,16 +97,16 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn only_what_could_be_a_name_gets_more_braces() {
+    fn only_possible_placeholders_are_escaped() {
         assert_eq!(word("{tag}key"), "{{tag}}key");
         assert_eq!(word("{{n}}"), "{{{n}}}");
         assert_eq!(word("{\"a\":{}}"), r#""{\"a\":{}}""#);
         assert_eq!(counted("{n}:{n}", &[0]), "{n}:{{n}}");
-        assert_eq!(remark("{ }"), "# {{ }}");
+        assert_eq!(comment("{ }"), "# {{ }}");
     }
 
     #[test]
-    fn words_are_in_quotes_where_they_have_to_be() {
+    fn words_are_quoted_when_necessary() {
         let words = ["key:1", "", "a b", "within", "a\"\\\n", "=", "wörd"].map(word);
         let written =
             ["key:1", "\"\"", "\"a b\"", "\"within\"", r#""a\"\\\n""#, "\"=\"", "\"wörd\""];
@@ -116,7 +117,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn braces_that_are_written_mean_the_same_braces(text in "[{}a ]{0,12}") {
+        fn escaped_braces_round_trip(text in "[{}a ]{0,12}") {
             let written = with_braces(&text, |_, _| false);
             prop_assert_eq!(template::expand(&written, |_| None).text, text);
         }

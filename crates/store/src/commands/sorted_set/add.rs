@@ -2,34 +2,34 @@
 
 use std::cmp::Ordering;
 
-use crate::commands::sorted_set::{printed, write, write_or_create};
+use crate::commands::sorted_set::{format_score, write, write_or_create};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::resp3::Reply;
 use crate::text::float;
 
-/// Which members ZADD touches, and what it answers.
 #[derive(Debug, Clone, Copy, Default)]
 struct ZaddOptions {
-    /// NX: only new ones.
+    /// NX: only add new members.
     absent: bool,
-    /// XX: only old ones.
+    /// XX: only update existing members.
     present: bool,
-    /// GT or LT: old ones only if the new score is greater, or less.
+    /// GT or LT: only update a member if the new score is greater than (GT) or less than (LT) the
+    /// current score.
     only_if: Option<Ordering>,
-    /// CH: changed ones count, too.
+    /// CH: count updated members in the reply as well as added ones.
     counts_changed: bool,
-    /// INCR: the score is added to the old one.
+    /// INCR: add to the existing score.
     increments: bool,
 }
 
 impl ZaddOptions {
-    /// Reads the options; returns where the first score is.
+    /// Parses the options and returns them with the index of the first score.
     fn parse(db: &Db<'_>) -> Result<(ZaddOptions, usize), CommandError> {
         let mut options = ZaddOptions::default();
         let (mut greater, mut less) = (false, false);
         let mut at = 2;
         while at < db.args.len() {
-            match db.word(at).to_ascii_lowercase().as_slice() {
+            match db.arg(at).to_ascii_lowercase().as_slice() {
                 b"nx" => options.absent = true,
                 b"xx" => options.present = true,
                 b"gt" => greater = true,
@@ -64,7 +64,8 @@ impl ZaddOptions {
         Ok((options, at))
     }
 
-    /// The score that a member shall have, if that is to be changed. Refuses a sum that is no number.
+    /// Returns the member's new score, or `None` if the options prevent the update. Fails if the
+    /// result is NaN.
     fn score(&self, before: Option<f64>, given: f64) -> Result<Option<f64>, CommandError> {
         let Some(before) = before else { return Ok((!self.present).then_some(given)) };
         if self.absent {
@@ -103,18 +104,18 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
     db.set_changed(key, added + updated);
     if options.increments {
         let release = db.release;
-        return Ok(last.map_or(Reply::Nil, |score| Reply::Double(printed(score, release))));
+        return Ok(last.map_or(Reply::Nil, |score| Reply::Double(format_score(score, release))));
     }
     Ok(Reply::Int((added + if options.counts_changed { updated } else { 0 }) as i64))
 }
 
-/// `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member …]`
+/// Implements `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member …]`.
 pub fn zadd(db: &mut Db<'_>) -> CommandResult {
     let (options, first) = ZaddOptions::parse(db)?;
     add(db, options, first)
 }
 
-/// ZINCRBY key increment member
+/// Implements `ZINCRBY key increment member`.
 pub fn zincrby(db: &mut Db<'_>) -> CommandResult {
     add(db, ZaddOptions { increments: true, ..ZaddOptions::default() }, 2)
 }

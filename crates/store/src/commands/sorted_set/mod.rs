@@ -1,4 +1,4 @@
-//! Sorted sets.
+//! Sorted set commands.
 
 mod add;
 mod combine;
@@ -10,7 +10,7 @@ pub use combine::{combine_and_reply, combine_and_store, zintercard};
 pub use pop::{ScoreEnd, bzmpop, pop, pop_one_or_block, serve, zmpop};
 pub use range::{RangeKind, count, range, remove_range, zrangestore};
 
-use crate::commands::draw::DrawQuestion;
+use crate::commands::random_member::SampleArgs;
 use crate::commands::{CommandError, CommandResult, Db, Direction};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
@@ -23,13 +23,14 @@ const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
 
 accessors!(SortedSet, SortedSet);
 
-/// Puts a sorted set in the place of what a key held, or deletes the key if the set is empty. Answers with its length.
+/// Stores a sorted set at `target` and replies with its size. If the set is empty, deletes the key
+/// instead.
 pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, set: SortedSet) -> CommandResult {
     db.store(target, set.len(), Value::SortedSet(set))
 }
 
-/// A number as a server of this release prints it.
-pub(super) fn printed(number: f64, release: Release) -> String {
+/// Formats a score as the given release would.
+pub(super) fn format_score(number: f64, release: Release) -> String {
     match PRINTS_SHORTEST_SCORES.is_in(release) {
         true => float::shortest(number),
         false => float::general(number),
@@ -38,15 +39,16 @@ pub(super) fn printed(number: f64, release: Release) -> String {
 
 fn score_of(set: Option<&SortedSet>, member: &[u8], release: Release) -> Reply {
     let score = set.and_then(|set| set.score(member));
-    score.map_or(Reply::Nil, |score| Reply::Double(printed(score, release)))
+    score.map_or(Reply::Nil, |score| Reply::Double(format_score(score, release)))
 }
 
 /// Returns a member and its score.
 fn scored(it: &ScoredMember, release: Release) -> Vec<Reply> {
-    vec![Reply::bulk(&it.member), Reply::Double(printed(it.score, release))]
+    vec![Reply::bulk(&it.member), Reply::Double(format_score(it.score, release))]
 }
 
-/// Returns members, paired with their scores if a release to format them for is given.
+/// Builds a reply from `members`. If `scores_for` is set, includes the scores in that release's
+/// format.
 fn listed<'s>(
     members: impl Iterator<Item = &'s ScoredMember>,
     scores_for: Option<Release>,
@@ -59,26 +61,25 @@ fn listed<'s>(
     }
 }
 
-/// ZCARD key
 pub fn zcard(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, SortedSet::len) as i64))
 }
 
-/// ZSCORE key member
+/// Implements `ZSCORE key member`.
 pub fn zscore(db: &mut Db<'_>) -> CommandResult {
-    let (key, member, release) = (db.key(1), db.word(2), db.release);
+    let (key, member, release) = (db.key(1), db.arg(2), db.release);
     Ok(score_of(read(db, key)?, member, release))
 }
 
-/// `ZMSCORE key member [member …]`
+/// Implements `ZMSCORE key member [member …]`.
 pub fn zmscore(db: &mut Db<'_>) -> CommandResult {
     let (key, members, release) = (db.key(1), &db.args[2..], db.release);
     let set = read(db, key)?;
     Ok(Reply::Array(members.iter().map(|member| score_of(set, member, release)).collect()))
 }
 
-/// `ZREM key member [member …]`
+/// Implements `ZREM key member [member …]`.
 pub fn zrem(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let removed = write(db, key)?
@@ -87,9 +88,9 @@ pub fn zrem(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(removed as i64))
 }
 
-/// `ZRANK|ZREVRANK key member [WITHSCORE]`
+/// Implements `ZRANK|ZREVRANK key member [WITHSCORE]`.
 pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
-    let (key, member, release) = (db.key(1), db.word(2), db.release);
+    let (key, member, release) = (db.key(1), db.arg(2), db.release);
     let with_score = match db.args {
         [_, _, _] => false,
         [_, _, _, word] if word.eq_ignore_ascii_case(b"withscore") => true,
@@ -103,7 +104,7 @@ pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     });
     Ok(match found {
         Some((rank, score)) if with_score => {
-            Reply::Array(vec![rank, Reply::Double(printed(score, release))])
+            Reply::Array(vec![rank, Reply::Double(format_score(score, release))])
         }
         Some((rank, _)) => rank,
         None if with_score => Reply::NilArray,
@@ -111,19 +112,19 @@ pub fn rank(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     })
 }
 
-/// `ZRANDMEMBER key [count [WITHSCORES]]`: a negative count may repeat members.
+/// Implements `ZRANDMEMBER key [count [WITHSCORES]]`. A negative count allows duplicates.
 pub fn zrandmember(db: &mut Db<'_>) -> CommandResult {
     let (key, release) = (db.key(1), db.release);
-    let question = DrawQuestion::parse(db, "withscores")?;
+    let options = SampleArgs::parse(db, "withscores")?;
     let len = read(db, key)?.map_or(0, SortedSet::len);
-    let drawn = db.draw_places(len, question)?;
+    let drawn = db.sample_indices(len, options)?;
     let set = match db.keys().get(key).map(|entry| &entry.value) {
         Some(Value::SortedSet(set)) if len > 0 => set,
-        _ => return Ok(question.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
+        _ => return Ok(options.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new()))),
     };
     let mut members = drawn.into_iter().filter_map(|at| set.get(at));
-    Ok(match question.count {
+    Ok(match options.count {
         None => members.next().map_or(Reply::Nil, |it| Reply::bulk(&it.member)),
-        Some(_) => listed(members, question.in_pairs.then_some(release)),
+        Some(_) => listed(members, options.in_pairs.then_some(release)),
     })
 }

@@ -1,6 +1,6 @@
-//! Taking members off an end of a sorted set, at once or as soon as there are any.
+//! Sorted set pops and their blocking variants.
 
-use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ScorePopping};
+use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, SortedSetPop};
 use crate::commands::error::{self, CommandResult, integer};
 use crate::commands::sorted_set::{listed, scored, write};
 use crate::commands::{CommandError, Db};
@@ -14,12 +14,10 @@ use crate::time::Millis;
 
 const REJECTS_NEGATIVE_COUNT: Since = Since::redis(7, 0);
 
-/// An end of a sorted set.
+/// The MIN or MAX end of a sorted set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ScoreEnd {
-    /// MIN
     Lowest,
-    /// MAX
     Highest,
 }
 
@@ -43,7 +41,8 @@ impl ScoreEnd {
         (0..count).filter_map(one).collect()
     }
 
-    /// What goes to replicas when members were popped: the number only if the client gave one.
+    /// Returns the command to propagate for a pop. The command only includes a count if the client
+    /// specified one.
     fn propagated(self, key: &[u8], count: Option<usize>) -> Args {
         let name = match self {
             ScoreEnd::Lowest => "ZPOPMIN",
@@ -55,7 +54,8 @@ impl ScoreEnd {
     }
 }
 
-/// What BZPOPMIN answers, or BZMPOP if the client gave a number.
+/// Builds the reply for BZPOPMIN and BZPOPMAX. If `in_pairs` is set, uses the nested format of
+/// ZMPOP and BZMPOP instead.
 fn popped(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release) -> Reply {
     let members = popped.iter().map(|it| scored(it, release));
     let key = Reply::bulk(key);
@@ -65,7 +65,7 @@ fn popped(key: &[u8], popped: &[ScoredMember], in_pairs: bool, release: Release)
     })
 }
 
-/// `ZPOPMIN|ZPOPMAX key [count]`
+/// Implements `ZPOPMIN|ZPOPMAX key [count]`.
 pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
     let (key, release) = (db.key(1), db.release);
     let count = match db.args {
@@ -79,20 +79,20 @@ pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
     let members = write(db, key)?.map(|set| end.pop(set, count)).unwrap_or_default();
     db.set_changed(key, members.len());
     Ok(match db.args {
-        // Without a count, the pair is not nested in either protocol.
+        // Without a count, the reply is a flat array of member and score in both RESP2 and RESP3.
         [_, _] => Reply::Array(members.first().map(|it| scored(it, release)).unwrap_or_default()),
         _ => listed(members.iter(), Some(release)),
     })
 }
 
-/// Pops from the first sorted set that has members, if there is one.
-fn pop_first(db: &mut Db<'_>, popping: &ScorePopping) -> Result<Option<Reply>, CommandError> {
+/// Pops from the first non-empty sorted set, if any.
+fn pop_first(db: &mut Db<'_>, popping: &SortedSetPop) -> Result<Option<Reply>, CommandError> {
     for key in &popping.keys {
         let Some(set) = write(db, key.into())? else { continue };
         let members = popping.end.pop(set, popping.count.unwrap_or(1));
         db.set_changed(key.into(), members.len());
-        let told = popping.count.map(|_| members.len());
-        db.server.propagate_instead(popping.end.propagated(key, told));
+        let count = popping.count.map(|_| members.len());
+        db.server.propagate_instead(popping.end.propagated(key, count));
         return Ok(Some(popped(key, &members, popping.count.is_some(), db.release)));
     }
     Ok(None)
@@ -102,39 +102,39 @@ fn multi_pop(
     db: &Db<'_>,
     first: usize,
     until: Option<Millis>,
-) -> Result<ScorePopping, CommandError> {
+) -> Result<SortedSetPop, CommandError> {
     let (keys, end, count) = db.multi_pop(first, ScoreEnd::parse)?;
-    Ok(ScorePopping { until, keys, end, count: Some(count) })
+    Ok(SortedSetPop { until, keys, end, count: Some(count) })
 }
 
-/// `ZMPOP numkeys key [key …] MIN|MAX [COUNT count]`
+/// Implements `ZMPOP numkeys key [key …] MIN|MAX [COUNT count]`.
 pub fn zmpop(db: &mut Db<'_>) -> CommandResult {
     let popping = multi_pop(db, 1, None)?;
     Ok(pop_first(db, &popping)?.unwrap_or(Reply::NilArray))
 }
 
-fn pop_or_block(db: &mut Db<'_>, popping: ScorePopping) -> BlockingResult {
+fn pop_or_block(db: &mut Db<'_>, popping: SortedSetPop) -> BlockingResult {
     Ok(match pop_first(db, &popping)? {
         Some(reply) => BlockingOutcome::Done(reply),
         None => db.block(KeyWait::SortedSet(popping), Reply::NilArray),
     })
 }
 
-/// `BZMPOP timeout numkeys key [key …] MIN|MAX [COUNT count]`
+/// Implements `BZMPOP timeout numkeys key [key …] MIN|MAX [COUNT count]`.
 pub fn bzmpop(db: &mut Db<'_>) -> BlockingResult {
     let popping = multi_pop(db, 2, db.deadline_in_seconds(1)?)?;
     pop_or_block(db, popping)
 }
 
-/// `BZPOPMIN|BZPOPMAX key [key …] timeout`
+/// Implements `BZPOPMIN|BZPOPMAX key [key …] timeout`.
 pub fn pop_one_or_block(db: &mut Db<'_>, end: ScoreEnd) -> BlockingResult {
     let last = db.args.len() - 1;
     let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
-    pop_or_block(db, ScorePopping { until, keys, end, count: None })
+    pop_or_block(db, SortedSetPop { until, keys, end, count: None })
 }
 
 /// Serves a blocked client from the sorted set at `key`. Returns `None` if the client has to keep waiting.
-pub fn serve(db: &mut Db<'_>, key: &[u8], popping: &ScorePopping) -> Option<Reply> {
+pub fn serve(db: &mut Db<'_>, key: &[u8], popping: &SortedSetPop) -> Option<Reply> {
     let Value::SortedSet(set) = db.write(key)? else { return None };
     let members = popping.end.pop(set, popping.count.unwrap_or(1));
     if set.is_empty() {

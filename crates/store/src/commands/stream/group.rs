@@ -1,4 +1,4 @@
-//! XGROUP and XACK: groups of readers.
+//! XGROUP and XACK, which manage consumer groups.
 
 use crate::commands::error::{CommandResult, text};
 use crate::commands::stream::{id, read, write, write_or_create};
@@ -10,10 +10,10 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 
 const HAS_ENTRIESREAD: Since = Since::redis(7, 0);
-/// Deleting a consumer that does not exist is not a change.
+/// Since Redis 7.0, deleting a missing consumer does not count as a write.
 const SKIPS_MISSING_CONSUMER: Since = Since::redis(7, 0);
 
-/// There is no group of this name.
+/// Returns the NOGROUP error for a missing consumer group.
 pub(super) fn no_group(group: &[u8], key: &[u8]) -> CommandError {
     CommandError::coded(format_args!(
         "NOGROUP No such consumer group '{}' for key name '{}'",
@@ -22,7 +22,8 @@ pub(super) fn no_group(group: &[u8], key: &[u8]) -> CommandError {
     ))
 }
 
-/// There is no such key, or no group of this name. Some commands do not say which.
+/// Returns the NOGROUP error used by commands that do not distinguish a missing key from a missing
+/// group.
 pub(super) fn no_key_or_group(group: &[u8], key: &[u8]) -> CommandError {
     CommandError::coded(format_args!(
         "NOGROUP No such key '{}' or consumer group '{}'",
@@ -31,7 +32,6 @@ pub(super) fn no_key_or_group(group: &[u8], key: &[u8]) -> CommandError {
     ))
 }
 
-/// A group, to be changed.
 pub(super) fn group_mut<'c>(
     db: &'c mut Db<'_>,
     key: Key<'_>,
@@ -40,14 +40,14 @@ pub(super) fn group_mut<'c>(
     Ok(write(db, key)?.and_then(|stream| stream.groups.get_mut(group)))
 }
 
-/// `XGROUP CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER key group [option …]`
+/// Implements `XGROUP CREATE|SETID|DESTROY|CREATECONSUMER|DELCONSUMER key group [option …]`.
 pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     let words = db.args.len();
     if words == 2 && db.is(1, "help") {
         return Ok(db.server.help());
     }
     let is_later = HAS_ENTRIESREAD.is_in(db.release);
-    let name = text(db.word(1)).to_ascii_lowercase();
+    let name = text(db.arg(1)).to_ascii_lowercase();
     let takes = match name.as_str() {
         "create" => 5..=if is_later { 8 } else { 6 },
         "setid" => 5..=if is_later { 7 } else { 5 },
@@ -58,7 +58,7 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     if !takes.contains(&words) {
         return Err(db.server.unknown_subcommand());
     }
-    let (key, group) = (db.key(2), db.word(3));
+    let (key, group) = (db.key(2), db.arg(3));
     let options = GroupOptions::parse(db, &name)?;
     let stream = write(db, key)?;
     if stream.is_none() && !options.makes_stream {
@@ -84,12 +84,10 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// The options of XGROUP CREATE and SETID.
 #[derive(Debug, Default)]
 struct GroupOptions {
-    /// MKSTREAM
     makes_stream: bool,
-    /// ENTRIESREAD
+    /// The ENTRIESREAD option.
     read: Option<u64>,
 }
 
@@ -109,7 +107,7 @@ impl GroupOptions {
                 }
                 options.read = u64::try_from(read).ok();
             } else {
-                return Err(db.server.wrong_words());
+                return Err(db.server.subcommand_syntax_error());
             }
             at += 1;
         }
@@ -117,16 +115,16 @@ impl GroupOptions {
     }
 }
 
-/// The id behind which a group begins to read.
+/// Parses the group's starting ID, where `$` means the stream's last ID.
 fn start(db: &mut Db<'_>, key: Key<'_>) -> Result<StreamId, CommandError> {
-    match db.word(4) {
+    match db.arg(4) {
         b"$" => Ok(read(db, key)?.map_or(StreamId::default(), |stream| stream.last_id)),
         word => id(word, 0),
     }
 }
 
 fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
-    let (key, name) = (db.key(2), db.word(3));
+    let (key, name) = (db.key(2), db.arg(3));
     let last_id = start(db, key)?;
     let stream = write_or_create(db, key)?;
     if stream.groups.contains_key(name) {
@@ -139,31 +137,32 @@ fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
 }
 
 fn destroy(db: &mut Db<'_>) -> CommandResult {
-    let (key, group) = (db.key(2), db.word(3));
+    let (key, group) = (db.key(2), db.arg(3));
     let destroyed = write(db, key)?.and_then(|stream| stream.groups.remove(group)).is_some();
     db.changed(&key, usize::from(destroyed));
     Ok(Reply::Int(i64::from(destroyed)))
 }
 
 fn create_consumer(db: &mut Db<'_>) -> CommandResult {
-    let (key, group, name, now) = (db.key(2), db.word(3), db.word(4), db.now);
-    let is_new = group_mut(db, key, group)?
-        .is_some_and(|group| !group.consumers.contains_key(name) && group.see(name, now));
+    let (key, group, name, now) = (db.key(2), db.arg(3), db.arg(4), db.now);
+    let is_new = group_mut(db, key, group)?.is_some_and(|group| {
+        !group.consumers.contains_key(name) && group.touch_consumer(name, now)
+    });
     db.changed(&key, usize::from(is_new));
     Ok(Reply::Int(i64::from(is_new)))
 }
 
 fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
-    let (key, group, name) = (db.key(2), db.word(3), db.word(4));
+    let (key, group, name) = (db.key(2), db.arg(3), db.arg(4));
     let pending = group_mut(db, key, group)?.and_then(|group| group.delete_consumer(name));
     let counts = pending.is_some() || !SKIPS_MISSING_CONSUMER.is_in(db.release);
     db.changed(&key, usize::from(counts));
     Ok(Reply::Int(pending.unwrap_or(0) as i64))
 }
 
-/// `XACK key group id [id …]`
+/// Implements `XACK key group id [id …]`.
 pub fn xack(db: &mut Db<'_>) -> CommandResult {
-    let (key, name, words) = (db.key(1), db.word(2), &db.args[3..]);
+    let (key, name, words) = (db.key(1), db.arg(2), &db.args[3..]);
     if group_mut(db, key, name)?.is_none() {
         return Ok(Reply::Int(0));
     }

@@ -1,7 +1,7 @@
-//! XINFO: what a server knows of a stream.
+//! The XINFO command.
 
 use crate::commands::stream::group::no_group;
-use crate::commands::stream::{read, shown, shown_id};
+use crate::commands::stream::{entry_reply, id_reply, read};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::{StreamConsumer, StreamGroup};
@@ -10,24 +10,24 @@ use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::time::Millis;
 
-/// XINFO shows the counters from which the lag of a group is computed.
+/// Since Redis 7.0, XINFO shows the counters that are used to compute a consumer group's lag.
 const REPORTS_LAG: Since = Since::redis(7, 0);
 const REPORTS_ACTIVE_TIME: Since = Since::redis(7, 2);
 const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
 const REPORTS_NACKED: Since = Since::redis(8, 8);
-/// `radix-tree-nodes` does not count the root.
+/// Since Redis 8.4, `radix-tree-nodes` does not count the root.
 const OMITS_ROOT_NODE: Since = Since::redis(8, 4);
-/// The lag of a group that is behind the first entry is the length of the stream.
+/// Since Redis 7.4, if a group has not read the first entry yet, its lag is the length of the
+/// stream.
 const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);
 
-/// Names and values, one behind the other.
 type InfoFields = Vec<(&'static str, Reply)>;
 
 fn count(number: usize) -> Reply {
     Reply::Int(number as i64)
 }
 
-/// `XINFO STREAM key [FULL [COUNT count]]`, `XINFO GROUPS key`, `XINFO CONSUMERS key group`
+/// Implements XINFO STREAM, XINFO GROUPS and XINFO CONSUMERS.
 pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
     let words = db.args.len();
     if words == 2 && db.is(1, "help") {
@@ -49,7 +49,7 @@ pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
         ));
     }
     if db.is(1, "consumers") {
-        let name = db.word(3);
+        let name = db.arg(3);
         let group = stream.groups.get(name).ok_or_else(|| no_group(name, key.bytes))?;
         let consumers = group.consumers.iter();
         return Ok(Reply::Array(consumers.map(|it| of_consumer(it, now, release)).collect()));
@@ -58,29 +58,29 @@ pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
         3 => return Ok(of_stream(&stream, release)),
         4 if db.is(3, "full") => 10,
         6 if db.is(3, "full") && db.is(4, "count") => usize::try_from(db.integer(5)?).unwrap_or(10),
-        _ => return Err(db.server.wrong_words()),
+        _ => return Err(db.server.subcommand_syntax_error()),
     };
     Ok(in_full(&stream, if most == 0 { usize::MAX } else { most }, release))
 }
 
-/// What both forms of XINFO STREAM begin with.
+/// Returns the fields common to XINFO STREAM and XINFO STREAM FULL.
 fn head(stream: &Stream, release: Release) -> InfoFields {
     let mut fields = vec![
         ("length", count(stream.len())),
         ("radix-tree-keys", count(stream.nodes().len())),
         ("radix-tree-nodes", count(tree_nodes(stream, release))),
-        ("last-generated-id", shown_id(stream.last_id)),
+        ("last-generated-id", id_reply(stream.last_id)),
     ];
     if REPORTS_LAG.is_in(release) {
         let first = stream.iter().next().map_or(StreamId::default(), |item| item.id);
         fields.extend([
-            ("max-deleted-entry-id", shown_id(stream.last_deleted)),
+            ("max-deleted-entry-id", id_reply(stream.last_deleted)),
             ("entries-added", Reply::Int(stream.added as i64)),
-            ("recorded-first-entry-id", shown_id(first)),
+            ("recorded-first-entry-id", id_reply(first)),
         ]);
     }
     if REPORTS_IDEMPOTENCY.is_in(release) {
-        // Which items were added twice is not looked at.
+        // Idempotent XADD is not modelled, so these are the default values.
         fields.extend([
             ("idmp-duration", Reply::Int(100)),
             ("idmp-maxsize", Reply::Int(100)),
@@ -95,7 +95,7 @@ fn head(stream: &Stream, release: Release) -> InfoFields {
 
 fn of_stream(stream: &Stream, release: Release) -> Reply {
     let mut fields = head(stream, release);
-    let item = |item| Option::map_or(item, Reply::Nil, shown);
+    let item = |item| Option::map_or(item, Reply::Nil, entry_reply);
     fields.extend([
         ("groups", count(stream.groups.len())),
         ("first-entry", item(stream.iter().next())),
@@ -104,8 +104,8 @@ fn of_stream(stream: &Stream, release: Release) -> Reply {
     Reply::map(fields)
 }
 
-/// How many nodes the tree has in which a real server keeps the parts of a stream: a node where ids part, and one for
-/// each row of bytes between such places.
+/// Computes `radix-tree-nodes`. The tree has a node wherever the IDs diverge, plus a compressed
+/// node for each run of bytes in between.
 fn tree_nodes(stream: &Stream, release: Release) -> usize {
     fn below(ids: &[[u8; 16]], from: usize) -> usize {
         let (Some(first), Some(last)) = (ids.first(), ids.last()) else { return 1 };
@@ -129,13 +129,13 @@ fn of_group(
         ("name", Reply::bulk(name)),
         ("consumers", count(group.consumers.len())),
         ("pending", count(group.pending.len())),
-        ("last-delivered-id", shown_id(group.last_id)),
+        ("last-delivered-id", id_reply(group.last_id)),
     ];
     fields.extend(progress(stream, group, release));
     fields
 }
 
-/// How far a group has come, which Redis 7.0 and later tell.
+/// Returns the `entries-read` and `lag` fields, added in Redis 7.0.
 fn progress(stream: &Stream, group: &StreamGroup, release: Release) -> InfoFields {
     if !REPORTS_LAG.is_in(release) {
         return Vec::new();
@@ -171,16 +171,16 @@ fn of_consumer(
 
 fn in_full(stream: &Stream, most: usize, release: Release) -> Reply {
     let mut fields = head(stream, release);
-    fields.push(("entries", Reply::Array(stream.iter().take(most).map(shown).collect())));
+    fields.push(("entries", Reply::Array(stream.iter().take(most).map(entry_reply).collect())));
     let groups = stream.groups.iter().map(|(name, group)| {
         let pending = group.pending.iter().take(most).map(|(id, item)| {
             let (delivered, times) = (item.delivered.0, item.deliveries as i64);
             let consumer = Reply::bulk(&item.consumer);
-            Reply::Array(vec![shown_id(*id), consumer, Reply::Int(delivered), Reply::Int(times)])
+            Reply::Array(vec![id_reply(*id), consumer, Reply::Int(delivered), Reply::Int(times)])
         });
         let consumers = group.consumers.iter().map(|it| consumer_in_full(group, it, most, release));
         let mut fields =
-            vec![("name", Reply::bulk(name)), ("last-delivered-id", shown_id(group.last_id))];
+            vec![("name", Reply::bulk(name)), ("last-delivered-id", id_reply(group.last_id))];
         fields.extend(progress(stream, group, release));
         fields.push(("pel-count", count(group.pending.len())));
         if REPORTS_NACKED.is_in(release) {
@@ -205,7 +205,7 @@ fn consumer_in_full(
     let pending = consumer.pending.iter().take(most).filter_map(|id| {
         let item = group.pending.get(id)?;
         let (delivered, times) = (item.delivered.0, item.deliveries as i64);
-        Some(Reply::Array(vec![shown_id(*id), Reply::Int(delivered), Reply::Int(times)]))
+        Some(Reply::Array(vec![id_reply(*id), Reply::Int(delivered), Reply::Int(times)]))
     });
     let mut fields = vec![("name", Reply::bulk(name)), ("seen-time", Reply::Int(consumer.seen.0))];
     if REPORTS_ACTIVE_TIME.is_in(release) {

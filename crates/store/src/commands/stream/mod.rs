@@ -1,4 +1,4 @@
-//! Streams.
+//! Stream commands.
 
 mod add;
 mod claim;
@@ -18,7 +18,7 @@ pub use read::{serve, xread, xreadgroup};
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::{CommandError, Db, Direction};
 use crate::keys::keyspace::{Key, Value};
-use crate::keys::stream::{Item, Stream, StreamId};
+use crate::keys::stream::{Stream, StreamEntry, StreamId};
 use crate::resp3::Reply;
 use crate::rules::Since;
 
@@ -33,22 +33,21 @@ fn id(text: &[u8], missing_seq: u64) -> Result<StreamId, CommandError> {
 
 accessors!(Stream, Stream);
 
-fn shown(item: &Item) -> Reply {
+fn entry_reply(item: &StreamEntry) -> Reply {
     let words = item.words.iter().map(Reply::bulk);
     Reply::Array(vec![Reply::bulk(item.id.to_string()), Reply::Array(words.collect())])
 }
 
-fn shown_id(id: StreamId) -> Reply {
+fn id_reply(id: StreamId) -> Reply {
     Reply::bulk(id.to_string())
 }
 
-/// XLEN key
 pub fn xlen(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, Stream::len) as i64))
 }
 
-/// An end of a range; one in front of which stands a parenthesis does not belong to it.
+/// Parses a range bound. A leading `(` makes it exclusive.
 fn bound(text: &[u8], end: bool) -> Result<StreamId, CommandError> {
     match text {
         b"-" => return Ok(StreamId::default()),
@@ -65,16 +64,14 @@ fn bound(text: &[u8], end: bool) -> Result<StreamId, CommandError> {
     moved.ok_or(CommandError::fixed(what))
 }
 
-/// `XRANGE key start end [COUNT count]`, or XREVRANGE with `end` before `start`
+/// Implements XRANGE and XREVRANGE. The latter takes `end` before `start`.
 pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     let reverse = direction == Direction::Reverse;
     let (from, to) = if reverse { (3, 2) } else { (2, 3) };
-    let (from, to) = (bound(db.word(from), false)?, bound(db.word(to), true)?);
+    let (from, to) = (bound(db.arg(from), false)?, bound(db.arg(to), true)?);
     let count = match db.args.len() {
         4 => usize::MAX,
-        6 if db.is(4, "count") => {
-            usize::try_from(integer(db.word(5))?.max(0)).unwrap_or(usize::MAX)
-        }
+        6 if db.is(4, "count") => usize::try_from(integer(db.arg(5))?.max(0)).unwrap_or(usize::MAX),
         _ => return Err(CommandError::SYNTAX),
     };
     let key = db.key(1);
@@ -84,12 +81,12 @@ pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     }
     let items = stream.range(from, to);
     Ok(Reply::Array(match reverse {
-        true => items.rev().take(count).map(shown).collect(),
-        false => items.take(count).map(shown).collect(),
+        true => items.rev().take(count).map(entry_reply).collect(),
+        false => items.take(count).map(entry_reply).collect(),
     }))
 }
 
-/// `XDEL key id [id …]`
+/// Implements `XDEL key id [id …]`.
 pub fn xdel(db: &mut Db<'_>) -> CommandResult {
     let (key, words) = (db.key(1), &db.args[2..]);
     if write(db, key)?.is_none() {
@@ -102,9 +99,9 @@ pub fn xdel(db: &mut Db<'_>) -> CommandResult {
     Ok(Reply::Int(deleted as i64))
 }
 
-/// `XSETID key last-id [ENTRIESADDED entries-added MAXDELETEDID max-deleted-id]`
+/// Implements `XSETID key last-id [ENTRIESADDED entries-added MAXDELETEDID max-deleted-id]`.
 pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
-    let (key, last_id) = (db.key(1), id(db.word(2), 0)?);
+    let (key, last_id) = (db.key(1), id(db.arg(2), 0)?);
     let (mut added, mut last_deleted) = (None, None);
     let mut at = 3;
     while at < db.args.len() {
@@ -112,7 +109,7 @@ pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
             let negative = CommandError::fixed("ERR entries_added must be positive");
             added = Some(u64::try_from(db.integer(at + 1)?).map_err(|_| negative)?);
         } else if db.is(at, "maxdeletedid") && at + 1 < db.args.len() {
-            let deleted = id(db.word(at + 1), 0)?;
+            let deleted = id(db.arg(at + 1), 0)?;
             if deleted > last_id {
                 return Err(CommandError::fixed(
                     "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",

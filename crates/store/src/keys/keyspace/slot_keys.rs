@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 
 use crate::keys::keyspace::StoredValue;
 
-/// So many keys are kept side by side. Most slots have one or two.
+/// The maximum number of keys kept in a sorted `Vec`. Most slots only hold one or two keys.
 const FEW: usize = 32;
 
 type KeyBytes = Box<[u8]>;
 
-/// The keys of one slot. What once had many stays as it is.
+/// The keys in one slot. Once a slot has switched to a `BTreeMap`, it never switches back to a
+/// `Vec`.
 #[derive(Debug, Clone)]
 pub(super) enum SlotKeys {
-    /// Sorted.
+    /// Sorted by key.
     Few(Vec<(KeyBytes, StoredValue)>),
     Many(BTreeMap<KeyBytes, StoredValue>),
 }
@@ -23,9 +24,9 @@ impl Default for SlotKeys {
     }
 }
 
-/// Where a key is, or where it belongs.
+/// Binary-searches for `key`, with a fast path for a slot with a single key.
 #[inline]
-fn place(keys: &[(KeyBytes, StoredValue)], key: &[u8]) -> Result<usize, usize> {
+fn search(keys: &[(KeyBytes, StoredValue)], key: &[u8]) -> Result<usize, usize> {
     match keys {
         [(only, _)] if **only == *key => Ok(0),
         _ => keys.binary_search_by(|(other, _)| (**other).cmp(key)),
@@ -43,7 +44,7 @@ impl SlotKeys {
     #[inline]
     pub(super) fn get(&self, key: &[u8]) -> Option<&StoredValue> {
         match self {
-            SlotKeys::Few(keys) => place(keys, key).ok().map(|at| &keys[at].1),
+            SlotKeys::Few(keys) => search(keys, key).ok().map(|at| &keys[at].1),
             SlotKeys::Many(keys) => keys.get(key),
         }
     }
@@ -51,12 +52,12 @@ impl SlotKeys {
     #[inline]
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut StoredValue> {
         match self {
-            SlotKeys::Few(keys) => place(keys, key).ok().map(|at| &mut keys[at].1),
+            SlotKeys::Few(keys) => search(keys, key).ok().map(|at| &mut keys[at].1),
             SlotKeys::Many(keys) => keys.get_mut(key),
         }
     }
 
-    /// Puts a key in that is not there.
+    /// Inserts a key. The key must not already exist.
     pub(super) fn insert(&mut self, key: &[u8], entry: StoredValue) {
         if let SlotKeys::Few(keys) = self
             && keys.len() == FEW
@@ -65,7 +66,7 @@ impl SlotKeys {
         }
         match self {
             SlotKeys::Few(keys) => {
-                let at = place(keys, key).unwrap_or_else(|at| at);
+                let at = search(keys, key).unwrap_or_else(|at| at);
                 keys.insert(at, (key.into(), entry));
             }
             SlotKeys::Many(keys) => {
@@ -76,7 +77,7 @@ impl SlotKeys {
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredValue> {
         match self {
-            SlotKeys::Few(keys) => place(keys, key).ok().map(|at| keys.remove(at).1),
+            SlotKeys::Few(keys) => search(keys, key).ok().map(|at| keys.remove(at).1),
             SlotKeys::Many(keys) => keys.remove(key),
         }
     }
@@ -121,8 +122,8 @@ mod tests {
             for (puts, key, value) in steps {
                 if !puts {
                     prop_assert_eq!(keys.remove(&key), model.remove(&key));
-                } else if let Some(there) = keys.get_mut(&key) {
-                    *there = entry(value);
+                } else if let Some(existing) = keys.get_mut(&key) {
+                    *existing = entry(value);
                     model.insert(key, entry(value));
                 } else {
                     keys.insert(&key, entry(value));

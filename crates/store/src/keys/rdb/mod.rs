@@ -1,7 +1,7 @@
-//! Values as DUMP writes them and RESTORE reads them, and whole files: the RDB format, version 9.
+//! RDB version 9 serialisation, for DUMP, RESTORE and whole files.
 //!
-//! What is written is what a real 6.2 node writes with `rdbcompression no`; what is read may be
-//! compressed. Only the types that a virtual node knows can be read.
+//! The output matches Redis 6.2 with `rdbcompression no`. The reader also accepts compressed input,
+//! but only supports the modelled types.
 
 mod file;
 mod intset;
@@ -23,14 +23,14 @@ pub use library::{dump_libraries, restore_libraries};
 pub(crate) use stream::{item_bytes, node_bytes};
 pub use write::{length_bytes, string_bytes, value as encode_value, value_bytes};
 
-/// The RDB version of 6.2.
+/// The RDB version of Redis 6.2.
 const VERSION: u16 = 9;
-/// Version and checksum behind a dumped value.
+/// The size of the footer of a DUMP payload, which holds the version and the checksum.
 const FOOTER_BYTES: usize = 10;
 
 static CHECKSUM: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
 
-/// The numbers of the types of values.
+/// RDB value type codes.
 mod kind {
     pub(super) const STRING: u8 = 0;
     pub(super) const LIST: u8 = 1;
@@ -44,20 +44,20 @@ mod kind {
     pub(super) const HASH_ZIPLIST: u8 = 13;
     pub(super) const LIST_QUICKLIST: u8 = 14;
     pub(super) const STREAM_LISTPACKS: u8 = 15;
-    /// Since Redis 7.4.
+    /// Added in Redis 7.4.
     pub(super) const HASH_WITH_DEADLINES: u8 = 24;
 }
 
-/// Why something cannot be restored.
+/// The reason a payload cannot be restored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Unreadable {
-    /// It comes from a newer version, or was damaged.
+pub enum RestoreError {
+    /// The RDB version is too new or the checksum is wrong.
     Footer,
-    /// It is not a value that a node knows.
+    /// The value is malformed or has an unsupported type.
     Value,
 }
 
-/// A value with its footer, as DUMP answers.
+/// Serialises a value as a DUMP payload.
 #[must_use]
 pub fn dump(value: &Value) -> Vec<u8> {
     let mut bytes = encode_value(value);
@@ -67,48 +67,51 @@ pub fn dump(value: &Value) -> Vec<u8> {
     bytes
 }
 
-/// Reads what DUMP has written.
+/// Deserialises a DUMP payload.
 ///
 /// # Errors
-/// If it comes from a newer version, was damaged, or holds something unknown.
-pub fn restore(bytes: &[u8]) -> Result<Value, Unreadable> {
-    restore_within(bytes, u64::MAX).unwrap_or(Err(Unreadable::Value))
+/// Fails if the version is too new, the checksum is wrong or the value is malformed.
+pub fn restore(bytes: &[u8]) -> Result<Value, RestoreError> {
+    restore_within(bytes, u64::MAX).unwrap_or(Err(RestoreError::Value))
 }
 
-/// Like [`restore`], but returns `None` as soon as the value turns out to need more than `limit` bytes.
-pub fn restore_within(bytes: &[u8], limit: u64) -> Option<Result<Value, Unreadable>> {
+/// Like [`restore`], but stops and returns `None` as soon as the decoded value exceeds `limit`
+/// bytes.
+pub fn restore_within(bytes: &[u8], limit: u64) -> Option<Result<Value, RestoreError>> {
     decode(bytes, VERSION, limit, read::value)
 }
 
-/// Checks the footer of a payload and decodes its body. Returns `None` if that needs more than `limit` bytes.
+/// Checks the footer of a payload and decodes its body. Returns `None` if decoding needs more than
+/// `limit` bytes of memory.
 fn decode<T>(
     bytes: &[u8],
     newest: u16,
     limit: u64,
     read: impl FnOnce(&mut read::RdbReader<'_>) -> Option<T>,
-) -> Option<Result<T, Unreadable>> {
+) -> Option<Result<T, RestoreError>> {
     let mut reader = match split_footer(bytes, newest) {
         Ok(body) => read::RdbReader::new(body, limit),
         Err(unreadable) => return Some(Err(unreadable)),
     };
-    let decoded = read(&mut reader).ok_or(Unreadable::Value);
+    let decoded = read(&mut reader).ok_or(RestoreError::Value);
     (!reader.is_over_limit()).then_some(decoded)
 }
 
-/// What stands before a good footer of this version of the format or an older one.
-fn split_footer(bytes: &[u8], newest: u16) -> Result<&[u8], Unreadable> {
-    let body = bytes.len().checked_sub(FOOTER_BYTES).ok_or(Unreadable::Footer)?;
+/// Checks that the checksum is correct and that the version is at most `newest`. Returns the
+/// payload without its footer.
+fn split_footer(bytes: &[u8], newest: u16) -> Result<&[u8], RestoreError> {
+    let body = bytes.len().checked_sub(FOOTER_BYTES).ok_or(RestoreError::Footer)?;
     let (body, footer) = bytes.split_at(body);
     let (version, checksum) = footer.split_at(2);
     let version = u16::from_le_bytes([version[0], version[1]]);
     let expected = CHECKSUM.checksum(&bytes[..body.len() + 2]).to_le_bytes();
     if version > newest || checksum != expected {
-        return Err(Unreadable::Footer);
+        return Err(RestoreError::Footer);
     }
     Ok(body)
 }
 
-/// A signed number of one to eight bytes, lowest first.
+/// Decodes a little-endian signed integer of one to eight bytes.
 fn signed(bytes: &[u8]) -> i64 {
     let sign = if bytes.last().is_some_and(|last| last & 0x80 != 0) { 0xff } else { 0 };
     let mut wide = [sign; 8];
@@ -196,11 +199,11 @@ mod tests {
         ]
     }
 
-    /// A group, of which one reader has all items and another one none.
+    /// Adds a group with two consumers. All entries are pending for one of the consumers.
     fn add_group(stream: &mut Stream) {
         let mut group = StreamGroup { last_id: stream.last_id, ..StreamGroup::default() };
         for consumer in [b"busy", b"idle"] {
-            group.see(consumer, Millis(5));
+            group.touch_consumer(consumer, Millis(5));
         }
         for item in stream.iter() {
             let pending =
@@ -211,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_become_small_is_small_when_it_is_read() {
+    fn restore_picks_compact_encodings() {
         let mut set = Set::default();
         let mut hash = Hash::default();
         for word in [&[b'x'; 100][..], b"1", b"2"] {
@@ -228,12 +231,12 @@ mod tests {
     }
 
     #[test]
-    fn readers_of_groups_are_dumped_with_their_times_and_numbers() {
+    fn consumer_groups_survive_dump() {
         let mut stream = Stream::default();
         stream.add(StreamId { ms: 1, seq: 2 }, vec![b"field".to_vec(), b"value".to_vec()]);
         add_group(&mut stream);
         let Ok(Value::Stream(read)) = restore(&dump(&Value::Stream(stream.clone()))) else {
-            panic!("a stream");
+            panic!("expected a stream");
         };
         let (before, after) = (&stream.groups[&b"group"[..]], &read.groups[&b"group"[..]]);
         assert_eq!(before.pending, after.pending);
@@ -243,12 +246,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_dumped_can_be_restored(value in value()) {
+        fn dump_round_trips(value in value()) {
             prop_assert_eq!(restore(&dump(&value)), Ok(value));
         }
 
         #[test]
-        fn a_value_is_as_long_as_it_is_said_to_be(
+        fn computed_size_matches_encoding(
             value in value(),
             elements in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..300), 0..40),
         ) {
@@ -259,16 +262,16 @@ mod tests {
         }
 
         #[test]
-        fn no_damage_goes_unnoticed(value in value(), at in any::<usize>(), flip in 1..=255_u8) {
+        fn corruption_fails_the_checksum(value in value(), at in any::<usize>(), flip in 1..=255_u8) {
             let mut bytes = dump(&value);
             let at = at % bytes.len();
             bytes[at] ^= flip;
-            prop_assert_eq!(restore(&bytes), Err(Unreadable::Footer));
+            prop_assert_eq!(restore(&bytes), Err(RestoreError::Footer));
         }
 
         #[test]
-        fn nonsense_is_refused_not_believed(body in prop::collection::vec(any::<u8>(), 0..60)) {
-            // Whatever comes out: reading it must not panic.
+        fn reading_garbage_never_panics(body in prop::collection::vec(any::<u8>(), 0..60)) {
+            // The result does not matter, as long as reading does not panic.
             let _ = read::value(&mut read::RdbReader::new(&body, u64::MAX));
         }
     }

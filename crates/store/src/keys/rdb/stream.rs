@@ -1,11 +1,11 @@
-//! Streams in RDB: items in listpacks, each of which tells ids and fields once and for the items only
-//! what is different.
+//! The RDB encoding of streams. Each listpack starts with a master entry. The remaining entries are
+//! delta-encoded against the ID and field names of the master entry.
 
 use super::read::RdbReader;
 use super::write::{length, string};
 use crate::keys::footprint::Footprint;
 use crate::keys::rdb::listpack;
-use crate::keys::stream::{Item, Stream, StreamId, StreamNode};
+use crate::keys::stream::{Stream, StreamEntry, StreamId, StreamNode};
 use crate::keys::stream_group::{PendingItem, StreamConsumer, StreamGroup};
 use crate::text::number;
 use crate::time::Millis;
@@ -13,26 +13,26 @@ use crate::time::Millis;
 const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
 
-fn fields(item: &Item) -> impl Iterator<Item = &Vec<u8>> {
+fn fields(item: &StreamEntry) -> impl Iterator<Item = &Vec<u8>> {
     item.words.iter().step_by(2)
 }
 
-/// How many bytes an item adds to a node that began with `master`.
-pub(crate) fn item_bytes(master: &Item, item: &Item) -> usize {
+/// Returns the encoded size of an entry in a node with the given master entry.
+pub(crate) fn item_bytes(master: &StreamEntry, item: &StreamEntry) -> usize {
     let mut alone = listpack::ListpackWriter::default();
     let empty = alone.bytes();
     write_item(&mut alone, master, item);
     alone.bytes() - empty
 }
 
-/// How many bytes a node has that this item is alone in.
-pub(crate) fn node_bytes(item: &Item) -> usize {
+/// Returns the size of a new node that contains only `item`.
+pub(crate) fn node_bytes(item: &StreamEntry) -> usize {
     written(item, std::iter::once(item), 1).bytes()
 }
 
 fn written<'a>(
-    master: &Item,
-    items: impl Iterator<Item = &'a Item>,
+    master: &StreamEntry,
+    items: impl Iterator<Item = &'a StreamEntry>,
     count: usize,
 ) -> listpack::ListpackWriter {
     let mut out = listpack::ListpackWriter::default();
@@ -45,7 +45,7 @@ fn written<'a>(
     out
 }
 
-fn write_item(out: &mut listpack::ListpackWriter, master: &Item, item: &Item) {
+fn write_item(out: &mut listpack::ListpackWriter, master: &StreamEntry, item: &StreamEntry) {
     let same = fields(item).eq(fields(master));
     let pairs = (item.words.len() / 2) as i64;
     out.number(if same { SAME_FIELDS } else { 0 });
@@ -61,7 +61,7 @@ fn write_item(out: &mut listpack::ListpackWriter, master: &Item, item: &Item) {
     }
 }
 
-/// Writes a stream without its type.
+/// Writes a stream, without the type byte.
 pub(super) fn write(out: &mut Vec<u8>, stream: &Stream) {
     let nodes = stream.nodes();
     length(out, nodes.len());
@@ -95,7 +95,6 @@ fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup) {
     }
 }
 
-/// Reads a stream.
 pub(super) fn read(reader: &mut RdbReader<'_>) -> Option<Stream> {
     let mut stream = Stream::default();
     for _ in 0..reader.plain_length()? {
@@ -150,12 +149,17 @@ fn read_group(reader: &mut RdbReader<'_>) -> Option<StreamGroup> {
             group.deliver(id, PendingItem { consumer: name.clone(), delivered, deliveries });
         }
     }
-    // Each item waits for one reader.
+    // Every pending entry must belong to a consumer.
     (group.pending.len() == times.len()).then_some(group)
 }
 
-/// Reads the items of a node, and how many there were before some were deleted.
-fn read_node(reader: &mut RdbReader<'_>, key: &[u8], bytes: &[u8]) -> Option<(Vec<Item>, usize)> {
+/// Reads a stream node. Returns its live entries and the total number of entries, including deleted
+/// ones.
+fn read_node(
+    reader: &mut RdbReader<'_>,
+    key: &[u8],
+    bytes: &[u8],
+) -> Option<(Vec<StreamEntry>, usize)> {
     let master = StreamId::of_bytes(key)?;
     let mut elements = listpack::read(bytes)?.into_iter();
     let count = integer_of(&mut elements)?.checked_add(integer_of(&mut elements)?)?;
@@ -177,10 +181,11 @@ fn read_node(reader: &mut RdbReader<'_>, key: &[u8], bytes: &[u8]) -> Option<(Ve
             words(&mut elements, pairs.checked_mul(2)?)?
         };
         integer(&mut elements)?;
-        // Entries that share their field names expand quadratically.
+        // Entries can reuse the field names of the master entry, so the decoded size can be
+        // quadratic in the input size.
         reader.allocate(all.footprint())?;
         if flags & DELETED == 0 {
-            items.push(Item { id, words: all });
+            items.push(StreamEntry { id, words: all });
         }
     }
     elements.next().is_none().then_some((items, count))
@@ -203,7 +208,7 @@ fn words(elements: &mut impl Iterator<Item = Vec<u8>>, count: usize) -> Option<V
 mod tests {
     use super::*;
 
-    /// A stream of so many items with one value each.
+    /// Returns a stream of `count` entries with one field each.
     fn stream(count: u64, value: &[u8]) -> Stream {
         let mut stream = Stream::default();
         for seq in 1..=count {
@@ -213,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_full_with_a_hundred_items_or_four_thousand_bytes() {
+    fn nodes_split_at_100_entries_or_4_kb() {
         for (count, value, expected) in [
             (100, &b"1"[..], vec![100]),
             (101, b"1", vec![100, 1]),

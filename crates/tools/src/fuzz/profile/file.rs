@@ -1,10 +1,10 @@
-//! Profiles as files.
+//! Reads and writes profile files.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::fuzz::cause::RuleChange;
-use crate::fuzz::draw::TIMEOUT_MAX;
+use crate::fuzz::generate::TIMEOUT_MAX;
 use crate::fuzz::kind::FaultKind;
 use crate::fuzz::profile::Profile;
 use crate::fuzz::profile::settings::{self, SettingTable};
@@ -12,84 +12,85 @@ use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{Directive, Directives};
 use sim_scenario::located::Located;
 use sim_scenario::plan::{defects, versions};
-use sim_scenario::source::{Bytes, Source};
-use sim_scenario::units::{self, BadUnit, SpanRange};
+use sim_scenario::source::{ByteSpan, Source};
+use sim_scenario::units::{self, InvalidValue, SpanRange};
 use sim_scenario::{FileKind, suggest};
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
-/// More nodes than this make plans slow, and find nothing that fewer do not.
+/// Larger clusters are slow to simulate and do not find additional bugs.
 const MASTERS_MAX: u64 = 50;
 const REPLICAS_MAX: u64 = 5;
 const STEPS_MAX: u64 = 100;
 const CLIENTS_MAX: u64 = 100;
 const WEIGHT_MAX: u64 = 1_000;
 const DEAD_MAX: u64 = 100;
-/// Longer than anything in a plan lasts.
+/// The maximum quiet period, which is far longer than any recovery.
 const REST_MAX: Span = Span::secs(3_600);
 
-/// What a profile changes of another one.
+/// A fuzzing profile. Each key overrides the corresponding value of the base profile.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, rename_all = "kebab-case")]
 struct ProfileFile {
-    /// The profile that holds wherever this one says nothing: `default` or `partitions`.
+    /// The built-in profile that supplies the defaults: `default` or `partitions`.
     base: Option<Located<String>>,
-    /// How many masters there are: `3` or `"3..4"`.
+    /// The number of masters, such as `3` or `"3..4"`.
     masters: Option<Located<CountRange>>,
-    /// How many replicas each master has: `1` or `"0..2"`.
+    /// The number of replicas per master, such as `1` or `"0..2"`.
     replicas_per_master: Option<Located<CountRange>>,
-    /// How many things are done: `5` or `"2..7"`.
+    /// The number of faults per test case, such as `5` or `"2..7"`.
     steps: Option<Located<CountRange>>,
-    /// The node timeouts that are drawn: `["1s", "5s"]`.
+    /// The node timeouts to choose from, such as `["1s", "5s"]`.
     node_timeouts: Option<Located<Vec<Located<String>>>>,
-    /// How long messages are under way: ranges of which each plan has one, `["1ms", "20ms..100ms"]`.
+    /// The network latency ranges to choose from, such as `["1ms", "20ms..100ms"]`.
     latencies: Option<Located<Vec<Located<String>>>>,
-    /// How many clients write meanwhile.
+    /// The number of clients that write during each test case.
     clients: Option<Located<u32>>,
-    /// How long the cluster is left alone at the end, for example `"90s"`.
+    /// The quiet period after the last fault, such as `"90s"`.
     rest: Option<Located<String>>,
-    /// How many nodes may be killed for good; at most this many are, and each shard keeps a node.
+    /// The maximum number of nodes to kill permanently.
     dead_for_good: Option<Located<u32>>,
-    /// Of a hundred orders to be elected, how many a replica of another shard gets at the same moment.
+    /// The percentage of manual failovers that run at the same time as a failover in another shard.
     failovers_together: Option<Located<u32>>,
-    /// Which server every node is, for example `valkey-9.1`.
+    /// The version of all nodes, such as `valkey-9.1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<Located<String>>,
-    /// Rules of other versions that every node follows (`+…`), and rules of its version that it does not follow (`-…`).
+    /// Version rules to enable (`+name`) or disable (`-name`) on all nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     rules: Option<Located<Vec<Located<String>>>>,
-    /// Wrong rules that every node follows: `["half-is-a-majority"]`. What is found then is due to them.
+    /// Defects to inject into all nodes, such as `["half-is-a-majority"]`. Only violations caused
+    /// by these defects are reported.
     #[serde(skip_serializing_if = "Option::is_none")]
     defects: Option<Located<Vec<Located<String>>>>,
-    /// Settings that differ between plans, each with the values that are drawn: `appendonly = ["yes", "no"]`.
+    /// Server settings to randomise, each with the values to choose from:
+    /// `appendonly = ["yes", "no"]`.
     #[serde(default, skip_serializing_if = "SettingTable::is_empty")]
     settings: SettingTable,
-    /// How often each kind is drawn, compared with others; 0 is never.
+    /// The relative frequency of each fault kind. A weight of 0 disables the kind.
     #[serde(default)]
     weights: Directives,
 }
 
-/// A number, or the least and the greatest one.
+/// A number or an inclusive range.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged)]
 enum CountRange {
-    /// Always this.
+    /// A fixed number.
     Exactly(u32),
-    /// From the first to the second.
+    /// An inclusive range, such as `"3..4"`.
     Between(String),
 }
 
-/// Reads a profile. `name` is what messages call the file.
+/// Parses a profile. `name` is the file name to show in errors.
 pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
     let schema = schemars::schema_for!(ProfileFile).into();
-    let form = FileKind { schema: &schema, called: "the profile", if_empty: None };
-    let (file, source, mut mistakes) =
-        sim_scenario::tables::<ProfileFile>(name, bytes, &[], &form)?;
-    let profile = ProfileReader { source: &source, mistakes: &mut mistakes }.profile(&file);
-    if mistakes.is_empty() { Ok(profile) } else { sim_scenario::reject(source, mistakes) }
+    let form = FileKind { schema: &schema, description: "the profile", if_empty: None };
+    let (file, source, mut errors) = sim_scenario::tables::<ProfileFile>(name, bytes, &[], &form)?;
+    let profile = ProfileReader { source: &source, errors: &mut errors }.profile(&file);
+    if errors.is_empty() { Ok(profile) } else { sim_scenario::reject(source, errors) }
 }
 
-/// The text of a file that says all of this.
+/// Serialises every field of `profile` as TOML.
 pub(super) fn write(profile: &Profile) -> String {
     let count = |(low, high)| Some(Located::new(CountRange::Between(format!("{low}..{high}"))));
     let list = |all: Vec<String>| Some(Located::new(all.into_iter().map(Located::new).collect()));
@@ -115,40 +116,41 @@ pub(super) fn write(profile: &Profile) -> String {
             .filter(|_| !profile.defects.is_empty()),
         weights: Directives(FaultKind::all().map(weight).collect()),
     };
-    // Each kind has one weight, so nothing can go wrong.
+    // Serialisation only fails on duplicate keys, and each fault kind appears once.
     toml::to_string(&file).unwrap_or_default()
 }
 
-/// A duration that a plan can have: from a millisecond, the unit of Redis, to this one.
-fn up_to(longest: Span, text: &str) -> Result<Span, BadUnit> {
+/// Parses a duration between 1 ms and `longest`. Redis timers have millisecond resolution.
+fn up_to(longest: Span, text: &str) -> Result<Span, InvalidValue> {
     let span = units::duration(text)?;
     match (Span::millis(1)..=longest).contains(&span) {
         true => Ok(span),
         false => {
-            let problem = format!("not between 1ms and {}", units::human(longest));
-            Err(BadUnit { problem, hint: None })
+            let problem = format!("must be between 1ms and {}", units::human(longest));
+            Err(InvalidValue { problem, hint: None })
         }
     }
 }
 
-/// Whether a file says all that there was to say when `sim fuzz --out` wrote it. What it does not name came later and
-/// is left out, so that its seeds go on meaning the same plans.
-fn is_whole(file: &ProfileFile) -> bool {
-    let is_weighed =
+/// Returns true if the file appears to have been written by `sim fuzz --out`. Any feature missing
+/// from such a file was added later, and must stay disabled so that the same seeds still generate
+/// the same test cases.
+fn is_generated(file: &ProfileFile) -> bool {
+    let has_weight =
         |kind: FaultKind| file.weights.0.iter().any(|weight| weight.name.value == kind.name());
-    file.base.is_none() && FaultKind::first().all(is_weighed)
+    file.base.is_none() && FaultKind::original().all(has_weight)
 }
 
 struct ProfileReader<'a> {
     source: &'a Source,
-    mistakes: &'a mut Vec<Diagnostic>,
+    errors: &'a mut Vec<Diagnostic>,
 }
 
 impl ProfileReader<'_> {
     fn profile(&mut self, file: &ProfileFile) -> Profile {
         let mut profile = self.base(file.base.as_ref());
-        if is_whole(file) {
-            profile.leave_out_what_is_new();
+        if is_generated(file) {
+            profile.disable_newer_features();
         }
         self.count(&mut profile.masters, file.masters.as_ref(), 1, MASTERS_MAX);
         self.count(&mut profile.replicas, file.replicas_per_master.as_ref(), 0, REPLICAS_MAX);
@@ -157,9 +159,13 @@ impl ProfileReader<'_> {
             up_to(TIMEOUT_MAX, text)
         });
         let range = |text: &str| {
-            let SpanRange { low, high } = units::some_span_range(text)?;
-            let problem = format!("longer than {}", units::human(TIMEOUT_MAX));
-            if high > TIMEOUT_MAX { Err(BadUnit { problem, hint: None }) } else { Ok((low, high)) }
+            let SpanRange { low, high } = units::nonzero_span_range(text)?;
+            let problem = format!("must be at most {}", units::human(TIMEOUT_MAX));
+            if high > TIMEOUT_MAX {
+                Err(InvalidValue { problem, hint: None })
+            } else {
+                Ok((low, high))
+            }
         };
         self.list(&mut profile.latencies, file.latencies.as_ref(), range);
         self.number(&mut profile.clients, file.clients.as_ref(), CLIENTS_MAX);
@@ -167,67 +173,67 @@ impl ProfileReader<'_> {
         self.number(&mut profile.failovers_together, file.failovers_together.as_ref(), 100);
         if let Some(rest) = &file.rest {
             let time = up_to(REST_MAX, &rest.value);
-            profile.rest = self.right(time, &rest.span).unwrap_or(Span::ZERO);
+            profile.rest = self.check(time, &rest.span).unwrap_or(Span::ZERO);
         }
         if let Some(name) = &file.version {
-            profile.version = versions::named(name, self.source, self.mistakes);
+            profile.version = versions::named(name, self.source, self.errors);
         }
         if let Some(changes) = &file.rules {
             profile.rules =
                 changes.value.iter().filter_map(|change| self.rule_change(change)).collect();
         }
         if let Some(names) = &file.defects {
-            profile.defects = defects::named(&names.value, self.source, self.mistakes);
+            profile.defects = defects::named(&names.value, self.source, self.errors);
         }
         let version = profile.version.and_then(Version::named).unwrap_or_default();
-        settings::read(&file.settings, version, &mut profile.settings, self.mistakes);
+        settings::read(&file.settings, version, &mut profile.settings, self.errors);
         self.weights(&mut profile, &file.weights);
         profile
     }
 
-    fn number(&mut self, number: &mut u32, given: Option<&Located<u32>>, most: u64) {
+    fn number(&mut self, number: &mut u32, given: Option<&Located<u32>>, max: u64) {
         if let Some(given) = given {
-            let checked = units::count(&given.value.to_string(), 0, most);
-            *number = self.right(checked, &given.span).unwrap_or_default() as u32;
+            let checked = units::count(&given.value.to_string(), 0, max);
+            *number = self.check(checked, &given.span).unwrap_or_default() as u32;
         }
     }
 
     fn rule_change(&mut self, change: &Located<String>) -> Option<RuleChange> {
         let found = RuleChange::named(&change.value);
         if found.is_none() {
-            let message = format!("there is no change of a rule `{}`", change.value);
-            let label = "expected `+` or `-` and a rule, as `sim versions` lists them";
-            self.mistakes.push(Diagnostic::new(message, change.span.clone(), label));
+            let message = format!("invalid rule override `{}`", change.value);
+            let label = "expected `+` or `-` and a rule name from `sim versions`";
+            self.errors.push(Diagnostic::new(message, change.span.clone(), label));
         }
         found
     }
 
-    fn right<T>(&mut self, result: Result<T, BadUnit>, span: &Bytes) -> Option<T> {
-        let wrong = |BadUnit { problem, hint }| {
-            let message = "this value means nothing here";
-            self.mistakes.push(Diagnostic::new(message, span.clone(), problem).maybe_hint(hint));
+    fn check<T>(&mut self, result: Result<T, InvalidValue>, span: &ByteSpan) -> Option<T> {
+        let report = |InvalidValue { problem, hint }| {
+            let message = "invalid value";
+            self.errors.push(Diagnostic::new(message, span.clone(), problem).maybe_hint(hint));
         };
-        result.map_err(wrong).ok()
+        result.map_err(report).ok()
     }
 
     fn base(&mut self, base: Option<&Located<String>>) -> Profile {
         let Some(Located { value: name, span }) = base else { return Profile::default() };
         Profile::named(name).unwrap_or_else(|| {
             let names = Profile::NAMED.map(|(name, _)| name);
-            let message = format!("there is no profile `{name}`");
-            let mistake = Diagnostic::new(message, span.clone(), "expected one that needs no file");
-            self.mistakes.push(mistake.maybe_hint(suggest::hint(name, names)));
+            let message = format!("unknown profile `{name}`");
+            let error = Diagnostic::new(message, span.clone(), "expected a built-in profile");
+            self.errors.push(error.maybe_hint(suggest::hint(name, names)));
             Profile::default()
         })
     }
 
-    /// A number or a range of numbers, the smaller one in front.
+    /// Parses a number or an ascending range into `to`.
     fn count(
         &mut self,
         to: &mut (u32, u32),
         count: Option<&Located<CountRange>>,
-        least: u64,
-        most: u64,
+        min: u64,
+        max: u64,
     ) {
         let Some(Located { value: count, span }) = count else { return };
         let text = match count {
@@ -235,14 +241,14 @@ impl ProfileReader<'_> {
             CountRange::Between(text) => text.clone(),
         };
         let (low, high) = text.split_once("..").unwrap_or((&text, &text));
-        let both = units::count(low, least, most)
-            .and_then(|low| Ok((low as u32, units::count(high, least, most)? as u32)));
-        match self.right(both, span) {
+        let both = units::count(low, min, max)
+            .and_then(|low| Ok((low as u32, units::count(high, min, max)? as u32)));
+        match self.check(both, span) {
             Some((low, high)) if low > high => {
                 let hint = format!("`\"{high}..{low}\"`");
-                let label = "the first is greater than the second";
-                let mistake = Diagnostic::new("this range is empty", span.clone(), label);
-                self.mistakes.push(mistake.hint(hint));
+                let label = "the start is greater than the end";
+                let error = Diagnostic::new("this range is empty", span.clone(), label);
+                self.errors.push(error.hint(hint));
             }
             Some(range) => *to = range,
             None => {}
@@ -253,40 +259,36 @@ impl ProfileReader<'_> {
         &mut self,
         to: &mut Vec<T>,
         list: Option<&Located<Vec<Located<String>>>>,
-        read: impl Fn(&str) -> Result<T, BadUnit>,
+        read: impl Fn(&str) -> Result<T, InvalidValue>,
     ) {
         let Some(Located { value: list, span }) = list else { return };
         if list.is_empty() {
-            let label = "expected one, at least";
-            self.mistakes.push(Diagnostic::new(
-                "there is nothing to draw from",
-                span.clone(),
-                label,
-            ));
+            let label = "expected at least one value";
+            self.errors.push(Diagnostic::new("this list is empty", span.clone(), label));
         }
-        *to = list.iter().filter_map(|item| self.right(read(&item.value), &item.span)).collect();
+        *to = list.iter().filter_map(|item| self.check(read(&item.value), &item.span)).collect();
     }
 
     fn weights(&mut self, profile: &mut Profile, weights: &Directives) {
         for weight in &weights.0 {
             let name = &weight.name.value;
             let Some(kind) = FaultKind::named(name) else {
-                let message = format!("there is no kind `{name}`");
-                let label = "expected something that can be done to a cluster";
-                let mistake = Diagnostic::new(message, weight.name.span.clone(), label);
+                let message = format!("unknown fault kind `{name}`");
+                let label = "expected a fault kind such as `kill` or `partition`";
+                let error = Diagnostic::new(message, weight.name.span.clone(), label);
                 let names: Vec<&str> = FaultKind::all().map(FaultKind::name).collect();
-                self.mistakes.push(mistake.maybe_hint(suggest::hint(name, names)));
+                self.errors.push(error.maybe_hint(suggest::hint(name, names)));
                 continue;
             };
             let number = units::count(&weight.value.value, 0, WEIGHT_MAX);
-            if let Some(number) = self.right(number, &weight.value.span) {
+            if let Some(number) = self.check(number, &weight.value.span) {
                 profile.set_weight(kind, number as u32);
             }
         }
         if FaultKind::all().all(|kind| profile.weight(kind) == 0) {
             let span = weights.0.first().map_or(0..0, |weight| weight.value.span.clone());
-            let label = "expected a kind that is not 0";
-            self.mistakes.push(Diagnostic::new("all weights are 0", span, label));
+            let label = "at least one fault kind needs a positive weight";
+            self.errors.push(Diagnostic::new("all weights are 0", span, label));
         }
     }
 }
@@ -297,7 +299,7 @@ mod tests {
     use sim_store::rules::Defect;
 
     #[test]
-    fn a_file_changes_what_it_names() {
+    fn file_overrides_only_its_own_keys() {
         let text = "base = \"partitions\"\nmasters = 5\nsteps = \"1..3\"\nlatencies = [\"1ms\"]\n\
                     defects = [\"pings-introduce\"]\n[weights]\nkill = 7\n";
         let profile = read("a.toml", text.as_bytes()).unwrap();
@@ -316,31 +318,28 @@ mod tests {
     }
 
     #[test]
-    fn what_means_nothing_is_underlined() {
+    fn invalid_values_are_reported() {
         for (text, expected) in [
             ("mastres = 3", "unknown key `mastres`"),
             ("base = \"partition\"", "did you mean `partitions`?"),
-            ("masters = 0", "not between 1 and 50"),
+            ("masters = 0", "must be between 1 and 50"),
             ("steps = \"7..2\"", "this range is empty"),
-            ("latencies = []", "there is nothing to draw from"),
-            ("rest = \"0s\"", "this value means nothing here"),
-            ("rest = \"10000h\"", "not between 1ms and 1h"),
-            ("node-timeouts = [\"1us\"]", "not between 1ms and 10m"),
-            ("node-timeouts = [\"18446744073709551615us\"]", "not between 1ms and 10m"),
-            ("latencies = [\"0s..1h\"]", "longer than 10m"),
+            ("latencies = []", "this list is empty"),
+            ("rest = \"0s\"", "invalid value"),
+            ("rest = \"10000h\"", "must be between 1ms and 1h"),
+            ("node-timeouts = [\"1us\"]", "must be between 1ms and 10m"),
+            ("node-timeouts = [\"18446744073709551615us\"]", "must be between 1ms and 10m"),
+            ("latencies = [\"0s..1h\"]", "must be at most 10m"),
             ("rules = [\"elections-restart\"]", "expected `+` or `-` and a rule"),
             ("defects = [\"no-rank\"]", "did you mean `no-ranks`?"),
-            ("defects = [\"no-ranks\", \"no-ranks\"]", "defect `no-ranks` is named twice"),
-            ("failovers-together = 101", "not between 0 and 100"),
-            ("dead-for-good = 1000", "not between 0 and 100"),
+            ("defects = [\"no-ranks\", \"no-ranks\"]", "duplicate defect `no-ranks`"),
+            ("failovers-together = 101", "must be between 0 and 100"),
+            ("dead-for-good = 1000", "must be between 0 and 100"),
             ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
-            ("[settings]\nappendonly = [\"no\", \"maybe\"]", "`appendonly` cannot be `maybe`"),
-            ("[settings]\nappendonly = \"no\"", "expected a list, found a string"),
-            ("[settings]\nappendonly = []", "there is nothing to draw from"),
-            (
-                "[settings]\ncluster-node-timeout = [5]",
-                "`node-timeouts` has the ones that are drawn",
-            ),
+            ("[settings]\nappendonly = [\"no\", \"maybe\"]", "invalid value `maybe`"),
+            ("[settings]\nappendonly = \"no\"", "expected an array, found a string"),
+            ("[settings]\nappendonly = []", "this list is empty"),
+            ("[settings]\ncluster-node-timeout = [5]", "use the `node-timeouts` key instead"),
             ("[weights]\nkil = 3", "did you mean `kill`?"),
             (
                 "base = \"partitions\"\n[weights]\npartition = 0\nsplit = 0\nisolate = 0\none-way = 0\n\

@@ -1,24 +1,47 @@
-//! Cutting a plan down to what breaks the same invariant in the same way.
+//! Shrinks a failing test case to a small one with the same [`Signature`].
 //!
-//! Each pass proposes smaller plans, and the first that still breaks it is taken, until none is left that
-//! does. Most findings are races, which some seeds lose and others win: so each proposal is run with a few
-//! seeds, and keeps the one with which it breaks.
+//! Shrinking is greedy. Each pass proposes simpler candidates and accepts the first one that still
+//! triggers the violation. The passes run in this order:
+//!
+//! 1. Remove the workloads (`without_clients`).
+//! 2. Remove steps, in chunks that start at half of the script and halve down to one step
+//!    (`drop_steps`).
+//! 3. Remove one replica per master or a whole shard, keeping at least three masters (`nodes`). The
+//!    remaining steps are renumbered to match (`renumber`).
+//! 4. Remove nodes that join later, and upgrade fewer nodes (`added`).
+//! 5. Reset network and server settings to their defaults (`settings`). The node timeout is
+//!    always kept, and so is the AOF if the test case overrides rules.
+//!
+//! The passes repeat until none makes progress. Then the durations are rounded and shortened
+//! (`times`), and the passes run again.
+//!
+//! Most violations are races, so a valid simplification can make the violation disappear just by
+//! shifting the timing. When shrinking stalls, one more round therefore retries each candidate with
+//! up to `SEEDS` other seeds. If one of these seeds triggers the violation, the test case adopts
+//! that seed and the loop restarts. Otherwise, shrinking is done, and [`cause`](super::cause)
+//! analyses the result.
+//!
+//! A candidate must also preserve the original cause. If the violation depended on an injected
+//! defect or a rule override, the candidate must pass when the defect or override is removed.
+//!
+//! Candidates run in parallel, but the first successful candidate in proposal order is always
+//! chosen, so the result is deterministic.
 
 mod added;
-mod ground;
+mod candidate;
 mod nodes;
-mod plan;
-mod renamed;
+mod renumber;
+mod settings;
 mod times;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use crate::fuzz::cause::{BreachCause, BreachOrigin};
-use crate::fuzz::change::alterations;
+use crate::fuzz::cause::{ViolationCause, ViolationOrigin};
+use crate::fuzz::change::custom_override_reverts;
 use crate::fuzz::evidence::own_seed_and_others;
-use crate::fuzz::first::find_first;
-use crate::fuzz::shrink::plan::{ReadPlan, ReadStep};
+use crate::fuzz::find_first::find_first;
+use crate::fuzz::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
 use sim_engine::invariants::Invariant;
@@ -27,66 +50,69 @@ use sim_scenario::located::Located;
 use sim_scenario::step::{Entry, Step};
 use sim_store::time::{Span, Time};
 
-/// With how many seeds a proposal is run before it is given up, besides the one that it has.
+/// The number of extra seeds to try before rejecting a candidate.
 const SEEDS: u64 = 6;
-/// What something that happens breaks is broken at most so much later in a smaller plan. If it is not, most plans would go on
-/// for long.
-const SHORTLY: Span = Span::secs(3);
+/// How long a candidate may run past the time of the original violation. Most candidates pass, so
+/// stopping them early saves a lot of time.
+const DEADLINE_SLACK: Span = Span::secs(3);
 
-/// A plan that was cut down.
+/// The result of shrinking a test case.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Shrunk {
-    /// What is left.
     pub file: ScenarioFile,
-    /// How many proposals were made.
+    /// The number of candidates that were proposed.
     pub proposals: u64,
-    /// Why it breaks the invariant.
-    pub cause: BreachCause,
-    /// The versions that break it so, too.
+    pub cause: ViolationCause,
+    /// The versions affected by the violation.
     pub versions: Vec<&'static str>,
 }
 
-/// Cuts a plan down as far as it goes. None, if it does not break the invariant in this way, or would also
-/// without the defects that it has. If it needs the rules that its nodes were told to change, so does what is left.
+/// Shrinks `file` as far as possible while it still triggers `target`.
+///
+/// Returns `None` if `file` does not trigger `target`. Also returns `None` if `file` has injected
+/// defects but triggers `target` even without them.
 #[must_use]
 pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
     let goal =
         ShrinkGoal { target, until: None, needs_changed_rules: false, tried: &Mutex::default() };
     let file = goal.with_some_seed(file)?;
     let needs_changed_rules =
-        has_changed_rules(&file) && goal.holds_without(&file, trial::without_changed_rules);
-    let breach = trial::load(&file).ok().and_then(|plan| trial::find_breach(&plan, target)?);
-    let until = breach.map(|breach| breach + SHORTLY);
-    ShrinkGoal { until, needs_changed_rules, tried: &Mutex::default(), ..goal }.reach(file)
+        has_changed_rules(&file) && goal.passes_without(&file, trial::without_changed_rules);
+    let violated_at =
+        trial::load(&file).ok().and_then(|plan| trial::violation_time(&plan, target)?);
+    let until = violated_at.map(|at| at + DEADLINE_SLACK);
+    ShrinkGoal { until, needs_changed_rules, tried: &Mutex::default(), ..goal }.shrink(file)
 }
 
 fn has_changed_rules(file: &ScenarioFile) -> bool {
-    trial::load(file).is_ok_and(|plan| !alterations(&plan).is_empty())
+    trial::load(file).is_ok_and(|plan| !custom_override_reverts(&plan).is_empty())
 }
 
-/// What has to stay while a plan becomes smaller.
+/// The conditions that every accepted candidate must satisfy.
 #[derive(Clone, Copy)]
 struct ShrinkGoal<'a> {
-    /// What it breaks.
     target: &'a Signature,
-    /// Smaller plans are not run any longer. None, if it is broken because something does not happen.
+    /// When to stop running a candidate. `None` if the violation is a missed deadline rather than a
+    /// specific event.
     until: Option<Time>,
-    /// Whether the invariant has to hold if the nodes follow just the rules of their version.
+    /// If true, a candidate is only accepted if the violation depends on its rule overrides.
     needs_changed_rules: bool,
-    /// Whether the plans that were run have broken it, by their text. Each pass proposes many plans once more.
+    /// Caches whether each candidate triggered the violation, keyed by its text. Later passes
+    /// propose many of the same candidates again.
     tried: &'a Mutex<BTreeMap<String, bool>>,
 }
 
 impl ShrinkGoal<'_> {
-    /// Cuts a plan down.
-    fn reach(self, file: ScenarioFile) -> Option<Shrunk> {
-        let plan = ReadPlan::new(&file)?;
+    /// Runs the passes to a fixed point, then determines the cause of the result.
+    fn shrink(self, file: ScenarioFile) -> Option<Shrunk> {
+        let plan = ParsedCase::new(&file)?;
         let mut search = ShrinkSearch { plan, goal: self, proposals: 0, with_other_seeds: false };
-        // What one pass leaves may let another one go on. Other seeds are tried when the own one does not help any more:
-        // most proposals break nothing with any seed, and the less is left of the plan, the fewer proposals there are.
+        // One pass can create opportunities for another, so repeat until no pass makes progress.
+        // Other seeds make each rejected candidate several times more expensive, so try them last,
+        // when there are fewer candidates.
         loop {
             while search.pass() {}
-            // With rounder times something else may turn out not to be needed.
+            // Rounding the durations may make more steps redundant.
             if search.round_times() {
                 while search.pass() {}
             }
@@ -97,45 +123,50 @@ impl ShrinkGoal<'_> {
             search.with_other_seeds = false;
         }
         let ShrinkSearch { mut plan, proposals, .. } = search;
-        let BreachOrigin { cause, versions } = BreachOrigin::of(&plan.file(), self.target);
+        let ViolationOrigin { cause, versions } = ViolationOrigin::of(&plan.file(), self.target);
         name_the_invariant(&mut plan, self.target);
         Some(Shrunk { file: plan.file(), proposals, cause, versions })
     }
 
-    /// The plan with a seed with which it holds, if one of the few does.
+    /// Tries a few seeds, and returns a copy of `file` with the first one that triggers the
+    /// violation. Returns `None` if none does, or if that seed triggers it for a different reason.
     fn with_some_seed(self, file: &ScenarioFile) -> Option<ScenarioFile> {
-        let found = with_few_seeds(file).find(|file| self.is_broken(file))?;
+        let found = with_few_seeds(file).find(|file| self.violates(file))?;
         self.keeps_its_cause(&found).then_some(found)
     }
 
-    fn holds(self, file: &ScenarioFile) -> bool {
-        self.is_broken(file) && self.keeps_its_cause(file)
+    fn accepts(self, file: &ScenarioFile) -> bool {
+        self.violates(file) && self.keeps_its_cause(file)
     }
 
-    /// Nodes that follow the rules of their version may lose a race, too, which is then not due to what was changed.
+    /// Returns true if the violation still depends on the injected defects or rule overrides.
+    /// Unmodified nodes can produce the same signature through an unrelated race.
     fn keeps_its_cause(self, file: &ScenarioFile) -> bool {
-        self.holds_without(file, trial::without_defects)
-            && (!self.needs_changed_rules || self.holds_without(file, trial::without_changed_rules))
+        self.passes_without(file, trial::without_defects)
+            && (!self.needs_changed_rules
+                || self.passes_without(file, trial::without_changed_rules))
     }
 
-    /// Whether the invariant holds with a few seeds when something is taken out of a plan, or there is nothing to take out.
-    fn holds_without(
+    /// Applies `without` to `file`, and returns true if the result passes with several seeds. Also
+    /// returns true if there was nothing to remove.
+    fn passes_without(
         self,
         file: &ScenarioFile,
         without: fn(&ScenarioFile) -> Option<ScenarioFile>,
     ) -> bool {
-        without(file).is_none_or(|usual| !with_few_seeds(&usual).any(|file| self.is_broken(&file)))
+        without(file)
+            .is_none_or(|baseline| !with_few_seeds(&baseline).any(|file| self.violates(&file)))
     }
 
-    fn is_broken(self, file: &ScenarioFile) -> bool {
+    fn violates(self, file: &ScenarioFile) -> bool {
         let text = trial::text(file);
         let tried = || self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         let known = tried().get(&text).copied();
         known.unwrap_or_else(|| {
-            // A proposal that means nothing breaks nothing. What is left is run to its end later, which may be too early for
-            // anything to have to be well again.
-            let breaks =
-                trial::read(&text).is_ok_and(|plan| trial::breaks(&plan, self.target, self.until));
+            // An invalid candidate counts as passing. `trial::violates` also checks a full-length
+            // run, because that is how `sim run` will replay the result.
+            let breaks = trial::read(&text)
+                .is_ok_and(|plan| trial::violates(&plan, self.target, self.until));
             tried().insert(text, breaks);
             breaks
         })
@@ -149,60 +180,62 @@ fn with_few_seeds(file: &ScenarioFile) -> impl Iterator<Item = ScenarioFile> {
 }
 
 struct ShrinkSearch<'a> {
-    plan: ReadPlan,
+    plan: ParsedCase,
     goal: ShrinkGoal<'a>,
     proposals: u64,
     with_other_seeds: bool,
 }
 
 impl ShrinkSearch<'_> {
-    /// Tries everything once, what makes plans quicker in front. Says whether anything became smaller.
+    /// Runs each pass once. The passes that save the most simulation time go first. Returns true if
+    /// any candidate was accepted.
     fn pass(&mut self) -> bool {
-        let mut is_smaller = self.take(ground::without_clients(&self.plan));
+        let mut is_smaller = self.accept_first(settings::without_clients(&self.plan));
         is_smaller |= self.drop_steps();
-        is_smaller |= self.take_each(nodes::smaller);
-        is_smaller |= self.take_each(added::fewer);
-        is_smaller |= self.take_each(ground::simpler);
+        is_smaller |= self.accept_repeatedly(nodes::smaller);
+        is_smaller |= self.accept_repeatedly(added::fewer);
+        is_smaller |= self.accept_repeatedly(settings::simpler);
         is_smaller
     }
 
-    /// Takes the first proposal that still breaks the invariant, whichever of them is done first.
-    fn take(&mut self, proposals: Vec<ReadPlan>) -> bool {
-        self.proposals += proposals.len() as u64;
-        let found = find_first(&proposals, |plan| {
+    /// Accepts the first candidate, in proposal order, that still triggers the violation.
+    fn accept_first(&mut self, candidates: Vec<ParsedCase>) -> bool {
+        self.proposals += candidates.len() as u64;
+        let found = find_first(&candidates, |plan| {
             let file = plan.file();
             let found = match self.with_other_seeds {
                 true => self.goal.with_some_seed(&file)?,
-                false => self.goal.holds(&file).then_some(file)?,
+                false => self.goal.accepts(&file).then_some(file)?,
             };
             let mut plan = plan.clone();
-            plan.above.seed = found.seed;
+            plan.settings.seed = found.seed;
             Some(plan)
         });
         found.map(|plan| self.plan = plan).is_some()
     }
 
-    fn take_each(&mut self, propose: impl Fn(&ReadPlan) -> Vec<ReadPlan>) -> bool {
+    fn accept_repeatedly(&mut self, propose: impl Fn(&ParsedCase) -> Vec<ParsedCase>) -> bool {
         let mut is_smaller = false;
-        while self.take(propose(&self.plan)) {
+        while self.accept_first(propose(&self.plan)) {
             is_smaller = true;
         }
         is_smaller
     }
 
-    /// Leaves steps out: half of them, then fewer and fewer, down to single ones.
+    /// Removes chunks of steps. The chunk size starts at half the script and is halved until it
+    /// reaches one.
     fn drop_steps(&mut self) -> bool {
         let mut is_smaller = false;
         let mut size = self.plan.steps.len().div_ceil(2);
         while size > 0 {
             let steps = &self.plan.steps;
             let without = |from: usize| {
-                let (before, behind) = (&steps[..from], &steps[from + size..]);
-                self.plan.with_steps([before, behind].concat())
+                let (before, after) = (&steps[..from], &steps[from + size..]);
+                self.plan.with_steps([before, after].concat())
             };
-            // What is expected at the end stays.
+            // Always keep the last step, which checks the invariants.
             let proposals = (0..steps.len().saturating_sub(size)).step_by(size).map(without);
-            if self.take(proposals.collect()) {
+            if self.accept_first(proposals.collect()) {
                 is_smaller = true;
             } else {
                 size /= 2;
@@ -211,32 +244,31 @@ impl ShrinkSearch<'_> {
         is_smaller
     }
 
-    /// Makes times rounder, and shorter.
     fn round_times(&mut self) -> bool {
         let mut is_smaller = false;
         for at in 0..self.plan.steps.len() {
-            is_smaller |= self.take_each(|plan| with_simpler_times(plan, at));
+            is_smaller |= self.accept_repeatedly(|plan| with_simpler_times(plan, at));
         }
         is_smaller
     }
 }
 
-/// The same plan with simpler times in one of its steps.
-fn with_simpler_times(plan: &ReadPlan, at: usize) -> Vec<ReadPlan> {
+/// Returns candidates with simpler durations in the step at index `at`.
+fn with_simpler_times(plan: &ParsedCase, at: usize) -> Vec<ParsedCase> {
     let Some(entry) = &plan.steps[at].entry else { return Vec::new() };
     times::simpler(entry).into_iter().filter_map(|entry| plan.with_entry(at, entry)).collect()
 }
 
-/// The title says what is broken, and the last line expects that and nothing else.
-fn name_the_invariant(plan: &mut ReadPlan, target: &Signature) {
-    plan.above.title = Some(Located::new(target.to_string()));
+/// Sets the title to the signature, and narrows `expect invariants hold` to the violated invariant.
+fn name_the_invariant(plan: &mut ParsedCase, target: &Signature) {
+    plan.settings.title = Some(Located::new(target.to_string()));
     for step in &mut plan.steps {
         let mut entry = step.entry.clone();
         if let Some(Entry::Step { step: Step::ExpectInvariants(which), .. }) = &mut entry
             && *which == Invariant::ALL
         {
             *which = vec![target.invariant];
-            if let Some(named) = entry.and_then(|entry| ReadStep::of(entry, &plan.roster)) {
+            if let Some(named) = entry.and_then(|entry| ParsedStep::of(entry, &plan.roster)) {
                 *step = named;
             }
         }
@@ -247,22 +279,22 @@ fn name_the_invariant(plan: &mut ReadPlan, target: &Signature) {
 mod tests {
     use super::*;
 
-    /// A step on a cluster of six nodes, the masters first.
-    pub(super) fn read(line: &str) -> (ReadPlan, ReadStep) {
+    /// Parses a step for a cluster of three masters and three replicas.
+    pub(super) fn read(line: &str) -> (ParsedCase, ParsedStep) {
         read_on("masters = 3\nreplicas-per-master = 1\nformed = true", line)
     }
 
-    pub(super) fn read_on(cluster: &str, line: &str) -> (ReadPlan, ReadStep) {
+    pub(super) fn read_on(cluster: &str, line: &str) -> (ParsedCase, ParsedStep) {
         let text = format!("[cluster]\n{cluster}\n[script]\nsteps = ['{line}']");
         let file = sim_scenario::parse("plan.toml", text.as_bytes(), &[]).unwrap();
-        let plan = ReadPlan::new(&file).unwrap();
+        let plan = ParsedCase::new(&file).unwrap();
         let step = plan.steps[0].clone();
         assert!(step.entry.is_some(), "{line}");
         (plan, step)
     }
 
     #[test]
-    fn a_node_that_is_called_by_its_host_keeps_its_name() {
+    fn hostnames_survive_rounding() {
         let node = |number: u32, slots: &str| {
             let id = number.to_string().repeat(40);
             format!("{id} cache-{number}:6379@16379 master - 0 0 {number} connected {slots}")

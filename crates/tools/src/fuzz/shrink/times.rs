@@ -1,9 +1,10 @@
-//! The same step with simpler times.
+//! The shrinking pass that rounds and shortens durations.
 
 use sim_scenario::step::{Entry, Pattern, Step};
 use sim_store::time::Span;
 
-/// A step with simpler times: first when it is done, then how long it lasts, the simplest first.
+/// Returns variants of a step with a simpler start time, followed by variants with a simpler
+/// duration.
 pub(super) fn simpler(entry: &Entry) -> Vec<Entry> {
     let Entry::Step { at, after, lasts, begin, ref step } = *entry else { return Vec::new() };
     let with = |after, lasts, step| Entry::Step { at, after, lasts, begin, step };
@@ -26,7 +27,8 @@ pub(super) fn simpler(entry: &Entry) -> Vec<Entry> {
     all
 }
 
-/// Times that are shorter than this one and at least as round, or longer and rounder.
+/// Returns simpler alternatives to a duration. Values rounded to a coarser unit come first,
+/// starting with the coarsest unit. Shorter values in the same unit come last.
 fn simpler_spans(time: Span) -> Vec<Span> {
     const GRAINS: [u64; 7] = [10_000_000, 5_000_000, 1_000_000, 500_000, 100_000, 10_000, 1_000];
     let grain_of =
@@ -37,7 +39,7 @@ fn simpler_spans(time: Span) -> Vec<Span> {
         let below = time.0 / grain * grain;
         simpler.extend([below, below + grain].map(Span));
     }
-    // The same grain, and half as long.
+    // Keep the unit, and either halve the duration or subtract one unit.
     if let Some(grain) = GRAINS.get(own) {
         simpler.extend([Span(time.0 / 2 / grain * grain), Span(time.0 - grain.min(&time.0))]);
     }
@@ -48,11 +50,11 @@ fn simpler_spans(time: Span) -> Vec<Span> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fuzz::shrink::plan::ReadStep;
+    use crate::fuzz::shrink::candidate::ParsedStep;
     use crate::fuzz::shrink::tests::read;
 
     #[test]
-    fn a_step_has_the_times_that_it_is_written_with() {
+    fn all_durations_of_a_step_are_simplified() {
         for (text, after, lasting_for) in [
             ("after 3568ms pause 7004 for 1378ms", Some(3_568), Some(1_378)),
             ("wait 90s", None, Some(90_000)),
@@ -68,16 +70,16 @@ mod tests {
             assert_eq!(*read_after, after.map(Span::millis), "{text}");
             let times = [after, lasting_for].into_iter().flatten().map(Span::millis);
             assert_eq!(simpler(&entry).len(), times.flat_map(simpler_spans).count(), "{text}");
-            let written = ReadStep::of(entry, &plan.roster).unwrap();
+            let written = ParsedStep::of(entry, &plan.roster).unwrap();
             assert_eq!(written.text(), text);
         }
     }
 
     #[test]
-    fn each_time_is_made_simpler_by_itself() {
+    fn durations_are_simplified_one_at_a_time() {
         let (plan, step) = read("after 3568ms pause 7004 for 1378ms");
         let simpler = simpler(&step.entry.unwrap());
-        let lines = simpler.into_iter().map(|entry| ReadStep::of(entry, &plan.roster).unwrap());
+        let lines = simpler.into_iter().map(|entry| ParsedStep::of(entry, &plan.roster).unwrap());
         let lines: Vec<String> = lines.map(|step| step.text().to_owned()).collect();
         assert_eq!(lines[0], "after 10s pause 7004 for 1378ms");
         assert!(lines.iter().any(|line| line == "after 3568ms pause 7004 for 1s"), "{lines:?}");

@@ -1,4 +1,4 @@
-//! The commands that a real server may receive.
+//! The commands allowed on a real server.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -7,7 +7,8 @@ use std::sync::LazyLock;
 use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, directives, is_listed};
 use sim_store::id::Endpoint;
 
-/// Commands that are safe with any arguments. Those that persist data write into the server's own directory.
+/// Commands that are safe with any arguments. The persistence commands only write to the server's
+/// own directory.
 const UNRESTRICTED: &str = "
     asking auth bgrewriteaof bgsave dbsize discard echo exec hello info lastsave lolwut monitor multi ping quit
     readonly readwrite reset role save select shutdown swapdb time unwatch wait waitaof watch
@@ -40,7 +41,7 @@ const UNRESTRICTED: &str = "
     psubscribe publish punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe
 ";
 
-/// Container commands and their allowed subcommands, besides HELP.
+/// Container commands and their allowed subcommands. HELP is always allowed.
 const SUBCOMMANDS: [(&str, &str); 16] = [
     ("acl", "cat deluser dryrun genpass getuser list log setuser users whoami"),
     (
@@ -57,7 +58,8 @@ const SUBCOMMANDS: [(&str, &str); 16] = [
     ),
     ("command", "count docs getkeys getkeysandflags info list"),
     ("config", "get resetstat rewrite set"),
-    // Not ERROR: a forged MOVED would send `redis-cli -c` to any host.
+    // DEBUG ERROR is excluded, because a forged MOVED reply could redirect `redis-cli -c` to any
+    // host.
     (
         "debug",
         "assert change-repl-id digest digest-value loadaof log object oom panic populate protocol reload segfault
@@ -75,23 +77,26 @@ const SUBCOMMANDS: [(&str, &str); 16] = [
     ("xinfo", "consumers groups stream"),
 ];
 
-/// Commands that run Lua. They are refused like any unlisted command, and only get a more helpful reason.
+/// Commands that run Lua scripts. They are refused like any other unlisted command, but with a more
+/// specific error message.
 const SCRIPTS: &str = "eval eval_ro evalsha evalsha_ro fcall fcall_ro";
 
 impl Allowlist {
-    /// Returns true if the command is allowed with any arguments.
+    /// Returns true if the command is allowed regardless of its arguments.
     #[must_use]
     pub fn is_unrestricted(name: &[u8]) -> bool {
-        // Workloads pass here with every command.
+        // Cache the set, since workloads call this for every command.
         static NAMES: LazyLock<BTreeSet<&[u8]>> =
             LazyLock::new(|| UNRESTRICTED.split_ascii_whitespace().map(str::as_bytes).collect());
         NAMES.contains(name.to_ascii_lowercase().as_slice())
     }
 
-    /// Checks a command. Those between MULTI and EXEC are sent, and therefore checked, one by one.
+    /// Checks a command. The commands of a transaction are sent individually, so each is checked on
+    /// its own.
     ///
     /// # Errors
-    /// If the command or its subcommand is not listed, or if it names a file or a foreign address.
+    /// Returns an error if the command or subcommand is not allowed, or if it refers to a file or
+    /// an address that is not part of the run.
     pub fn command(&self, words: &[impl AsRef<[u8]>]) -> Result<(), NotAllowed> {
         if words.first().is_none_or(|name| Allowlist::is_unrestricted(name.as_ref())) {
             return Ok(());
@@ -109,7 +114,7 @@ impl Allowlist {
             ("replicaof" | "slaveof" | "migrate", [host, port, ..]) => {
                 self.host_and_port(host, port).map(drop)
             }
-            // The server replies with an arity error.
+            // Safe to allow, because the server rejects these with an arity error.
             ("replicaof" | "slaveof" | "migrate", _) => Ok(()),
             ("failover", options) => options.windows(3).try_for_each(|option| match option {
                 [to, host, port] if to.eq_ignore_ascii_case("to") => {
@@ -136,7 +141,8 @@ impl Allowlist {
             ("config", "set", pairs) => pairs.chunks(2).try_for_each(|pair| {
                 directives::check(pair[0], pair.get(1).copied().unwrap_or_default())
             }),
-            // CONFIG REWRITE copies users into redis.conf.
+            // CONFIG REWRITE writes ACL rules to redis.conf, so they must not contain control
+            // characters.
             ("acl", "setuser", rules) => {
                 rules.iter().try_for_each(|rule| check_printable(rule, "an ACL rule"))
             }

@@ -1,11 +1,13 @@
 //! The boundary between a scenario, which is untrusted input, and real processes.
 //!
-//! A real server can write any file of its user, load code and connect to any host, and `redis-cli` can do the same.
-//! An [`Allowlist`] names the commands, directives and options that stay within a run's directory and its own nodes.
-//! Everything else is refused, including features that later versions add.
+//! A real server can write to any file that its user has access to, load code and connect to any
+//! host. The same is true of `redis-cli`. An [`Allowlist`] lists the commands, directives and
+//! options that only affect a run's directory and its own nodes. Everything else is refused,
+//! including features added in later versions.
 //!
-//! Callers check a whole scenario before they start anything. The types in [`checked`](crate::real::checked) check
-//! again where the bytes are written, because some values are only known at run time.
+//! Callers check the whole scenario before they start any process. Some values are only known at
+//! run time, so the types in [`checked`](crate::real::checked) check the input again just before it
+//! is written.
 
 mod cli;
 mod commands;
@@ -24,7 +26,7 @@ pub use directives::is_set_by_the_run;
 use crate::real::ports::BUS_OFFSET;
 use sim_store::id::Endpoint;
 
-/// The input that real processes of one run may receive.
+/// Decides which input may be passed to a run's real processes.
 #[derive(Debug, Clone, Default)]
 pub struct Allowlist {
     /// The client addresses of the run's nodes.
@@ -37,12 +39,11 @@ pub struct Allowlist {
 pub struct NotAllowed {
     /// The refused command, directive, option or address.
     pub subject: String,
-    /// The reason, or the allowed alternative.
+    /// Why the input was refused, or what to use instead.
     pub reason: String,
 }
 
 impl NotAllowed {
-    /// Refuses `subject` for `reason`.
     pub fn new(subject: impl Into<String>, reason: impl Into<String>) -> NotAllowed {
         NotAllowed { subject: subject.into(), reason: reason.into() }
     }
@@ -54,28 +55,24 @@ impl NotAllowed {
 }
 
 impl Allowlist {
-    /// Creates the allow-list of a run whose nodes accept clients at these addresses.
+    /// Creates the allowlist for a run whose nodes accept clients at these addresses.
     pub fn new(nodes: impl IntoIterator<Item = SocketAddr>) -> Allowlist {
         Allowlist { nodes: Arc::new(nodes.into_iter().collect()) }
     }
 
-    /// Creates the allow-list of a run whose nodes listen on these ports of 127.0.0.1.
+    /// Creates the allowlist for a run whose nodes listen on these ports of 127.0.0.1.
     pub fn loopback(ports: impl IntoIterator<Item = u16>) -> Allowlist {
         Allowlist::new(ports.into_iter().map(|port| (Ipv4Addr::LOCALHOST, port).into()))
     }
 
-    /// Checks an address that a client or a server is to connect to.
-    ///
-    /// # Errors
-    /// If it is not the client address of a node.
+    /// Checks that an address is the client address of one of the run's nodes.
     pub fn address(&self, address: SocketAddr) -> Result<(), NotAllowed> {
         if self.nodes.contains(&address) { Ok(()) } else { Err(NotAllowed::address(address)) }
     }
 
-    /// Checks an address on the cluster bus. Without an IP, the receiver uses that of the connection.
-    ///
-    /// # Errors
-    /// If its client port and bus port are not those of a node.
+    /// Checks that a bus address matches the client and bus ports of a node. If the address has no
+    /// IP, only the ports are checked, because the receiver then uses the peer address of the
+    /// connection.
     pub fn endpoint(&self, Endpoint { ip, port, cport, .. }: Endpoint) -> Result<(), NotAllowed> {
         let is_node = match ip {
             Some(ip) => self.nodes.contains(&SocketAddr::new(ip, port)),
@@ -88,9 +85,10 @@ impl Allowlist {
         Err(NotAllowed::address(format_args!("{ip}:{port}@{cport}")))
     }
 
-    /// Checks a host and a port as a command or an option spells them, and returns the address.
+    /// Checks a host and port given as command arguments, and returns the address.
     fn host_and_port(&self, host: &str, port: &str) -> Result<SocketAddr, NotAllowed> {
-        // No other name is resolved: the lookup itself would leave the machine.
+        // Never resolve other host names, since the DNS lookup itself would send traffic outside
+        // the machine.
         let ip = match host {
             "localhost" => Some(IpAddr::V4(Ipv4Addr::LOCALHOST)),
             _ => host.parse().ok(),
@@ -107,8 +105,9 @@ fn is_listed(list: &str, word: &str) -> bool {
     list.split_ascii_whitespace().any(|listed| listed == word)
 }
 
-/// Refuses control characters. A newline starts another directive or command, NUL ends a C string early, and a
-/// terminal uses others to edit the line.
+/// Rejects text that contains control characters. A newline would start another directive or
+/// command, NUL would end a C string early, and a terminal interprets other control characters as
+/// line editing commands.
 fn check_printable(text: &str, what: &str) -> Result<(), NotAllowed> {
     match text.chars().find(|&c| c.is_control()) {
         None => Ok(()),

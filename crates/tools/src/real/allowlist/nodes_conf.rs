@@ -1,19 +1,18 @@
-//! The nodes.conf that a real server may start with. The server connects to every address in it.
+//! Checks a real server's initial nodes.conf, because the server connects to every address in that
+//! file.
 
 use crate::real::allowlist::{Allowlist, NotAllowed, check_printable, is_listed};
 use sim_engine::codec::split_args;
 use sim_store::id::Endpoint;
 
-/// Redis reads the rest of a much longer line as a line of its own. All slots, listed one by one, need 90 kB.
+/// The maximum line length. Redis would split a much longer line in two. Valid lines are shorter
+/// than this, since even listing every slot individually takes only 90 kB.
 const LINE_BYTES_MAX: usize = 128 << 10;
 /// Auxiliary fields that contain no address.
 const AUXILIARY_FIELDS: &str = "availability-zone nodename shard-id";
 
 impl Allowlist {
-    /// Checks a line of nodes.conf.
-    ///
-    /// # Errors
-    /// If it has an address that is not that of a node.
+    /// Checks that every address on a nodes.conf line belongs to one of the run's nodes.
     pub fn nodes_conf_line(&self, line: &str) -> Result<(), NotAllowed> {
         check_printable(&line.replace('\t', " "), "nodes.conf")?;
         let words = split_args(line.as_bytes()).filter(|_| line.len() <= LINE_BYTES_MAX);
@@ -30,13 +29,15 @@ impl Allowlist {
         let mut fields = address.split(',');
         let address = fields.next().unwrap_or_default();
         match parse_endpoint(address) {
-            // A node replaces its own ports at start-up, and cannot connect to a peer without an address.
+            // An entry without an IP is safe in two cases: the node's own entry, whose ports are
+            // overwritten at startup, and a peer with no address, which cannot be contacted.
             Some(Endpoint { ip: None, port, cport, .. })
                 if is_myself || (port, cport) == (0, 0) => {}
             Some(endpoint) if endpoint.ip.is_some() => self.endpoint(endpoint)?,
             _ => return Err(NotAllowed::address(address)),
         }
-        // The first field is the hostname. Clients only use it with an endpoint type that is not allowed.
+        // Skip the first field, which is the hostname. Clients would only use it if the preferred
+        // endpoint type were `hostname`, which is not allowed.
         for field in fields.skip(1) {
             let (name, value) = field.split_once('=').unwrap_or((field, ""));
             if !is_listed(AUXILIARY_FIELDS, name) && !matches!(value, "" | "0") {

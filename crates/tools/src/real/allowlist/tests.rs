@@ -1,3 +1,5 @@
+//! Tests of the allow-list for commands, configuration files and redis-cli.
+
 use super::*;
 use sim_node::clients::command;
 use sim_node::config;
@@ -10,7 +12,8 @@ fn words(line: &str) -> Vec<String> {
     line.split(' ').map(str::to_owned).collect()
 }
 
-/// Asserts the subject of each refusal. An empty subject means that the input is allowed.
+/// Asserts that each input is refused with the expected `subject`. An empty subject means that the
+/// input must be allowed.
 #[track_caller]
 fn assert_verdicts(check: impl Fn(&str) -> Result<(), NotAllowed>, cases: &[(&str, &str)]) {
     for (input, subject) in cases {
@@ -53,7 +56,7 @@ fn commands_are_checked_with_their_subcommands_and_arguments() {
 }
 
 #[test]
-fn a_line_of_redis_conf_is_read_as_the_server_reads_it() {
+fn config_lines_are_parsed_like_the_server() {
     assert_verdicts(
         |line| allowlist().config_line(line),
         &[
@@ -72,7 +75,7 @@ fn a_line_of_redis_conf_is_read_as_the_server_reads_it() {
 }
 
 #[test]
-fn nodes_conf_names_only_nodes_of_the_run() {
+fn nodes_conf_rejects_foreign_addresses() {
     assert_verdicts(
         |line| allowlist().nodes_conf_line(line),
         &[
@@ -145,9 +148,9 @@ fn typed_lines_are_checked() {
     assert_eq!(allowlist().cli_input(CliInput::Data, "yes"), Ok(()));
 }
 
-/// A command or directive that is added to the model needs a decision here.
+/// Fails when a command or directive is added to the model but not to the allow-list.
 #[test]
-fn the_model_and_the_lists_differ_only_on_purpose() {
+fn allowlist_covers_the_modelled_commands_and_directives() {
     let is_refused = |name: &&str| allowlist().command(&[name]).is_err();
     let refused: Vec<&str> = command::names().filter(is_refused).collect();
     let expected = "eval evalsha host: pfdebug pfselftest post psync replconf sync";

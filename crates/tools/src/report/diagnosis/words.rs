@@ -1,42 +1,42 @@
-//! Troubles and remedies in sentences.
+//! The messages that describe each problem and its fix.
 
-use crate::diagnosis::{Finding, Trouble, Way};
+use crate::diagnosis::{Finding, Problem, RemedyKind};
 use crate::report::diagnosis::DiagnosisReport;
-use crate::report::words::{capital, listed};
+use crate::report::words::{capitalize, join_names};
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 
-/// So many ranges of slots are named.
+/// The maximum number of slot ranges to list before falling back to a count.
 const RANGES_MAX: usize = 4;
 
-/// What programs call a trouble.
-pub(super) fn kind(trouble: &Trouble) -> &'static str {
+/// Returns the stable identifier of a problem, as used in JSON output.
+pub(super) fn kind(trouble: &Problem) -> &'static str {
     match trouble {
-        Trouble::NoMajority { .. } => "no-majority",
-        Trouble::NoHeir(_) => "no-heir",
-        Trouble::NotReplacedYet(_) => "not-replaced-yet",
-        Trouble::HeldBack(_) => "held-back",
-        Trouble::LostAddress(_) => "lost-address",
-        Trouble::Unowned(_) => "unowned-slots",
-        Trouble::Suspected { .. } => "suspected",
-        Trouble::CutLink { .. } => "cut-link",
-        Trouble::TwoOwners { .. } => "two-owners",
-        Trouble::Stranger { .. } => "unknown-nodes",
-        Trouble::OpenSlots(_) => "open-slots",
-        Trouble::OneHost(_) => "one-host",
-        Trouble::FewMasters(_) => "few-masters",
-        Trouble::MastersOnOneHost { .. } => "masters-on-one-host",
-        Trouble::NoReplica(_) => "no-replica",
-        Trouble::NoFailover(_) => "no-failover",
-        Trouble::ReplicasOnItsHost(_) => "replicas-on-its-host",
-        Trouble::Down(_) => "down",
-        Trouble::Empty(_) => "masters-without-slots",
-        Trouble::Leftovers(_) => "leftovers",
+        Problem::NoMajority { .. } => "no-majority",
+        Problem::NoHeir(_) => "no-heir",
+        Problem::NotReplacedYet(_) => "not-replaced-yet",
+        Problem::HeldBack(_) => "held-back",
+        Problem::LostAddress(_) => "lost-address",
+        Problem::Unowned(_) => "unowned-slots",
+        Problem::Suspected { .. } => "suspected",
+        Problem::CutLink { .. } => "cut-link",
+        Problem::TwoOwners { .. } => "two-owners",
+        Problem::Stranger { .. } => "unknown-nodes",
+        Problem::OpenSlots(_) => "open-slots",
+        Problem::OneHost(_) => "one-host",
+        Problem::FewMasters(_) => "few-masters",
+        Problem::MastersOnOneHost { .. } => "masters-on-one-host",
+        Problem::NoReplica(_) => "no-replica",
+        Problem::NoFailover(_) => "no-failover",
+        Problem::ReplicasOnItsHost(_) => "replicas-on-its-host",
+        Problem::Down(_) => "down",
+        Problem::Empty(_) => "masters-without-slots",
+        Problem::Leftovers(_) => "leftovers",
     }
 }
 
-/// `slot 5`, `slots 0-5460 and 7000`
+/// Formats a slot set, for example `slot 5` or `slots 0-5460 and 7000`.
 fn slots(slots: &SlotSet) -> String {
     let runs = slots.runs().map(|(first, last)| match first == last {
         true => first.number().to_string(),
@@ -45,135 +45,144 @@ fn slots(slots: &SlotSet) -> String {
     let runs: Vec<String> = runs.collect();
     match runs.len() {
         1 if slots.len() == 1 => format!("slot {}", runs[0]),
-        0..=RANGES_MAX => format!("slots {}", listed(&runs)),
+        0..=RANGES_MAX => format!("slots {}", join_names(&runs)),
         _ => format!("{} slots", slots.len()),
     }
 }
 
 impl DiagnosisReport<'_> {
     fn names(&self, ids: &[NodeId]) -> String {
-        listed(&ids.iter().map(|id| self.diagnosis.name(*id)).collect::<Vec<_>>())
+        join_names(&ids.iter().map(|id| self.diagnosis.name(*id)).collect::<Vec<_>>())
     }
 
     fn slots_of(&self, ids: &[NodeId]) -> SlotSet {
         let mut all = SlotSet::default();
         let nodes = ids.iter().filter_map(|id| self.diagnosis.node(*id));
-        nodes.filter_map(|node| node.slots()).for_each(|slots| all.unite(slots));
+        nodes.filter_map(|node| node.slots()).for_each(|slots| all.union_with(slots));
         all
     }
 
-    /// The nodes and slots that a trouble is about.
-    pub(super) fn concerned(&self, trouble: &Trouble) -> (Vec<NodeId>, SlotSet) {
+    /// Returns the nodes and slots affected by a problem.
+    pub(super) fn affected(&self, trouble: &Problem) -> (Vec<NodeId>, SlotSet) {
         let with_slots = |ids: &[NodeId]| (ids.to_vec(), self.slots_of(ids));
         match trouble {
-            Trouble::NoMajority { down: ids, .. }
-            | Trouble::MastersOnOneHost { masters: ids, .. }
-            | Trouble::FewMasters(ids)
-            | Trouble::NotReplacedYet(ids)
-            | Trouble::HeldBack(ids)
-            | Trouble::NoFailover(ids)
-            | Trouble::NoReplica(ids) => with_slots(ids),
-            Trouble::NoHeir(masters) => with_slots(&self.diagnosis.with_dead_replicas(masters)),
-            Trouble::LostAddress(id) | Trouble::ReplicasOnItsHost(id) => with_slots(&[*id]),
-            Trouble::Unowned(slots) => (Vec::new(), slots.clone()),
-            Trouble::TwoOwners { slots, claims } => {
+            Problem::NoMajority { down: ids, .. }
+            | Problem::MastersOnOneHost { masters: ids, .. }
+            | Problem::FewMasters(ids)
+            | Problem::NotReplacedYet(ids)
+            | Problem::HeldBack(ids)
+            | Problem::NoFailover(ids)
+            | Problem::NoReplica(ids) => with_slots(ids),
+            Problem::NoHeir(masters) => with_slots(&self.diagnosis.with_dead_replicas(masters)),
+            Problem::LostAddress(id) | Problem::ReplicasOnItsHost(id) => with_slots(&[*id]),
+            Problem::Unowned(slots) => (Vec::new(), slots.clone()),
+            Problem::TwoOwners { slots, claims } => {
                 (claims.iter().map(|(owner, _)| *owner).collect(), slots.clone())
             }
-            Trouble::Stranger { unknown: ids, .. }
-            | Trouble::Suspected { suspects: ids, .. }
-            | Trouble::CutLink { others: ids, .. }
-            | Trouble::Down(ids)
-            | Trouble::Empty(ids)
-            | Trouble::Leftovers(ids) => (ids.clone(), SlotSet::default()),
-            Trouble::OpenSlots(moves) => {
+            Problem::Stranger { unknown: ids, .. }
+            | Problem::Suspected { suspects: ids, .. }
+            | Problem::CutLink { others: ids, .. }
+            | Problem::Down(ids)
+            | Problem::Empty(ids)
+            | Problem::Leftovers(ids) => (ids.clone(), SlotSet::default()),
+            Problem::OpenSlots(moves) => {
                 let mut nodes: Vec<NodeId> =
                     moves.iter().flat_map(|it| [it.from, it.to]).flatten().collect();
                 nodes.sort_unstable();
                 nodes.dedup();
                 (nodes, moves.iter().map(|it| it.slot).collect())
             }
-            Trouble::OneHost(_) => (Vec::new(), SlotSet::default()),
+            Problem::OneHost(_) => (Vec::new(), SlotSet::default()),
         }
     }
 
-    pub(in crate::report) fn trouble(&self, trouble: &Trouble) -> String {
-        let (ids, all) = self.concerned(trouble);
+    pub(in crate::report) fn trouble(&self, trouble: &Problem) -> String {
+        let (ids, all) = self.affected(trouble);
         let (names, slots) = (self.names(&ids), slots(&all));
         let is_one = ids.len() == 1;
         let (is, has) = if is_one { ("is", "has") } else { ("are", "have") };
         let are_slots = if all.len() == 1 { "is" } else { "are" };
         match trouble {
-            Trouble::NoMajority { down, of } => format!(
-                "{} {are_slots} not served: {names} {is} down. No majority of the {of} masters with slots is \
-                 left ({}), so no replica is elected.",
-                capital(&slots),
+            Problem::NoMajority { down, of } => format!(
+                "{} {are_slots} unavailable: {names} {is} down. With {} of {of} slot-owning \
+                    masters left, there is no quorum for a failover.",
+                capitalize(&slots),
                 of - down.len()
             ),
-            Trouble::NoHeir(masters) => {
-                // A check by redis-cli does not tell which of them is the master.
+            Problem::NoHeir(masters) => {
+                // The output of `redis-cli --cluster check` does not show which unreachable node is
+                // the master.
                 let why = match (masters.len(), ids.len() - masters.len()) {
-                    (_, 0) => ", and no replica can take over".to_owned(),
-                    (1, 1) => ", the master and its replica".to_owned(),
-                    (1, _) => ", the master and its replicas".to_owned(),
-                    (masters, _) => format!(", {masters} masters and their replicas"),
+                    (_, 0) => ", and no replica can be promoted".to_owned(),
+                    (1, 1) => " (a master and its replica)".to_owned(),
+                    (1, _) => " (a master and its replicas)".to_owned(),
+                    (masters, _) => format!(" ({masters} masters and their replicas)"),
                 };
-                format!("{} {are_slots} not served: {names} {is} down{why}.", capital(&slots))
+                format!("{} {are_slots} unavailable: {names} {is} down{why}.", capitalize(&slots))
             }
-            Trouble::NotReplacedYet(_) => format!(
-                "{} {are_slots} not served: {names} {is} down, and no replica has taken over yet.",
-                capital(&slots)
+            Problem::NotReplacedYet(_) => format!(
+                "{} {are_slots} unavailable: {names} {is} down, and no replica has been promoted yet.",
+                capitalize(&slots)
             ),
-            Trouble::HeldBack(masters) => format!(
-                "{} {are_slots} not served: {names} {is} down, and {}.",
-                capital(&slots),
-                self.never_by_itself(masters)
+            Problem::HeldBack(masters) => format!(
+                "{} {are_slots} unavailable: {names} {is} down, and {}.",
+                capitalize(&slots),
+                self.describe_nofailover(masters)
             ),
-            Trouble::NoFailover(masters) => format!(
-                "{}: if {}{names} dies, its slots are not served until an operator acts.",
-                self.never_by_itself(masters),
+            Problem::NoFailover(masters) => format!(
+                "{}: if {}{names} fails, its slots stay unavailable until you intervene.",
+                self.describe_nofailover(masters),
                 if is_one { "" } else { "one of " }
             ),
-            Trouble::LostAddress(_) => {
+            Problem::LostAddress(_) => {
                 let served = if all.is_empty() {
                     String::new()
                 } else {
-                    format!(": {slots} {are_slots} not served there")
+                    format!(", so it cannot route requests for {slots}")
                 };
-                format!("The node that was asked has lost the address of {names}{served}.")
+                format!("The queried node has lost the address of {names}{served}.")
             }
-            Trouble::Unowned(_) => format!(
-                "{} {are_slots} not served: no node has {}. Unless cluster-require-full-coverage is no, the \
-                 whole cluster refuses commands.",
-                capital(&slots),
+            Problem::Unowned(_) => format!(
+                "{} {are_slots} unavailable: no node owns {}. Unless \
+                    cluster-require-full-coverage is set to no, the whole cluster returns \
+                    CLUSTERDOWN.",
+                capitalize(&slots),
                 if all.len() == 1 { "it" } else { "them" }
             ),
-            Trouble::TwoOwners { claims, .. } => {
-                let claim = |(owner, believers): &(NodeId, Vec<String>)| {
-                    let says = if believers.len() == 1 { "says" } else { "say" };
-                    format!("{} {says} {}", listed(believers), self.diagnosis.name(*owner))
+            Problem::TwoOwners { claims, .. } => {
+                let claim = |(owner, reporters): &(NodeId, Vec<String>)| {
+                    let verb = if reporters.len() == 1 { "reports" } else { "report" };
+                    format!("{} {verb} {}", join_names(reporters), self.diagnosis.name(*owner))
                 };
                 let claims: Vec<String> = claims.iter().map(claim).collect();
                 format!("The nodes disagree on the owner of {slots}: {}.", claims.join("; "))
             }
-            Trouble::Suspected { asked, suspects } => {
+            Problem::Suspected { asked, suspects } => {
                 let them = if is_one { "it" } else { "them" };
                 let then = match self.are_half_of_the_masters(suspects) {
-                    true => "Either it is cut off itself, or no majority of the masters is left."
+                    true => "Either the queried node is isolated, or the masters have lost quorum."
                         .to_owned(),
                     false => {
-                        format!("Other nodes may reach {them}, and then all slots are served.")
+                        format!("If other nodes can still reach {them}, this is not an outage.")
                     }
                 };
-                format!("{} does not reach {names} (`fail?`). {then}", self.asked(*asked))
+                format!(
+                    "{} cannot reach {names} (flagged `fail?`). {then}",
+                    self.source_name(*asked)
+                )
             }
-            Trouble::CutLink { asked, .. } => format!(
-                "{} does not reach {names} (`fail?`), but other nodes do: only the link between them is broken.",
-                self.asked(*asked)
+            Problem::CutLink { asked, .. } => format!(
+                "{} cannot reach {names} (flagged `fail?`), but other nodes can, which points \
+                    to a broken link.",
+                self.source_name(*asked)
             ),
-            Trouble::Stranger { asked, .. } => {
-                format!("{} does not know {names}, which other nodes know.", self.asked(*asked))
+            Problem::Stranger { asked, .. } => {
+                format!(
+                    "{} is missing {names} from its node table, unlike other nodes.",
+                    self.source_name(*asked)
+                )
             }
-            Trouble::OpenSlots(moves) => {
+            Problem::OpenSlots(moves) => {
                 let one = moves.first().map(|it| (it.from, it.to));
                 let name = |id: NodeId| self.diagnosis.name(id);
                 let way = match one.filter(|way| moves.iter().all(|it| (it.from, it.to) == *way)) {
@@ -182,68 +191,72 @@ impl DiagnosisReport<'_> {
                     Some((None, Some(to))) => format!(" to {}", name(to)),
                     _ => String::new(),
                 };
-                format!("The move of {slots}{way} was not finished: clients are sent to and fro.")
-            }
-            Trouble::OneHost(host) => {
-                format!("All nodes are on host {host}: without it nothing is served.")
-            }
-            Trouble::FewMasters(_) if is_one => {
                 format!(
-                    "Only {names} has slots: if it dies, no majority is left to elect a replica."
+                    "The migration of {slots}{way} is unfinished, so clients may get extra redirects."
                 )
             }
-            Trouble::FewMasters(_) => {
+            Problem::OneHost(host) => {
+                format!("All nodes are on host {host}: if it fails, the whole cluster goes down.")
+            }
+            Problem::FewMasters(_) if is_one => {
                 format!(
-                    "Only {names} have slots: if one dies, the other is no majority and elects no replica."
+                    "Only {names} owns slots: if it fails, no master is left to vote for a failover."
                 )
             }
-            Trouble::MastersOnOneHost { masters, of, .. } => {
+            Problem::FewMasters(_) => {
+                format!(
+                    "Only {names} own slots: if one fails, the other cannot form a quorum for a failover."
+                )
+            }
+            Problem::MastersOnOneHost { masters, of, .. } => {
                 let on = masters.first().and_then(|id| self.diagnosis.node(*id));
                 let host = on.map_or_else(String::new, |node| node.host());
                 format!(
-                    "{} of {of} masters with slots are on host {host}: if it dies, the others are no majority, \
-                     and no replica is elected.",
+                    "{} of {of} slot-owning masters are on host {host}: if it fails, the \
+                        cluster loses quorum and cannot fail over.",
                     masters.len()
                 )
             }
-            Trouble::NoReplica(_) => {
-                let (replica, dies) =
-                    if is_one { ("replica", "it dies") } else { ("replicas", "one of them dies") };
-                let running = match (self.diagnosis.may_hide_replicas(), is_one) {
-                    (false, _) => "",
-                    (true, true) => " that runs",
-                    (true, false) => " that run",
+            Problem::NoReplica(_) => {
+                let (replica, fails) = if is_one {
+                    ("replica", "it fails")
+                } else {
+                    ("replicas", "one of them fails")
                 };
-                format!("{names} {has} no {replica}{running}: if {dies}, nothing serves its slots.")
-            }
-            Trouble::ReplicasOnItsHost(_) => {
+                let running = if self.diagnosis.may_hide_replicas() { "running " } else { "" };
                 format!(
-                    "{names} and all of its replicas are on one host: if that dies, nothing serves {slots}."
+                    "{names} {has} no {running}{replica}: if {fails}, its slots become unavailable."
                 )
             }
-            Trouble::Down(ids) => self.down(ids),
-            Trouble::Empty(_) => format!(
-                "{names} {has} no slots: masters without slots store nothing and do not vote."
-            ),
-            Trouble::Leftovers(_) => {
+            Problem::ReplicasOnItsHost(_) => {
                 format!(
-                    "{names} {is} still listed, though {} not a part of the cluster (handshake, noaddr, or replaced).",
+                    "{names} and all of its replicas share a host: if that host fails, {slots} \
+                        will be unavailable."
+                )
+            }
+            Problem::Down(ids) => self.describe_down(ids),
+            Problem::Empty(_) => format!(
+                "{names} {has} no slots. Masters without slots hold no data and do not vote in failovers."
+            ),
+            Problem::Leftovers(_) => {
+                format!(
+                    "{names} {is} still listed, although {} not part of the cluster (in \
+                        handshake, without an address, or replaced).",
                     if is_one { "it is" } else { "they are" }
                 )
             }
         }
     }
 
-    /// `10.0.0.1:6380 never takes over by itself (nofailover)`
-    fn never_by_itself(&self, masters: &[NodeId]) -> String {
+    /// Returns a message naming the replicas of `masters` that have automatic failover disabled.
+    fn describe_nofailover(&self, masters: &[NodeId]) -> String {
         let replicas = self.diagnosis.held_back(masters);
-        let (take, itself) =
-            if replicas.len() == 1 { ("takes", "itself") } else { ("take", "themselves") };
-        format!("{} never {take} over by {itself} (`nofailover`)", self.names(&replicas))
+        let has = if replicas.len() == 1 { "has" } else { "have" };
+        format!("{} {has} automatic failover disabled (`nofailover`)", self.names(&replicas))
     }
 
-    /// What messages call the node that has printed a listing.
-    fn asked(&self, id: Option<NodeId>) -> String {
+    /// Returns the display name of the node that produced a listing.
+    fn source_name(&self, id: Option<NodeId>) -> String {
         id.map_or("One of the nodes".to_owned(), |id| self.diagnosis.name(id))
     }
 
@@ -252,87 +265,111 @@ impl DiagnosisReport<'_> {
         self.masters().saturating_sub(ids.iter().filter(votes).count()) < majority(self.masters())
     }
 
-    /// Nodes that are down and have no slots: masters can be left without a replica by that.
-    fn down(&self, ids: &[NodeId]) -> String {
+    /// Describes failed nodes that own no slots, and names any masters left without a replica.
+    fn describe_down(&self, ids: &[NodeId]) -> String {
         let nodes = &self.diagnosis.cluster().nodes;
-        let is_bare = |master: &NodeId| {
+        let has_no_replica = |master: &NodeId| {
             !nodes.iter().any(|node| node.master() == Some(*master) && node.is_up)
         };
         let masters = ids.iter().filter_map(|id| self.diagnosis.node(*id)?.master());
-        let mut bare: Vec<NodeId> = masters.filter(is_bare).collect();
-        bare.dedup();
+        let mut unprotected: Vec<NodeId> = masters.filter(has_no_replica).collect();
+        unprotected.dedup();
         let is = if ids.len() == 1 { "is" } else { "are" };
         let names = self.names(ids);
-        match bare.len() {
-            0 => format!("{names} {is} down, without slots: clients do not notice."),
-            1 => format!("{names} {is} down: meanwhile {} has no replica.", self.names(&bare)),
-            _ => format!("{names} {is} down: meanwhile {} have no replica.", self.names(&bare)),
+        match unprotected.len() {
+            0 => format!("{names} {is} down. No slots are affected."),
+            1 => format!(
+                "{names} {is} down, which leaves {} without a replica.",
+                self.names(&unprotected)
+            ),
+            _ => format!(
+                "{names} {is} down, which leaves {} without replicas.",
+                self.names(&unprotected)
+            ),
         }
     }
 
-    /// What introduces the commands, or says all.
+    /// Returns the advice for a finding. The remedy's commands, if any, are printed after it.
     pub(in crate::report) fn advice(&self, finding: &Finding) -> String {
-        let (ids, _) = self.concerned(&finding.trouble);
+        let (ids, _) = self.affected(&finding.trouble);
         let is_one = ids.len() == 1;
         let (it, is) = if is_one { ("it", "is") } else { ("them", "are") };
         if let Some(error) = &finding.error {
-            return format!("No remedy could be tested on simulated nodes ({error}).");
+            return format!("No fix could be tested in simulation ({error}).");
         }
         let Some(remedy) = &finding.remedy else {
             return match finding.trouble {
-                Trouble::OneHost(_) => String::new(),
-                Trouble::CutLink { .. } => {
-                    "See whether they reach each other's bus ports (port + 10000).".to_owned()
+                Problem::OneHost(_) => String::new(),
+                Problem::CutLink { .. } => {
+                    "Check that the nodes can reach each other's bus ports (port + 10000)."
+                        .to_owned()
                 }
-                _ => "No command that was tried mends this.".to_owned(),
+                _ => "None of the fixes tried in simulation resolved this.".to_owned(),
             };
         };
         let text = match (remedy.way, &finding.trouble) {
-            (Way::Wait, Trouble::NotReplacedYet(_)) if remedy.commands.is_empty() => {
-                "Look again in a minute: replicas take over by themselves."
+            (RemedyKind::Wait, Problem::NotReplacedYet(_)) if remedy.commands.is_empty() => {
+                "Check again in a minute: failover should happen automatically."
             }
-            (Way::Wait, Trouble::NotReplacedYet(_)) => {
-                "Look again in a minute: replicas take over by themselves. If they do not:"
+            (RemedyKind::Wait, Problem::NotReplacedYet(_)) => {
+                "Check again in a minute: failover should happen automatically. If it does not, run:"
             }
-            (Way::Wait, _) if remedy.commands.is_empty() => {
-                "Look again in a minute: nodes that reach each other agree by themselves. If they do not, see whether their bus ports (port + 10000) are open to each other."
+            (RemedyKind::Wait, _) if remedy.commands.is_empty() => {
+                "Check again in a minute: connected nodes converge on their own. If they still \
+                    disagree, check that they can reach each other's bus ports (port + 10000)."
             }
-            (Way::Wait, _) => {
-                "Look again in a minute: nodes that reach each other agree by themselves. If they do not, see whether their bus ports (port + 10000) are open to each other, and then let the owner claim its slots anew:"
+            (RemedyKind::Wait, _) => {
+                "Check again in a minute: connected nodes converge on their own. If they still \
+                    disagree, check that they can reach each other's bus ports (port + 10000), \
+                    then bump the owner's config epoch:"
             }
-            (Way::Ask, Trouble::NoReplica(_)) => {
-                "This output leaves out replicas that are down. CLUSTER NODES shows them:"
+            (RemedyKind::Ask, Problem::NoReplica(_)) => {
+                "This listing omits replicas that are down. Run CLUSTER NODES to see them:"
             }
-            (Way::Ask, _) => {
-                "Ask another node before you change anything. `sim diagnose` compares both listings:"
+            (RemedyKind::Ask, _) => {
+                "Before changing anything, get a listing from another node and pass both to `sim diagnose`:"
             }
-            (Way::Claim, _) => "Let the owner claim its slots anew:",
-            (Way::Start, Trouble::NoReplica(_)) => {
-                "Start the masters again that are down: they come back as replicas."
+            (RemedyKind::Claim, _) => "Bump the owner's config epoch so that its claim wins:",
+            (RemedyKind::Start, Problem::NoReplica(_)) => {
+                "Restart the failed masters, which will rejoin as replicas."
             }
-            (Way::Start, _) => return format!("Start {it} again."),
-            (Way::TakeOver, _) => {
+            (RemedyKind::Start, _) => return format!("Restart {it}."),
+            (RemedyKind::TakeOver, _) => {
                 return format!(
-                    "If {} {is} really dead, not only cut off, promote a replica by force:",
+                    "If {} {is} really down and not just partitioned, force a takeover:",
                     if is_one { "it" } else { "they" }
                 );
             }
-            (Way::Promote, _) => return format!("Start {it} again, or promote a replica:"),
-            (Way::Allow, _) => "If that is not on purpose, change it, in redis.conf, too:",
-            (Way::Fix, _) => "Let redis-cli finish it:",
-            (Way::AddSlots, _) => "Let a master have what no node has. That brings no keys back:",
-            (Way::Meet, _) => "Introduce them to each other:",
-            (Way::FailOver, _) => "Let replicas on other hosts take over, without an outage:",
-            (Way::Replicate, Trouble::ReplicasOnItsHost(_)) => "Let two replicas change places:",
-            (Way::Replicate, Trouble::NoReplica(_)) => {
-                "Other nodes can be spared to copy a master:"
+            (RemedyKind::Promote, _) => return format!("Restart {it}, or promote a replica:"),
+            (RemedyKind::Allow, _) => {
+                "If this is unintended, enable failover, and update redis.conf to match:"
             }
-            (Way::Replicate, _) => return format!("Let {it} copy a master:"),
-            (Way::AddNode, _) => "Start an empty server on another host, and add it as a replica:",
-            (Way::Rebalance, Trouble::FewMasters(_)) => "Give the masters without slots some:",
-            (Way::Rebalance, _) => return format!("Give {it} slots:"),
-            (Way::AddMaster, _) => "Start an empty server on another host, and give it slots:",
-            (Way::Forget, _) => return format!("Let all nodes forget {it}:"),
+            (RemedyKind::Fix, _) => "Repair this with redis-cli:",
+            (RemedyKind::AddSlots, _) => {
+                "Assign the unowned slots to a master. This does not restore any lost keys:"
+            }
+            (RemedyKind::Meet, _) => "Connect the nodes with CLUSTER MEET:",
+            (RemedyKind::FailOver, _) => {
+                "Move masters to other hosts with a manual failover, which needs no downtime:"
+            }
+            (RemedyKind::Replicate, Problem::ReplicasOnItsHost(_)) => {
+                "Swap the masters of two replicas:"
+            }
+            (RemedyKind::Replicate, Problem::NoReplica(_)) => "Use spare nodes as replicas:",
+            (RemedyKind::Replicate, _) => return format!("Attach {it} to a master:"),
+            (RemedyKind::AddNode, _) => {
+                "Start an empty node on another host, and add it as a replica:"
+            }
+            (RemedyKind::Rebalance, Problem::FewMasters(_)) => {
+                "Rebalance slots onto the empty masters:"
+            }
+            (RemedyKind::Rebalance, _) => return format!("Rebalance slots onto {it}:"),
+            (RemedyKind::AddMaster, _) => {
+                "Start an empty node on another host, and move slots to it:"
+            }
+            (RemedyKind::Forget, _) => {
+                return format!("Remove {it} from every node with CLUSTER FORGET:");
+            }
         };
         text.to_owned()
     }

@@ -1,27 +1,23 @@
-//! What each rule would do to all that plans break, as a table.
+//! Formats the table printed by `sim fuzz --with-each`.
 
 use std::io;
 
 use crate::fuzz::effects::{RuleEffect, RuleEffects};
-use sim_scenario::units::several;
+use sim_scenario::units::plural;
 
-/// Writes it, without the rules that change nothing.
+/// Writes the table, omitting rule changes that had no effect.
 ///
 /// # Errors
-/// If it cannot be written.
+/// Fails if writing to `out` fails.
 pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
     let RuleEffects { plans, breaches, effects } = effects;
-    let plans = several(*plans as usize, "plan");
+    let plans = plural(*plans as usize, "test case");
     writeln!(
         out,
-        "{plans}, {} (an invariant and a way, once for each plan)",
-        breaches_text(*breaches)
+        "{plans}, {} (each kind counted once per test case)",
+        violation_count(*breaches)
     )?;
-    writeln!(
-        out,
-        "\n{:<34}{:>6}{:>7}  versions that have it so",
-        "with this change", "end", "begin"
-    )?;
+    writeln!(out, "\n{:<34}{:>6}{:>7}  versions with this change", "rule change", "fixed", "new")?;
     let matters = |effect: &&RuleEffect| effect.ended + effect.begun > 0;
     for RuleEffect { change, ended, begun } in effects.iter().filter(matters) {
         let versions = match change.versions()[..] {
@@ -33,6 +29,6 @@ pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
     Ok(())
 }
 
-fn breaches_text(count: u64) -> String {
-    if count == 1 { "1 breach".to_owned() } else { format!("{count} breaches") }
+fn violation_count(count: u64) -> String {
+    plural(count as usize, "violation")
 }

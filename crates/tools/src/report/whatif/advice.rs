@@ -1,24 +1,26 @@
-//! What to do, in sentences and command lines.
+//! Formats each piece of advice as a labelled paragraph with the commands to run.
 
 use std::io;
 
-use crate::report::whatif::words::{AnswerPage, names, rough, share, typed, wrapped};
-use crate::report::whatif::{WhatifReport, places};
-use crate::report::words::{capital, listed};
+use crate::report::whatif::words::{
+    WrappingWriter, approx_duration, names, share, wrapped, write_command,
+};
+use crate::report::whatif::{WhatifReport, display_names};
+use crate::report::words::{capitalize, join_names};
 use crate::whatif::advice::{command_to, rebalance};
-use crate::whatif::{self, Advice, Spread};
+use crate::whatif::{self, Advice, SortedSample};
 use sim_engine::network::NodeNo;
-use sim_runner::story::telling::count;
+use sim_runner::story::narration::count;
 use sim_store::time::Span;
 
 impl WhatifReport<'_> {
-    pub(super) fn advice(&self, out: &mut AnswerPage<'_>) -> io::Result<()> {
-        self.answer.advice.iter().try_for_each(|advice| self.one(advice, out))
+    pub(super) fn advice(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        self.answer.advice.iter().try_for_each(|advice| self.write_advice(advice, out))
     }
 
-    fn one(&self, advice: &Advice, out: &mut AnswerPage<'_>) -> io::Result<()> {
+    fn write_advice(&self, advice: &Advice, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let plan = &self.answer.plan;
-        let (hosts, is, its) = self.dead();
+        let (hosts, is, its) = self.failed_nodes();
         match advice {
             Advice::TakeOver { replicas, served_after, lost } => {
                 self.promote(replicas, "cluster failover takeover", (served_after, lost), out)
@@ -28,78 +30,82 @@ impl WhatifReport<'_> {
             }
             Advice::DoNotStart { lost, is_fine_with_aof } => {
                 let unless = match (is_fine_with_aof, is) {
-                    (true, "is") => ", unless it writes an AOF",
-                    (true, _) => ", unless they write an AOF",
+                    (true, "is") => ", unless it has AOF enabled",
+                    (true, _) => ", unless they have AOF enabled",
                     (false, _) => "",
                 };
                 let back = match self.answer.hit.len() {
-                    1 => "the master comes back with its last RDB file, and its replicas copy that"
+                    1 => "the master reloads its last RDB snapshot, and its replicas resync from that stale data"
                         .to_owned(),
                     _ => format!(
-                        "{its} masters come back with their last RDB file, and their replicas copy that"
+                        "{its} masters reload their last RDB snapshots, and the replicas \
+                            resync from that stale data"
                     ),
                 };
                 let lost = count(lost.median());
                 let text = format!(
-                    "start {hosts} first{unless}: {back} ({lost} acknowledged writes lost here)."
+                    "restart {hosts} first{unless}: {back} ({lost} acknowledged writes lost in simulation)."
                 );
                 wrapped(out, "Don't", &text)
             }
             Advice::Start { served_after, lost, is_fine_with_aof } => {
                 let text = format!(
-                    "Start {hosts} again. All keys are served {} later.",
-                    later(served_after)
+                    "Restart {hosts}. All slots are available again after {}.",
+                    median_and_worst(served_after)
                 );
                 let is_second = matches!(self.answer.advice.first(), Some(Advice::Force { .. }));
                 wrapped(out, if is_second { "Or" } else { "Do" }, &text)?;
                 if lost.median() == 0 {
                     return Ok(());
                 }
-                let (it, writes, comes) =
-                    if is == "is" { ("it", "writes", "comes") } else { ("they", "write", "come") };
+                let (it, reloads) = if is == "is" { ("it", "reloads") } else { ("they", "reload") };
                 let text = match is_fine_with_aof {
                     true => format!(
-                        "Unless {it} {writes} an AOF, {it} {comes} back with {its} last RDB file."
+                        "Without AOF, {it} {reloads} {its} last RDB snapshot and newer writes are lost."
                     ),
-                    false => format!("{} {comes} back with {its} last RDB file.", capital(it)),
+                    false => format!(
+                        "{} {reloads} {its} last RDB snapshot, and newer writes are lost.",
+                        capitalize(it)
+                    ),
                 };
                 wrapped(out, "", &text)
             }
             Advice::ServeTheRest { served_after } => {
                 let others = share(&self.answer.plan, &self.answer.others);
-                let after = later(served_after);
+                let after = median_and_worst(served_after);
                 wrapped(
                     out,
                     "",
                     &format!(
-                        "Until then, to serve the other {others} of the keys {after} later, on every node:"
+                        "Meanwhile, the following restores the other {others} of the slots in \
+                         {after}. Run it on every node:"
                     ),
                 )?;
-                typed(out, "redis-cli config set cluster-require-full-coverage no")
+                write_command(out, "redis-cli config set cluster-require-full-coverage no")
             }
-            Advice::StartSoon(bare) => {
-                let bare = listed(&names(plan, bare));
+            Advice::StartSoon(unprotected) => {
+                let bare = join_names(&names(plan, unprotected));
                 let has = if bare.contains(" and ") { "have" } else { "has" };
-                let text = format!("Start {hosts} again soon: until then {bare} {has} no replica.");
+                let text = format!("Restart {hosts} soon: until then, {bare} {has} no replica.");
                 wrapped(out, "Do", &text)
             }
             Advice::FailOverFirst { replicas, outage, lost: _ } => {
                 self.fail_over_first(replicas, outage, out)
             }
             Advice::SpreadSlots(asked) => {
-                let text = "Share out the slots among all masters, so that each has a vote:";
+                let text = "Rebalance the slots over all masters, so that each one can vote:";
                 wrapped(out, "Later", text)?;
-                typed(out, &rebalance(plan, *asked))
+                write_command(out, &rebalance(plan, *asked))
             }
             Advice::MoveMasters(replicas) => {
-                let several = if replicas.len() == 1 {
+                let text = if replicas.len() == 1 {
                     "Move a master to another host:"
                 } else {
                     "Move masters to other hosts:"
                 };
-                wrapped(out, "Later", several)?;
+                wrapped(out, "Later", text)?;
                 replicas.iter().try_for_each(|&replica| {
-                    typed(out, &command_to(plan, replica, "cluster failover"))
+                    write_command(out, &command_to(plan, replica, "cluster failover"))
                 })
             }
             Advice::MoveReplica(replica, host) => {
@@ -120,14 +126,16 @@ impl WhatifReport<'_> {
             }
             Advice::AppendOnly { lost } => {
                 let text = format!(
-                    "appendonly yes: {} then. Without it a master that starts again has only its last RDB file.",
+                    "Set appendonly yes ({} in simulation). Without AOF, a restarted master only has its last RDB snapshot.",
                     losses(lost)
                 );
                 wrapped(out, "Later", &text)
             }
             Advice::MinReplicas { lost } => {
                 let text = format!(
-                    "min-replicas-to-write 1 and min-replicas-max-lag 2: {} writes lost instead. But a master whose only replica is gone then takes no writes.",
+                    "Set min-replicas-to-write 1 and min-replicas-max-lag 2 to reduce the loss \
+                        to {} writes. The trade-off: a master rejects writes while it has no \
+                        healthy replica.",
                     count(lost.median())
                 );
                 wrapped(out, "Later", &text)
@@ -135,74 +143,79 @@ impl WhatifReport<'_> {
         }
     }
 
-    /// Replicas that the operator has to promote, and what comes of it.
+    /// Writes the commands for a manual promotion, followed by the simulated outcome.
     fn promote(
         &self,
         replicas: &[NodeNo],
         command: &str,
-        (served_after, lost): (&Spread<Span>, &Spread<u64>),
-        out: &mut AnswerPage<'_>,
+        (served_after, lost): (&SortedSample<Span>, &SortedSample<u64>),
+        out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
-        let (hosts, is, _) = self.dead();
-        let several = if replicas.len() == 1 { "one replica" } else { "these replicas" };
-        let text = format!("If {hosts} {is} really dead, not only cut off, promote {several}:");
+        let (hosts, is, _) = self.failed_nodes();
+        let which = if replicas.len() == 1 { "one replica" } else { "these replicas" };
+        let text =
+            format!("If {hosts} {is} really down and not just partitioned, promote {which}:");
         wrapped(out, "Do", &text)?;
         for &replica in replicas {
-            typed(out, &command_to(&self.answer.plan, replica, command))?;
+            write_command(out, &command_to(&self.answer.plan, replica, command))?;
         }
         let follow = match self.answer.hit.len() > replicas.len() {
-            true => "The others follow by themselves. ",
+            true => "The other shards then fail over automatically. ",
             false => "",
         };
-        let (after, losses) = (later(served_after), losses(lost));
-        wrapped(out, "", &format!("{follow}All keys are served {after} later, {losses}."))
+        let (after, losses) = (median_and_worst(served_after), losses(lost));
+        wrapped(
+            out,
+            "",
+            &format!("{follow}All slots are available again after {after}, with {losses}."),
+        )
     }
 
     fn fail_over_first(
         &self,
         replicas: &[NodeNo],
-        outage: &Spread<Span>,
-        out: &mut AnswerPage<'_>,
+        outage: &SortedSample<Span>,
+        out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
         let plan = &self.answer.plan;
         let then = match outage.worst() {
-            Span::ZERO => "clients notice nothing".to_owned(),
-            _ => format!("some keys are not served for {}", later(outage)),
+            Span::ZERO => "clients then see no outage".to_owned(),
+            _ => format!("some slots are then unavailable for {}", median_and_worst(outage)),
         };
-        let (these, are) = match replicas {
-            [_] => ("a replica", "it is a master"),
-            _ => ("replicas", "they are masters"),
+        let (these, reports) = match replicas {
+            [_] => ("a replica", "it reports"),
+            _ => ("replicas", "they report"),
         };
-        wrapped(out, "Before", &format!("If you can plan it, let {these} take over first:"))?;
+        wrapped(out, "Before", &format!("For planned maintenance, fail over to {these} first:"))?;
         for &replica in replicas {
-            typed(out, &command_to(plan, replica, "cluster failover"))?;
+            write_command(out, &command_to(plan, replica, "cluster failover"))?;
         }
-        let text = format!("Wait until {are} (`redis-cli … role` says so). Then {then}.");
+        let text = format!("Wait until {reports} `master` in `redis-cli … role`; {then}.");
         wrapped(out, "", &text)
     }
 
-    /// The nodes that are down, and the words that go with them.
-    fn dead(&self) -> (String, &'static str, &'static str) {
+    /// Returns the names of the failed nodes, along with `is` and `its`, or `are` and `their`.
+    fn failed_nodes(&self) -> (String, &'static str, &'static str) {
         let plan = &self.answer.plan;
         let absent = plan.absent();
         let down = self.answer.down.iter().copied().filter(|node| !absent.contains(node));
-        let places = places(plan, &down.collect::<Vec<_>>());
+        let places = display_names(plan, &down.collect::<Vec<_>>());
         match places.len() {
-            1 => (listed(&places), "is", "its"),
-            _ => (listed(&places), "are", "their"),
+            1 => (join_names(&places), "is", "its"),
+            _ => (join_names(&places), "are", "their"),
         }
     }
 }
 
-/// The usual time, and the worst if that is another one.
-fn later(spread: &Spread<Span>) -> String {
-    let (median, worst) = (rough(spread.median()), rough(spread.worst()));
-    if median == worst { median } else { format!("{median} (worst {worst})") }
+/// Formats the median, followed by the worst case if it differs.
+fn median_and_worst(spread: &SortedSample<Span>) -> String {
+    let (median, worst) = (approx_duration(spread.median()), approx_duration(spread.worst()));
+    if median == worst { median } else { format!("{median} (worst case {worst})") }
 }
 
-fn losses(lost: &Spread<u64>) -> String {
+fn losses(lost: &SortedSample<u64>) -> String {
     match lost.worst() {
-        0 => "no write is lost".to_owned(),
-        worst => format!("up to {} writes are lost", count(worst)),
+        0 => "no acknowledged writes lost".to_owned(),
+        worst => format!("up to {} acknowledged writes lost", count(worst)),
     }
 }

@@ -1,9 +1,9 @@
-//! Numbers and names as an operator reads them.
+//! Formatting helpers for the durations, slots and paragraphs in what-if reports.
 
 use std::io::{self, Write};
 
 use crate::report::whatif::BOLD;
-use crate::report::words::listed;
+use crate::report::words::join_names;
 use crate::whatif;
 use sim_engine::network::NodeNo;
 use sim_runner::report::width::Width;
@@ -11,11 +11,12 @@ use sim_scenario::plan::Plan;
 use sim_store::slot::SLOTS;
 use sim_store::time::Span;
 
-/// How wide the words are that stand before a paragraph.
+/// The width of the label column (`Why`, `Do`, `Later`).
 const MARGIN: usize = 7;
 
-/// A duration with two digits: more would be a lie about a real cluster.
-pub(super) fn rough(span: Span) -> String {
+/// Formats a duration with about two significant digits. More digits would overstate the accuracy
+/// of the simulation.
+pub(super) fn approx_duration(span: Span) -> String {
     let ms = span.as_millis();
     match ms {
         0 => "0 s".to_owned(),
@@ -32,9 +33,10 @@ pub(super) fn rough(span: Span) -> String {
     }
 }
 
-/// How much of all slots these masters have: `1/6`, or in per cent.
+/// Formats the share of all slots that `shards` own, as a simple fraction such as `1/6` or as a
+/// percentage.
 pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
-    /// Thirteenths tell a reader nothing.
+    /// The largest denominator for which a fraction is still easier to read than a percentage.
     const PARTS_MAX: u32 = 12;
     let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
     let all = u32::from(SLOTS);
@@ -46,16 +48,16 @@ pub(super) fn share(plan: &Plan, shards: &[usize]) -> String {
     simple.unwrap_or_else(|| format!("{} %", (slots * 100).div_ceil(all)))
 }
 
-/// `all keys`, `1/6 of the keys`
-pub(super) fn of_keys(plan: &Plan, shards: &[usize]) -> String {
+/// Returns `all slots` or a phrase such as `1/6 of the slots`.
+pub(super) fn share_of_slots(plan: &Plan, shards: &[usize]) -> String {
     let slots: u32 = shards.iter().map(|&shard| u32::from(plan.masters[shard].slots.len())).sum();
     match slots == u32::from(SLOTS) {
-        true => "all keys".to_owned(),
-        false => format!("{} of the keys", share(plan, shards)),
+        true => "all slots".to_owned(),
+        false => format!("{} of the slots", share(plan, shards)),
     }
 }
 
-/// The slots of masters in a few words.
+/// Describes the slots of `shards`, as a range if they are contiguous and as a count otherwise.
 pub(super) fn slots_of(plan: &Plan, shards: &[usize]) -> String {
     let runs = || shards.iter().flat_map(|&shard| plan.masters[shard].slots.runs());
     match (runs().next(), runs().count()) {
@@ -66,23 +68,23 @@ pub(super) fn slots_of(plan: &Plan, shards: &[usize]) -> String {
     }
 }
 
-/// The addresses of nodes.
+/// Returns the display name of each node.
 pub(super) fn names(plan: &Plan, nodes: &[NodeNo]) -> Vec<String> {
     nodes.iter().map(|&node| whatif::names::node(plan, node)).collect()
 }
 
-/// `10.0.0.5:6379 is`, `10.0.0.5:6379 and 10.0.0.6:6379 are`
-pub(super) fn with_verb(names: &[String], one: &str, several: &str) -> String {
-    format!("{} {}", listed(names), if names.len() == 1 { one } else { several })
+/// Joins `names` and appends the singular or plural verb, as in `a and b are`.
+pub(super) fn with_verb(names: &[String], singular: &str, plural: &str) -> String {
+    format!("{} {}", join_names(names), if names.len() == 1 { singular } else { plural })
 }
 
-/// Where an answer is printed.
-pub(super) struct AnswerPage<'a> {
+/// An output stream, together with the width at which text is wrapped.
+pub(super) struct WrappingWriter<'a> {
     pub(super) out: &'a mut dyn Write,
     pub(super) width: Width,
 }
 
-impl Write for AnswerPage<'_> {
+impl Write for WrappingWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.out.write(bytes)
     }
@@ -92,13 +94,13 @@ impl Write for AnswerPage<'_> {
     }
 }
 
-/// A paragraph that begins at the left.
-pub(super) fn paragraph(out: &mut AnswerPage<'_>, text: &str) -> io::Result<()> {
+/// Writes a wrapped paragraph without a label.
+pub(super) fn paragraph(out: &mut WrappingWriter<'_>, text: &str) -> io::Result<()> {
     write!(out.out, "{}", out.width.paragraph(text))
 }
 
-/// A paragraph with a word before it.
-pub(super) fn wrapped(out: &mut AnswerPage<'_>, label: &str, text: &str) -> io::Result<()> {
+/// Writes a wrapped paragraph with `label` in the left margin.
+pub(super) fn wrapped(out: &mut WrappingWriter<'_>, label: &str, text: &str) -> io::Result<()> {
     let text = out.width.hanging(&format!("{label:MARGIN$}"), text);
     match text.strip_prefix("Do ") {
         Some(rest) => write!(out.out, "{BOLD}Do{BOLD:#} {rest}"),
@@ -106,8 +108,8 @@ pub(super) fn wrapped(out: &mut AnswerPage<'_>, label: &str, text: &str) -> io::
     }
 }
 
-/// A line that is not broken, because it is to be typed.
-pub(super) fn typed(out: &mut AnswerPage<'_>, line: &str) -> io::Result<()> {
+/// Writes an indented command without wrapping it, so that it can be copied.
+pub(super) fn write_command(out: &mut WrappingWriter<'_>, line: &str) -> io::Result<()> {
     writeln!(out, "{:MARGIN$}{line}", "")
 }
 
@@ -117,10 +119,10 @@ mod tests {
 
     #[test]
     fn durations_have_two_digits() {
-        let said = [0, 40, 120, 784, 5_480, 9_970, 22_600, 100_000, 306_000];
-        let said = said.map(|ms| rough(Span::millis(ms)));
+        let millis = [0, 40, 120, 784, 5_480, 9_970, 22_600, 100_000, 306_000];
+        let formatted = millis.map(|ms| approx_duration(Span::millis(ms)));
         let expected =
             ["0 s", "40 ms", "0.1 s", "0.8 s", "5.5 s", "10 s", "23 s", "100 s", "5 min"];
-        assert_eq!(said, expected);
+        assert_eq!(formatted, expected);
     }
 }

@@ -1,4 +1,4 @@
-//! Applies faults to real processes and their proxies, and tracks the state of the processes. Nothing here waits.
+//! Applies faults to real processes and their proxies, and tracks the state of each process.
 
 use std::fs;
 use std::time::Instant;
@@ -6,9 +6,9 @@ use std::time::Instant;
 use rustix::process::Signal;
 
 use crate::real::RealError;
-use crate::real::server::{CRASH_REPORT, PATIENCE};
+use crate::real::server::{CRASH_REPORT_TIMEOUT, SERVER_TIMEOUT};
 use crate::verify::cluster::RealCluster;
-use crate::verify::sightings::{Deed, Watch};
+use crate::verify::poller::{NodePoller, RecordedEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
@@ -31,7 +31,7 @@ impl RealCluster<'_> {
         self.servers[node.index()].launch(&self.group)
     }
 
-    /// Notices processes that have become ready or have exited, and opens or closes their proxies.
+    /// Detects processes that have become ready or have exited, and opens or closes their proxies.
     pub(in crate::verify) fn poll(&mut self) -> Result<(), RealError> {
         for node in self.plan.roster.all() {
             let (status, elapsed) = (self.status(node), self.phases[node.index()].1.elapsed());
@@ -42,30 +42,32 @@ impl RealCluster<'_> {
                     self.network.iter_mut().for_each(|network| network.close(node));
                     self.enter(node, ProcessStatus::Down);
                 }
-                ProcessStatus::Starting if server.answers() => {
+                ProcessStatus::Starting if server.is_ready() => {
                     self.network.iter_mut().try_for_each(|network| network.open(node))?;
                     self.enter(node, ProcessStatus::Running);
                 }
-                ProcessStatus::Starting if elapsed > PATIENCE => {
+                ProcessStatus::Starting if elapsed > SERVER_TIMEOUT => {
                     let what = format!("the server on port {} to start", server.port());
-                    return Err(RealError::InVain { what, waited: PATIENCE });
+                    return Err(RealError::InVain { what, waited: SERVER_TIMEOUT });
                 }
-                ProcessStatus::Crashing if elapsed > CRASH_REPORT => server.kill(),
+                ProcessStatus::Crashing if elapsed > CRASH_REPORT_TIMEOUT => server.kill(),
                 _ => {}
             }
         }
         Ok(())
     }
 
-    /// Returns true if a process no longer answers, as after SHUTDOWN or DEBUG SEGFAULT. It then counts as crashing.
+    /// Returns true if a process has stopped responding, for example after SHUTDOWN or DEBUG
+    /// SEGFAULT. If so, also marks it as crashing.
     pub(in crate::verify) fn is_exiting(&mut self, node: NodeNo) -> bool {
-        if self.status(node) == ProcessStatus::Running && !self.servers[node.index()].answers() {
+        if self.status(node) == ProcessStatus::Running && !self.servers[node.index()].is_ready() {
             self.enter(node, ProcessStatus::Crashing);
         }
         self.status(node) == ProcessStatus::Crashing
     }
 
-    /// Rejects the signals that the simulator rejects.
+    /// Rejects a fault that is invalid in the process's current state, with the same error as the
+    /// simulator.
     pub(in crate::verify) fn check(&self, fault: &Fault) -> Result<(), FaultError> {
         use Fault::{Crash, Kill, Pause, Resume, Start, Terminate};
         use ProcessStatus::{Crashing, Down, Paused};
@@ -84,17 +86,17 @@ impl RealCluster<'_> {
         })
     }
 
-    /// Applies a fault, and records it for the measures.
+    /// Applies a fault and records it for the timing measurements.
     pub(in crate::verify) fn apply(
         &mut self,
         fault: &Fault,
-        watch: &Watch,
+        watch: &NodePoller,
     ) -> Result<(), RealError> {
         if let Fault::Pause(node) = *fault {
             self.paused.remove(&node);
             self.paused.extend(self.snapshot(node).map(|snapshot| (node, snapshot)));
         }
-        watch.add(Deed::Fault(fault.clone()));
+        watch.add(RecordedEvent::Fault(fault.clone()));
         match *fault {
             Fault::Start(node) => self.launch(node)?,
             Fault::Kill(node) => {
@@ -121,7 +123,7 @@ impl RealCluster<'_> {
 
     fn remove(&self, node: NodeNo, file: &str) {
         let path = self.servers[node.index()].file(file);
-        // It need not exist.
+        // Ignore errors, since the file may not exist.
         let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path));
     }
 }
@@ -137,7 +139,7 @@ fn change(paths: &mut Paths, fault: &Fault) {
             ways.iter().for_each(|&(from, to)| paths.change(from, to, |path| path.cut = false));
         }
         Fault::Delay(from, to, delay) => paths.change(*from, *to, |path| path.delay = *delay),
-        // Nothing else is about paths, or it was refused.
+        // Other faults either do not affect paths or were rejected before the run.
         _ => {}
     }
 }

@@ -1,29 +1,29 @@
-//! What it costs that nodes share a host with their master, or with its other replicas (cli §5.5).
+//! The anti-affinity cost of a replica assignment (cli §5.5).
 //!
-//! Nodes and ids are numbers here, and only what a swap changes is worked out again.
+//! Nodes and node IDs are interned as integers, and a swap only recomputes the groups it touches.
 
 use std::collections::BTreeMap;
 
 use crate::admin::cluster::hash_order::{HashOrder, hash};
 use crate::admin::cluster::model::NodeName;
 
-/// What a replica at the host of its master costs.
+/// The cost of a replica that shares a host with its master.
 pub(super) const SAME_AS_MASTER: usize = 10_000;
 
-/// Which node replicates which, and where they are.
+/// The assignment of replicas to masters and of nodes to hosts.
 #[derive(Debug)]
 pub(super) struct Layout {
     names: Vec<NodeName>,
-    /// By the number of the name.
+    /// The hash of each entry in `names`.
     hashes: Vec<u64>,
     nodes: Vec<PlacedNode>,
-    /// All replicas, ascending.
+    /// The indices of all replicas, in ascending order.
     replicas: Vec<usize>,
     hosts: Vec<HostLoad>,
     cost: usize,
 }
 
-/// A node, as numbers: of its host, of its own name, and of its master's.
+/// A node, represented by the indices of its host, its ID and its master's ID.
 #[derive(Debug, Clone, Copy)]
 struct PlacedNode {
     host: usize,
@@ -32,7 +32,8 @@ struct PlacedNode {
 }
 
 impl PlacedNode {
-    /// The master whose group it belongs to: its own, or itself.
+    /// Returns the interned ID of this node's master, or the node's own interned ID if it is a
+    /// master.
     fn group(self) -> usize {
         self.master.unwrap_or(self.name)
     }
@@ -41,14 +42,14 @@ impl PlacedNode {
 #[derive(Debug)]
 struct HostLoad {
     nodes: Vec<usize>,
-    /// By the name of the master.
+    /// The groups on this host, keyed by the interned ID of their master.
     groups: BTreeMap<usize, Group>,
-    /// The groups that have an offender, in the order of the tool's hash table; `None` if that is to be
-    /// worked out.
+    /// A cache of the groups that violate anti-affinity, in redis-cli's hash table order. `None` if
+    /// stale.
     offending: Option<Vec<usize>>,
 }
 
-/// The nodes of a master at one host, ascending.
+/// The nodes of a shard that run on the same host, in ascending order.
 #[derive(Debug, Default)]
 struct Group {
     masters: Vec<usize>,
@@ -68,16 +69,17 @@ impl Group {
         self.cost() > 0 && !self.replicas.is_empty()
     }
 
-    /// What the list of offending groups follows from: the node with which the group comes up, and
-    /// whether it offends.
-    fn mark(&self) -> (Option<usize>, bool) {
+    /// Returns the group's first node and a flag for whether it has a badly placed replica. The
+    /// cached list of offending groups depends only on these two values.
+    fn cache_key(&self) -> (Option<usize>, bool) {
         let first = self.masters.first().into_iter().chain(self.replicas.first()).min();
         (first.copied(), self.has_offender())
     }
 }
 
 impl Layout {
-    /// The nodes of each host, and the name and the master of each node.
+    /// Creates a layout. `hosts` lists the nodes on each host, and `nodes` yields each node's ID
+    /// along with its master's ID.
     pub(super) fn new<'a>(
         hosts: Vec<Vec<usize>>,
         nodes: impl Iterator<Item = (&'a NodeName, Option<&'a NodeName>)>,
@@ -110,34 +112,32 @@ impl Layout {
         layout
     }
 
-    /// What all of it costs.
     pub(super) fn cost(&self) -> usize {
         self.cost
     }
 
-    /// The master that a node replicates.
     pub(super) fn master(&self, node: usize) -> Option<NodeName> {
         self.nodes[node].master.map(|master| self.names[master].clone())
     }
 
-    /// All replicas, ascending.
     pub(super) fn replicas(&self) -> &[usize] {
         &self.replicas
     }
 
-    /// The replica with this number among those that are not `first`.
+    /// Returns the replica at index `number`, skipping over `first`.
     pub(super) fn other_replica(&self, first: usize, number: usize) -> usize {
         let skipped = self.replicas.partition_point(|&node| node < first) <= number;
         self.replicas[number + usize::from(skipped)]
     }
 
-    /// How many groups have an offender: cost anything, and have a replica here.
+    /// Returns the number of groups that contain a replica and have a non-zero cost.
     pub(super) fn count_offenders(&mut self) -> usize {
         let Layout { hosts, nodes, hashes, .. } = self;
         hosts.iter_mut().map(|host| host.offending(nodes, hashes).len()).sum()
     }
 
-    /// The first replica of the offending group with this number, host by host.
+    /// Returns the first replica of the offending group at index `number`. The index runs across
+    /// all hosts.
     pub(super) fn offender(&mut self, mut number: usize) -> usize {
         let Layout { hosts, nodes, hashes, .. } = self;
         for host in hosts {
@@ -148,10 +148,10 @@ impl Layout {
             }
             number -= count;
         }
-        unreachable!("there are as many offenders as were counted")
+        unreachable!("offender index out of range")
     }
 
-    /// Swaps the masters of two replicas, unless it costs more then.
+    /// Swaps the masters of two replicas, and undoes the swap if it raises the cost.
     pub(super) fn swap_unless_worse(&mut self, first: usize, second: usize) {
         let before = self.cost;
         let outdated = self.swap(first, second);
@@ -163,14 +163,14 @@ impl Layout {
         }
     }
 
-    /// Swaps the masters of two replicas. Gives back the lists of offending groups that are outdated.
+    /// Swaps the masters of two replicas and returns the cache entries that the swap invalidated.
     fn swap(&mut self, first: usize, second: usize) -> [Option<(usize, Option<Vec<usize>>)>; 2] {
         let nodes = [first, second];
         let groups = nodes.map(|node| self.nodes[node].group());
         let hosts = nodes.map(|node| self.nodes[node].host);
         let marks = |layout: &Layout, host: usize| {
             let groups = groups.map(|group| layout.hosts[host].groups.get(&group));
-            groups.map(|group| group.map_or((None, false), Group::mark))
+            groups.map(|group| group.map_or((None, false), Group::cache_key))
         };
         let before = hosts.map(|host| marks(self, host));
         nodes.iter().for_each(|&node| self.leave(node));
@@ -184,31 +184,31 @@ impl Layout {
         })
     }
 
-    /// Puts a node into its group.
     fn join(&mut self, node: usize) {
         self.change(node, |members| {
-            let place = members.partition_point(|&other| other < node);
-            members.insert(place, node);
+            let index = members.partition_point(|&other| other < node);
+            members.insert(index, node);
         });
     }
 
-    /// Takes a node out of its group.
     fn leave(&mut self, node: usize) {
         self.change(node, |members| members.retain(|&other| other != node));
     }
 
     fn change(&mut self, node: usize, change: impl FnOnce(&mut Vec<usize>)) {
-        let its = self.nodes[node];
-        let group = self.hosts[its.host].groups.entry(its.group()).or_default();
+        let placed = self.nodes[node];
+        let group = self.hosts[placed.host].groups.entry(placed.group()).or_default();
         self.cost -= group.cost();
-        change(if its.master.is_none() { &mut group.masters } else { &mut group.replicas });
+        change(if placed.master.is_none() { &mut group.masters } else { &mut group.replicas });
         self.cost += group.cost();
     }
 }
 
 impl HostLoad {
-    /// The groups that have an offender. The order of the hash table follows from when each group came
-    /// up while the nodes were gone through, with a look-up and an insertion for each.
+    /// Returns the groups that contain a badly placed replica, in the order of redis-cli's hash
+    /// table.
+    ///
+    /// The order is reproduced by replaying one lookup and one insertion per node.
     fn offending(&mut self, nodes: &[PlacedNode], hashes: &[u64]) -> &[usize] {
         let HostLoad { nodes: members, groups, offending } = self;
         offending.get_or_insert_with(|| {
@@ -216,7 +216,7 @@ impl HostLoad {
             for &node in &*members {
                 let group = nodes[node].group();
                 order.look_up();
-                if groups[&group].mark().0 == Some(node) {
+                if groups[&group].cache_key().0 == Some(node) {
                     order.add(hashes[group]);
                     keys.push(group);
                 } else {
@@ -235,7 +235,7 @@ mod tests {
     use crate::admin::cluster::hash_order::HashOrdered;
     use proptest::prelude::*;
 
-    /// Nodes by host and by the master that they replicate. There are ten masters in front.
+    /// Builds a layout with ten masters followed by replicas given as `(host, master)` pairs.
     fn layout(replicas: &[(usize, usize)], hosts: usize) -> Layout {
         let name = |node: usize| NodeName::new(format!("{node:040x}"));
         let masters = (0..10).map(|node| (node, None));
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_swap_at_one_host_looks_at_two_groups_and_not_at_all_nodes() {
+    fn swap_within_one_host_keeps_the_cached_order() {
         let replicas: Vec<(usize, usize)> = (0..300).map(|node| (0, node % 10)).collect();
         let mut layout = layout(&replicas, 1);
         assert_eq!(layout.count_offenders(), 10);
@@ -256,13 +256,14 @@ mod tests {
             let first = layout.offender(number % 10);
             let second = layout.other_replica(first, number % 299);
             layout.swap_unless_worse(first, second);
-            assert!(layout.hosts[0].offending.is_some(), "the order is still known");
+            assert!(layout.hosts[0].offending.is_some(), "the cached order should still be valid");
         }
         assert_eq!(layout.cost(), 300 * SAME_AS_MASTER);
     }
 
-    /// The cost and the offenders as cli §5.5 describes them, with nothing clever.
-    fn looked_at_anew(layout: &Layout) -> (usize, Vec<usize>) {
+    /// A naive reference implementation that computes the cost and finds the badly placed replicas
+    /// (cli §5.5).
+    fn naive_cost(layout: &Layout) -> (usize, Vec<usize>) {
         let (mut cost, mut offenders) = (0, Vec::new());
         for host in &layout.hosts {
             let mut groups: HashOrdered<(bool, usize)> = HashOrdered::new();
@@ -294,14 +295,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn swaps_leave_what_looking_at_all_nodes_would_find_5_5(
+        fn incremental_cost_matches_naive_cost_5_5(
             replicas in prop::collection::vec((0..12_usize, 0..10_usize), 2..40),
             hosts in 1..5_usize,
             swaps in prop::collection::vec((any::<usize>(), any::<usize>()), 1..30),
         ) {
             let mut layout = layout(&replicas, hosts);
             for (first, second) in swaps {
-                let (cost, offenders) = looked_at_anew(&layout);
+                let (cost, offenders) = naive_cost(&layout);
                 prop_assert_eq!(layout.cost(), cost);
                 let found: Vec<_> =
                     (0..layout.count_offenders()).map(|number| layout.offender(number)).collect();

@@ -1,4 +1,4 @@
-//! ACL LOG: what users were not allowed to do.
+//! The log of denied requests shown by ACL LOG.
 
 use std::collections::VecDeque;
 
@@ -9,7 +9,6 @@ use sim_store::time::Millis;
 
 const HAS_ENTRY_IDS: Since = Since::redis(7, 2);
 
-/// What a client lacked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DenialReason {
     Auth,
@@ -36,30 +35,30 @@ struct AclLogEntry {
     reason: DenialReason,
     object: Vec<u8>,
     user: Vec<u8>,
-    /// The client as CLIENT LIST shows it.
+    /// The client's CLIENT LIST line.
     client: String,
     created: Millis,
     updated: Millis,
 }
 
-/// The latest entries, the newest first.
+/// The most recent denials, newest first.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AclLog {
     entries: VecDeque<AclLogEntry>,
-    noted: u64,
+    next_id: u64,
 }
 
 impl AclLog {
-    /// `acllog-max-len`
+    /// The default value of `acllog-max-len`.
     const LENGTH: usize = 128;
-    /// What happens again within this time is counted in the same entry.
-    const SAME_MS: i64 = 60_000;
+    /// Identical denials within this many milliseconds are merged into one entry.
+    const GROUPING_WINDOW_MS: i64 = 60_000;
 
     pub(super) fn clear(&mut self) {
         self.entries.clear();
     }
 
-    pub(super) fn note(
+    pub(super) fn record(
         &mut self,
         reason: DenialReason,
         object: &[u8],
@@ -71,7 +70,7 @@ impl AclLog {
             entry.reason == reason
                 && entry.object == object
                 && entry.user == user
-                && (now - entry.updated).0 <= AclLog::SAME_MS
+                && (now - entry.updated).0 <= AclLog::GROUPING_WINDOW_MS
         };
         if let Some(at) = self.entries.iter().position(is_same)
             && let Some(mut entry) = self.entries.remove(at)
@@ -80,8 +79,8 @@ impl AclLog {
             return self.entries.push_front(entry);
         }
         let (object, user) = (object.to_vec(), user.to_vec());
-        let (number, created, updated) = (self.noted, now, now);
-        self.noted += 1;
+        let (number, created, updated) = (self.next_id, now, now);
+        self.next_id += 1;
         let entry =
             AclLogEntry { number, count: 1, reason, object, user, client, created, updated };
         self.entries.push_front(entry);

@@ -1,54 +1,53 @@
-//! A user: passwords, and what it may do.
+//! ACL users and their passwords and permissions.
 
 use std::fmt::Write as _;
 
 use sha2::{Digest as _, Sha256};
 
 use crate::clients::command::error::text;
-use crate::clients::command::{Spec, Traits, lookup, server};
+use crate::clients::command::{CommandFlags, Spec, lookup, server};
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::glob;
 
 const NEW_USERS_SANITIZE_PAYLOADS: Since = Since::redis(7, 2);
 const CHANNELS_DENIED_BY_DEFAULT: Since = Since::redis(7, 0);
-/// Key patterns can be limited to reads or writes: `%R~pattern`.
+/// Since Redis 7.0, key patterns can be limited to reads or writes: `%R~pattern`.
 const HAS_KEY_PERMISSIONS: Since = Since::redis(7, 0);
-/// ACL GETUSER no longer lists `allkeys`, `allchannels` and `allcommands`.
+/// Since Redis 7.0, ACL GETUSER omits `allkeys`, `allchannels` and `allcommands`.
 const OMITS_ALL_FLAGS: Since = Since::redis(7, 0);
 const DROPS_SANITIZE_FLAG: Since = Since::valkey(9, 0);
 
-/// A password as it is kept.
+/// Returns the SHA-256 hash of a password in hex.
 pub(super) fn hash(password: &[u8]) -> String {
     let mut hash = String::new();
     for byte in Sha256::digest(password) {
-        // Writing into a text cannot fail.
+        // Writing to a `String` cannot fail.
         let _ = write!(hash, "{byte:02x}");
     }
     hash
 }
 
-/// Which commands a rule is about.
+/// The commands that an ACL rule applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum RuledCommands {
+enum CommandSelector {
     Category(String),
     Command(&'static str),
     Subcommand(&'static str, String),
 }
 
-/// A rule that allows commands, or forbids them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct CommandRule {
     allows: bool,
-    about: RuledCommands,
+    selector: CommandSelector,
 }
 
 impl CommandRule {
-    fn is_about(&self, spec: &Spec, args: &[Vec<u8>]) -> bool {
-        match &self.about {
-            RuledCommands::Category(name) => server::is_in_category(spec, name),
-            RuledCommands::Command(name) => spec.name == *name,
-            RuledCommands::Subcommand(name, subcommand) => {
+    fn applies_to(&self, spec: &Spec, args: &[Vec<u8>]) -> bool {
+        match &self.selector {
+            CommandSelector::Category(name) => server::is_in_category(spec, name),
+            CommandSelector::Command(name) => spec.name == *name,
+            CommandSelector::Subcommand(name, subcommand) => {
                 let second = args.get(1).map(Vec::as_slice).unwrap_or_default();
                 spec.name == *name && second.eq_ignore_ascii_case(subcommand.as_bytes())
             }
@@ -57,15 +56,15 @@ impl CommandRule {
 
     fn text(&self) -> String {
         let sign = if self.allows { '+' } else { '-' };
-        match &self.about {
-            RuledCommands::Category(name) => format!("{sign}@{name}"),
-            RuledCommands::Command(name) => format!("{sign}{name}"),
-            RuledCommands::Subcommand(name, subcommand) => format!("{sign}{name}|{subcommand}"),
+        match &self.selector {
+            CommandSelector::Category(name) => format!("{sign}@{name}"),
+            CommandSelector::Command(name) => format!("{sign}{name}"),
+            CommandSelector::Subcommand(name, subcommand) => format!("{sign}{name}|{subcommand}"),
         }
     }
 }
 
-/// Keys that a user may use.
+/// A key pattern with its read and write permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct KeyRule {
     reads: bool,
@@ -84,7 +83,7 @@ impl KeyRule {
     }
 }
 
-/// Why a user may not do something.
+/// The target of a failed permission check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Forbidden {
     Command,
@@ -92,13 +91,12 @@ pub(super) enum Forbidden {
     Channel(Vec<u8>),
 }
 
-/// A user.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct AclUser {
     pub(super) is_on: bool,
-    /// Every password will do.
+    /// The `nopass` flag: any password is accepted.
     pub(super) needs_no_password: bool,
-    /// Said of what RESTORE gets. Nothing here depends on it.
+    /// The `sanitize-payload` flag. It is reported but has no effect.
     checks_payloads: bool,
     passwords: Vec<String>,
     allows_all_commands: bool,
@@ -110,7 +108,7 @@ pub(super) struct AclUser {
 }
 
 impl AclUser {
-    /// A user that may do nothing yet.
+    /// Creates a disabled user with no command or key permissions.
     pub(super) fn new(release: Release) -> AclUser {
         AclUser {
             checks_payloads: NEW_USERS_SANITIZE_PAYLOADS.is_in(release)
@@ -120,8 +118,8 @@ impl AclUser {
         }
     }
 
-    /// The user that each client is at first.
-    pub(super) fn first(release: Release) -> AclUser {
+    /// Creates the `default` user, which has all permissions.
+    pub(super) fn default_user(release: Release) -> AclUser {
         AclUser {
             is_on: true,
             needs_no_password: true,
@@ -132,35 +130,35 @@ impl AclUser {
         }
     }
 
-    /// What `requirepass` asks for.
+    /// Replaces all passwords, as `requirepass` does. An empty password sets `nopass`.
     pub(super) fn set_password(&mut self, password: &str) {
         self.needs_no_password = password.is_empty();
         self.passwords =
             if password.is_empty() { Vec::new() } else { vec![hash(password.as_bytes())] };
     }
 
-    pub(super) fn may_do_all(&self) -> bool {
+    pub(super) fn is_unrestricted(&self) -> bool {
         self.allows_all_commands
             && self.commands.is_empty()
             && self.allows_all_keys
             && self.allows_all_channels
     }
 
-    pub(super) fn knows(&self, password: &[u8]) -> bool {
+    pub(super) fn accepts_password(&self, password: &[u8]) -> bool {
         self.is_on && (self.needs_no_password || self.passwords.contains(&hash(password)))
     }
 
-    /// Whether the user may say a command.
+    /// Checks the user's command, key and channel permissions.
     pub(super) fn check(&self, spec: &Spec, args: &[Vec<u8>]) -> Result<(), Forbidden> {
-        let rule = self.commands.iter().rfind(|rule| rule.is_about(spec, args));
+        let rule = self.commands.iter().rfind(|rule| rule.applies_to(spec, args));
         if !rule.map_or(self.allows_all_commands, |rule| rule.allows)
-            && !spec.traits.any(Traits::NO_AUTH)
+            && !spec.flags.any(CommandFlags::NO_AUTH)
         {
             return Err(Forbidden::Command);
         }
         if !self.allows_all_keys && !spec.categories.contains(&"pubsub") {
-            let writes = spec.traits.any(Traits::WRITE);
-            for at in spec.key_positions(args).filter(|_| !spec.traits.any(Traits::PUBSUB)) {
+            let writes = spec.flags.any(CommandFlags::WRITE);
+            for at in spec.key_positions(args).filter(|_| !spec.flags.any(CommandFlags::PUBSUB)) {
                 let key = &args[at];
                 let fits = |rule: &KeyRule| {
                     (if writes { rule.writes } else { rule.reads })
@@ -184,7 +182,7 @@ impl AclUser {
         let fits = |channel: &Vec<u8>| {
             let own = &mut self.channels.iter();
             match are_patterns {
-                // A pattern is allowed if it is the same.
+                // A PSUBSCRIBE pattern must be identical to one of the allowed patterns.
                 true => own.any(|pattern| pattern == channel),
                 false => own.any(|pattern| glob::matches(pattern, channel)),
             }
@@ -195,7 +193,7 @@ impl AclUser {
         }
     }
 
-    /// Changes the user by a word of ACL SETUSER. An error says what is wrong with it.
+    /// Applies one ACL SETUSER modifier.
     pub(super) fn change(&mut self, word: &[u8], release: Release) -> Result<(), &'static str> {
         let lower = text(word).to_ascii_lowercase();
         match (lower.as_str(), word) {
@@ -225,8 +223,8 @@ impl AclUser {
             }
             (_, [b'>', password @ ..]) => self.add_password(hash(password)),
             (_, [b'<', password @ ..]) => self.remove_password(&hash(password))?,
-            (_, [b'#', known @ ..]) => self.add_password(a_hash(known)?),
-            (_, [b'!', known @ ..]) => self.remove_password(&a_hash(known)?)?,
+            (_, [b'#', known @ ..]) => self.add_password(parse_hash(known)?),
+            (_, [b'!', known @ ..]) => self.remove_password(&parse_hash(known)?)?,
             (_, [b'~', pattern @ ..]) => self.add_keys(true, true, pattern)?,
             (_, [b'%', rest @ ..]) if HAS_KEY_PERMISSIONS.is_in(release) => {
                 let at = rest.iter().position(|byte| *byte == b'~').ok_or(SYNTAX)?;
@@ -298,20 +296,20 @@ impl AclUser {
             (Some(category), _)
                 if server::categories_of(release).any(|known| known == category) =>
             {
-                RuledCommands::Category(category.to_owned())
+                CommandSelector::Category(category.to_owned())
             }
             (Some(_), _) => return Err(UNKNOWN),
             (None, Some((name, subcommand))) => {
-                RuledCommands::Subcommand(command(name)?, subcommand.to_owned())
+                CommandSelector::Subcommand(command(name)?, subcommand.to_owned())
             }
-            (None, None) => RuledCommands::Command(command(name)?),
+            (None, None) => CommandSelector::Command(command(name)?),
         };
-        self.commands.retain(|rule| rule.about != about);
-        self.commands.push(CommandRule { allows, about });
+        self.commands.retain(|rule| rule.selector != about);
+        self.commands.push(CommandRule { allows, selector: about });
         Ok(())
     }
 
-    /// The rules for commands, as they were said.
+    /// Formats the command rules in the order they were added.
     pub(super) fn commands(&self) -> String {
         let base = if self.allows_all_commands { "+@all" } else { "-@all" };
         let rules = self.commands.iter().map(|rule| format!(" {}", rule.text()));
@@ -350,7 +348,7 @@ impl AclUser {
         flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, name)| name).collect()
     }
 
-    /// The user as a line of a configuration file.
+    /// Formats the user as a line of ACL LIST output.
     pub(super) fn line(&self, name: &[u8]) -> String {
         let mut words = vec![format!("user {}", text(name))];
         words.push(if self.is_on { "on" } else { "off" }.to_owned());
@@ -373,8 +371,8 @@ impl AclUser {
 
 const SYNTAX: &str = "Syntax error";
 
-/// A hash as the user gives it.
-fn a_hash(text: &[u8]) -> Result<String, &'static str> {
+/// Validates a password hash given to ACL SETUSER.
+fn parse_hash(text: &[u8]) -> Result<String, &'static str> {
     let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
     match text.len() == 64 && text.iter().all(is_digit) {
         true => Ok(text.iter().map(|byte| char::from(*byte)).collect()),

@@ -1,5 +1,4 @@
-//! CLUSTER MIGRATESLOTS and its like, which came with Valkey 9: slots are given to another node with all their keys at
-//! once.
+//! Valkey 9's atomic slot migration commands, MIGRATESLOTS and CANCELSLOTMIGRATIONS.
 
 use crate::clients::command::cluster::{find, slots};
 use crate::clients::command::error::{CommandResult, text};
@@ -13,9 +12,9 @@ fn refuse<T>(why: impl std::fmt::Display) -> Result<T, CommandError> {
     Err(CommandError::err(why))
 }
 
-/// `CLUSTER MIGRATESLOTS SLOTSRANGE first last … NODE id [SLOTSRANGE …]`
+/// Implements `CLUSTER MIGRATESLOTS SLOTSRANGE first last … NODE id [SLOTSRANGE …]`.
 pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if let Some(obstacle) = call.node.job_obstacle() {
+    if let Some(obstacle) = call.node.migration_precondition_error() {
         return refuse(obstacle);
     }
     let mut moves: Vec<(SlotSet, PeerIx)> = Vec::new();
@@ -42,28 +41,29 @@ pub(super) fn migrate_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// Pairs of a first and a last slot, up to a word that is no number, and where that is. All are mine.
+/// Parses slot ranges up to the first non-numeric argument. Returns the slots and the index of that
+/// argument. This node must own all of the slots.
 fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), CommandError> {
     let mut all = SlotSet::default();
     let mut runs: Vec<(Slot, Slot)> = Vec::new();
     let mut owner = None;
     let mut at = from;
-    while at < call.args.len() && number::parse(call.word(at)).is_some() {
-        let first = slots::parse(call.word(at))?;
+    while at < call.args.len() && number::parse(call.arg(at)).is_some() {
+        let first = slots::parse(call.arg(at))?;
         if at + 1 >= call.args.len() {
             return refuse("No end slot for final slot range");
         }
-        let last = slots::parse(call.word(at + 1))?;
+        let last = slots::parse(call.arg(at + 1))?;
         if first > last {
             return refuse(format_args!(
                 "Start slot number {first} is greater than end slot number {last}."
             ));
         }
-        for ((first, _), its) in call.node.bus.slots.parts((first, last)) {
-            let Some(its) = its else {
+        for ((first, _), range_owner) in call.node.bus.slots.parts((first, last)) {
+            let Some(range_owner) = range_owner else {
                 return refuse(format_args!("Slot {first} has no node served."));
             };
-            if *owner.get_or_insert(its) != its {
+            if *owner.get_or_insert(range_owner) != range_owner {
                 return refuse("Requested slots span multiple shards");
             }
         }
@@ -86,7 +86,7 @@ fn ranges(call: &CommandCall<'_, '_>, from: usize) -> Result<(SlotSet, usize), C
 }
 
 fn target(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError> {
-    let name = text(call.word(at));
+    let name = text(call.arg(at));
     if name.len() != 40 {
         return refuse(format_args!("Invalid node name: {name}"));
     }
@@ -97,7 +97,6 @@ fn target(call: &CommandCall<'_, '_>, at: usize) -> Result<PeerIx, CommandError>
     }
 }
 
-/// `CLUSTER CANCELSLOTMIGRATIONS`
 pub(super) fn cancel(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.node.cancel_jobs(call.ctx) {
         true => Ok(Reply::ok()),

@@ -1,4 +1,4 @@
-//! CLUSTER MIGRATION, which came with Redis 8.4: slots are got from their owner with all their keys at once.
+//! CLUSTER MIGRATION, the atomic slot migration command added in Redis 8.4.
 
 use crate::clients::command::cluster::slots;
 use crate::clients::command::error::{CommandResult, text};
@@ -10,7 +10,7 @@ const ARITY: CommandError =
     CommandError::fixed("ERR wrong number of arguments for 'cluster|migration' command");
 const UNKNOWN: CommandError = CommandError::fixed("ERR unknown argument");
 
-/// `CLUSTER MIGRATION IMPORT first last … | STATUS [ID id | ALL] | CANCEL [ID id | ALL]`
+/// Implements CLUSTER MIGRATION.
 pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() < 4 {
         return Err(ARITY);
@@ -26,24 +26,24 @@ pub(super) fn migration(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !shows && !call.is(2, "cancel") {
         return Err(UNKNOWN);
     }
-    let id = meant(call)?;
+    let id = parse_task_id(call)?;
     Ok(match shows {
         true => call.node.slot_migration.migration_status(call.ctx, id.as_deref()),
         false => Reply::Int(call.node.cancel_migrations(call.ctx, id.as_deref())),
     })
 }
 
-/// The task that is meant, or all.
-fn meant(call: &CommandCall<'_, '_>) -> Result<Option<String>, CommandError> {
+/// Parses `ID id` or `ALL`. Returns `None` for `ALL`.
+fn parse_task_id(call: &CommandCall<'_, '_>) -> Result<Option<String>, CommandError> {
     match call.args.len() {
         4 if call.is(3, "all") => Ok(None),
-        5 if call.is(3, "id") => Ok(Some(text(call.word(4)).into_owned())),
+        5 if call.is(3, "id") => Ok(Some(text(call.arg(4)).into_owned())),
         _ if call.args.len() > 5 || call.is(3, "all") || call.is(3, "id") => Err(ARITY),
         _ => Err(UNKNOWN),
     }
 }
 
-/// Pairs of a first and a last slot.
+/// Parses pairs of start and end slots.
 fn ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
     if !words.len().is_multiple_of(2) {
         return Err(ARITY);
@@ -60,7 +60,8 @@ fn ranges(words: &[Vec<u8>]) -> Result<SlotSet, CommandError> {
     Ok(all)
 }
 
-/// `CLUSTER SYNCSLOTS …`: what my master tells me of its migrations. No client may say it.
+/// Implements CLUSTER SYNCSLOTS, which a master uses to replicate its migration state. Ordinary
+/// clients may not send this command.
 pub(super) fn sync_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.node.replication.upstream.link() != Some(call.client) {
         return Err(CommandError::fixed(
@@ -68,7 +69,7 @@ pub(super) fn sync_slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ));
     }
     if call.args.len() == 5 && call.is(2, "conf") && call.is(3, "asm-task") {
-        call.node.note_master_task(&text(call.word(4)));
+        call.node.note_master_task(&text(call.arg(4)));
     } else if call.is(2, "establish") || call.is(2, "finish") {
         let words: Vec<String> =
             call.args[2..].iter().map(|word| text(word).into_owned()).collect();

@@ -1,11 +1,11 @@
-//! Membership, replication and epochs: MEET, FORGET, REPLICATE, FAILOVER, RESET, BUMPEPOCH, SET-CONFIG-EPOCH,
-//! SAVECONFIG.
+//! CLUSTER subcommands for membership, replication and epochs: MEET, FORGET, REPLICATE, FAILOVER,
+//! RESET, BUMPEPOCH, SET-CONFIG-EPOCH and SAVECONFIG.
 
 use std::net::IpAddr;
 
 use crate::bus::Bus;
 use crate::bus::manual_failover::FailoverMode;
-use crate::clients::command::cluster::{find, known};
+use crate::clients::command::cluster::{find, find_or_error};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::wire::packet::Epoch;
@@ -16,10 +16,10 @@ use sim_store::text::number;
 
 const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
 
-/// `CLUSTER MEET ip port [bus-port]` (§9.2)
+/// Implements `CLUSTER MEET ip port [bus-port]` (§9.2).
 pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let number = |at: usize, which: &str| {
-        let argument = call.word(at);
+        let argument = call.arg(at);
         number::parse(argument).ok_or_else(|| {
             let argument = text(argument);
             CommandError::err(format_args!("Invalid TCP {which} port specified: {argument}"))
@@ -30,25 +30,25 @@ pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
         5 => number(4, "bus")?,
         _ => port.saturating_add(Endpoint::BUS_PORT_OFFSET.into()),
     };
-    let Some(to) = endpoint(&text(call.word(2)), port, cport) else {
+    let Some(to) = endpoint(&text(call.arg(2)), port, cport) else {
         return Err(CommandError::err(format_args!(
             "Invalid node address specified: {}:{}",
-            text(call.word(2)),
-            text(call.word(3))
+            text(call.arg(2)),
+            text(call.arg(3))
         )));
     };
     call.node.bus.start_handshake(call.ctx, to);
     Ok(Reply::ok())
 }
 
-/// A literal address with usable ports.
+/// Returns the endpoint if `ip` is a literal IP address and both ports are valid.
 fn endpoint(ip: &str, port: i64, cport: i64) -> Option<Endpoint> {
     let usable = |port| u16::try_from(port).ok().filter(|&port| port != 0);
     let ip: IpAddr = ip.parse().ok()?;
     Some(Endpoint { ip: Some(ip), port: usable(port)?, cport: usable(cport)?, pport: 0 })
 }
 
-/// CLUSTER BUMPEPOCH (§9.10)
+/// Implements `CLUSTER BUMPEPOCH` (§9.10).
 pub(super) fn bump_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let bumped = call.node.with_bus(call.ctx, Bus::bump_epoch_without_consensus);
     let bus = &call.node.bus;
@@ -56,15 +56,15 @@ pub(super) fn bump_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Status(format!("{} {epoch}", if bumped { "BUMPED" } else { "STILL" })))
 }
 
-/// CLUSTER SAVECONFIG (§9.11)
+/// Implements `CLUSTER SAVECONFIG` (§9.11).
 pub(super) fn save_config(call: &mut CommandCall<'_, '_>) -> CommandResult {
     call.node.bus.save_config(call.ctx, true);
     Ok(Reply::ok())
 }
 
-/// CLUSTER FORGET id (§9.17)
+/// Implements `CLUSTER FORGET id` (§9.17).
 pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let node = known(call, 2)?;
+    let node = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if node == bus.myself {
         return Err(CommandError::fixed("ERR I tried hard but I can't forget myself..."));
@@ -76,8 +76,8 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
         if bus.owns_slots(node) {
             return Err(CommandError::fixed("ERR Can't forget a node that owns slots"));
         }
-        // Without the others I do not know which nodes own slots.
-        if !bus.hears_most_masters(call.ctx.now.millis(), call.node.config.node_timeout) {
+        // If this node cannot reach a majority of masters, its view of slot ownership may be stale.
+        if !bus.reaches_majority(call.ctx.now.millis(), call.node.config.node_timeout) {
             return Err(CommandError::fixed(
                 "ERR Can't forget a node while most masters are silent",
             ));
@@ -89,9 +89,9 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// CLUSTER REPLICATE id (§9.18)
+/// Implements `CLUSTER REPLICATE id` (§9.18).
 pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let master = known(call, 2)?;
+    let master = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if master == bus.myself {
         return Err(CommandError::fixed("ERR Can't replicate myself"));
@@ -109,10 +109,11 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// CLUSTER REPLICATE NO ONE: a replica becomes an empty master of a shard of its own (since Valkey 9.0).
-pub(super) fn found_shard(call: &mut CommandCall<'_, '_>) -> CommandResult {
+/// Implements `CLUSTER REPLICATE NO ONE` (Valkey 9.0), which turns a replica into an empty master
+/// in a new shard.
+pub(super) fn replicate_no_one(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !call.is(2, "no") || !call.is(3, "one") {
-        return Err(call.wrong_words());
+        return Err(call.subcommand_syntax_error());
     }
     if !call.node.bus.is_master() {
         let client = call.node.requester();
@@ -121,7 +122,7 @@ pub(super) fn found_shard(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-/// `CLUSTER FAILOVER [FORCE|TAKEOVER]` (§9.15)
+/// Implements `CLUSTER FAILOVER [FORCE|TAKEOVER]` (§9.15).
 pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if call.args.len() == 3 && !call.is(2, "force") && !call.is(2, "takeover") {
         return Err(CommandError::SYNTAX);
@@ -139,11 +140,12 @@ fn start_failover(call: &mut CommandCall<'_, '_>, mode: FailoverMode) -> Command
     Ok(call.node.with_bus(call.ctx, |bus, ctx| bus.start_manual_failover(ctx, mode, &client)))
 }
 
-/// CLUSTER FAILOVER FORCE REPLICAID id: my master exits, and this replica is to take over (since Valkey 9.0). It says so in
-/// the stream for all its replicas.
-pub(super) fn failover_as_told(call: &mut CommandCall<'_, '_>) -> CommandResult {
+/// Implements `CLUSTER FAILOVER FORCE REPLICAID id` (Valkey 9.0). A master that is shutting down
+/// sends this command to all of its replicas through the replication stream. Only the replica with
+/// the given ID starts a failover.
+pub(super) fn failover_from_master(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !FAILOVER_TAKES_REPLICAID.is_in(call.release()) {
-        return Err(call.wrong_words());
+        return Err(call.subcommand_syntax_error());
     }
     if call.node.replication.upstream.link() != Some(call.client) || !call.is(3, "replicaid") {
         return Err(CommandError::SYNTAX);
@@ -154,7 +156,7 @@ pub(super) fn failover_as_told(call: &mut CommandCall<'_, '_>) -> CommandResult 
     Ok(Reply::ok())
 }
 
-/// CLUSTER SET-CONFIG-EPOCH epoch (§9.16)
+/// Implements `CLUSTER SET-CONFIG-EPOCH epoch` (§9.16).
 pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let number = call.integer(2)?;
     let Ok(epoch) = u64::try_from(number).map(Epoch) else {
@@ -175,7 +177,7 @@ pub(super) fn set_config_epoch(call: &mut CommandCall<'_, '_>) -> CommandResult 
     Ok(Reply::ok())
 }
 
-/// `CLUSTER RESET [HARD|SOFT]` (§9.21)
+/// Implements `CLUSTER RESET [HARD|SOFT]` (§9.21).
 pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let hard = match call.args.len() {
         3 if call.is(2, "hard") => true,

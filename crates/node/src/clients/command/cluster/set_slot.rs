@@ -1,11 +1,12 @@
-//! CLUSTER SETSLOT: opening a slot, closing it, and giving it an owner (§9.9).
+//! CLUSTER SETSLOT (§9.9).
 //!
-//! With `replicas-know-open-slots` a master sends the command to its replicas, too. With `setslot-waits-for-replicas` it does that first,
-//! and carries the command out when all have acknowledged it.
+//! With `replicas-know-open-slots`, a master also replicates the command. With
+//! `setslot-waits-for-replicas`, it replicates the command first and executes it once every replica
+//! has acknowledged it.
 
 use crate::bus::SlotAction;
 use crate::clients::client::{Acknowledgements, Block};
-use crate::clients::command::cluster::{find, known, slots};
+use crate::clients::command::cluster::{find, find_or_error, slots};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome};
 use crate::effect::end::Bug;
@@ -25,23 +26,24 @@ const BLOCKED_IN_EXEC: ByRelease<&str> = ByRelease(
     &[(Since::VALKEY, "multi.c:244"), (Since::valkey(9, 0), "multi.c:278")],
 );
 
-/// How long a master waits for its replicas, unless the command has a TIMEOUT.
-const PATIENCE: Millis = Millis(2_000);
+/// The default time to wait for replicas when SETSLOT has no TIMEOUT option.
+const DEFAULT_TIMEOUT: Millis = Millis(2_000);
 
-/// A command that has passed all checks.
+/// A validated SETSLOT command.
 struct SetSlot {
     slot: Slot,
     action: SlotAction,
-    /// Until when the master waits for its replicas. `None` is for ever.
+    /// The deadline for replica acknowledgements, or `None` to wait forever.
     until: Option<Millis>,
 }
 
-/// Sends a command to the replicas and lets the client wait, if it is SETSLOT and that has to come first. A wrong one is not sent.
-pub(in crate::clients::command) fn ask_replicas(
+/// In versions that require it, replicates a valid SETSLOT before executing it and blocks the
+/// client in the meantime. Returns `None` if the command should run immediately.
+pub(in crate::clients::command) fn replicate_setslot_first(
     call: &mut CommandCall<'_, '_>,
 ) -> Option<CommandOutcome> {
     let node = &*call.node;
-    let has_to_ask = node.bus.rules.version.has(Rule::ReplicasKnowOpenSlots)
+    let must_wait = node.bus.rules.version.has(Rule::ReplicasKnowOpenSlots)
         && node.bus.rules.version.has(Rule::SetslotWaitsForReplicas)
         && call.args.len() >= 4
         && call.is(1, "setslot")
@@ -49,12 +51,12 @@ pub(in crate::clients::command) fn ask_replicas(
         && !node.bus.table.replicas(node.bus.myself).is_empty()
         && node.replication.online().next().is_some()
         && !node.clients.get(call.client)?.is_acknowledged;
-    let SetSlot { until, .. } = has_to_ask.then(|| check(call).ok())??;
+    let SetSlot { until, .. } = must_wait.then(|| check(call).ok())??;
     if call.in_exec {
         return Some(crash_in_transaction(call));
     }
     let command = args(call.args);
-    call.node.tell_replicas(call.ctx, command.clone());
+    call.node.propagate_to_replicas(call.ctx, command.clone());
     call.node.replication.acks_wanted = true;
     let offset = call.node.replication.history.offset;
     let replicas = call.node.replication.online().count() as i64;
@@ -62,14 +64,15 @@ pub(in crate::clients::command) fn ask_replicas(
     Some(CommandOutcome::Blocked(Block::SetSlot(awaited, command.into())))
 }
 
-/// Valkey lets the client wait although it is in a transaction, and EXEC asserts that it does not.
+/// Reproduces a Valkey crash: SETSLOT blocks the client inside MULTI, which trips an assertion in
+/// EXEC.
 fn crash_in_transaction(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
-    let place = BLOCKED_IN_EXEC.get(call.release());
-    call.node.crash(call.ctx, Bug::Assertion("c->flag.blocked == 0", place));
+    let location = BLOCKED_IN_EXEC.get(call.release());
+    call.node.crash(call.ctx, Bug::Assertion("c->flag.blocked == 0", location));
     CommandOutcome::Replies(Vec::new())
 }
 
-/// CLUSTER SETSLOT slot …
+/// Implements `CLUSTER SETSLOT slot …`.
 pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let SetSlot { slot, action, .. } = check(call)?;
     let has_keys = call.node.keys.count_in_slot(slot) > 0;
@@ -79,19 +82,19 @@ pub(super) fn set(call: &mut CommandCall<'_, '_>) -> CommandResult {
         && !version.has(Rule::SetslotWaitsForReplicas)
         && !call.is_from_master()
     {
-        call.node.tell_replicas(call.ctx, args(call.args));
+        call.node.propagate_to_replicas(call.ctx, args(call.args));
     }
     Ok(Reply::ok())
 }
 
-/// The checks, in the order of the server.
+/// Validates the command, running the checks in the same order as Redis.
 fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     let bus = &call.node.bus;
     if !bus.is_master() && call.node.replication.upstream.link() != Some(call.client) {
         return Err(CommandError::fixed("ERR Please use SETSLOT only with masters."));
     }
-    let slot = slots::parse(call.word(2))?;
-    if let Some(obstacle) = call.node.migration_obstacle(slot).filter(|_| bus.is_master()) {
+    let slot = slots::parse(call.arg(2))?;
+    if let Some(obstacle) = call.node.setslot_conflict(slot).filter(|_| bus.is_master()) {
         return Err(CommandError::err(format_args!("{obstacle}")));
     }
     let has_options = TAKES_TIMEOUT.is_in(call.release());
@@ -120,27 +123,28 @@ fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     Ok(SetSlot { slot, action, until: time_limit(call, words)? })
 }
 
-/// What TIMEOUT says among the words from `first` on. Valkey ignores other words.
+/// Parses the TIMEOUT option from the arguments starting at `first`. Like Valkey, this ignores any
+/// other arguments.
 fn time_limit(call: &CommandCall<'_, '_>, first: usize) -> Result<Option<Millis>, CommandError> {
-    let mut until = Some(call.now() + PATIENCE);
+    let mut until = Some(call.now() + DEFAULT_TIMEOUT);
     for at in (first..call.args.len()).filter(|&at| call.is(at, "timeout")) {
         if at + 1 == call.args.len() {
             return Err(CommandError::fixed("ERR Missing timeout value"));
         }
-        until = deadline_in_millis(call.word(at + 1), call.now())?;
+        until = deadline_in_millis(call.arg(at + 1), call.now())?;
     }
     Ok(until)
 }
 
-/// The other side of an open slot.
+/// Returns the node named by SETSLOT MIGRATING or IMPORTING.
 fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
     let other = find(call, 4).ok_or_else(|| {
-        CommandError::err(format_args!("I don't know about node {}", text(call.word(4))))
+        CommandError::err(format_args!("I don't know about node {}", text(call.arg(4))))
     })?;
     must_be_master(call, other)
 }
 
-/// In later versions only masters get slots.
+/// Returns an error if the target is a replica and `slots-go-to-masters` is enabled.
 fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, CommandError> {
     let bus = &call.node.bus;
     if bus.table.flags(node).is_replica() && bus.rules.version.has(Rule::SlotsGoToMasters) {
@@ -149,13 +153,13 @@ fn must_be_master(call: &CommandCall<'_, '_>, node: PeerIx) -> Result<PeerIx, Co
     Ok(node)
 }
 
-/// The node that SETSLOT NODE names, if the slot may go there.
+/// Returns the node named by SETSLOT NODE, after checking that the slot can be assigned to it.
 fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandError> {
-    let to = must_be_master(call, known(call, 4)?)?;
+    let to = must_be_master(call, find_or_error(call, 4)?)?;
     let bus = &call.node.bus;
     if bus.rules.version.has(Rule::MovesNeedAMajority)
         && bus.is_master()
-        && !bus.hears_most_masters(call.now(), call.node.config.node_timeout)
+        && !bus.reaches_majority(call.now(), call.node.config.node_timeout)
     {
         return Err(CommandError::fixed("ERR Can't move a slot while most masters are silent"));
     }
@@ -169,7 +173,7 @@ fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandEr
         )));
     }
     if bus.slots.migrating.get(&slot) != Some(&to) {
-        slots::defend(call, slot)?;
+        slots::check_not_just_imported(call, slot)?;
     }
     Ok(to)
 }

@@ -1,4 +1,4 @@
-//! CLUSTER SHARDS: the nodes that belong together, and their slots (since Redis 7.0).
+//! CLUSTER SHARDS, added in Redis 7.0.
 
 use crate::clients::command::CommandCall;
 use crate::clients::command::cluster::report::id;
@@ -11,7 +11,6 @@ use sim_store::rules::Since;
 
 const SHOWS_SHARD_ID: Since = Since::valkey(9, 0);
 
-/// CLUSTER SHARDS
 pub(super) fn shards(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let shards = members(call);
     Ok(Reply::Array(shards.iter().map(|nodes| shard(call, nodes)).collect()))
@@ -21,7 +20,8 @@ pub(super) fn shard_id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
     call.node.bus.shard_id(call.ctx.ids, node).id().to_string()
 }
 
-/// The nodes of each shard. Shards are in the order of CLUSTER NODES, and the node that founded one is its first.
+/// Groups the known nodes by shard. The shards are listed in the same order as in CLUSTER NODES.
+/// Within a shard, the node that created the shard comes first.
 fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
     let bus = &call.node.bus;
     let table = &bus.table;
@@ -49,7 +49,7 @@ fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
 
 fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Reply {
     let bus = &call.node.bus;
-    let master = bus.slot_speaker(nodes[0]).unwrap_or(nodes[0]);
+    let master = bus.master_of(nodes[0]).unwrap_or(nodes[0]);
     let runs = bus.slots.runs().filter(|(.., owner)| *owner == master);
     let bounds = runs.flat_map(|(first, last, _)| [first, last]);
     let slots = bounds.map(|slot| Reply::Int(slot.number().into())).collect();
@@ -86,7 +86,8 @@ fn member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
     Reply::map(fields)
 }
 
-/// How far a node has come in the replication stream: what it has announced, or what I know of myself.
+/// Returns a node's replication offset. For a peer, this is the offset it last announced on the
+/// bus.
 pub(super) fn offset(call: &CommandCall<'_, '_>, node: PeerIx) -> u64 {
     let (bus, replication) = (&call.node.bus, &call.node.replication);
     match node == bus.myself {
@@ -102,7 +103,7 @@ mod tests {
     use sim_store::resp::Reply;
     use sim_store::rules::Version;
 
-    /// All words of a reply in their order.
+    /// Flattens a reply into a list of strings.
     fn words(reply: &Reply) -> Vec<String> {
         match reply {
             Reply::Array(parts) => parts.iter().flat_map(words).collect(),
@@ -112,13 +113,15 @@ mod tests {
     }
 
     #[test]
-    fn a_shard_is_told_with_its_slots_its_master_and_its_replicas() {
+    fn shards_lists_slots_master_and_replicas() {
         for version in ["redis-7.0", "redis-8.2", "valkey-9.1"] {
             let mut lab = Lab::formed(2, 1, 3_000);
-            lab.follow_version(Version::named(version).unwrap());
-            (0..3).for_each(|node| lab.node(node).bus.found_shards());
+            lab.set_version(Version::named(version).unwrap());
+            (0..3).for_each(|node| lab.node(node).bus.init_shards());
             lab.run(4_000);
-            let Reply::Array(shards) = lab.ask(1, "CLUSTER SHARDS") else { panic!("an array") };
+            let Reply::Array(shards) = lab.ask(1, "CLUSTER SHARDS") else {
+                panic!("expected an array")
+            };
             assert_eq!(shards.len(), 2, "{version}");
             let shards: Vec<String> = shards.iter().map(|shard| words(shard).join(" ")).collect();
             let first = shards.iter().find(|shard| shard.starts_with("slots 0 8191 ")).unwrap();

@@ -1,4 +1,4 @@
-//! CLUSTER SLOT-STATS: how much is in each slot of a node (since Redis 8.2 and Valkey 8.0).
+//! CLUSTER SLOT-STATS, added in Redis 8.2 and Valkey 8.0.
 
 use std::cmp::Reverse;
 
@@ -11,23 +11,23 @@ use sim_store::slot::{SLOTS, Slot};
 
 const HAS_MEMORY_STATS: Since = Since::redis(8, 4);
 
-/// `CLUSTER SLOT-STATS SLOTSRANGE first last`, or `CLUSTER SLOT-STATS ORDERBY metric [LIMIT count] [ASC|DESC]`
+/// Implements the SLOTSRANGE and ORDERBY forms of CLUSTER SLOT-STATS.
 pub(super) fn slot_stats(call: &mut CommandCall<'_, '_>) -> CommandResult {
     match call.args.len() {
         5 if call.is(2, "slotsrange") => in_range(call),
         4.. if call.is(2, "orderby") => in_order(call),
-        _ => Err(call.wrong_words()),
+        _ => Err(call.subcommand_syntax_error()),
     }
 }
 
 fn in_range(call: &CommandCall<'_, '_>) -> CommandResult {
-    let (first, last) = (slots::parse(call.word(3))?, slots::parse(call.word(4))?);
+    let (first, last) = (slots::parse(call.arg(3))?, slots::parse(call.arg(4))?);
     if first > last {
         return Err(CommandError::err(format_args!(
             "Start slot number {first} is greater than end slot number {last}"
         )));
     }
-    let wanted = mine(call).into_iter().filter(|slot| (first..=last).contains(slot));
+    let wanted = shard_slots(call).into_iter().filter(|slot| (first..=last).contains(slot));
     Ok(Reply::Array(wanted.map(|slot| describe(call, slot)).collect()))
 }
 
@@ -37,7 +37,7 @@ fn in_order(call: &CommandCall<'_, '_>) -> CommandResult {
     let metric = metric.ok_or(unknown)?;
     let order = SlotOrder::read(call)?;
     let value = |slot: &Slot| value(call, *slot, metric);
-    let mut slots = mine(call);
+    let mut slots = shard_slots(call);
     match order.ascending {
         true => slots.sort_by_key(value),
         false => slots.sort_by_key(|slot| Reverse(value(slot))),
@@ -45,7 +45,7 @@ fn in_order(call: &CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(slots.into_iter().take(order.limit).map(|slot| describe(call, slot)).collect()))
 }
 
-/// What follows ORDERBY and its metric.
+/// The LIMIT and ASC/DESC options of ORDERBY.
 struct SlotOrder {
     limit: usize,
     ascending: bool,
@@ -56,21 +56,21 @@ impl SlotOrder {
         let (mut limit, mut ascending) = (None, None);
         let mut at = 4;
         while at < call.args.len() {
-            let is_again;
+            let is_duplicate;
             if call.is(at, "limit") && at + 1 < call.args.len() {
-                let count = integer(call.word(at + 1)).ok();
+                let count = integer(call.arg(at + 1)).ok();
                 let count = count.filter(|count| (1..=i64::from(SLOTS)).contains(count));
                 let count = count.ok_or(CommandError::fixed(
                     "ERR Limit has to lie in between 1 and 16384 (maximum number of slots).",
                 ))?;
-                is_again = limit.replace(count as usize).is_some();
+                is_duplicate = limit.replace(count as usize).is_some();
                 at += 1;
             } else if call.is(at, "asc") || call.is(at, "desc") {
-                is_again = ascending.replace(call.is(at, "asc")).is_some();
+                is_duplicate = ascending.replace(call.is(at, "asc")).is_some();
             } else {
                 return Err(CommandError::SYNTAX);
             }
-            if is_again {
+            if is_duplicate {
                 return Err(CommandError::fixed(
                     "ERR Multiple filters of the same type are disallowed.",
                 ));
@@ -82,14 +82,15 @@ impl SlotOrder {
     }
 }
 
-/// The slots that this node, or its master, serves.
-fn mine(call: &CommandCall<'_, '_>) -> Vec<Slot> {
+/// Returns the slots owned by this node or by its master.
+fn shard_slots(call: &CommandCall<'_, '_>) -> Vec<Slot> {
     let bus = &call.node.bus;
-    let me = bus.slot_speaker(bus.myself).unwrap_or(bus.myself);
+    let me = bus.master_of(bus.myself).unwrap_or(bus.myself);
     Slot::all().filter(|&slot| bus.slots.owner(slot) == Some(me)).collect()
 }
 
-/// What is told of each slot: with `cluster-slot-stats-enabled` more than the number of keys.
+/// Returns the metrics to report. Only `key-count` is available unless `cluster-slot-stats-enabled`
+/// is set.
 fn metrics(call: &CommandCall<'_, '_>) -> Vec<&'static str> {
     let setting = call.node.config.get("cluster-slot-stats-enabled").unwrap_or_default();
     let counts = |kind: &str| setting == "yes" || setting.split(' ').any(|word| word == kind);
@@ -117,7 +118,7 @@ fn value(call: &CommandCall<'_, '_>, slot: Slot, metric: &str) -> u64 {
     }
 }
 
-/// About how many bytes the keys of a slot take.
+/// Estimates the memory used by the keys in a slot, in bytes.
 fn memory_of_slot(call: &CommandCall<'_, '_>, slot: Slot) -> u64 {
     let keys = &call.node.keys;
     let of_key = |key| keys.get(key).map_or(0, |entry| diagnostics::memory_of(key, &entry.value));

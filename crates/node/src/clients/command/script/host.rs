@@ -1,14 +1,15 @@
-//! What a script may do at a node: commands under conditions of their own, and log lines.
+//! Connects the Lua interpreter to a node, and enforces the restrictions on commands called from
+//! scripts.
 
 use std::cell::Cell;
 use std::sync::Arc;
 
-use super::{ScriptOrder, busy, shebang};
+use super::{ScriptRequest, busy, shebang};
 use crate::Node;
 use crate::clients::command::spec::Action;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, Traits, acl, call, demand,
-    lookup, propagate, unknown,
+    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl, call,
+    lookup, memory_demand, propagate, unknown,
 };
 use crate::clients::redirect::{self, Redirect};
 use crate::effect::{Ctx, LinkId};
@@ -18,18 +19,20 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 use sim_store::script::{
-    self as engine, ScriptCall, ScriptEnding, ScriptHost, ScriptRandom, TextUse,
+    self as engine, ScriptCall, ScriptEnding, ScriptHost, ScriptMode, ScriptRandom,
 };
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
-/// The first words of errors about slots.
+/// The prefix of slot-related script errors.
 const SUBJECT: ByRelease<&str> = ByRelease("Lua script", &[(Since::redis(7, 0), "Script")]);
-/// `math.random` is not reseeded for each run.
+/// Since Redis 7.0, `math.random` is not reseeded for each run.
 const KEEPS_RANDOM_STATE: Since = Since::redis(7, 0);
-/// Error statistics count only the reply of the script, not those of its commands.
+/// Since Redis 7.0, error statistics count only the script's own reply, not errors from the
+/// commands it calls.
 const COUNTS_ERRORS_ONCE: Since = Since::redis(7, 0);
-/// Blocking commands run as if their timeout had expired.
+/// Since Redis 7.2, scripts may call blocking commands, which time out immediately instead of
+/// blocking.
 const ALLOWS_BLOCKING_COMMANDS: Since = Since::redis(7, 2);
 const DETAILED_SLOT_ERRORS: Since = Since::redis(7, 2);
 const UNKNOWN_COMMAND: ByRelease<&str> = ByRelease(
@@ -58,60 +61,61 @@ const SLOT_ERRORS_OMIT_SUBJECT: Since = Since::valkey(9, 0);
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.";
 const NO_REPLICAS: &str = "-NOREPLICAS Not enough good replicas to write.";
 
-/// Carries out a script for a client.
-pub(super) fn run(call: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> ControlResult {
+/// Runs a script on behalf of a client.
+pub(super) fn run(call: &mut CommandCall<'_, '_>, request: &ScriptRequest) -> ControlResult {
     let release = call.release();
-    check_flags(call, order)?;
+    check_flags(call, request)?;
     let random = Cell::new(match KEEPS_RANDOM_STATE.is_in(release) {
         true => ScriptRandom(call.node.clients.scripts.random),
         false => ScriptRandom::seeded(0),
     });
-    let (keys, arguments) = call.args[3..].split_at(order.keys);
-    let goal = if order.is_function { TextUse::Function } else { TextUse::Script };
-    let script = ScriptCall { keys, arguments, ..order.call(goal, release) };
+    let (keys, arguments) = call.args[3..].split_at(request.keys);
+    let mode = if request.is_function { ScriptMode::Function } else { ScriptMode::Script };
+    let script = ScriptCall { keys, arguments, ..request.call(mode, release) };
     let outer = propagate::begin(call.node);
     let slot = keys.first().map(|key| Slot::of_key(key));
     let changes = call.node.server.storage.dirty;
     let (client, node) = (call.client, &mut *call.node);
-    let mut host = NodeHost::new(node, call.ctx, client, order, slot);
+    let mut host = NodeHost::new(node, call.ctx, client, request, slot);
     host.node.clients.scripts.is_running = true;
     let (reply, ending) = engine::run(script, &mut host, &random);
     let memory = host.finish(ending);
     call.node.clients.scripts.is_running = false;
     call.node.clients.scripts.random = random.get().0;
     call.node.clients.scripts.is_unreplicated = false;
-    if outer == propagate::Transacting::No {
+    if outer == propagate::MultiState::No {
         propagate::end(call.node, call.ctx);
     }
     memory?;
-    // The replies of a transaction come together: there the script just ends.
+    // EXEC must return all its replies at once, so inside a transaction the script is killed
+    // instead of blocking.
     if ending == ScriptEnding::Endless && !call.in_exec {
         let has_written = call.node.server.storage.dirty != changes;
-        return Ok(busy::begin(call, order, has_written, reply));
+        return Ok(busy::begin(call, request, has_written, reply));
     }
     Ok(CommandOutcome::Reply(reply))
 }
 
-/// The functions that a library registers.
+/// Loads a library and returns the functions it registers.
 pub(super) fn functions_of(
     call: &mut CommandCall<'_, '_>,
-    order: &ScriptOrder,
+    request: &ScriptRequest,
 ) -> Result<Vec<LibraryFunction>, CommandError> {
-    let library = order.call(TextUse::Library, call.release());
+    let library = request.call(ScriptMode::Library, call.release());
     let (client, node) = (call.client, &mut *call.node);
-    let mut host = NodeHost::new(node, call.ctx, client, order, None);
+    let mut host = NodeHost::new(node, call.ctx, client, request, None);
     let random = Cell::new(ScriptRandom::seeded(0));
     let (functions, ending) = engine::functions_of(library, &mut host, &random);
     host.finish(ending)?;
     functions.map_err(CommandError::coded)
 }
 
-impl ScriptOrder {
-    /// The same for the interpreter, without keys and arguments.
-    fn call(&self, goal: TextUse, release: Release) -> ScriptCall<'_> {
+impl ScriptRequest {
+    /// Converts the request to a `ScriptCall` with no keys or arguments.
+    fn call(&self, mode: ScriptMode, release: Release) -> ScriptCall<'_> {
         ScriptCall {
-            goal,
-            text: shebang::without(&self.text, release),
+            mode,
+            text: shebang::strip(&self.text, release),
             digest: &self.digest,
             keys: &[],
             arguments: &[],
@@ -121,13 +125,13 @@ impl ScriptOrder {
     }
 }
 
-/// A script that says what it does is refused as a whole.
-fn check_flags(call: &CommandCall<'_, '_>, order: &ScriptOrder) -> Result<(), CommandError> {
-    let flags = order.flags;
-    if flags.refuses_clusters && call.node.in_cluster_mode() {
+/// Rejects a script before it runs if its declared flags conflict with the node's state.
+fn check_flags(call: &CommandCall<'_, '_>, request: &ScriptRequest) -> Result<(), CommandError> {
+    let flags = request.flags;
+    if flags.no_cluster && call.node.in_cluster_mode() {
         return Err(CommandError::err("Can not run script on cluster, 'no-cluster' flag is set."));
     }
-    if !flags.are_declared || flags.only_reads {
+    if !flags.are_declared || flags.no_writes {
         return Ok(());
     }
     let refused = |text: &'static str| Err(CommandError::fixed(&text[1..]));
@@ -139,21 +143,21 @@ fn check_flags(call: &CommandCall<'_, '_>, order: &ScriptOrder) -> Result<(), Co
 }
 
 impl Node {
-    /// Whether it is a replica that takes writes from its master only.
+    /// Returns true if this node is a read-only replica.
     fn refuses_writes(&self) -> bool {
         self.replication.master.is_some() && self.config.replica_read_only
     }
 }
 
-/// A node as a script sees it.
+/// The [`ScriptHost`] implementation backed by a node.
 struct NodeHost<'a, 'c> {
     node: &'a mut Node,
     ctx: &'a mut Ctx<'c>,
     client: LinkId,
-    order: &'a ScriptOrder,
-    /// The slot of all keys so far.
+    request: &'a ScriptRequest,
+    /// The slot of the keys that the script has accessed so far.
     slot: Option<Slot>,
-    /// The memory budget's count of refusals when the script started.
+    /// The number of refused allocations when the script started.
     refusals: u64,
     processed_bytes: u64,
 }
@@ -171,13 +175,13 @@ impl ScriptHost for NodeHost<'_, '_> {
         acl::check_in_script(self.node, self.client, spec, &command)?;
         let slot = self.check_slot(spec, &command)?;
         let args = Arc::new(command);
-        let scanned = demand::scanned_bytes(self.node, spec, &args);
+        let scanned = memory_demand::scanned_bytes(self.node, spec, &args);
         let charged = self.ctx.out.memory.work();
         let reply = match call(self.node, self.client, spec, &args, slot, true, self.ctx) {
-            CommandOutcome::Reply(reply) | CommandOutcome::Farewell(reply) => reply,
+            CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => reply,
             CommandOutcome::Replies(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
-            // No command waits within a script.
-            CommandOutcome::Blocked(_) | CommandOutcome::Awaits(_) => Reply::NilArray,
+            // Commands never block inside a script.
+            CommandOutcome::Blocked(_) | CommandOutcome::Migrating(_) => Reply::NilArray,
         };
         self.processed_bytes += scanned + self.ctx.out.memory.work().wrapping_sub(charged);
         if let Some(error) = reply.error().filter(|_| !COUNTS_ERRORS_ONCE.is_in(release)) {
@@ -217,8 +221,8 @@ impl ScriptHost for NodeHost<'_, '_> {
         self.node.log(self.ctx, level, format_args!("{}", String::from_utf8_lossy(text)));
     }
 
-    fn set_replication(&mut self, goes: bool) {
-        self.node.clients.scripts.is_unreplicated = !goes;
+    fn set_replication(&mut self, is_replicated: bool) {
+        self.node.clients.scripts.is_unreplicated = !is_replicated;
     }
 }
 
@@ -227,11 +231,11 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         node: &'a mut Node,
         ctx: &'a mut Ctx<'c>,
         client: LinkId,
-        order: &'a ScriptOrder,
+        request: &'a ScriptRequest,
         slot: Option<Slot>,
     ) -> NodeHost<'a, 'c> {
         let refusals = ctx.out.memory.refusals();
-        NodeHost { node, ctx, client, order, slot, refusals, processed_bytes: 0 }
+        NodeHost { node, ctx, client, request, slot, refusals, processed_bytes: 0 }
     }
 
     /// Releases the Lua heap. Fails if the script has exceeded the memory budget.
@@ -243,7 +247,8 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         }
     }
 
-    /// The command that these words are. None that virtual nodes lack.
+    /// Looks up a command and checks its arity. Returns `None` if the command was added after Redis
+    /// 6.2 and is not modelled.
     fn find(&self, command: &Args) -> Result<Option<&'static Spec>, String> {
         let release = self.node.config.version.release();
         let Some(spec) = lookup::find_in(&command[0], release) else {
@@ -252,26 +257,26 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             }
             return Err(UNKNOWN_COMMAND.get(release).to_owned());
         };
-        if !spec.takes(command.len()) {
+        if !spec.accepts_argc(command.len()) {
             return Err(WRONG_ARITY.get(release).to_owned());
         }
         Ok(Some(spec))
     }
 
-    /// Whether a script may say a command.
+    /// Checks that a script is allowed to run the command.
     fn check(&self, spec: &Spec) -> Result<(), String> {
         let release = self.node.config.version.release();
         let may_wait =
             ALLOWS_BLOCKING_COMMANDS.is_in(release) && spec.categories.contains(&"blocking");
-        if spec.traits.any(Traits::NOSCRIPT) && !may_wait {
+        if spec.flags.any(CommandFlags::NOSCRIPT) && !may_wait {
             return Err(NOT_ALLOWED.get(release).to_owned());
         }
-        let may_write = Traits::WRITE | Traits::MAY_REPLICATE;
-        let refusal = match spec.traits {
-            traits if self.order.flags.only_reads && traits.any(may_write) => {
+        let may_write = CommandFlags::WRITE | CommandFlags::MAY_REPLICATE;
+        let refusal = match spec.flags {
+            traits if self.request.flags.no_writes && traits.any(may_write) => {
                 "Write commands are not allowed from read-only scripts."
             }
-            traits if !traits.any(Traits::WRITE) => return Ok(()),
+            traits if !traits.any(CommandFlags::WRITE) => return Ok(()),
             _ if self.node.refuses_writes() => READ_ONLY,
             _ if self.node.lacks_good_replicas() => NO_REPLICAS,
             _ => return Ok(()),
@@ -279,13 +284,13 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         Err(refusal.to_owned())
     }
 
-    /// Whether the keys of a command are here; then their slot (§11.14).
+    /// Checks that this node serves the command's keys, and returns their slot (§11.14).
     fn check_slot(&mut self, spec: &'static Spec, command: &Args) -> Result<Option<Slot>, String> {
-        let standing = self.node.clients.get(self.client).map(|client| client.standing());
-        let standing = standing.unwrap_or_default();
-        let slot = redirect::check(self.node, self.client, standing, spec, command, self.ctx)
+        let client_flags = self.node.clients.get(self.client).map(|client| client.flags());
+        let client_flags = client_flags.unwrap_or_default();
+        let slot = redirect::check(self.node, self.client, client_flags, spec, command, self.ctx)
             .map_err(|redirect| self.refusal(spec, redirect))?;
-        let flags = self.order.flags;
+        let flags = self.request.flags;
         if flags.are_declared && !flags.crosses_slots && slot.is_some() {
             if self.slot.is_some_and(|first| Some(first) != slot) {
                 return Err(
@@ -340,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_script_writes_goes_to_the_replicas() {
+    fn script_writes_are_replicated() {
         let mut lab = Lab::formed(3, 3, 15_000);
         lab.run(4_000);
         let client = crate::lab::CLIENT;
@@ -360,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn a_script_is_not_redirected_but_fails_11_14() {
+    fn script_fails_on_non_local_key_11_14() {
         let mut lab = Lab::formed(3, 0, 15_000);
         lab.run(4_000);
         let client = crate::lab::CLIENT;
@@ -373,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_of_6_2_know_the_scripts_of_their_master() {
+    fn script_cache_is_replicated_in_6_2() {
         let mut lab = Lab::formed(3, 3, 15_000);
         lab.run(4_000);
         let load = args(["SCRIPT", "LOAD", "return 5"]);

@@ -1,4 +1,5 @@
-//! The first line of a script, by which Redis 7 and later learn what it may do: `#!lua flags=no-writes`.
+//! Parses the shebang line that declares a script's flags in Redis 7 and later, such as
+//! `#!lua flags=no-writes`.
 
 use crate::clients::command::CommandError;
 use crate::clients::command::error::text;
@@ -9,31 +10,31 @@ use sim_store::rules::version::Release;
 const HAS_SHEBANG: Since = Since::redis(7, 0);
 const HAS_PLUGGABLE_ENGINES: Since = Since::VALKEY;
 
-/// What a script may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct ScriptFlags {
-    /// It says so itself. One that says nothing is looked at command by command.
+    /// True if the script has a shebang. Without a shebang, each command is checked when the script
+    /// calls it.
     pub(super) are_declared: bool,
-    pub(super) only_reads: bool,
-    /// Its keys may be in several slots.
+    pub(super) no_writes: bool,
+    /// The `allow-cross-slot-keys` flag.
     pub(super) crosses_slots: bool,
     pub(super) allows_stale: bool,
-    pub(super) refuses_clusters: bool,
+    pub(super) no_cluster: bool,
 }
 
-/// What a function may do that has said this of itself.
+/// Returns the flags that a function was registered with.
 pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
     let has = |flag: &str| function.flags.contains(&flag);
     ScriptFlags {
         are_declared: true,
-        only_reads: has("no-writes"),
+        no_writes: has("no-writes"),
         crosses_slots: has("allow-cross-slot-keys"),
         allows_stale: has("allow-stale"),
-        refuses_clusters: has("no-cluster"),
+        no_cluster: has("no-cluster"),
     }
 }
 
-/// Reads the first line.
+/// Parses the shebang line. Returns the default flags if there is none.
 pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, CommandError> {
     let mut flags = ScriptFlags::default();
     if !HAS_SHEBANG.is_in(release) || !script.starts_with(b"#!") {
@@ -61,10 +62,10 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
         };
         for name in names.split(',') {
             match name {
-                "no-writes" => flags.only_reads = true,
+                "no-writes" => flags.no_writes = true,
                 "allow-cross-slot-keys" => flags.crosses_slots = true,
                 "allow-stale" => flags.allows_stale = true,
-                "no-cluster" => flags.refuses_clusters = true,
+                "no-cluster" => flags.no_cluster = true,
                 "allow-oom" | "" => {}
                 _ => {
                     let text =
@@ -77,8 +78,8 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
     Ok(flags)
 }
 
-/// A script as the interpreter can read it. Lines keep their numbers.
-pub(super) fn without(script: &[u8], release: Release) -> &[u8] {
+/// Strips the shebang but keeps its newline, so that line numbers in errors stay correct.
+pub(super) fn strip(script: &[u8], release: Release) -> &[u8] {
     if !HAS_SHEBANG.is_in(release) || !script.starts_with(b"#!") {
         return script;
     }

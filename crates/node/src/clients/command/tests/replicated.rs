@@ -1,4 +1,4 @@
-//! What writes of every kind leave at a replica: the same as at the master.
+//! Checks that every kind of write leaves the replica with the same data as its master.
 
 use crate::effect::{Input, LinkId};
 use crate::lab::{CLIENT, Lab};
@@ -6,7 +6,8 @@ use sim_store::resp::args;
 
 const READER: LinkId = LinkId(2_000_001);
 
-/// Commands that draw, compute, wait or depend on the time. All keys are in `{b}`, which belongs to the first node.
+/// Writes that involve randomness, floating point, blocking or the clock. All keys use the tag
+/// `{b}`, which node 0 owns.
 const WRITES: &str = "\
 ZADD {b}z 1 a 2 b 3.25 c 4 d inf e -7 f
 ZADD {b}z GT CH 5 a 0 b
@@ -74,7 +75,7 @@ fn same_keys(lab: &mut Lab, after: &str) {
 }
 
 #[test]
-fn a_replica_has_what_its_master_has_after_every_kind_of_write() {
+fn replica_matches_master_after_every_write() {
     let mut lab = Lab::formed(3, 1, 5_000);
     lab.run(3_000);
     for words in WRITES.lines() {
@@ -86,7 +87,7 @@ fn a_replica_has_what_its_master_has_after_every_kind_of_write() {
 }
 
 #[test]
-fn what_a_client_waited_for_is_gone_at_the_replica_too() {
+fn serving_a_blocked_client_is_replicated() {
     let mut lab = Lab::formed(3, 1, 5_000);
     lab.run(3_000);
     lab.ask(0, "XGROUP CREATE {b}s g 0 MKSTREAM");

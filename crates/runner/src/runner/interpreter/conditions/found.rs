@@ -1,29 +1,30 @@
-//! Describes the state that a condition examines, for the label of a failed step.
+//! Describes the actual cluster state when a condition fails.
 //!
-//! A description reports facts and never assumes a verdict, so it is equally true for a condition and for its negation.
+//! A description only states facts, so the same text is correct for a condition and for its
+//! negation.
 
 use crate::runner::interpreter::conditions::{
-    WatchedCondition, entries_for, epochs_differ, looks, number, status_word,
+    WatchedCondition, entries_for, epochs_differ, matches_sight, number, status_word,
 };
 use crate::runner::interpreter::reasons::{DownReason, listed, name_of};
 use crate::runner::interpreter::view::{ClusterView, KeyValue, PeerEntry};
 use sim_engine::network::NodeNo;
-use sim_scenario::condition::{Condition, Operand, SIGHTS, Sight};
-use sim_scenario::units::several;
+use sim_scenario::condition::{Condition, Operand, PEER_STATUSES, PeerStatus};
+use sim_scenario::units::plural;
 use sim_store::slot::Slot;
 
-/// The number of nodes that are described if none of them is a counterexample.
+/// The number of nodes to describe if none of them fails the condition.
 const DESCRIBED_MAX: usize = 3;
-const NONE_RUNS: &str = "no node runs";
+const NONE_RUNS: &str = "no node is running";
 
 impl WatchedCondition<'_> {
     pub(crate) fn describe(&self, view: &dyn ClusterView, condition: &Condition) -> String {
         let name = |node: &NodeNo| self.plan.name(*node);
         let of_node = |node: &NodeNo, describe: &dyn Fn() -> String| match view.state_ok(*node) {
             Some(_) => format!("{} {}", name(node), describe()),
-            None if view.is_silent(*node) => format!("{} does not answer", name(node)),
+            None if view.is_unresponsive(*node) => format!("{} is not responding", name(node)),
             None if view.is_up(*node) => format!("{} is not in cluster mode", name(node)),
-            None => format!("{} does not run", name(node)),
+            None => format!("{} is not running", name(node)),
         };
         let down_reason = |node| DownReason::of(self.plan, view, node);
         match condition {
@@ -54,10 +55,10 @@ impl WatchedCondition<'_> {
                 format!("{} is {}", name(node), status_word(view.status(*node)))
             }
             Condition::State(node, _) => {
-                of_node(node, &|| format!("says {}", state(&down_reason(*node), false)))
+                of_node(node, &|| format!("reports {}", state(&down_reason(*node), false)))
             }
             Condition::Knows(node, _) => of_node(node, &|| {
-                format!("knows {}", several(view.known_nodes(*node).unwrap_or(0), "node"))
+                format!("knows {}", plural(view.known_nodes(*node).unwrap_or(0), "node"))
             }),
             Condition::Field(node, field, _, operand) => of_node(node, &|| {
                 let info = view.info(*node).unwrap_or_default();
@@ -80,14 +81,14 @@ impl WatchedCondition<'_> {
             }),
             Condition::Key(node, key, _) => match view.key(*node, key) {
                 Some(value) => format!("{} {}", name(node), describe_key(key, &value)),
-                None if view.is_silent(*node) => format!("{} does not answer", name(node)),
-                None => format!("{} does not run", name(node)),
+                None if view.is_unresponsive(*node) => format!("{} is not responding", name(node)),
+                None => format!("{} is not running", name(node)),
             },
             Condition::Output(text) => describe_output(self.output.trim_end(), text),
         }
     }
 
-    /// Describes the first counterexample, or else the first few nodes.
+    /// Describes the first false subcondition, or the first few subconditions if they all hold.
     fn describe_parts(&self, view: &dyn ClusterView, condition: &Condition) -> String {
         if let Some(unmet) = self.unmet(view, condition) {
             return self.describe(view, unmet);
@@ -101,11 +102,11 @@ impl WatchedCondition<'_> {
         }
     }
 
-    /// The words of the condition language that apply to an entry of a node's table.
+    /// Describes a node table entry using the flag names of the condition language.
     fn flags(&self, view: &dyn ClusterView, peer: &PeerEntry) -> String {
-        let sights = SIGHTS.iter().filter(|(_, sight)| looks(peer, *sight));
-        let words = sights.map(|&(word, sight)| match (sight, peer.master) {
-            (Sight::Replica, Some(master)) => {
+        let statuses = PEER_STATUSES.iter().filter(|(_, status)| matches_sight(peer, *status));
+        let words = statuses.map(|&(word, status)| match (status, peer.master) {
+            (PeerStatus::Replica, Some(master)) => {
                 format!("{word} of {}", name_of(self.plan, view, master))
             }
             _ => word.to_owned(),
@@ -121,7 +122,8 @@ impl WatchedCondition<'_> {
         )
     }
 
-    /// Describes the first slot with disputed ownership, or names the nodes that agree.
+    /// Describes the first slot with a disputed owner. If there is none, lists the nodes that
+    /// agree.
     fn describe_agreement(&self, view: &dyn ClusterView) -> String {
         let (names, nodes): (Vec<String>, Vec<NodeNo>) = self.running(view).unzip();
         let differs = |slot: &Slot| {
@@ -131,7 +133,7 @@ impl WatchedCondition<'_> {
         match (Slot::all().find(differs), names.as_slice()) {
             (Some(slot), _) => format!("slot {slot}: {}", self.describe_owners(view, slot)),
             (None, []) => NONE_RUNS.to_owned(),
-            (None, [name]) => format!("only {name} runs"),
+            (None, [name]) => format!("only {name} is running"),
             (None, names) => format!("{} agree", listed(names)),
         }
     }
@@ -141,7 +143,8 @@ impl WatchedCondition<'_> {
         self.plan.roster.members().filter(answers).map(|node| (self.plan.name(node), node))
     }
 
-    /// Groups the running nodes by their answer. `words` formats an answer, and is told if several nodes give it.
+    /// Groups the running nodes by the result of `answer_of`. `words` formats each result, and
+    /// takes a flag that selects the plural form.
     fn tally<T: PartialEq>(
         &self,
         view: &dyn ClusterView,
@@ -158,8 +161,8 @@ impl WatchedCondition<'_> {
         }
         let describe = |(answer, names): &(T, Vec<String>)| {
             let several = names.len() > 1;
-            let say = if several { "say" } else { "says" };
-            format!("{} {say} {}", listed(names), words(answer, several))
+            let verb = if several { "report" } else { "reports" };
+            format!("{} {verb} {}", listed(names), words(answer, several))
         };
         match answers.as_slice() {
             [] => NONE_RUNS.to_owned(),
@@ -171,18 +174,18 @@ impl WatchedCondition<'_> {
 fn state(reason: &Option<DownReason>, several: bool) -> String {
     match reason {
         None => "ok".to_owned(),
-        Some(reason) => format!("fail: {}", reason.words(several)),
+        Some(reason) => format!("fail: {}", reason.describe(several)),
     }
 }
 
-/// Quotes the line of the output that contains the text, or else the last line.
+/// Quotes the output line that contains `text`. Falls back to the last line if there is no match.
 fn describe_output(output: &str, text: &str) -> String {
     let lines: Vec<&str> = output.lines().collect();
     match (lines.iter().find(|line| line.contains(text)), lines.as_slice()) {
         (_, []) => "there was no output".to_owned(),
-        (Some(line), _) => format!("the output has the line: {line}"),
+        (Some(line), _) => format!("the output contains the line: {line}"),
         (None, [line]) => format!("the output was: {line}"),
-        (None, [.., last]) => format!("the output has {} lines, the last is: {last}", lines.len()),
+        (None, [.., last]) => format!("the output has {} lines, ending with: {last}", lines.len()),
     }
 }
 

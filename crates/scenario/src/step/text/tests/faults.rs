@@ -1,17 +1,17 @@
-//! Anything that can be done to the network, to disks and to clocks.
+//! Strategies for network, disk and clock faults.
 
 use proptest::prelude::*;
 use proptest::sample::select;
 
 use crate::step::Pattern;
-use crate::step::sabotage::MESSAGES;
+use crate::step::faults::MESSAGES;
 use crate::step::text::tests::any::{groups, node, nodes, one_of, some_ways, span, spans, ways};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Delay;
 use sim_engine::world::Fault;
+use sim_engine::world::interception::{Interception, MessageMatch};
 use sim_engine::world::points::{Armed, DeathKind, Point};
 use sim_engine::world::schedule::RandomPartitions;
-use sim_engine::world::traps::{MessageMatch, Trap};
 use sim_node::Milestone;
 use sim_store::time::Time;
 
@@ -32,7 +32,7 @@ pub(super) fn armed() -> impl Strategy<Value = Armed> {
         .prop_map(|(point, blow)| Armed { point, blow })
 }
 
-/// What a step does to the network, to disks and to clocks.
+/// Generates the faults of a single step.
 pub(super) fn faults() -> impl Strategy<Value = Vec<Fault>> {
     let jump = (1_i64..1 << 50, any::<bool>()).prop_map(|(by, back)| if back { -by } else { by });
     let every = |ways: Vec<(NodeNo, NodeNo)>, fault: &dyn Fn(NodeNo, NodeNo) -> Fault| {
@@ -55,10 +55,10 @@ pub(super) fn faults() -> impl Strategy<Value = Vec<Fault>> {
             every(ways, &|from, to| Fault::Loss(from.into(), to.into(), share))
         }),
         (ways(), one_of(&MESSAGES), 1_u32..1_000).prop_map(move |(ways, kind, count)| {
-            every(ways, &|from, to| Fault::Trap((from, to, kind.into()), Trap::Lose(count)))
+            every(ways, &|from, to| Fault::Trap((from, to, kind.into()), Interception::Lose(count)))
         }),
         (ways(), messages).prop_map(move |(ways, messages)| {
-            every(ways, &|from, to| Fault::Trap((from, to, messages), Trap::Hold))
+            every(ways, &|from, to| Fault::Trap((from, to, messages), Interception::Hold))
         }),
         ways().prop_map(move |ways| every(ways, &Fault::Release)),
     ];

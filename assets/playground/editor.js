@@ -1,0 +1,123 @@
+// The scenario editor, with undo, saving, opening and sharing. The scenario text is the
+// playground's only source of truth.
+
+const $ = (id) => document.getElementById(id);
+const TEXT = $("text");
+// The undo stack.
+const HISTORY = [];
+
+// Creates an element. String children become text nodes and are never parsed as HTML.
+function element(tag, attributes = {}, ...children) {
+  const created = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) created.setAttribute(name, value);
+  created.append(...children);
+  return created;
+}
+
+// Renders text, turning spans in backticks into `code` elements.
+const prose = (text) =>
+  text.split("`").map((part, index) => (index % 2 ? element("code", {}, part) : part.replace(/\s+/g, " ")));
+
+function notice(...children) {
+  $("notice").replaceChildren(...children);
+  $("notice").hidden = !children.length;
+}
+
+// Replaces the scenario text and pushes the old text onto the undo stack.
+function replaceText(text) {
+  if (text === TEXT.value) return;
+  HISTORY.push(TEXT.value);
+  $("undo").disabled = false;
+  TEXT.value = text;
+}
+
+function undo() {
+  if (!HISTORY.length) return false;
+  TEXT.value = HISTORY.pop();
+  $("undo").disabled = !HISTORY.length;
+  return run();
+}
+
+// Underlines errors in the editor and lists them below it.
+function showErrors(mistakes) {
+  const text = TEXT.value;
+  const marks = [];
+  let done = 0;
+  const places = mistakes.filter(({ line, from }) => line && from >= 0).sort((a, b) => a.from - b.from);
+  for (const { from, to } of places) {
+    if (from < done) continue;
+    marks.push(text.slice(done, from), element("mark", {}, text.slice(from, Math.max(to, from + 1)) || " "));
+    done = Math.max(to, from + 1);
+  }
+  $("marks").replaceChildren(...marks, `${text.slice(done)}\n`);
+  $("mistakes").replaceChildren(
+    ...mistakes.map(({ line, message, label, hint }) =>
+      element(
+        "li",
+        {},
+        element("b", {}, line ? `Line ${line}: ` : "", message),
+        label ? ` (${label})` : "",
+        hint ? element("small", {}, `Hint: ${hint}`) : "",
+      ),
+    ),
+  );
+}
+
+const base64 = (bytes) => btoa(Array.from(bytes, (byte) => String.fromCharCode(byte)).join(""));
+
+// Returns a URL with the compressed scenario in its fragment.
+async function urlOf(text) {
+  const compressed = new Blob([text]).stream().pipeThrough(new CompressionStream("gzip"));
+  const bytes = new Uint8Array(await new Response(compressed).arrayBuffer());
+  const code = base64(bytes).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+  return `${location.href.split("#")[0]}#s=${code}`;
+}
+
+// Returns the scenario in the current URL, or null if there is none.
+async function textFromUrl() {
+  const code = /^#s=(.*)$/.exec(location.hash)?.[1];
+  if (code === undefined) return null;
+  return gunzip(unbase64(code.replaceAll("-", "+").replaceAll("_", "/"))).text();
+}
+
+$("undo").addEventListener("click", undo);
+$("save").addEventListener("click", () => {
+  const name = (/^title\s*=\s*"([^"]*)"/m.exec(TEXT.value)?.[1] ?? "scenario").toLowerCase();
+  const file = `${name.replace(/[^a-z0-9]+/g, "-").replace(/^-|-$/g, "") || "scenario"}.toml`;
+  const address = URL.createObjectURL(new Blob([TEXT.value], { type: "text/plain" }));
+  element("a", { href: address, download: file }).click();
+  setTimeout(() => URL.revokeObjectURL(address));
+  notice("Saved. ", element("code", {}, `sim run ${file}`), " replays it.");
+});
+$("open").addEventListener("click", () => $("file").click());
+$("file").addEventListener("change", async () => {
+  const [file] = $("file").files;
+  if (file) begin(await file.text());
+  $("file").value = "";
+});
+$("share").addEventListener("click", async () => {
+  const address = await urlOf(TEXT.value);
+  const field = element("input", { readonly: "", value: address, "aria-label": "Link" });
+  notice("Link to this scenario: ", field);
+  field.select();
+  navigator.clipboard?.writeText(address).catch(() => {});
+});
+TEXT.addEventListener("scroll", () => {
+  $("marks").scrollTop = TEXT.scrollTop;
+  $("marks").scrollLeft = TEXT.scrollLeft;
+});
+// Rerun the scenario after a short pause in typing.
+let typing;
+let before = null;
+TEXT.addEventListener("input", () => {
+  if (before !== null && !typing) HISTORY.push(before);
+  $("undo").disabled = !HISTORY.length;
+  showErrors([]);
+  clearTimeout(typing);
+  typing = setTimeout(() => {
+    typing = null;
+    before = TEXT.value;
+    run();
+  }, 150);
+});
+TEXT.addEventListener("focus", () => (before = TEXT.value));

@@ -1,0 +1,49 @@
+//! Formats a cluster like CLUSTER NODES, with each master followed by its replicas.
+
+use std::fmt;
+
+use crate::listing::{ListedCluster, ListedNode, ListedRole};
+
+impl fmt::Display for ListedCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let width = self.nodes.iter().map(|node| endpoint(node).len()).max().unwrap_or(0);
+        let masters = self.nodes.iter().filter(|node| node.master().is_none());
+        for master in masters {
+            write(master, width, f)?;
+            for replica in self.nodes.iter().filter(|node| node.master() == Some(master.id)) {
+                write(replica, width, f)?;
+            }
+        }
+        match self.current_epoch {
+            Some(epoch) => writeln!(f, "vars currentEpoch {epoch} lastVoteEpoch 0"),
+            None => Ok(()),
+        }
+    }
+}
+
+fn endpoint(node: &ListedNode) -> String {
+    let name = node.host_name.as_deref().map_or(String::new(), |name| format!(",{name}"));
+    format!("{}:{}{name}", node.address.ip(), node.address.port())
+}
+
+fn write(node: &ListedNode, width: usize, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    let role = if node.master().is_some() { "slave" } else { "master" };
+    write!(f, "{} {:width$} {role}", node.id, endpoint(node))?;
+    f.write_str(if node.is_up { "" } else { ",fail" })?;
+    f.write_str(if node.never_takes_over { ",nofailover" } else { "" })?;
+    match node.master() {
+        Some(master) => write!(f, " {master}")?,
+        None => f.write_str(" -")?,
+    }
+    let link = if node.is_up { "connected" } else { "disconnected" };
+    write!(f, " 0 0 {} {link}", node.config_epoch)?;
+    if let ListedRole::Master(slots) = &node.role {
+        for (first, last) in slots.runs() {
+            match first == last {
+                true => write!(f, " {first}")?,
+                false => write!(f, " {first}-{last}")?,
+            }
+        }
+    }
+    f.write_str("\n")
+}
