@@ -1,6 +1,6 @@
 //! Stubs for builds without the `scripts` feature.
 
-use super::ScriptOrder;
+use super::ScriptRequest;
 use crate::clients::command::{CommandCall, CommandError, ControlResult};
 use sim_store::keys::library::LibraryFunction;
 
@@ -16,13 +16,13 @@ pub(super) fn is_name(_: &str) -> bool {
 
 pub(super) fn functions_of(
     call: &mut CommandCall<'_, '_>,
-    order: &ScriptOrder,
+    request: &ScriptRequest,
 ) -> Result<Vec<LibraryFunction>, CommandError> {
-    run(call, order).map(|_| Vec::new())
+    run(call, request).map(|_| Vec::new())
 }
 
-pub(super) fn run(_: &mut CommandCall<'_, '_>, order: &ScriptOrder) -> ControlResult {
-    let ScriptOrder { digest, is_function, keys, text, flags } = order;
+pub(super) fn run(_: &mut CommandCall<'_, '_>, request: &ScriptRequest) -> ControlResult {
+    let ScriptRequest { digest, is_function, keys, text, flags } = request;
     let _ = (digest, is_function, keys, text, flags);
     Err(CommandError::err("this build does not support scripts"))
 }
