@@ -116,11 +116,11 @@ pub(in crate::cli) struct WhyArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
 
-    /// The question to answer, such as `why did 7000 fail?`. You can also give a `wait until`
-    /// condition such as `7001 sees 7000 fail`. Prefix the condition with `not` to ask why it was
-    /// never true. Use `lost KEY` to explain a lost write, `7000 refused get` to explain a rejected
-    /// command, or `broken INVARIANT` to explain a violation. If omitted, lists suggested
-    /// questions.
+    /// The question to answer, such as `why did 7000 fail?`. If omitted, lists suggested questions.
+    /// You can also give a `wait until` condition such as `7001 sees 7000 fail`. Prefix the
+    /// condition with `not` to ask why it was never true. Use `lost KEY` to explain a lost write,
+    /// `7000 refused get` to explain a rejected command, or `broken INVARIANT` to explain a
+    /// violation.
     #[arg(value_name = "QUESTION")]
     pub(in crate::cli) question: Option<String>,
 

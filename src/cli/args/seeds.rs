@@ -95,8 +95,8 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,
 
-    /// Exclude known protocol bugs from the search, so that only new bugs are reported.
-    #[arg(long, value_name = "WEAKNESSES", value_parser = ["known"])]
+    /// Report only new bugs by simulating servers in which the known protocol bugs are fixed.
+    #[arg(long, value_name = "BUGS", value_parser = ["known"])]
     pub(in crate::cli) without: Option<String>,
 
     /// Toggle each version-specific behaviour in turn and report how many violations each change

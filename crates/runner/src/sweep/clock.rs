@@ -1,4 +1,4 @@
-//! The stopwatches of a run, one per time measure.
+//! Times the intervals that a sweep measures, using one stopwatch for each.
 //!
 //! This is the only module that defines when a measured event occurs. It relies solely on the
 //! records that the world sends to observers.
@@ -11,7 +11,7 @@ use sim_engine::world::{Observer, Record, View, Wants};
 use sim_store::id::Ids;
 use sim_store::time::{Span, Time};
 
-/// An observer that drives the stopwatches of all time measures.
+/// An observer that drives the stopwatches of all measured intervals.
 #[derive(Debug)]
 pub(super) struct Clocks {
     view: View,

@@ -5,7 +5,7 @@ use crate::sweep::measure::BadMeasure;
 use sim_engine::network::NodeNo;
 use sim_scenario::roster::Roster;
 
-/// An event that starts or ends a time measure.
+/// An event that starts or ends a measured interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Event {
     /// An external action on the cluster.

@@ -1,4 +1,4 @@
-//! Parses measures. A measure is either a count or the time between two events. A time measure is
+//! Parses measures. A measure is either a count or the time between two events. A duration is
 //! specified by a predefined name or as `FROM -> TO`.
 
 use crate::sweep::count::{self, Count, Unit};
@@ -27,7 +27,7 @@ pub enum Quantity {
     Count(Count),
 }
 
-/// The start and end events of a time measure.
+/// The start and end events of a measured interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TimedInterval {
     /// The event that starts the measurement.

@@ -67,7 +67,7 @@ pub struct Line {
     pub text: String,
     /// The cell for each node, indexed by node number.
     pub cells: Vec<Cell>,
-    /// The number of slots served after the row.
+    /// The number of slots served after this row's event.
     pub served: u16,
     /// The indices of the events that the row describes.
     pub told: Vec<usize>,
