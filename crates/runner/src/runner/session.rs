@@ -227,7 +227,7 @@ impl<'a> LiveSession<'a> {
 
     fn with_runner<T>(&mut self, sink: &mut dyn Sink, act: impl FnOnce(&mut Runner<'_>) -> T) -> T {
         let options = Options { without_logs: true, ..Options::default() };
-        let run = self.run.take().expect("no step is running");
+        let run = self.run.take().expect("the session owns its run between steps");
         let mut runner = run.resume(&self.plan, &options, sink);
         let outcome = act(&mut runner);
         self.run = Some(runner.suspend());

@@ -145,7 +145,7 @@ impl LiveSession<'_> {
             Step::ExpectReply(inquiry) if inquiry.is_read_only() => {
                 StepWork::OnCopy(Box::new((inquiry.clone(), self.stage().world.clone())))
             }
-            _ => StepWork::InPlace(Box::new(self.run.take().expect("no other step is running"))),
+            _ => StepWork::InPlace(Box::new(self.run.take().expect("steps run one at a time"))),
         };
         Ok(RunningStep { line, plan, step, number: self.number, begin, work })
     }

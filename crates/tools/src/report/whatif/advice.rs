@@ -20,7 +20,7 @@ impl WhatifReport<'_> {
 
     fn write_advice(&self, advice: &Advice, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         let plan = &self.answer.plan;
-        let (hosts, is, its) = self.failed_nodes();
+        let (hosts, is, possessive) = self.failed_nodes();
         match advice {
             Advice::TakeOver { replicas, served_after, lost } => {
                 self.promote(replicas, "cluster failover takeover", (served_after, lost), out)
@@ -38,7 +38,7 @@ impl WhatifReport<'_> {
                     1 => "the master reloads its last RDB snapshot, and its replicas resync from that stale data"
                         .to_owned(),
                     _ => format!(
-                        "{its} masters reload their last RDB snapshots, and the replicas \
+                        "{possessive} masters reload their last RDB snapshots, and the replicas \
                             resync from that stale data"
                     ),
                 };
@@ -61,10 +61,10 @@ impl WhatifReport<'_> {
                 let (it, reloads) = if is == "is" { ("it", "reloads") } else { ("they", "reload") };
                 let text = match is_fine_with_aof {
                     true => format!(
-                        "Without AOF, {it} {reloads} {its} last RDB snapshot and newer writes are lost."
+                        "Without AOF, {it} {reloads} {possessive} last RDB snapshot and newer writes are lost."
                     ),
                     false => format!(
-                        "{} {reloads} {its} last RDB snapshot, and newer writes are lost.",
+                        "{} {reloads} {possessive} last RDB snapshot, and newer writes are lost.",
                         capitalize(it)
                     ),
                 };
