@@ -24,6 +24,8 @@ pub enum Message {
     /// A RESP3 reply or an out-of-band message. This is only sent to clients that distinguish these
     /// from RESP2 replies.
     Frame(Box<Frame>),
+    /// Opaque bytes. Only [`Streams`](crate::network::streams::Streams) sends these.
+    Bytes(Box<Box<[u8]>>),
     /// An orderly close (FIN).
     Close,
     /// A reset (RST), sent when a socket is closed with unread data.

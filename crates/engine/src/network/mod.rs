@@ -24,6 +24,7 @@ pub mod message;
 pub mod nagle;
 pub(crate) mod ports;
 mod send_buffers;
+pub mod streams;
 mod transport;
 
 use std::net::{IpAddr, Ipv4Addr};

@@ -138,6 +138,11 @@ impl Ports {
         self.port_mut(ip, port).listener = Some(PortListener { node, since: now, service });
     }
 
+    /// Removes the listener on a port.
+    pub(crate) fn close(&mut self, ip: IpAddr, port: u16) {
+        self.port_mut(ip, port).listener = None;
+    }
+
     /// Removes all of a node's listeners.
     pub(crate) fn stop_listening(&mut self, node: NodeNo) {
         for port in &mut self.all {

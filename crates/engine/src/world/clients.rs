@@ -349,7 +349,7 @@ impl<P: Program> World<P> {
                 self.client_event(client, ClientEvent::Reply(reply));
             }
             Message::Frame(frame) => self.client_event(client, ClientEvent::Frame(frame)),
-            Message::Replication(_) => {}
+            Message::Replication(_) | Message::Bytes(_) => {}
             Message::Close | Message::Reset => {
                 self.forget_end(link);
                 self.client_event(client, ClientEvent::Closed);

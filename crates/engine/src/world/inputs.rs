@@ -233,7 +233,7 @@ impl<P: Program> World<P> {
                 self.handle(node, Input::Command(link, args));
                 self.enforce_memory_budget();
             }
-            Message::Reply(_) | Message::Frame(_) => {}
+            Message::Reply(_) | Message::Frame(_) | Message::Bytes(_) => {}
             Message::Close => {
                 self.fingerprint.absorb_event(EventTag::ConnectionOver, link.0);
                 self.lost(node, link, LinkLoss::Closed);

@@ -140,6 +140,8 @@ impl Footprint for Message {
             Message::Request(args) => args.tally(tally),
             Message::Reply(reply) => reply.tally(tally),
             Message::Frame(frame) => frame.reply.tally(tally),
+            // Byte streams do not run in a `World`.
+            Message::Bytes(_) => {}
             Message::Established | Message::Close | Message::Reset => {}
         }
     }

@@ -1,0 +1,372 @@
+//! Byte streams over the simulated network, for programs that do their own framing.
+//!
+//! `World` carries typed messages between model nodes. [`Streams`] drives the same [`Network`] with
+//! opaque bytes, so real servers get the same latency, cuts, loss and retransmission. Nagle's
+//! algorithm, half-closed connections and power loss are not modelled here.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use crate::network::connection::EndState;
+use crate::network::graph::Paths;
+use crate::network::message::{Kind, Message};
+use crate::network::nagle::Pass;
+use crate::network::ports::PortService;
+use crate::network::{Attempt, Dial, Network, NetworkConfig, NodeNo, Sent, Site};
+use sim_node::effect::LinkId;
+use sim_store::rng::Seed;
+use sim_store::time::{EventId, Time};
+
+/// An event at one end of a connection.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum StreamEvent {
+    /// The handshake completed at the listening end.
+    Accepted,
+    /// The handshake completed at the connecting end.
+    Connected,
+    Refused,
+    /// Every SYN was lost.
+    TimedOut,
+    Data(Vec<u8>),
+    /// The peer closed the connection with a FIN.
+    Closed,
+    Reset,
+}
+
+/// A segment in flight or a kernel timer.
+#[derive(Debug)]
+enum Pending {
+    Syn,
+    SynRetry(u32),
+    SynAck,
+    /// The reply to a SYN that was sent while the port was closed.
+    Unheard,
+    Failure(StreamEvent),
+    Arrival(Message),
+    /// A retransmission of the data that has been buffered since the given time.
+    Resend(Time),
+    Orphan,
+}
+
+/// A network of TCP connections with its own event queue.
+#[derive(Debug)]
+pub struct Streams {
+    network: Network,
+    /// Keyed by time and then by insertion order.
+    queue: BTreeMap<(Time, u64), (LinkId, Pending)>,
+    scheduled: u64,
+    /// The number of connection IDs that have ever been allocated.
+    connections: u32,
+    free: Vec<LinkId>,
+}
+
+impl Streams {
+    /// Creates a healthy network. Each node is given by its client address.
+    #[must_use]
+    pub fn new(config: NetworkConfig, seed: Seed, nodes: &[SocketAddr]) -> Streams {
+        let mut network = Network::new(config, seed, nodes.iter().map(SocketAddr::ip));
+        for (address, node) in nodes.iter().zip(0..) {
+            network.ports_mut().claim(address.ip(), address.port(), NodeNo(node));
+        }
+        Streams { network, queue: BTreeMap::new(), scheduled: 0, connections: 0, free: Vec::new() }
+    }
+
+    #[must_use]
+    pub fn paths(&self) -> &Paths {
+        self.network.paths()
+    }
+
+    /// Modifies the paths, and schedules retransmissions on those that have reopened.
+    pub fn change_paths(&mut self, now: Time, change: impl FnOnce(&mut Paths)) {
+        for (link, at, since) in self.network.change_paths(now, change) {
+            self.schedule(at, link, Pending::Resend(since));
+        }
+    }
+
+    /// Starts accepting connections. Returns false if the port belongs to another node.
+    pub fn listen(&mut self, now: Time, node: NodeNo, address: SocketAddr) -> bool {
+        let (ports, ip, port) = (self.network.ports_mut(), address.ip(), address.port());
+        ports.claim(ip, port, node);
+        let is_owner = ports.belongs_to(ip, port, node);
+        if is_owner {
+            ports.listen(now, ip, port, node, PortService::Clients);
+        }
+        is_owner
+    }
+
+    pub fn stop_listening(&mut self, address: SocketAddr) {
+        self.network.ports_mut().close(address.ip(), address.port());
+    }
+
+    /// Starts a handshake and returns the connecting end. The caller must eventually pass it to
+    /// [`Streams::close`], as it must every end for which it receives `Accepted`.
+    pub fn connect(&mut self, now: Time, from: Site, to: SocketAddr) -> LinkId {
+        let link = self.free.pop().unwrap_or_else(|| {
+            self.connections += 1;
+            LinkId((self.connections - 1) * 2)
+        });
+        let (to_ip, to_port) = (to.ip(), to.port());
+        self.network.dial(now, Dial { link, kind: Kind::Call, from, to_ip, to_port });
+        self.network.connection_mut(link).references += 1;
+        self.send_syn(now, link, 0);
+        link
+    }
+
+    /// Returns the site of a connection end, or `None` if no node owns the dialled port.
+    #[must_use]
+    pub fn site(&self, link: LinkId) -> Option<Site> {
+        self.network.connection(link).end(link).site()
+    }
+
+    /// Returns the local and the remote address of a connection end.
+    #[must_use]
+    pub fn addresses(&self, link: LinkId) -> (SocketAddr, SocketAddr) {
+        let remote = |link| {
+            let end = self.network.link_end(link);
+            SocketAddr::new(end.remote_ip, end.remote_port)
+        };
+        (remote(link.other()), remote(link))
+    }
+
+    /// Sends bytes. They are discarded if the connection has already ended.
+    pub fn send(&mut self, now: Time, from: LinkId, bytes: Vec<u8>) {
+        if self.state(from).is_in_use() {
+            self.transmit(now, from, Message::Bytes(Box::new(bytes.into())));
+        }
+    }
+
+    /// Closes and releases a connection end. Like Linux, it sends a reset instead of a FIN if
+    /// the program has left data unread.
+    pub fn close(&mut self, now: Time, link: LinkId, has_unread_data: bool) {
+        self.shut(now, link, if has_unread_data { Message::Reset } else { Message::Close });
+        self.release(link);
+    }
+
+    /// Returns the time of the next segment arrival or timer.
+    #[must_use]
+    pub fn next_time(&self) -> Option<Time> {
+        self.queue.first_key_value().map(|(&(at, _), _)| at)
+    }
+
+    /// Processes the next segment arrival or timer, and returns the resulting event, if any.
+    pub fn step(&mut self) -> Option<(LinkId, StreamEvent)> {
+        let ((now, _), (link, pending)) = self.queue.pop_first()?;
+        let event = self.process(now, link, pending);
+        self.release(link);
+        Some((link, event?))
+    }
+
+    fn process(&mut self, now: Time, link: LinkId, pending: Pending) -> Option<StreamEvent> {
+        match pending {
+            Pending::Arrival(message) => return self.arrive(now, link, message),
+            Pending::Resend(since) => {
+                if self.network.resends_at(now, link).is_some_and(|(_, held)| held == since) {
+                    self.send_held(now, link, None);
+                }
+            }
+            Pending::Orphan => {
+                if self.network.orphan_deadline(link).is_some_and(|at| at <= now) {
+                    self.drop_held(link);
+                }
+            }
+            // The remaining events belong to a handshake, which the program may have abandoned.
+            _ if self.state(link) != EndState::Connecting => {}
+            Pending::SynRetry(attempt) => self.send_syn(now, link, attempt),
+            Pending::Syn => {
+                let reply = match self.network.listener(link) {
+                    Some(listener) => {
+                        self.network.accept(link, Site::Node(listener.node));
+                        Pending::SynAck
+                    }
+                    None => Pending::Failure(StreamEvent::Refused),
+                };
+                let at = self.network.syn_reply_arrival(now, link);
+                self.schedule(at, link, reply);
+            }
+            Pending::Unheard => {
+                let arrived = self.network.connection(link).last_arrival(link);
+                let Some(listener) = self.network.listener(link).filter(|it| it.since <= arrived)
+                else {
+                    return self.process(now, link, Pending::Failure(StreamEvent::Refused));
+                };
+                self.network.accept(link, Site::Node(listener.node));
+                return self.process(now, link, Pending::SynAck);
+            }
+            Pending::SynAck => {
+                self.network.establish(link);
+                self.send_held(now, link, Some(Message::Established));
+                return Some(StreamEvent::Connected);
+            }
+            Pending::Failure(event) => {
+                self.forget(link);
+                return Some(event);
+            }
+        }
+        None
+    }
+
+    fn arrive(&mut self, now: Time, link: LinkId, message: Message) -> Option<StreamEvent> {
+        if self.state(link) != EndState::Open {
+            return None;
+        }
+        match message {
+            // The listener closed during the handshake.
+            Message::Established if self.network.listener(link).is_none() => {
+                self.shut(now, link, Message::Reset);
+                None
+            }
+            Message::Established => {
+                self.network.connection_mut(link).references += 1;
+                Some(StreamEvent::Accepted)
+            }
+            Message::Bytes(bytes) => Some(StreamEvent::Data(bytes.into_vec())),
+            Message::Close => {
+                self.forget(link);
+                Some(StreamEvent::Closed)
+            }
+            Message::Reset => {
+                self.forget(link);
+                Some(StreamEvent::Reset)
+            }
+            typed => unreachable!("a byte stream carried {typed:?}"),
+        }
+    }
+
+    fn send_syn(&mut self, now: Time, link: LinkId, attempt: u32) {
+        let (at, pending) = match self.network.attempt(now, link, attempt) {
+            Attempt::Arrives(at) => (at, Pending::Syn),
+            Attempt::Unheard(at) => (at, Pending::Unheard),
+            Attempt::RetryAt(at) => (at, Pending::SynRetry(attempt + 1)),
+            Attempt::FailsAt(at) => (at, Pending::Failure(StreamEvent::TimedOut)),
+        };
+        self.schedule(at, link, pending);
+    }
+
+    fn transmit(&mut self, now: Time, from: LinkId, message: Message) {
+        match self.network.send(Pass { at: now, number: 0 }, EventId::OUTSIDE, from, message) {
+            Sent::Arrives(at, it) => self.schedule(at, from.other(), Pending::Arrival(it)),
+            Sent::HeldUntil(at) => self.schedule(at, from, Pending::Resend(now)),
+            Sent::Rejected(at, _) => self.schedule(at, from, Pending::Arrival(Message::Reset)),
+            Sent::Held | Sent::Lost(_) => {}
+        }
+    }
+
+    /// Flushes the send buffer, with `first` ahead of its contents.
+    fn send_held(&mut self, now: Time, from: LinkId, first: Option<Message>) {
+        let mut held = self.network.take_held(from);
+        if let Some(first) = first {
+            self.transmit(now, from, first);
+        }
+        while let Some((_, message)) = self.network.next_held(&mut held) {
+            self.transmit(now, from, message);
+        }
+    }
+
+    fn shut(&mut self, now: Time, link: LinkId, last: Message) {
+        match self.state(link) {
+            EndState::Open if self.state(link.other()).is_in_use() => {
+                self.network.connection_mut(link).end_mut(link).state = EndState::Closed;
+                self.transmit(now, link, last);
+                if let Some(at) = self.network.orphan_deadline(link) {
+                    self.schedule(at.max(now), link, Pending::Orphan);
+                }
+            }
+            EndState::Open | EndState::Connecting => {
+                self.forget(link);
+                self.forget(link.other());
+            }
+            _ => {}
+        }
+    }
+
+    fn forget(&mut self, link: LinkId) {
+        self.network.connection_mut(link).end_mut(link).state = EndState::Closed;
+        self.drop_held(link);
+    }
+
+    fn drop_held(&mut self, link: LinkId) {
+        let mut held = self.network.take_held(link);
+        while self.network.next_held(&mut held).is_some() {}
+    }
+
+    fn state(&self, link: LinkId) -> EndState {
+        self.network.connection(link).end(link).state
+    }
+
+    fn schedule(&mut self, at: Time, link: LinkId, pending: Pending) {
+        self.network.connection_mut(link).references += 1;
+        self.scheduled += 1;
+        self.queue.insert((at, self.scheduled), (link, pending));
+    }
+
+    /// Drops a reference. IDs are reused because nodes redial a dead peer ten times a second.
+    fn release(&mut self, link: LinkId) {
+        let connection = self.network.connection_mut(link);
+        connection.references -= 1;
+        if connection.is_finished() {
+            connection.retired = true;
+            self.free.push(if link.is_opener() { link } else { link.other() });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use StreamEvent::{Accepted, Closed, Connected, Data, Refused, Reset, TimedOut};
+
+    const LATER: Time = Time(1_000_000);
+
+    fn address(node: u16) -> SocketAddr {
+        ([127, 0, 0, 1], 7000 + node).into()
+    }
+
+    /// Returns a network of two nodes, of which node 1 is listening.
+    fn network() -> Streams {
+        let mut net = Streams::new(NetworkConfig::default(), Seed(1), &[address(0), address(1)]);
+        assert!(net.listen(Time::ZERO, NodeNo(1), address(1)));
+        net
+    }
+
+    fn drain(net: &mut Streams) -> Vec<StreamEvent> {
+        let mut events = Vec::new();
+        while net.next_time().is_some() {
+            events.extend(net.step().map(|(_, event)| event));
+        }
+        events
+    }
+
+    #[test]
+    fn cut_delays_data_and_close_until_healed() {
+        let mut net = network();
+        let link = net.connect(Time::ZERO, NodeNo(0).into(), address(1));
+        net.send(Time::ZERO, link, vec![1]);
+        assert_eq!(drain(&mut net), [Connected, Accepted, Data(vec![1])]);
+        net.change_paths(LATER, |paths| paths.partition(&[vec![NodeNo(0)]]));
+        net.send(LATER, link, vec![2]);
+        assert_eq!(net.next_time(), None);
+        net.close(LATER, link, false);
+        net.change_paths(Time(2_000_000), Paths::heal);
+        assert_eq!(drain(&mut net), [Data(vec![2]), Closed]);
+    }
+
+    #[test]
+    fn close_with_unread_data_resets() {
+        let mut net = network();
+        let link = net.connect(Time::ZERO, Site::Clients, address(1));
+        drain(&mut net);
+        net.close(LATER, link.other(), true);
+        assert_eq!(drain(&mut net), [Reset]);
+    }
+
+    #[test]
+    fn failed_connections_are_reported_and_their_ids_reused() {
+        let mut net = network();
+        let link = net.connect(Time::ZERO, NodeNo(1).into(), address(0));
+        assert_eq!(drain(&mut net), [Refused]);
+        net.close(LATER, link, false);
+        net.change_paths(LATER, |paths| paths.partition(&[vec![NodeNo(0)]]));
+        assert_eq!(net.connect(LATER, NodeNo(0).into(), address(1)), link);
+        assert_eq!(drain(&mut net), [TimedOut]);
+    }
+}
