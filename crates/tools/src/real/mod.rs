@@ -11,6 +11,8 @@ pub mod child;
 pub mod client;
 mod compat;
 pub mod group;
+#[cfg(target_os = "linux")]
+pub mod lockstep;
 pub mod network;
 pub mod ports;
 pub mod program;

@@ -41,7 +41,11 @@ impl ServerProgram {
     /// # Errors
     /// Fails if the program cannot be run, or is neither Redis nor Valkey.
     pub fn detect(path: &Path) -> Result<ServerProgram, RealError> {
-        let output = version_text(path)?;
+        ServerProgram::from_version_text(path, &version_text(path)?)
+    }
+
+    /// Identifies a server by the output of `--version`.
+    pub(super) fn from_version_text(path: &Path, output: &str) -> Result<ServerProgram, RealError> {
         let first = output.lines().next().unwrap_or_default().trim();
         let brand = [("Redis server", Brand::Redis), ("Valkey server", Brand::Valkey)];
         let brand = brand.into_iter().find(|(begin, _)| first.starts_with(begin));

@@ -26,7 +26,7 @@ const LAST_LINES: usize = 6;
 pub const LOG: &str = "redis.log";
 /// The file that captures stdout and stderr. The server prints errors there before it has opened
 /// its log.
-const OUTPUT_FILE: &str = "printed.txt";
+pub(super) const OUTPUT_FILE: &str = "printed.txt";
 
 /// A real server and its data directory. The process is killed on drop.
 #[derive(Debug)]

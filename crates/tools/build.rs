@@ -1,0 +1,31 @@
+//! Compiles the library that `real::lockstep` preloads into servers.
+
+fn main() {
+    println!("cargo::rerun-if-changed=preload");
+    #[cfg(feature = "servers")]
+    build_library();
+}
+
+#[cfg(feature = "servers")]
+fn build_library() {
+    use std::{env, fs, path::PathBuf};
+
+    let output = PathBuf::from(env::var_os("OUT_DIR").expect("Cargo sets OUT_DIR"));
+    let output = output.join("preload.so");
+    let is = |name, value| env::var_os(name).is_some_and(|it| it == value);
+    if !(is("CARGO_CFG_TARGET_OS", "linux") && is("CARGO_CFG_TARGET_ENV", "gnu")) {
+        // The library needs glibc. The driver reports an error if the file is empty.
+        return fs::write(output, []).expect("cannot write to OUT_DIR");
+    }
+    let entries = fs::read_dir("preload").expect("cannot list preload/");
+    let mut sources: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
+    sources.retain(|path| path.extension().is_some_and(|it| it == "c"));
+    sources.sort();
+    let mut compiler = cc::Build::new().opt_level(2).pic(true).get_compiler().to_command();
+    compiler.args(["-std=gnu11", "-shared", "-fvisibility=hidden"]);
+    // Both macros make libc's headers redirect functions that the library defines.
+    compiler.args(["-U_FORTIFY_SOURCE", "-U_FILE_OFFSET_BITS"]);
+    compiler.args(sources).args(["-ldl", "-lpthread", "-o"]).arg(output);
+    let status = compiler.status().expect("cannot run the C compiler");
+    assert!(status.success(), "cannot compile the preloaded library");
+}

@@ -1,0 +1,96 @@
+/* The connection to the driver. Output is batched until the node has nothing left to run, so a
+ * turn costs one write and one read, however many sockets it uses. Only process 0 has the channel:
+ * the driver relies on end-of-file to detect that the server has exited. */
+
+#include "preload.h"
+
+int channel = -1;
+
+static _Noreturn void driver_is_gone(void) {
+    for (;;) syscall(SYS_exit_group, 127);
+}
+
+void flush_output(void) {
+    for (size_t done = 0; done < node->output_length;) {
+        long count = syscall(SYS_write, channel, node->output + done, node->output_length - done);
+        if (count > 0) done += count;
+        else if (errno != EINTR) driver_is_gone();
+    }
+    node->output_length = 0;
+}
+
+/* Appends a record with a payload of at most WINDOW bytes. The record is queued before any other
+ * task can run, so records are in the order of the state changes that they describe. */
+static void append(struct record record, const void *bytes, size_t length) {
+    char *end = node->output + node->output_length;
+    memcpy(end, &record, sizeof record);
+    if (length) memcpy(end + sizeof record, bytes, length);
+    node->output_length += sizeof record + length;
+    if (node->output_length <= OUTPUT_SIZE / 2) return;
+    if (self->process == 0) flush_output();
+    else yield(); /* The scheduler flushes on behalf of a child. */
+}
+
+void emit(enum record_kind kind, uint32_t socket, uint64_t a, uint64_t b) {
+    append((struct record){kind, socket, a, b}, NULL, 0);
+}
+
+void emit_bytes(enum record_kind kind, uint32_t socket, const void *bytes, size_t length) {
+    append((struct record){kind, socket, length, 0}, bytes, length);
+}
+
+static void receive(void *into, size_t length) {
+    static char input[WINDOW];
+    static size_t start, end;
+    while (length) {
+        if (start == end) {
+            long count = syscall(SYS_read, channel, input, sizeof input);
+            if (count < 0 && errno == EINTR) continue;
+            if (count <= 0) driver_is_gone();
+            start = 0, end = count;
+        }
+        size_t count = length < end - start ? length : end - start;
+        into = mempcpy(into, input + start, count);
+        start += count, length -= count;
+    }
+}
+
+static void receive_data(uint32_t id, size_t length) {
+    struct socket *socket = &node->sockets[id];
+    memmove(node->buffers[id], node->buffers[id] + socket->start, socket->length);
+    socket->start = 0;
+    receive(node->buffers[id] + socket->length, length);
+    socket->length += length;
+    wake_io();
+}
+
+/* Ends the node's turn. Returns at the deadline, or earlier if the driver has events for it. */
+void exchange(uint64_t deadline) {
+    emit(WAIT, 0, deadline, node->now);
+    flush_output();
+    for (;;) {
+        struct record record;
+        receive(&record, sizeof record);
+        switch (record.kind) {
+        case START:
+            node->processes[0].pid = node->last_pid = record.socket;
+            node->random = record.a;
+            node->ip = record.b;
+            break;
+        case SIGNAL: node->processes[0].signals |= 1ULL << (record.a - 1); break;
+        case DATA: receive_data(record.socket, record.a); break;
+        case RESUME:
+            node->now = node->driver_now = record.a;
+            node->wall_offset = record.b;
+            return;
+        default: socket_event(&record);
+        }
+    }
+}
+
+/* Ends the run with an error, because continuing would give a wrong or unrepeatable result. */
+void unsupported(const char *what) {
+    emit_bytes(UNSUPPORTED, 0, what, strlen(what));
+    if (self->process == 0) flush_output();
+    for (;;) wait_on(NULL, NEVER);
+}

@@ -1,0 +1,123 @@
+/* poll, select and epoll over a mix of simulated sockets and real descriptors. Real descriptors,
+ * such as pipes, only change when a task of this node uses them, so they are checked without
+ * blocking and checked again after `wake_io`. */
+
+#include "preload.h"
+#include <fcntl.h>
+#include <poll.h>
+#include <sys/epoll.h>
+#include <sys/select.h>
+
+/* The epoll registrations of simulated sockets, indexed by descriptor. */
+static struct interest {
+    bool is_set;
+    int epoll;
+    struct epoll_event event;
+} interests[MAX_FDS];
+static int interest_limit;
+
+bool is_blocking(int fd) { return !(fcntl(fd, F_GETFL) & O_NONBLOCK); }
+
+static uint64_t deadline_in(int millis) { return millis < 0 ? NEVER : node->now + millis * 1000LL; }
+
+static int poll_until(struct pollfd *fds, nfds_t count, uint64_t deadline) {
+    for (;;) {
+        int ready = 0;
+        for (struct pollfd *it = fds; it < fds + count; it++) {
+            struct socket *socket = socket_of(it->fd);
+            if (socket) it->revents = socket_events(socket) & (it->events | POLLERR | POLLHUP);
+            else if (REAL(poll)(it, 1, 0) < 0) return -1;
+            ready += it->revents != 0;
+        }
+        if (ready || node->now >= deadline) return ready;
+        if (!wait_on(IO, deadline)) return fail(EINTR);
+    }
+}
+
+/* Returns false, with errno set to EAGAIN or EINTR, if the descriptor did not become ready. */
+bool wait_for_fd(int fd, short events, uint64_t deadline) {
+    int ready = poll_until(&(struct pollfd){fd, events, 0}, 1, deadline);
+    if (ready == 0) errno = EAGAIN;
+    return ready > 0;
+}
+
+EXPORT int poll(struct pollfd *fds, nfds_t count, int timeout) {
+    if (!self) return REAL(poll)(fds, count, timeout);
+    sched_yield();
+    return poll_until(fds, count, deadline_in(timeout));
+}
+
+EXPORT int __poll_chk(struct pollfd *fds, nfds_t count, int timeout, size_t size) {
+    if (size / sizeof *fds < count) __builtin_trap();
+    return poll(fds, count, timeout);
+}
+
+EXPORT int select(int limit, fd_set *reads, fd_set *writes, fd_set *errors, struct timeval *time) {
+    if (!self) return REAL(select)(limit, reads, writes, errors, time);
+    if (limit < 0 || limit > FD_SETSIZE) return fail(EINVAL);
+    fd_set *sets[] = {reads, writes, errors};
+    const short events[] = {POLLIN, POLLOUT, POLLPRI};
+    const short results[] = {POLLIN | POLLHUP | POLLERR, POLLOUT | POLLERR, POLLPRI};
+    struct pollfd fds[FD_SETSIZE];
+    int count = 0, ready = 0;
+    for (int fd = 0; fd < limit; fd++) {
+        fds[count] = (struct pollfd){.fd = fd};
+        for (int i = 0; i < 3; i++) {
+            if (sets[i] && FD_ISSET(fd, sets[i])) fds[count].events |= events[i];
+        }
+        count += fds[count].events != 0;
+    }
+    sched_yield();
+    uint64_t deadline = time ? node->now + time->tv_sec * 1000000 + time->tv_usec : NEVER;
+    if (poll_until(fds, count, deadline) < 0) return -1;
+    for (struct pollfd *it = fds; it < fds + count; it++) {
+        if (it->revents & POLLNVAL) return fail(EBADF);
+        for (int i = 0; i < 3; i++) {
+            if (!(it->events & events[i])) continue;
+            if (it->revents & results[i]) ready++;
+            else FD_CLR(it->fd, sets[i]);
+        }
+    }
+    return ready;
+}
+
+void epoll_forget(int fd) { interests[fd].is_set = false; }
+
+EXPORT int epoll_ctl(int epoll, int operation, int fd, struct epoll_event *event) {
+    if (!socket_of(fd)) return REAL(epoll_ctl)(epoll, operation, fd, event);
+    struct interest *interest = &interests[fd];
+    if (interest->is_set && interest->epoll != epoll) unsupported("a socket in two epoll sets");
+    if (interest->is_set == (operation == EPOLL_CTL_ADD)) {
+        return fail(interest->is_set ? EEXIST : ENOENT);
+    }
+    if (operation == EPOLL_CTL_DEL) {
+        interest->is_set = false;
+        return 0;
+    }
+    if (event->events & (EPOLLET | EPOLLONESHOT)) unsupported("edge-triggered or one-shot epoll");
+    *interest = (struct interest){true, epoll, *event};
+    if (fd >= interest_limit) interest_limit = fd + 1;
+    wake_io();
+    return 0;
+}
+
+EXPORT int epoll_wait(int epoll, struct epoll_event *events, int capacity, int timeout) {
+    if (!self) return REAL(epoll_wait)(epoll, events, capacity, timeout);
+    /* An event loop that always has work must not starve the other tasks. */
+    tick();
+    uint64_t deadline = deadline_in(timeout);
+    if (!wait_on(NULL, node->now)) return fail(EINTR);
+    for (;;) {
+        int ready = REAL(epoll_wait)(epoll, events, capacity, 0);
+        if (ready < 0) return -1;
+        for (int fd = 0; fd < interest_limit && ready < capacity; fd++) {
+            const struct interest *it = &interests[fd];
+            if (!it->is_set || it->epoll != epoll) continue;
+            /* The EPOLL constants have the same values as the POLL constants. */
+            uint32_t found = socket_events(socket_of(fd)) & (it->event.events | POLLERR | POLLHUP);
+            if (found) events[ready++] = (struct epoll_event){found, it->event.data};
+        }
+        if (ready || node->now >= deadline) return ready;
+        if (!wait_on(IO, deadline)) return fail(EINTR);
+    }
+}

@@ -1,0 +1,154 @@
+/* The library that sim preloads into a real server. docs/lockstep.md describes the design.
+ *
+ * A node is a server process with its threads and forked children. Each thread is a task, and only
+ * one task runs at a time, so the state below needs no locks. It lives in a shared mapping, which
+ * forked children inherit. */
+
+#pragma once
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <errno.h>
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <sys/types.h>
+#include <unistd.h>
+
+/* Marks a replacement for a libc function. All other symbols are hidden. */
+#define EXPORT __attribute__((visibility("default")))
+
+/* Evaluates to libc's version of a function. The lookup is lazy, because the constructors of other
+ * libraries can call a replacement before this library is initialised. */
+#define REAL(name)                                \
+    ({                                            \
+        static __typeof__(name) *real;            \
+        if (!real) real = dlsym(RTLD_NEXT, #name); \
+        real;                                     \
+    })
+
+#define NEVER UINT64_MAX
+#define MAX_TASKS 256
+#define MAX_PROCESSES 32
+#define MAX_FDS 16384
+/* The next two limits and the records must match src/real/lockstep/protocol.rs. */
+#define MAX_SOCKETS 4096
+#define WINDOW 65536
+#define OUTPUT_SIZE (4 * WINDOW)
+/* How far a node's clock may run ahead of the driver's, in microseconds. */
+#define MAX_DRIFT 1000
+
+enum record_kind {
+    /* From the node to the driver. */
+    HELLO = 1, WAIT, LISTEN, CONNECT, SEND, CONSUMED, SHUTDOWN, CLOSE, UNSUPPORTED,
+    /* From the driver to the node. */
+    START = 32, RESUME, SIGNAL, ACCEPTED, CONNECTED, DATA, ENDED,
+};
+
+/* SEND, UNSUPPORTED and DATA are followed by `a` bytes. */
+struct record {
+    uint32_t kind, socket;
+    uint64_t a, b;
+};
+
+struct task {
+    int turn; /* A futex that is set when the task may run. */
+    enum { TASK_FREE, TASK_LIVE, TASK_FINISHED } state;
+    int process;
+    pthread_t thread;
+    bool is_detached, is_woken;
+    const void *object;
+    uint64_t deadline;
+};
+
+struct process {
+    enum { PROCESS_FREE, PROCESS_LIVE, PROCESS_EXITING, PROCESS_ZOMBIE } state;
+    pid_t pid, real_pid;
+    struct task *main;
+    uint64_t signals; /* Bit n - 1 is set while signal n is pending. */
+};
+
+struct socket {
+    enum { UNUSED, FRESH, LISTENING, CONNECTING, QUEUED, OPEN, FINISHED } state;
+    uint32_t holders; /* One bit for each process that has a descriptor for this socket. */
+    int error;
+    uint64_t local, peer; /* An IPv4 address shifted left by 16 bits, plus the port. */
+    uint32_t listener;    /* For a QUEUED socket, the listener and the position in its queue. */
+    uint64_t position;
+    uint32_t backlog;
+    uint64_t read_timeout;
+    uint32_t start, length; /* The unread part of the receive buffer. */
+};
+
+struct node {
+    /* Times are microseconds since the start of the run. */
+    uint64_t now, driver_now;
+    int64_t wall_offset;
+    uint64_t random, accepted;
+    uint32_t ip;
+    pid_t last_pid;
+    int task_count;
+    struct task tasks[MAX_TASKS];
+    struct process processes[MAX_PROCESSES]; /* The server itself is process 0. */
+    struct socket sockets[MAX_SOCKETS];
+    size_t output_length;
+    char output[OUTPUT_SIZE];
+    char buffers[MAX_SOCKETS][WINDOW];
+};
+
+extern struct node *node;
+/* The calling task. It is null in wrapper scripts and before initialisation, and every replacement
+ * then falls through to libc. */
+extern __thread struct task *self __attribute__((tls_model("initial-exec")));
+
+static inline int fail(int error) {
+    errno = error;
+    return -1;
+}
+
+/* channel.c */
+extern int channel;
+void emit(enum record_kind kind, uint32_t socket, uint64_t a, uint64_t b);
+void emit_bytes(enum record_kind kind, uint32_t socket, const void *bytes, size_t length);
+void flush_output(void);
+void exchange(uint64_t deadline);
+_Noreturn void unsupported(const char *what);
+
+/* tasks.c */
+/* The object that tasks wait on for any descriptor or child process to change state. */
+#define IO ((const void *)node)
+struct task *new_task(int process);
+void await_turn(struct task *task);
+void return_turn(void);
+bool wait_on(const void *object, uint64_t deadline);
+void yield(void);
+void wake(const void *object, int count);
+void wake_io(void);
+bool deliver_signals(void);
+
+/* clock.c */
+void tick(void);
+uint64_t deadline_at(clockid_t clock, const struct timespec *time);
+
+/* threads.c */
+void begin_fork(void);
+void end_fork(bool is_parent);
+
+/* process.c */
+bool has_exited(int process, bool blocks);
+
+/* sockets.c */
+struct socket *socket_of(int fd);
+short socket_events(const struct socket *socket);
+ssize_t socket_read(int fd, void *bytes, size_t length, int flags);
+ssize_t socket_write(int fd, const void *bytes, size_t length, int flags);
+void socket_forget(int fd);
+void socket_event(const struct record *record);
+void sockets_inherit(int process);
+void sockets_release(int process);
+
+/* poll.c */
+bool is_blocking(int fd);
+bool wait_for_fd(int fd, short events, uint64_t deadline);
+void epoll_forget(int fd);

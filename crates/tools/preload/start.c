@@ -1,0 +1,93 @@
+/* Decides whether this process is the server, and if so connects it to the driver. */
+
+#include "preload.h"
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <stddef.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/auxv.h>
+#include <sys/mman.h>
+#include <sys/personality.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+
+struct node *node;
+__thread struct task *self;
+
+/* Executes the program again without address randomisation, so that behaviour that depends on
+ * pointer values is repeatable. Some containers forbid this, and the server then runs as it is. */
+static void fix_addresses(char **argv, char **envp) {
+    int persona = personality(0xffffffff);
+    if (persona < 0 || persona & ADDR_NO_RANDOMIZE) return;
+    /* AT_BASE is zero if the dynamic loader was run as a program, which has consumed arguments. */
+    if (!getauxval(AT_BASE) || personality(persona | ADDR_NO_RANDOMIZE) < 0) return;
+    syscall(SYS_execve, getauxval(AT_EXECFN), argv, envp);
+}
+
+/* Makes socket(2) fail where a call bypasses the replacements, as libc's resolver and syslog do.
+ * This guards against accidents. It is not a sandbox, and the kernel may not support it. */
+static void forbid_real_sockets(void) {
+    struct sock_filter filter[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_socket, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EACCES),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    struct sock_fprog program = {sizeof filter / sizeof *filter, filter};
+    if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0) {
+        prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program);
+    }
+}
+
+/* A wrapper script and its helpers load this library too. The server is the process whose first
+ * argument is the one that the driver passed, because a shell has the script in that position. */
+__attribute__((constructor)) static void start(int argc, char **argv, char **envp) {
+    const char *expected = getenv("SIM_FIRST_ARGUMENT");
+    if (!expected || argc < 2 || strcmp(argv[1], expected) != 0) return;
+    fix_addresses(argv, envp);
+    forbid_real_sockets();
+    setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
+
+    /* The driver passes the channel as standard input. */
+    channel = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);
+    close(STDIN_FILENO);
+    int flags = MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE;
+    node = mmap(NULL, sizeof *node, PROT_READ | PROT_WRITE, flags, -1, 0);
+    if (channel < 0 || open("/dev/null", O_RDONLY) != STDIN_FILENO || node == MAP_FAILED) {
+        perror("cannot initialise the preloaded library");
+        _exit(127);
+    }
+    struct task *task = new_task(0);
+    task->thread = pthread_self();
+    node->processes[0] = (struct process){PROCESS_LIVE, .real_pid = getpid(), .main = task};
+    self = task;
+    emit(HELLO, 0, 0, 0);
+    exchange(0);
+}
+
+/* Adds this library back if a wrapper script has set LD_PRELOAD for its own purposes. */
+EXPORT int execve(const char *path, char *const argv[], char *const envp[]) {
+    static const char name[] = "LD_PRELOAD=";
+    if (self) unsupported("execve");
+    Dl_info library;
+    if (!envp || !dladdr(&node, &library)) return syscall(SYS_execve, path, argv, envp);
+
+    size_t count = 0, kept = 0;
+    while (envp[count]) count++;
+    /* Shells call this after vfork, so it must not allocate. */
+    char *variables[count + 2], preload[2 * PATH_MAX];
+    const char *others = "";
+    for (size_t i = 0; i < count; i++) {
+        if (strncmp(envp[i], name, sizeof name - 1) == 0) others = envp[i] + sizeof name - 1;
+        else variables[kept++] = envp[i];
+    }
+    const char *own = strstr(others, library.dli_fname) ? "" : library.dli_fname;
+    size_t length = snprintf(preload, sizeof preload, "%s%s:%s", name, own, others);
+    if (length >= sizeof preload) return fail(E2BIG);
+    variables[kept++] = preload;
+    variables[kept] = NULL;
+    return syscall(SYS_execve, path, argv, variables);
+}

@@ -1,0 +1,158 @@
+//! In-process clients. Each has a byte stream to a node, and its commands must pass the allowlist.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use crate::real::allowlist::Allowlist;
+use crate::real::lockstep::{Cluster, LockstepError};
+use sim_engine::codec::{Replies, Requests, write_command};
+use sim_engine::network::streams::StreamEvent;
+use sim_engine::network::{NodeNo, Site};
+use sim_node::effect::LinkId;
+use sim_store::resp::{Args, Reply};
+use sim_store::time::Span;
+
+/// An open client. It is not `Clone`, so it cannot be used after [`Cluster::disconnect`].
+#[derive(Debug, PartialEq, Eq)]
+pub struct ClientId(LinkId);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ClientState {
+    Connecting,
+    Open,
+    /// The connection was refused or timed out.
+    Failed,
+    /// The server closed or reset the connection. Earlier data can still be read.
+    Closed,
+}
+
+#[derive(Debug)]
+struct Client {
+    state: ClientState,
+    requests: Requests,
+    received: Vec<u8>,
+}
+
+#[derive(Debug)]
+pub(super) struct Clients {
+    allowlist: Allowlist,
+    open: BTreeMap<LinkId, Client>,
+}
+
+impl Clients {
+    pub(super) fn new(allowlist: Allowlist) -> Clients {
+        Clients { allowlist, open: BTreeMap::new() }
+    }
+
+    pub(super) fn deliver(&mut self, link: LinkId, event: StreamEvent) {
+        let Some(client) = self.open.get_mut(&link) else { return };
+        match event {
+            StreamEvent::Data(bytes) => client.received.extend(bytes),
+            StreamEvent::Accepted | StreamEvent::Connected => client.state = ClientState::Open,
+            StreamEvent::Refused | StreamEvent::TimedOut => client.state = ClientState::Failed,
+            StreamEvent::Closed | StreamEvent::Reset => client.state = ClientState::Closed,
+        }
+    }
+
+    fn get(&mut self, client: &ClientId) -> &mut Client {
+        self.open.get_mut(&client.0).expect("the client belongs to another cluster")
+    }
+}
+
+impl Cluster {
+    /// Starts connecting to a node. A client `beside` a node is subject to that node's partitions.
+    ///
+    /// # Errors
+    /// Fails if the address is not the client address of a node.
+    pub fn connect(
+        &mut self,
+        to: SocketAddr,
+        beside: Option<NodeNo>,
+    ) -> Result<ClientId, LockstepError> {
+        self.clients.allowlist.address(to)?;
+        let link = self.net.connect(self.now(), beside.map_or(Site::Clients, Site::Beside), to);
+        let (state, requests) = (ClientState::Connecting, Requests::default());
+        self.clients.open.insert(link, Client { state, requests, received: Vec::new() });
+        Ok(ClientId(link))
+    }
+
+    #[must_use]
+    pub fn client_state(&self, client: &ClientId) -> ClientState {
+        self.clients.open[&client.0].state
+    }
+
+    /// Sends a command without waiting for the reply.
+    ///
+    /// # Errors
+    /// Fails if the command is not allowed.
+    pub fn send(&mut self, client: &ClientId, command: &Args) -> Result<(), LockstepError> {
+        self.clients.allowlist.command(command)?;
+        let mut bytes = Vec::new();
+        write_command(command, &mut bytes);
+        self.net.send(self.now(), client.0, bytes);
+        Ok(())
+    }
+
+    /// Writes bytes to the stream. Each command is held back until it is complete and is then
+    /// encoded again, so the server cannot parse it differently than the allowlist did.
+    ///
+    /// # Errors
+    /// Fails at the first command that is malformed or not allowed.
+    pub fn write(&mut self, client: &ClientId, bytes: &[u8]) -> Result<(), LockstepError> {
+        self.clients.get(client).requests.push(bytes);
+        loop {
+            match self.clients.get(client).requests.take() {
+                Ok(Some(command)) => self.send(client, &command)?,
+                Ok(None) => return Ok(()),
+                Err(error) => return Err(LockstepError::InvalidCommand(error.to_string())),
+            }
+        }
+    }
+
+    /// Takes the bytes that have arrived so far.
+    pub fn read(&mut self, client: &ClientId) -> Vec<u8> {
+        std::mem::take(&mut self.clients.get(client).received)
+    }
+
+    pub fn disconnect(&mut self, client: ClientId) {
+        if let Some(Client { received, .. }) = self.clients.open.remove(&client.0) {
+            self.net.close(self.now(), client.0, !received.is_empty());
+        }
+    }
+
+    /// Sends one command on a new connection, and runs the cluster until the reply arrives.
+    ///
+    /// # Errors
+    /// Fails if the command is not allowed, the connection ends, or the virtual timeout expires.
+    pub fn call(
+        &mut self,
+        to: SocketAddr,
+        command: &Args,
+        timeout: Span,
+    ) -> Result<Reply, LockstepError> {
+        let client = self.connect(to, None)?;
+        let reply =
+            self.send(&client, command).and_then(|()| self.await_reply(&client, to, timeout));
+        self.disconnect(client);
+        reply
+    }
+
+    fn await_reply(
+        &mut self,
+        client: &ClientId,
+        address: SocketAddr,
+        timeout: Span,
+    ) -> Result<Reply, LockstepError> {
+        let (until, mut replies) = (self.now() + timeout, Replies::default());
+        while self.step(until)? {
+            replies.push(&self.read(client));
+            if let Some(reply) = replies.take().map_err(|_| LockstepError::InvalidReply(address))? {
+                return Ok(reply);
+            }
+            if matches!(self.client_state(client), ClientState::Failed | ClientState::Closed) {
+                return Err(LockstepError::Disconnected(address));
+            }
+        }
+        Err(LockstepError::NoReply { address, waited: timeout })
+    }
+}

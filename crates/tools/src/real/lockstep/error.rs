@@ -1,0 +1,52 @@
+//! The errors of a lockstep run. A server's crash is not an error, but an [`Exit`](super::Exit).
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use crate::real::RealError;
+use crate::real::allowlist::NotAllowed;
+use sim_store::time::{Span, Time};
+
+/// The reason why a process did not end its turn.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Hang {
+    #[error("is spinning without waiting or reading a clock; if it uses I/O threads, disable them")]
+    Spinning,
+    /// Holds the kernel functions in which the threads sleep, where Linux reveals them.
+    #[error("is blocked in a call that cannot run on virtual time (waiting in: {0})")]
+    Blocked(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum LockstepError {
+    #[error(transparent)]
+    Real(#[from] RealError),
+    #[error(transparent)]
+    NotAllowed(#[from] NotAllowed),
+    #[error("this build cannot run servers on virtual time: use a build for Linux with glibc")]
+    NoLibrary,
+    #[error("{} is statically linked: use a dynamically linked build", .0.display())]
+    StaticallyLinked(PathBuf),
+    #[error(
+        "{} did not load the preloaded library: if it is a wrapper script, keep its environment \
+         and standard input, or use the executable that it runs",
+        .0.display()
+    )]
+    NotPreloaded(PathBuf),
+    #[error("{} {hang}, at {}", program.display(), Span(at.0))]
+    Hung { program: PathBuf, at: Time, hang: Hang },
+    #[error("{} needs {what}, which is not supported on virtual time", program.display())]
+    Unsupported { program: PathBuf, what: String },
+    #[error("{} corrupted its connection to the simulator", .0.display())]
+    Protocol(PathBuf),
+    #[error("invalid node address {0}: expected a unique IPv4 loopback address and port")]
+    InvalidAddress(SocketAddr),
+    #[error("invalid command: {0}")]
+    InvalidCommand(String),
+    #[error("{0} sent an invalid reply")]
+    InvalidReply(SocketAddr),
+    #[error("the connection to {0} ended before the reply")]
+    Disconnected(SocketAddr),
+    #[error("{address} did not reply within {waited}")]
+    NoReply { address: SocketAddr, waited: Span },
+}

@@ -1,0 +1,89 @@
+//! Checks that a program is a server and loads the library, by running it with `--version`.
+//!
+//! This must happen before the first start. Without the library, a server would open real ports.
+
+use std::fs::File;
+use std::io::Read as _;
+use std::net::Ipv4Addr;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use crate::real::RealError;
+use crate::real::lockstep::LockstepError;
+use crate::real::lockstep::process::Process;
+use crate::real::lockstep::protocol::{Input, Request};
+use crate::real::program::ServerProgram;
+use crate::real::server::OUTPUT_FILE;
+use sim_engine::world::fingerprint::Fingerprint;
+use sim_store::time::Time;
+
+/// A server prints its version within a few turns. A program that needs more is not a server.
+const MAX_TURNS: u32 = 1_000;
+const MAX_OUTPUT: u64 = 4096;
+
+pub(super) fn probe(
+    program: &Path,
+    library: &Path,
+    directory: &Path,
+) -> Result<ServerProgram, LockstepError> {
+    if is_statically_linked(program) == Some(true) {
+        return Err(LockstepError::StaticallyLinked(program.to_owned()));
+    }
+    let arguments = ["--version".to_owned()];
+    let mut process = Process::spawn(program, &arguments, library, directory, Time::ZERO)?;
+    let is_preloaded = process.handshake()?;
+    if !is_preloaded || runs_to_exit(&mut process)? {
+        process.exit_status()?;
+    }
+    drop(process);
+
+    let mut output = Vec::new();
+    File::open(directory.join(OUTPUT_FILE))
+        .and_then(|file| file.take(MAX_OUTPUT).read_to_end(&mut output))
+        .map_err(RealError::refused("read the output of `--version`"))?;
+    let output = String::from_utf8_lossy(&output);
+    // Warnings from a wrapper script or the dynamic loader may precede the version.
+    let parse = |text| ServerProgram::from_version_text(program, text);
+    let server =
+        output.lines().find_map(|line| parse(line).ok()).map_or_else(|| parse(&output), Ok)?;
+    if is_preloaded { Ok(server) } else { Err(LockstepError::NotPreloaded(program.to_owned())) }
+}
+
+fn runs_to_exit(process: &mut Process) -> Result<bool, LockstepError> {
+    let (mut batch, mut now) = (Vec::new(), Time::ZERO);
+    Input::Start { pid: 2, random: 0, ip: Ipv4Addr::LOCALHOST.into() }.write(&mut batch);
+    for _ in 0..MAX_TURNS {
+        Input::Resume { now, wall_offset: 0 }.write(&mut batch);
+        process.begin_turn(now, &std::mem::take(&mut batch))?;
+        match process.receive(&mut Fingerprint::default())? {
+            None => return Ok(true),
+            Some(Request::Wait { deadline: Some(at), busy_until }) => now = at.max(busy_until),
+            Some(_) => break,
+        }
+    }
+    Ok(false)
+}
+
+/// Returns whether a 64-bit ELF file lacks an interpreter, or `None` for any other file.
+fn is_statically_linked(program: &Path) -> Option<bool> {
+    const PT_INTERP: u32 = 3;
+    fn read<const N: usize>(file: &File, at: u64) -> Option<[u8; N]> {
+        let mut bytes = [0; N];
+        file.read_exact_at(&mut bytes, at).ok().map(|()| bytes)
+    }
+    // Opening a FIFO would block.
+    let file = program.is_file().then(|| File::open(program))?.ok()?;
+    if read(&file, 0)? != *b"\x7fELF\x02" {
+        return None;
+    }
+    let table = u64::from_ne_bytes(read(&file, 32)?);
+    let (size, count) =
+        (u16::from_ne_bytes(read(&file, 54)?), u16::from_ne_bytes(read(&file, 56)?));
+    for index in 0..u64::from(count) {
+        let kind = read(&file, table.checked_add(index * u64::from(size))?)?;
+        if u32::from_ne_bytes(kind) == PT_INTERP {
+            return Some(false);
+        }
+    }
+    Some(true)
+}

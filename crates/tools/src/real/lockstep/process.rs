@@ -1,0 +1,194 @@
+//! Starts a program with the library preloaded, and exchanges records with it.
+
+use std::fs::{self, File};
+use std::io::{ErrorKind, Read as _, Write as _};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use rustix::process::{Signal, kill_process_group};
+
+use crate::real::RealError;
+use crate::real::group::GuardedGroup;
+use crate::real::lockstep::protocol::{Request, WINDOW};
+use crate::real::lockstep::watchdog::{SAMPLE_INTERVAL, Watchdog, has_live_members};
+use crate::real::lockstep::{Hang, LockstepError};
+use crate::real::server::OUTPUT_FILE;
+use sim_engine::world::fingerprint::Fingerprint;
+use sim_store::time::Time;
+
+const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/preload.so"));
+/// How long to wait for killed processes to disappear.
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_micros(500);
+
+/// Writes the embedded library to a directory and returns its path.
+pub(super) fn install_library(directory: &Path) -> Result<PathBuf, LockstepError> {
+    if LIBRARY.is_empty() {
+        return Err(LockstepError::NoLibrary);
+    }
+    let path = directory.join("preload.so");
+    fs::write(&path, LIBRARY).map_err(RealError::refused(format!("write {}", path.display())))?;
+    Ok(path)
+}
+
+/// A running program. Dropping it kills the program and its descendants.
+#[derive(Debug)]
+pub(super) struct Process {
+    program: PathBuf,
+    /// Each process has its own group, so that a kill also reaches forked children, and a server
+    /// that a wrapper script started without `exec`.
+    group: GuardedGroup,
+    child: Child,
+    channel: UnixStream,
+    /// The bytes in `start..end` have been received but not parsed.
+    buffer: Vec<u8>,
+    start: usize,
+    end: usize,
+    /// The virtual time of the current turn, for error messages.
+    turn_began: Time,
+    watchdog: Watchdog,
+}
+
+impl Process {
+    /// Starts a program in `directory`. The library recognises the server by its first argument.
+    pub(super) fn spawn(
+        program: &Path,
+        arguments: &[String],
+        library: &Path,
+        directory: &Path,
+        now: Time,
+    ) -> Result<Process, RealError> {
+        let cannot = |cause| RealError::CannotRun { program: program.to_owned(), cause };
+        let (channel, remote) = UnixStream::pair().map_err(cannot)?;
+        channel.set_read_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot)?;
+        channel.set_write_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot)?;
+        let output = File::create(directory.join(OUTPUT_FILE)).map_err(cannot)?;
+        // A bare name is looked up in PATH. Other paths must not depend on the working directory.
+        let mut command = match program.components().count() {
+            1 => Command::new(program),
+            _ => Command::new(std::path::absolute(program).map_err(cannot)?),
+        };
+        // The environment is a hidden input, so only pass what is needed to find the server.
+        command.args(arguments).current_dir(directory).env_clear().env("TZ", "UTC");
+        for name in ["PATH", "LD_LIBRARY_PATH"] {
+            command.envs(std::env::var_os(name).map(|value| (name, value)));
+        }
+        command.env("LD_PRELOAD", library).env("SIM_FIRST_ARGUMENT", &arguments[0]);
+        command.stdin(OwnedFd::from(remote));
+        command.stderr(output.try_clone().map_err(cannot)?).stdout(output);
+        let group = GuardedGroup::new(Path::new(""))?;
+        let child = group.spawn(&mut command).map_err(cannot)?;
+        Ok(Process {
+            program: program.to_owned(),
+            group,
+            child,
+            channel,
+            buffer: vec![0; 4 * WINDOW],
+            start: 0,
+            end: 0,
+            turn_began: now,
+            watchdog: Watchdog::default(),
+        })
+    }
+
+    pub(super) fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
+    /// Waits until the library has connected and is ready for its first turn. Returns false if the
+    /// program exits without loading the library.
+    pub(super) fn handshake(&mut self) -> Result<bool, LockstepError> {
+        let unused = &mut Fingerprint::default();
+        match (self.receive(unused)?, self.receive(unused)?) {
+            (Some(Request::Hello), Some(Request::Wait { .. })) => Ok(true),
+            (None, _) => Ok(false),
+            _ => Err(self.protocol_error()),
+        }
+    }
+
+    /// Sends a batch of records that ends in `Resume`.
+    pub(super) fn begin_turn(&mut self, now: Time, mut batch: &[u8]) -> Result<(), LockstepError> {
+        (self.turn_began, self.watchdog) = (now, Watchdog::default());
+        while !batch.is_empty() {
+            match self.channel.write(batch).map_err(|error| error.kind()) {
+                Ok(count) => batch = &batch[count..],
+                Err(ErrorKind::Interrupted) => {}
+                Err(ErrorKind::WouldBlock) => self.check_progress()?,
+                // The process has died, which `receive` reports.
+                Err(_) => break,
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the next record and adds it to the fingerprint. Returns `None` once the server has
+    /// exited.
+    pub(super) fn receive(
+        &mut self,
+        fingerprint: &mut Fingerprint,
+    ) -> Result<Option<Request>, LockstepError> {
+        loop {
+            let unparsed = &self.buffer[self.start..self.end];
+            let parsed = Request::parse(unparsed).map_err(|_| self.protocol_error())?;
+            if let Some((request, length)) = parsed {
+                fingerprint.absorb_bytes(&unparsed[..length]);
+                self.start += length;
+                return Ok(Some(request));
+            }
+            self.buffer.copy_within(self.start..self.end, 0);
+            (self.start, self.end) = (0, self.end - self.start);
+            match self.channel.read(&mut self.buffer[self.end..]).map_err(|error| error.kind()) {
+                Ok(count @ 1..) => self.end += count,
+                Err(ErrorKind::Interrupted) => {}
+                Err(ErrorKind::WouldBlock) => self.check_progress()?,
+                Ok(0) | Err(_) => return Ok(None),
+            }
+        }
+    }
+
+    /// Waits for the exit status after `receive` has returned `None`.
+    pub(super) fn exit_status(&mut self) -> Result<ExitStatus, LockstepError> {
+        let mut sampled = Instant::now();
+        loop {
+            let status = self.child.try_wait().map_err(RealError::refused("wait for a server"))?;
+            if let Some(status) = status {
+                return Ok(status);
+            }
+            if sampled.elapsed() >= SAMPLE_INTERVAL {
+                self.check_progress()?;
+                sampled = Instant::now();
+            }
+            thread::sleep(EXIT_POLL_INTERVAL);
+        }
+    }
+
+    pub(super) fn protocol_error(&self) -> LockstepError {
+        LockstepError::Protocol(self.program.clone())
+    }
+
+    fn check_progress(&mut self) -> Result<(), LockstepError> {
+        self.watchdog.sample(self.group.id()).map_err(|hang: Hang| LockstepError::Hung {
+            program: self.program.clone(),
+            at: self.turn_began,
+            hang,
+        })
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        let _ = kill_process_group(self.group.id(), Signal::KILL);
+        // The program may have left the group.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        // A restarted server must find nodes.conf unlocked, however slowly the kernel cleans up.
+        let begin = Instant::now();
+        while has_live_members(self.group.id()) && begin.elapsed() < KILL_TIMEOUT {
+            thread::sleep(EXIT_POLL_INTERVAL);
+        }
+    }
+}

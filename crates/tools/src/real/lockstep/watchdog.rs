@@ -1,0 +1,88 @@
+//! Detects a node that does not end its turn.
+//!
+//! A wall-clock timeout would fail healthy runs on a busy machine. The watchdog instead samples
+//! `/proc`, and only counts CPU time and time during which no thread of the node could run.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rustix::process::Pid;
+
+use crate::real::lockstep::Hang;
+
+pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_IDLE_SAMPLES: u32 = 20;
+/// The CPU time allowed for one turn, in the units of `/proc`, which are hundredths of a second.
+const MAX_TICKS: u64 = 300;
+
+/// The samples of one turn.
+#[derive(Debug, Default)]
+pub(super) struct Watchdog {
+    first_ticks: Option<u64>,
+    idle_samples: u32,
+}
+
+impl Watchdog {
+    /// Takes a sample. Call this after each `SAMPLE_INTERVAL` without output from the node.
+    pub(super) fn sample(&mut self, group: Pid) -> Result<(), Hang> {
+        let processes = members(group);
+        let ticks: u64 = processes.iter().map(|process| process.ticks).sum();
+        if ticks.saturating_sub(*self.first_ticks.get_or_insert(ticks)) > MAX_TICKS {
+            return Err(Hang::Spinning);
+        }
+        let threads: Vec<Stat> =
+            processes.iter().flat_map(|process| stats(&process.path.join("task"))).collect();
+        // Running, waiting for the disk, or stopped by a debugger.
+        if !threads.iter().any(|thread| matches!(thread.state, 'R' | 'D' | 't')) {
+            self.idle_samples += 1;
+        }
+        if self.idle_samples < MAX_IDLE_SAMPLES {
+            return Ok(());
+        }
+        let wait_channel = |thread: &Stat| fs::read_to_string(thread.path.join("wchan")).ok();
+        let names: BTreeSet<String> =
+            threads.iter().filter_map(wait_channel).filter(|name| name != "0").collect();
+        let names = Vec::from_iter(names).join(", ");
+        Err(Hang::Blocked(if names.is_empty() { "unknown".to_owned() } else { names }))
+    }
+}
+
+/// Returns true if a process of the group may still hold files or locks.
+pub(super) fn has_live_members(group: Pid) -> bool {
+    // The main thread becomes a zombie before the other threads have exited.
+    let threads = |process: &Stat| stats(&process.path.join("task"));
+    members(group).iter().flat_map(threads).any(|thread| !matches!(thread.state, 'Z' | 'X'))
+}
+
+/// The `stat` file of a process or thread.
+struct Stat {
+    path: PathBuf,
+    pid: i32,
+    state: char,
+    group: i32,
+    /// The CPU time, including that of reaped children.
+    ticks: u64,
+}
+
+/// Returns the processes of a group, except for its leader, which is the guard.
+fn members(group: Pid) -> Vec<Stat> {
+    let mut all = stats(Path::new("/proc"));
+    all.retain(|process| process.group == group.as_raw_pid() && process.pid != process.group);
+    all
+}
+
+fn stats(directory: &Path) -> Vec<Stat> {
+    let read = |entry: fs::DirEntry| {
+        let pid = entry.file_name().to_str()?.parse().ok()?;
+        let text = fs::read(entry.path().join("stat")).ok()?;
+        let text = String::from_utf8_lossy(&text);
+        // The command name in parentheses can contain any character.
+        let fields: Vec<&str> = text.rsplit_once(") ")?.1.split(' ').collect();
+        let ticks = fields.get(11..15)?.iter().filter_map(|it| it.parse::<u64>().ok()).sum();
+        let (state, group) = (fields[0].chars().next()?, fields[2].parse().ok()?);
+        Some(Stat { path: entry.path(), pid, state, group, ticks })
+    };
+    fs::read_dir(directory).into_iter().flatten().flatten().filter_map(read).collect()
+}

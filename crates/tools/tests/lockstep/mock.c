@@ -1,0 +1,95 @@
+/* A stand-in for a server. BEHAVIOUR names the function that it runs. */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/time.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#define CHECK(condition) if (!(condition)) printf("failed: %s\n", #condition), exit(1)
+
+void spin(void) { for (volatile int i = 0;; i = !i) {} }
+
+void poll_clock(void) { for (;;) time(NULL); }
+
+void block(void) {
+    sem_t never;
+    sem_init(&never, 0, 0);
+    sem_wait(&never);
+}
+
+void arm_timer(void) { setitimer(ITIMER_REAL, &(struct itimerval){.it_value = {1, 0}}, NULL); }
+
+void segfault(void) {
+    fputs("last words\n", stderr);
+    raise(SIGSEGV);
+}
+
+void idle_with_child(void) {
+    fork();
+    for (;;) sleep(1);
+}
+
+static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;
+static pthread_cond_t condition = PTHREAD_COND_INITIALIZER;
+static int finished;
+
+static void *work(void *result) {
+    pthread_mutex_lock(&mutex);
+    sleep(100);
+    finished++;
+    pthread_cond_signal(&condition);
+    pthread_mutex_unlock(&mutex);
+    return result;
+}
+
+void use_everything(void) {
+    time_t begin = time(NULL);
+    pthread_t threads[3];
+    for (int i = 0; i < 3; i++) pthread_create(&threads[i], NULL, work, &threads[i]);
+    pthread_mutex_lock(&mutex);
+    while (finished < 3) pthread_cond_wait(&condition, &mutex);
+    CHECK(pthread_cond_timedwait(&condition, &mutex, &(struct timespec){begin + 400}) == ETIMEDOUT);
+    for (int i = 0; i < 3; i++) {
+        void *result;
+        CHECK(pthread_join(threads[i], &result) == 0 && result == &threads[i]);
+    }
+    CHECK(time(NULL) == begin + 400);
+
+    /* More than a pipe holds, from a child that then dies without returning its turn. */
+    static char bytes[300000];
+    int ends[2], status;
+    CHECK(pipe(ends) == 0);
+    pid_t child = fork();
+    if (!child) raise(write(ends[1], bytes, sizeof bytes) == sizeof bytes ? SIGKILL : SIGABRT);
+    close(ends[1]);
+    size_t total = 0;
+    for (ssize_t count; (count = read(ends[0], bytes, 1000)) > 0;) total += count;
+    CHECK(total == sizeof bytes);
+    CHECK(waitpid(child, &status, 0) == child && WTERMSIG(status) == SIGKILL);
+
+    if (!(child = fork())) for (;;) sleep(1);
+    sleep(5);
+    CHECK(waitpid(-1, &status, WNOHANG) == 0 && kill(child, SIGTERM) == 0);
+    CHECK(wait(&status) == child && WTERMSIG(status) == SIGTERM);
+
+    CHECK(syscall(SYS_socket, AF_INET, SOCK_STREAM, 0) == -1);
+    unsigned long random;
+    CHECK(getrandom(&random, sizeof random, 0) == sizeof random);
+    printf("%d %d %lx\n", getpid(), child, random);
+}
+
+int main(int argc, char **argv) {
+    if (argc > 1 && strcmp(argv[1], "--version") == 0) puts("Redis server v=7.0.0");
+    else BEHAVIOUR();
+    return 0;
+}

@@ -1,0 +1,137 @@
+//! The library's primitives and the handling of unsuitable programs, tested with `mock.c`.
+
+use std::fs;
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use crate::setup;
+use sim_engine::network::NodeNo;
+use sim_store::time::Span;
+use sim_tools::real::RealError;
+use sim_tools::real::lockstep::{Cluster, Hang, LockstepError};
+
+struct Mock {
+    directory: TempDir,
+    program: PathBuf,
+}
+
+impl Mock {
+    fn new(behaviour: &str, flags: &[&str]) -> Mock {
+        let directory = tempfile::tempdir().unwrap();
+        let program = directory.path().join("mock");
+        let mut cc = Command::new("cc");
+        cc.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lockstep/mock.c")).args(flags);
+        cc.args([&format!("-DBEHAVIOUR={behaviour}"), "-pthread", "-o"]).arg(&program);
+        assert!(cc.status().unwrap().success());
+        Mock { directory, program }
+    }
+
+    /// Writes a wrapper script in which MOCK stands for the program.
+    fn wrapper(&self, line: &str) -> PathBuf {
+        let (text, script) =
+            (self.directory.path().join("text"), self.directory.path().join("run"));
+        let line = line.replace("MOCK", self.program.to_str().unwrap());
+        fs::write(&text, format!("#!/bin/sh\n{line}\n")).unwrap();
+        // If this process wrote the script, a fork in another test could keep it open (ETXTBSY).
+        assert!(Command::new("install").arg(text).arg(&script).status().unwrap().success());
+        script
+    }
+}
+
+fn run(program: &Path, seed: u64) -> Result<Cluster, LockstepError> {
+    let mut cluster = Cluster::new(&setup(program, 1, "", seed))?;
+    cluster.start(NodeNo(0))?;
+    cluster.run_for(Span::secs(1_000))?;
+    Ok(cluster)
+}
+
+fn output(program: &Path, seed: u64) -> String {
+    let exit = run(program, seed).unwrap().exits()[0].clone();
+    assert!(exit.status.success(), "{exit:?}");
+    assert_eq!(exit.at.0 / 1_000_000, 405);
+    exit.log
+}
+
+#[test]
+fn threads_children_and_randomness_follow_the_seed() {
+    let mock = Mock::new("use_everything", &[]);
+    assert_eq!(output(&mock.program, 1), output(&mock.program, 1));
+    assert_ne!(output(&mock.program, 1), output(&mock.program, 2));
+}
+
+#[test]
+fn wrapper_scripts_work() {
+    let mock = Mock::new("use_everything", &[]);
+    let direct = output(&mock.program, 1);
+    for line in
+        [r#"exec MOCK "$@""#, r#"LD_PRELOAD=libm.so.6 exec MOCK "$@""#, r#"MOCK "$@"; exit"#]
+    {
+        assert_eq!(output(&mock.wrapper(line), 1), direct, "{line}");
+    }
+}
+
+#[test]
+fn unsuitable_programs_are_rejected() {
+    let error = run(Path::new("/bin/echo"), 1).unwrap_err();
+    assert!(matches!(error, LockstepError::Real(RealError::NoServer { .. })), "{error}");
+    let error = run(Path::new("/no/such/server"), 1).unwrap_err();
+    assert!(matches!(error, LockstepError::Real(RealError::CannotRun { .. })), "{error}");
+    let mock = Mock::new("spin", &["-static"]);
+    let error = run(&mock.program, 1).unwrap_err();
+    assert!(matches!(error, LockstepError::StaticallyLinked(_)), "{error}");
+    let mock = Mock::new("spin", &[]);
+    let error = run(&mock.wrapper(r#"exec env -i MOCK "$@""#), 1).unwrap_err();
+    assert!(matches!(error, LockstepError::NotPreloaded(_)), "{error}");
+}
+
+#[test]
+fn hangs_and_unsupported_calls_are_reported() {
+    let error = |behaviour| run(&Mock::new(behaviour, &[]).program, 1).unwrap_err();
+    assert!(matches!(error("spin"), LockstepError::Hung { hang: Hang::Spinning, .. }));
+    assert!(matches!(error("block"), LockstepError::Hung { hang: Hang::Blocked(_), .. }));
+    assert!(matches!(error("arm_timer"), LockstepError::Unsupported { .. }));
+}
+
+#[test]
+fn busy_program_takes_virtual_time_and_receives_signals() {
+    let mock = Mock::new("poll_clock", &[]);
+    let mut cluster = Cluster::new(&setup(&mock.program, 1, "", 1)).unwrap();
+    cluster.start(NodeNo(0)).unwrap();
+    cluster.run_for(Span::millis(50)).unwrap();
+    cluster.terminate(NodeNo(0));
+    cluster.run_for(Span::millis(2)).unwrap();
+    assert_eq!(cluster.exits()[0].status.signal(), Some(15));
+}
+
+#[test]
+fn crash_is_a_result_with_its_output() {
+    let cluster = run(&Mock::new("segfault", &[]).program, 1).unwrap();
+    let exit = &cluster.exits()[0];
+    assert_eq!((exit.status.signal(), exit.log.as_str()), (Some(11), "last words\n"));
+}
+
+#[test]
+fn configuration_must_pass_the_allowlist() {
+    let mock = Mock::new("spin", &[]);
+    let error = Cluster::new(&setup(&mock.program, 1, "dir ..\n", 1)).unwrap_err();
+    assert!(matches!(error, LockstepError::Real(RealError::NotAllowed(_))), "{error}");
+}
+
+#[test]
+fn nothing_is_left_behind() {
+    let mock = Mock::new("idle_with_child", &[]);
+    let processes = || {
+        let all = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path().join("exe"));
+        all.filter(|exe| fs::read_link(exe).is_ok_and(|path| path == mock.program)).count()
+    };
+    let cluster = run(&mock.wrapper(r#"MOCK "$@"; exit"#), 1).unwrap();
+    let directory =
+        fs::read_link(format!("/proc/{}/cwd", cluster.pid(NodeNo(0)).unwrap())).unwrap();
+    assert_eq!(processes(), 2);
+    drop(cluster);
+    assert_eq!(processes(), 0);
+    assert!(!directory.parent().unwrap().exists());
+}

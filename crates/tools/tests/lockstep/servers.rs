@@ -1,0 +1,214 @@
+//! Real servers. REAL_SERVERS lists their paths, separated by colons.
+
+use std::os::unix::process::ExitStatusExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use crate::{START_SECS, address, setup};
+use sim_engine::network::{NodeNo, Site};
+use sim_store::resp::{Reply, args};
+use sim_store::time::Span;
+use sim_tools::real::lockstep::{ClientState, Cluster, LockstepError};
+
+const CLUSTER: &str = "cluster-enabled yes\ncluster-node-timeout 2000\n";
+const TIMEOUT: Span = Span::secs(5);
+
+fn for_each_server(test: impl Fn(&Path)) {
+    let Some(list) = std::env::var_os("REAL_SERVERS") else {
+        return eprintln!("SKIPPED: set REAL_SERVERS to the paths of servers, separated by colons");
+    };
+    for server in std::env::split_paths(&list).collect::<Vec<PathBuf>>() {
+        eprintln!("{}", server.display());
+        test(&server);
+    }
+}
+
+fn call(cluster: &mut Cluster, node: u32, line: &str) -> Reply {
+    let reply = cluster.call(address(node), &args(line.split(' ')), TIMEOUT);
+    reply.unwrap_or_else(|error| {
+        panic!("{line:.40}: {error}\n{}\n{:?}", cluster.log(NodeNo(node)), cluster.exits())
+    })
+}
+
+fn text(cluster: &mut Cluster, node: u32, line: &str) -> String {
+    let reply = call(cluster, node, line);
+    reply.text().unwrap_or_else(|| panic!("{line:.40}: {reply:?}")).to_owned()
+}
+
+fn wait_for(cluster: &mut Cluster, node: u32, line: &str, expected: &str) {
+    let until = cluster.now() + Span::secs(60);
+    while !text(cluster, node, line).contains(expected) {
+        assert!(cluster.now() < until, "no `{expected}`:\n{}", cluster.log(NodeNo(node)));
+        cluster.run_for(Span::millis(200)).unwrap();
+    }
+}
+
+fn start(cluster: &mut Cluster, node: u32) {
+    cluster.start(NodeNo(node)).unwrap();
+    cluster.run_for(Span::millis(37)).unwrap();
+}
+
+fn standalone(server: &Path, nodes: u32, config: &str) -> Cluster {
+    let mut cluster = Cluster::new(&setup(server, nodes, config, 1)).unwrap();
+    (0..nodes).for_each(|node| start(&mut cluster, node));
+    cluster
+}
+
+/// Forms a cluster in which nodes 3 to 5 replicate nodes 0 to 2.
+fn form(server: &Path, config: &str, seed: u64) -> Cluster {
+    let mut cluster = Cluster::new(&setup(server, 6, config, seed)).unwrap();
+    let c = &mut cluster;
+    for node in 0..6 {
+        start(c, node);
+        assert_eq!(text(c, node, &format!("CLUSTER SET-CONFIG-EPOCH {}", node + 1)), "OK");
+    }
+    for node in 0..3 {
+        let slots: Vec<_> =
+            (16384 * node / 3..16384 * (node + 1) / 3).map(|n| n.to_string()).collect();
+        assert_eq!(text(c, node, &format!("CLUSTER ADDSLOTS {}", slots.join(" "))), "OK");
+    }
+    (1..6).for_each(|node| assert_eq!(text(c, node, "CLUSTER MEET 127.0.0.1 7000"), "OK"));
+    (0..6).for_each(|node| wait_for(c, node, "CLUSTER INFO", "cluster_state:ok"));
+    for node in 3..6 {
+        let master = text(c, node - 3, "CLUSTER MYID");
+        assert_eq!(text(c, node, &format!("CLUSTER REPLICATE {master}")), "OK");
+    }
+    (3..6).for_each(|node| wait_for(c, node, "INFO replication", "master_link_status:up"));
+    c.run_for(Span::secs(3)).unwrap();
+    cluster
+}
+
+/// Returns the fingerprint and the logs of a run with a partition, a failover and a restart.
+fn fail_over(server: &Path, seed: u64) -> (u64, Vec<String>) {
+    let c = &mut form(server, CLUSTER, seed);
+    // Node 0 owns `b`, and node 1 owns `c`.
+    assert_eq!(text(c, 0, "SET b kept"), "OK");
+    assert_eq!(text(c, 1, "SET c old"), "OK");
+    c.run_for(Span::secs(1)).unwrap();
+
+    c.change_paths(|paths| paths.partition(&[vec![NodeNo(1)]]));
+    assert_eq!(text(c, 1, "SET c lost"), "OK");
+    wait_for(c, 4, "INFO replication", "role:master");
+    wait_for(c, 1, "CLUSTER INFO", "cluster_state:fail");
+    c.change_paths(|paths| paths.heal());
+    wait_for(c, 1, "INFO replication", "master_link_status:up");
+    assert_eq!(text(c, 4, "GET c"), "old");
+
+    c.change_paths(|paths| {
+        paths.change(NodeNo(2).into(), NodeNo(3).into(), |path| path.loss_per_mille = 100);
+    });
+    c.kill(NodeNo(0));
+    wait_for(c, 3, "INFO replication", "role:master");
+    wait_for(c, 3, "CLUSTER INFO", "cluster_state:ok");
+    assert_eq!(text(c, 3, "GET b"), "kept");
+    start(c, 0);
+    wait_for(c, 0, "INFO replication", "master_link_status:up");
+    assert_eq!(call(c, 0, "DBSIZE"), Reply::Int(1));
+    // This adds memory statistics, paths and process IDs to the fingerprint.
+    text(c, 0, "INFO everything");
+    assert!(c.exits().is_empty(), "{:?}", c.exits());
+    (c.fingerprint(), (0..6).map(|node| c.log(NodeNo(node))).collect())
+}
+
+#[test]
+#[ignore = "needs real servers (REAL_SERVERS)"]
+fn equal_seeds_give_equal_runs() {
+    let seeds = std::env::var("REAL_SEEDS").map_or(2, |count| count.parse().unwrap());
+    for_each_server(|server| {
+        let mut seen = Vec::new();
+        for seed in 0..seeds {
+            let (first, second) = (fail_over(server, seed), fail_over(server, seed));
+            for (first, second) in first.1.iter().zip(&second.1) {
+                first.lines().zip(second.lines()).for_each(|(a, b)| assert_eq!(a, b));
+            }
+            assert_eq!(first.0, second.0, "seed {seed}");
+            assert!(!seen.contains(&first.0), "seed {seed} repeats an earlier run");
+            seen.push(first.0);
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs real servers (REAL_SERVERS)"]
+fn pause_clock_jump_and_sigterm() {
+    for_each_server(|server| {
+        let (c, node) = (&mut standalone(server, 1, "save 3600 1\n"), NodeNo(0));
+        c.pause(node);
+        let client = c.connect(address(0), None).unwrap();
+        c.write(&client, b"SET a 1\r\nSET b 2 E").unwrap();
+        c.write(&client, b"X 100\r\n").unwrap();
+        c.run_for(Span::secs(10)).unwrap();
+        assert_eq!((c.client_state(&client), c.read(&client)), (ClientState::Open, vec![]));
+        c.resume(node);
+        c.run_for(Span::millis(10)).unwrap();
+        assert_eq!(c.read(&client), b"+OK\r\n+OK\r\n");
+        let refused = c.write(&client, b"CONFIG SET dir elsewhere\r\n");
+        assert!(matches!(refused, Err(LockstepError::NotAllowed(_))));
+
+        c.jump_clock(node, 200_000_000);
+        let Reply::Array(time) = call(c, 0, "TIME") else { panic!("TIME returns an array") };
+        assert_eq!(time[0], Reply::bulk((START_SECS + 210).to_string()));
+        assert_eq!(call(c, 0, "GET b"), Reply::Nil);
+
+        c.terminate(node);
+        c.run_for(Span::secs(1)).unwrap();
+        assert!(c.exits()[0].status.success() && c.exits()[0].log.contains("Received SIGTERM"));
+        assert_eq!(c.client_state(&client), ClientState::Closed);
+        start(c, 0);
+        assert_eq!(text(c, 0, "GET a"), "1");
+    });
+}
+
+#[test]
+#[ignore = "needs real servers (REAL_SERVERS)"]
+fn crash_is_a_result() {
+    for_each_server(|server| {
+        let c = &mut standalone(server, 1, "");
+        c.crash(NodeNo(0));
+        c.run_for(Span::secs(10)).unwrap();
+        let exit = &c.exits()[0];
+        assert_eq!(exit.status.signal(), Some(11), "{}", exit.log);
+        assert!(exit.log.contains("BUG REPORT END"), "{}", exit.log);
+    });
+}
+
+#[test]
+#[ignore = "needs real servers (REAL_SERVERS)"]
+fn large_values_survive_forks_and_a_slow_path() {
+    for_each_server(|server| {
+        for diskless in ["yes", "no"] {
+            let config =
+                format!("appendonly yes\nrdbcompression no\nrepl-diskless-sync {diskless}\n");
+            let run = || {
+                let (c, value) =
+                    (&mut standalone(server, 2, &config), "0123456789".repeat(200_000));
+                c.change_paths(|paths| {
+                    let (from, to) = (Site::Node(NodeNo(0)), Site::Node(NodeNo(1)));
+                    paths.change(from, to, |path| path.delay = Span::millis(80).into());
+                });
+                assert_eq!(text(c, 0, &format!("SET big {value}")), "OK");
+                assert_eq!(text(c, 1, "REPLICAOF 127.0.0.1 7000"), "OK");
+                wait_for(c, 1, "INFO replication", "master_link_status:up");
+                c.run_for(Span::secs(2)).unwrap();
+                c.kill(NodeNo(1));
+                start(c, 1);
+                assert!(text(c, 1, "GET big") == value);
+                c.fingerprint()
+            };
+            assert_eq!(run(), run());
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs real servers (REAL_SERVERS)"]
+fn idle_cluster_outruns_the_wall_clock() {
+    for_each_server(|server| {
+        let c = &mut form(server, "cluster-enabled yes\n", 1);
+        let (begin, turns) = (Instant::now(), c.turns());
+        c.run_for(Span::secs(120)).unwrap();
+        let speed = 120.0 / begin.elapsed().as_secs_f64();
+        eprintln!("  {speed:.0} times real time, {} turns", c.turns() - turns);
+        assert!(speed > 1.0);
+    });
+}
