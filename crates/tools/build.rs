@@ -21,11 +21,19 @@ fn build_library() {
     let mut sources: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
     sources.retain(|path| path.extension().is_some_and(|it| it == "c"));
     sources.sort();
-    let mut compiler = cc::Build::new().opt_level(2).pic(true).get_compiler().to_command();
+    let mut compiler =
+        cc::Build::new().opt_level(2).warnings(true).pic(true).get_compiler().to_command();
     compiler.args(["-std=gnu11", "-shared", "-fvisibility=hidden"]);
     // Both macros make libc's headers redirect functions that the library defines.
     compiler.args(["-U_FORTIFY_SOURCE", "-U_FILE_OFFSET_BITS"]);
-    compiler.args(sources).args(["-ldl", "-lpthread", "-o"]).arg(output);
-    let status = compiler.status().expect("cannot run the C compiler");
-    assert!(status.success(), "cannot compile the preloaded library");
+    compiler.args(sources).args(["-ldl", "-lpthread", "-o"]).arg(&output);
+    let result = compiler.output().expect("cannot run the C compiler");
+    for line in String::from_utf8_lossy(&result.stderr).lines() {
+        println!("cargo::warning={line}");
+    }
+    // The simulator does not need the library, so an unusual toolchain must not fail the build.
+    if !result.status.success() {
+        println!("cargo::warning=this build cannot run real servers on virtual time");
+        fs::write(output, []).expect("cannot write to OUT_DIR");
+    }
 }

@@ -40,6 +40,7 @@ const PAGES: &[(&str, &str)] = pages![
     "findings",
     "architecture",
     "rules",
+    "lockstep",
 ];
 
 /// Maps additional topic names to a page and a section heading. A heading of `None` selects the

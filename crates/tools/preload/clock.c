@@ -11,14 +11,10 @@
 /* The monotonic clock at the start of the run. Servers use zero to mean "never". */
 #define UPTIME (1000LL * MILLION)
 
+/* Preempts a task that stays busy. The rest of the cluster must catch up, and the task may be
+ * polling the clock until another thread has done something. */
 void tick(void) {
-    if (++node->now < node->driver_now + MAX_DRIFT) return;
-    /* Let the rest of the cluster catch up with a node that stays busy. */
-    int saved = errno;
-    if (self->process == 0) exchange(node->now);
-    else yield();
-    deliver_signals();
-    errno = saved;
+    if (!is_forking && ++node->now >= node->driver_now + MAX_DRIFT) yield();
 }
 
 static int64_t offset_of(clockid_t clock) {
@@ -50,7 +46,10 @@ EXPORT int clock_gettime(clockid_t clock, struct timespec *time) {
     return 0;
 }
 
-EXPORT int gettimeofday(struct timeval *time, void *zone) {
+/* The type of the second parameter depends on the version of glibc's headers. */
+EXPORT int replace_gettimeofday(struct timeval *time, void *zone) __asm__("gettimeofday");
+
+int replace_gettimeofday(struct timeval *time, void *zone) {
     if (!self) return syscall(SYS_gettimeofday, time, zone);
     uint64_t now = read_clock(CLOCK_REALTIME);
     *time = (struct timeval){now / MILLION, now % MILLION};

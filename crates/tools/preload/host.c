@@ -7,7 +7,6 @@
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/random.h>
 
 /* A path to the working directory that is the same in every run. */
 static const char working_directory[] = "/proc/self/cwd";
@@ -56,7 +55,9 @@ EXPORT FILE *fopen64(const char *path, const char *mode) __attribute__((alias("f
 EXPORT int open(const char *path, int flags, ...) {
     va_list rest;
     va_start(rest, flags);
-    mode_t mode = flags & O_CREAT || (flags & O_TMPFILE) == O_TMPFILE ? va_arg(rest, mode_t) : 0;
+    /* O_TMPFILE also takes a mode. It is a writable directory, and old headers do not name it. */
+    bool has_mode = flags & O_CREAT || (flags & O_DIRECTORY && flags & O_ACCMODE);
+    mode_t mode = has_mode ? va_arg(rest, mode_t) : 0;
     va_end(rest);
     if (is_random(path)) unsupported("opening a random device without fopen");
     return is_hidden(path) ? -1 : openat64(AT_FDCWD, path, flags, mode);

@@ -28,6 +28,8 @@
         real;                                     \
     })
 
+_Static_assert(sizeof(void *) == 8, "only 64-bit targets are supported");
+
 #define NEVER UINT64_MAX
 #define MAX_TASKS 256
 #define MAX_PROCESSES 32
@@ -76,7 +78,8 @@ struct socket {
     uint64_t local, peer; /* An IPv4 address shifted left by 16 bits, plus the port. */
     uint32_t listener;    /* For a QUEUED socket, the listener and the position in its queue. */
     uint64_t position;
-    uint32_t backlog;
+    bool ended_in_queue;
+    uint32_t backlog; /* For a listener, the number of QUEUED sockets. */
     uint64_t read_timeout;
     uint32_t start, length; /* The unread part of the receive buffer. */
 };
@@ -132,7 +135,9 @@ void tick(void);
 uint64_t deadline_at(clockid_t clock, const struct timespec *time);
 
 /* threads.c */
-void begin_fork(void);
+/* Set during fork. Fork handlers run in the child before it has waited for its turn, so they must
+ * not change the node's state. */
+extern __thread bool is_forking __attribute__((tls_model("initial-exec")));
 void end_fork(bool is_parent);
 
 /* process.c */

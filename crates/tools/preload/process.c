@@ -19,7 +19,7 @@ EXPORT pid_t fork(void) {
     if (!self) return REAL(fork)();
     /* The scheduler can only detect the death of its own children. */
     if (self->process != 0) unsupported("fork in a child process");
-    begin_fork();
+    is_forking = true;
     int id = 1;
     while (id < MAX_PROCESSES && node->processes[id].state != PROCESS_FREE) id++;
     if (id == MAX_PROCESSES) unsupported("more than 31 child processes");

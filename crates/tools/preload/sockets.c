@@ -75,9 +75,10 @@ void socket_event(const struct record *record) {
     } else if (record->kind == CONNECTED) {
         socket->state = OPEN, socket->local = record->a;
     } else {
+        socket->error = record->a;
         /* A connection that ends before it is accepted stays in the queue. */
-        if (socket->state == QUEUED) socket->error = record->a ? (int)record->a : -1;
-        else socket->state = FINISHED, socket->error = record->a;
+        if (socket->state == QUEUED) socket->ended_in_queue = true;
+        else socket->state = FINISHED;
     }
     wake_io();
 }
@@ -220,8 +221,7 @@ EXPORT int accept4(int fd, struct sockaddr *address, socklen_t *length, int flag
     int accepted = attach(new_descriptor(flags), first);
     if (accepted < 0) return -1;
     listener->backlog--;
-    first->state = first->error ? FINISHED : OPEN;
-    if (first->error < 0) first->error = 0;
+    first->state = first->ended_in_queue ? FINISHED : OPEN;
     write_address(first->peer, address, length);
     return accepted;
 }

@@ -7,7 +7,6 @@
 
 /* Contention is rare, so all tasks that wait for a mutex wait on this counter and then retry. */
 static int mutex_waiters;
-static __thread bool is_forking __attribute__((tls_model("initial-exec")));
 /* Its destructor ends the task, whether the thread returns or calls pthread_exit. */
 static pthread_key_t exit_key;
 
@@ -114,13 +113,25 @@ EXPORT int pthread_mutex_unlock(pthread_mutex_t *mutex) {
     return REAL(pthread_mutex_unlock)(mutex);
 }
 
-/* Fork handlers unlock mutexes in the child before it has waited for its turn. */
-void begin_fork(void) { is_forking = true; }
+__thread bool is_forking;
 
 void end_fork(bool is_parent) {
     is_forking = false;
     if (is_parent) wake(&mutex_waiters, INT_MAX);
     else mutex_waiters = 0;
+}
+
+/* There is no getter for the clock of a condition variable, and glibc's layout varies. glibc never
+ * waits on the variable, so its last byte can hold the clock. Zero is CLOCK_REALTIME. */
+static char *clock_of(pthread_cond_t *condition) { return (char *)(condition + 1) - 1; }
+
+EXPORT int pthread_cond_init(pthread_cond_t *condition, const pthread_condattr_t *attributes) {
+    memset(condition, 0, sizeof *condition);
+    if (!self) return REAL(pthread_cond_init)(condition, attributes);
+    clockid_t clock = CLOCK_REALTIME;
+    if (attributes) pthread_condattr_getclock(attributes, &clock);
+    *clock_of(condition) = clock;
+    return 0;
 }
 
 static int wait_for_condition(pthread_cond_t *condition, pthread_mutex_t *mutex, uint64_t until) {
@@ -139,9 +150,7 @@ EXPORT int pthread_cond_wait(pthread_cond_t *condition, pthread_mutex_t *mutex) 
 EXPORT int pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *mutex,
                                   const struct timespec *time) {
     if (!self) return REAL(pthread_cond_timedwait)(condition, mutex, time);
-    /* There is no getter for the clock of a condition variable. glibc keeps it in this bit. */
-    clockid_t clock = condition->__data.__wrefs & 2 ? CLOCK_MONOTONIC : CLOCK_REALTIME;
-    return wait_for_condition(condition, mutex, deadline_at(clock, time));
+    return wait_for_condition(condition, mutex, deadline_at(*clock_of(condition), time));
 }
 
 EXPORT int pthread_cond_signal(pthread_cond_t *condition) {

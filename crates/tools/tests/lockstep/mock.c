@@ -19,6 +19,8 @@
 
 void spin(void) { for (volatile int i = 0;; i = !i) {} }
 
+void spin_on_sockets(void) { for (;;) close(socket(AF_INET, SOCK_STREAM, 0)); }
+
 void poll_clock(void) { for (;;) time(NULL); }
 
 void block(void) {
@@ -52,8 +54,19 @@ static void *work(void *result) {
     return result;
 }
 
+static void *set_flag(void *flag) {
+    *(volatile int *)flag = 1;
+    return NULL;
+}
+
 void use_everything(void) {
     time_t begin = time(NULL);
+    volatile int flag = 0;
+    pthread_t setter;
+    pthread_create(&setter, NULL, set_flag, (void *)&flag);
+    pthread_detach(setter);
+    while (!flag) CHECK(time(NULL) == begin);
+
     pthread_t threads[3];
     for (int i = 0; i < 3; i++) pthread_create(&threads[i], NULL, work, &threads[i]);
     pthread_mutex_lock(&mutex);
@@ -64,6 +77,16 @@ void use_everything(void) {
         CHECK(pthread_join(threads[i], &result) == 0 && result == &threads[i]);
     }
     CHECK(time(NULL) == begin + 400);
+
+    pthread_condattr_t attributes;
+    pthread_condattr_init(&attributes);
+    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    pthread_cond_init(&condition, &attributes);
+    struct timespec until;
+    clock_gettime(CLOCK_MONOTONIC, &until);
+    until.tv_sec += 3;
+    CHECK(pthread_cond_timedwait(&condition, &mutex, &until) == ETIMEDOUT);
+    CHECK(time(NULL) == begin + 403);
 
     /* More than a pipe holds, from a child that then dies without returning its turn. */
     static char bytes[300000];
@@ -78,7 +101,7 @@ void use_everything(void) {
     CHECK(waitpid(child, &status, 0) == child && WTERMSIG(status) == SIGKILL);
 
     if (!(child = fork())) for (;;) sleep(1);
-    sleep(5);
+    sleep(2);
     CHECK(waitpid(-1, &status, WNOHANG) == 0 && kill(child, SIGTERM) == 0);
     CHECK(wait(&status) == child && WTERMSIG(status) == SIGTERM);
 

@@ -1,9 +1,12 @@
 //! The library's primitives and the handling of unsuitable programs, tested with `mock.c`.
 
 use std::fs;
+use std::io::{self, BufRead as _, BufReader};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
@@ -27,6 +30,11 @@ impl Mock {
         cc.args([&format!("-DBEHAVIOUR={behaviour}"), "-pthread", "-o"]).arg(&program);
         assert!(cc.status().unwrap().success());
         Mock { directory, program }
+    }
+
+    fn count_processes(&self) -> usize {
+        let all = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path().join("exe"));
+        all.filter(|exe| fs::read_link(exe).is_ok_and(|path| path == self.program)).count()
     }
 
     /// Writes a wrapper script in which MOCK stands for the program.
@@ -90,7 +98,9 @@ fn unsuitable_programs_are_rejected() {
 #[test]
 fn hangs_and_unsupported_calls_are_reported() {
     let error = |behaviour| run(&Mock::new(behaviour, &[]).program, 1).unwrap_err();
-    assert!(matches!(error("spin"), LockstepError::Hung { hang: Hang::Spinning, .. }));
+    for behaviour in ["spin", "spin_on_sockets"] {
+        assert!(matches!(error(behaviour), LockstepError::Hung { hang: Hang::Spinning, .. }));
+    }
     assert!(matches!(error("block"), LockstepError::Hung { hang: Hang::Blocked(_), .. }));
     assert!(matches!(error("arm_timer"), LockstepError::Unsupported { .. }));
 }
@@ -120,18 +130,44 @@ fn configuration_must_pass_the_allowlist() {
     assert!(matches!(error, LockstepError::Real(RealError::NotAllowed(_))), "{error}");
 }
 
+fn run_directory(cluster: &Cluster) -> PathBuf {
+    let link = format!("/proc/{}/cwd", cluster.pid(NodeNo(0)).unwrap());
+    fs::read_link(link).unwrap().parent().unwrap().to_owned()
+}
+
 #[test]
-fn nothing_is_left_behind() {
+fn nothing_is_left_after_a_drop() {
     let mock = Mock::new("idle_with_child", &[]);
-    let processes = || {
-        let all = fs::read_dir("/proc").unwrap().flatten().map(|entry| entry.path().join("exe"));
-        all.filter(|exe| fs::read_link(exe).is_ok_and(|path| path == mock.program)).count()
-    };
     let cluster = run(&mock.wrapper(r#"MOCK "$@"; exit"#), 1).unwrap();
-    let directory =
-        fs::read_link(format!("/proc/{}/cwd", cluster.pid(NodeNo(0)).unwrap())).unwrap();
-    assert_eq!(processes(), 2);
+    let directory = run_directory(&cluster);
+    assert_eq!(mock.count_processes(), 2);
     drop(cluster);
-    assert_eq!(processes(), 0);
-    assert!(!directory.parent().unwrap().exists());
+    assert_eq!((mock.count_processes(), directory.exists()), (0, false));
+}
+
+/// The test runs itself in a second process, which plays the driver.
+#[test]
+fn nothing_is_left_after_the_driver_is_killed() {
+    if let Some(program) = std::env::var_os("LOCKSTEP_MOCK") {
+        let cluster = run(Path::new(&program), 1).unwrap();
+        eprintln!("{}", run_directory(&cluster).display());
+        io::stdin().read_line(&mut String::new()).unwrap();
+        return;
+    }
+    let mock = Mock::new("idle_with_child", &[]);
+    let mut driver = Command::new(std::env::current_exe().unwrap());
+    driver.args(["nothing_is_left_after_the_driver_is_killed", "--nocapture"]);
+    driver.env("LOCKSTEP_MOCK", &mock.program);
+    driver.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut driver = driver.spawn().unwrap();
+    let line = BufReader::new(driver.stderr.take().unwrap()).lines().next();
+    let directory = PathBuf::from(line.unwrap().unwrap());
+    assert_eq!((mock.count_processes(), directory.exists()), (2, true));
+    driver.kill().unwrap();
+    driver.wait().unwrap();
+    let begin = Instant::now();
+    while mock.count_processes() > 0 || directory.exists() {
+        assert!(begin.elapsed() < Duration::from_secs(20));
+        thread::sleep(Duration::from_millis(10));
+    }
 }

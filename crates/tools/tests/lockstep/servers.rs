@@ -202,6 +202,59 @@ fn large_values_survive_forks_and_a_slow_path() {
 
 #[test]
 #[ignore = "needs real servers (REAL_SERVERS)"]
+fn migrate_blocks_on_virtual_time() {
+    for_each_server(|server| {
+        let c = &mut standalone(server, 2, "");
+        assert_eq!(text(c, 0, "MSET a 1 b 2"), "OK");
+        assert_eq!(text(c, 0, "MIGRATE 127.0.0.1 7001 a 0 1000"), "OK");
+        assert_eq!(text(c, 1, "GET a"), "1");
+        let (from, to) = (Site::Node(NodeNo(0)), Site::Node(NodeNo(1)));
+        c.change_paths(|paths| paths.change(from, to, |path| path.cut = true));
+        let begin = c.now();
+        let reply = call(c, 0, "MIGRATE 127.0.0.1 7001 b 0 1000");
+        assert!(reply.error().is_some_and(|it| it.starts_with("IOERR")), "{reply:?}");
+        assert_eq!(c.now().since(begin).as_millis() / 100, 10);
+    });
+}
+
+#[test]
+#[ignore = "needs real servers (REAL_SERVERS)"]
+fn rejected_configuration_is_a_result() {
+    for_each_server(|server| {
+        let c = standalone(server, 1, "hz many\n");
+        let exit = &c.exits()[0];
+        assert!(exit.status.code() == Some(1) && exit.log.contains("hz many"), "{exit:?}");
+    });
+}
+
+#[test]
+#[ignore = "needs real servers (REAL_SERVERS)"]
+fn io_threads_work_or_are_reported() {
+    for_each_server(|server| {
+        let run = || -> Result<u64, LockstepError> {
+            let mut c = Cluster::new(&setup(server, 1, "io-threads 4\n", 1))?;
+            c.start(NodeNo(0))?;
+            c.run_for(Span::millis(200))?;
+            let clients: Vec<_> = (0..50).map(|_| c.connect(address(0), None).unwrap()).collect();
+            for _ in 0..20 {
+                clients.iter().try_for_each(|client| c.send(client, &args(["PING"])))?;
+                c.run_for(Span::millis(20))?;
+                clients.iter().for_each(|client| assert_eq!(c.read(client), b"+PONG\r\n"));
+            }
+            Ok(c.fingerprint())
+        };
+        match run() {
+            Ok(fingerprint) => assert_eq!(run().unwrap(), fingerprint),
+            Err(error @ (LockstepError::Hung { .. } | LockstepError::Unsupported { .. })) => {
+                eprintln!("  {error}");
+            }
+            Err(error) => panic!("{error}"),
+        }
+    });
+}
+
+#[test]
+#[ignore = "needs real servers (REAL_SERVERS)"]
 fn idle_cluster_outruns_the_wall_clock() {
     for_each_server(|server| {
         let c = &mut form(server, "cluster-enabled yes\n", 1);

@@ -23,7 +23,9 @@ pub enum LockstepError {
     Real(#[from] RealError),
     #[error(transparent)]
     NotAllowed(#[from] NotAllowed),
-    #[error("this build cannot run servers on virtual time: use a build for Linux with glibc")]
+    #[error(
+        "this build cannot run servers on virtual time: use a build for 64-bit Linux with glibc"
+    )]
     NoLibrary,
     #[error("{} is statically linked: use a dynamically linked build", .0.display())]
     StaticallyLinked(PathBuf),

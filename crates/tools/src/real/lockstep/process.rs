@@ -13,9 +13,9 @@ use rustix::process::{Signal, kill_process_group};
 
 use crate::real::RealError;
 use crate::real::group::GuardedGroup;
+use crate::real::lockstep::LockstepError;
 use crate::real::lockstep::protocol::{Request, WINDOW};
 use crate::real::lockstep::watchdog::{SAMPLE_INTERVAL, Watchdog, has_live_members};
-use crate::real::lockstep::{Hang, LockstepError};
 use crate::real::server::OUTPUT_FILE;
 use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::time::Time;
@@ -91,7 +91,7 @@ impl Process {
             start: 0,
             end: 0,
             turn_began: now,
-            watchdog: Watchdog::default(),
+            watchdog: Watchdog::new(),
         })
     }
 
@@ -112,7 +112,7 @@ impl Process {
 
     /// Sends a batch of records that ends in `Resume`.
     pub(super) fn begin_turn(&mut self, now: Time, mut batch: &[u8]) -> Result<(), LockstepError> {
-        (self.turn_began, self.watchdog) = (now, Watchdog::default());
+        (self.turn_began, self.watchdog) = (now, Watchdog::new());
         while !batch.is_empty() {
             match self.channel.write(batch).map_err(|error| error.kind()) {
                 Ok(count) => batch = &batch[count..],
@@ -139,12 +139,13 @@ impl Process {
                 self.start += length;
                 return Ok(Some(request));
             }
+            // A node can also spin while it produces records, so output is no sign of progress.
+            self.check_progress()?;
             self.buffer.copy_within(self.start..self.end, 0);
             (self.start, self.end) = (0, self.end - self.start);
             match self.channel.read(&mut self.buffer[self.end..]).map_err(|error| error.kind()) {
                 Ok(count @ 1..) => self.end += count,
-                Err(ErrorKind::Interrupted) => {}
-                Err(ErrorKind::WouldBlock) => self.check_progress()?,
+                Err(ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
                 Ok(0) | Err(_) => return Ok(None),
             }
         }
@@ -152,16 +153,12 @@ impl Process {
 
     /// Waits for the exit status after `receive` has returned `None`.
     pub(super) fn exit_status(&mut self) -> Result<ExitStatus, LockstepError> {
-        let mut sampled = Instant::now();
         loop {
             let status = self.child.try_wait().map_err(RealError::refused("wait for a server"))?;
             if let Some(status) = status {
                 return Ok(status);
             }
-            if sampled.elapsed() >= SAMPLE_INTERVAL {
-                self.check_progress()?;
-                sampled = Instant::now();
-            }
+            self.check_progress()?;
             thread::sleep(EXIT_POLL_INTERVAL);
         }
     }
@@ -171,7 +168,7 @@ impl Process {
     }
 
     fn check_progress(&mut self) -> Result<(), LockstepError> {
-        self.watchdog.sample(self.group.id()).map_err(|hang: Hang| LockstepError::Hung {
+        self.watchdog.check(self.group.id()).map_err(|hang| LockstepError::Hung {
             program: self.program.clone(),
             at: self.turn_began,
             hang,

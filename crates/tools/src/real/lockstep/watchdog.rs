@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::process::Pid;
 
@@ -18,15 +18,25 @@ const MAX_IDLE_SAMPLES: u32 = 20;
 const MAX_TICKS: u64 = 300;
 
 /// The samples of one turn.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Watchdog {
+    sampled: Instant,
     first_ticks: Option<u64>,
     idle_samples: u32,
 }
 
 impl Watchdog {
-    /// Takes a sample. Call this after each `SAMPLE_INTERVAL` without output from the node.
-    pub(super) fn sample(&mut self, group: Pid) -> Result<(), Hang> {
+    pub(super) fn new() -> Watchdog {
+        Watchdog { sampled: Instant::now(), first_ticks: None, idle_samples: 0 }
+    }
+
+    /// Takes a sample if one is due. Call this at least every `SAMPLE_INTERVAL` during a turn.
+    pub(super) fn check(&mut self, group: Pid) -> Result<(), Hang> {
+        // A socket timeout can expire slightly early, which must not skip a sample.
+        if self.sampled.elapsed() < SAMPLE_INTERVAL * 9 / 10 {
+            return Ok(());
+        }
+        self.sampled = Instant::now();
         let processes = members(group);
         let ticks: u64 = processes.iter().map(|process| process.ticks).sum();
         if ticks.saturating_sub(*self.first_ticks.get_or_insert(ticks)) > MAX_TICKS {
