@@ -61,6 +61,7 @@ mod story;
 mod sweep;
 mod transcripts;
 mod tutorial;
+mod upstream;
 mod verify;
 mod versions;
 mod watch;
