@@ -3,30 +3,32 @@
  * the driver relies on end-of-file to detect that the server has exited. */
 
 #include "preload.h"
+#include <sys/prctl.h>
 
 int channel = -1;
+struct output *output;
 
 static _Noreturn void driver_is_gone(void) {
     for (;;) syscall(SYS_exit_group, 127);
 }
 
 void flush_output(void) {
-    for (size_t done = 0; done < node->output_length;) {
-        long count = syscall(SYS_write, channel, node->output + done, node->output_length - done);
+    for (size_t done = 0; done < output->length;) {
+        long count = syscall(SYS_write, channel, output->bytes + done, output->length - done);
         if (count > 0) done += count;
         else if (errno != EINTR) driver_is_gone();
     }
-    node->output_length = 0;
+    output->length = 0;
 }
 
 /* Appends a record with a payload of at most WINDOW bytes. The record is queued before any other
  * task can run, so records are in the order of the state changes that they describe. */
 static void append(struct record record, const void *bytes, size_t length) {
-    char *end = node->output + node->output_length;
+    char *end = output->bytes + output->length;
     memcpy(end, &record, sizeof record);
     if (length) memcpy(end + sizeof record, bytes, length);
-    node->output_length += sizeof record + length;
-    if (node->output_length <= OUTPUT_SIZE / 2) return;
+    output->length += sizeof record + length;
+    if (output->length <= OUTPUT_SIZE / 2) return;
     if (self->process == 0) flush_output();
     else yield(); /* The scheduler flushes on behalf of a child. */
 }
@@ -79,8 +81,13 @@ void exchange(uint64_t deadline) {
             break;
         case SIGNAL: node->processes[0].signals |= 1ULL << (record.a - 1); break;
         case DATA: receive_data(record.socket, record.a); break;
+        case SYNC_TIME: node->sync_time = record.a; break;
+        /* Yama otherwise only lets a process's ancestors attach to it. */
+        case DEBUGGER: prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY, 0, 0, 0); break;
         case RESUME:
-            node->now = node->driver_now = record.a;
+            node->now = record.a;
+            node->turn_ends = node->now + MAX_DRIFT;
+            node->is_observed = record.socket;
             node->wall_offset = record.b;
             return;
         default: socket_event(&record);

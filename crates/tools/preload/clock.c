@@ -10,11 +10,14 @@
 #define MILLION 1000000
 /* The monotonic clock at the start of the run. Servers use zero to mean "never". */
 #define UPTIME (1000LL * MILLION)
+/* The clock cannot stop for an observer, but it advances this many times more slowly. */
+#define OBSERVED_SPEEDUP 64
 
 /* Preempts a task that stays busy. The rest of the cluster must catch up, and the task may be
  * polling the clock until another thread has done something. */
 void tick(void) {
-    if (!is_forking && ++node->now >= node->driver_now + MAX_DRIFT) yield();
+    if (is_forking || (node->is_observed && ++node->observed_ticks % OBSERVED_SPEEDUP)) return;
+    if (++node->now >= node->turn_ends) yield();
 }
 
 static int64_t offset_of(clockid_t clock) {

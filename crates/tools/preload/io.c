@@ -85,8 +85,3 @@ EXPORT int close(int fd) {
     }
     return syscall(SYS_close, fd);
 }
-
-/* Data survives the death of the process without a sync, and power loss is not simulated. */
-EXPORT int fsync(int fd) { return self ? 0 : REAL(fsync)(fd); }
-
-EXPORT int fdatasync(int fd) { return self ? 0 : REAL(fdatasync)(fd); }

@@ -38,14 +38,17 @@ _Static_assert(sizeof(void *) == 8, "only 64-bit targets are supported");
 #define MAX_SOCKETS 4096
 #define WINDOW 65536
 #define OUTPUT_SIZE (4 * WINDOW)
+/* The number of bytes that a socket can send before its peer reads any, like Linux's tcp_wmem. */
+#define SEND_BUFFER (4 << 20)
 /* How far a node's clock may run ahead of the driver's, in microseconds. */
 #define MAX_DRIFT 1000
 
 enum record_kind {
     /* From the node to the driver. */
     HELLO = 1, WAIT, LISTEN, CONNECT, SEND, CONSUMED, SHUTDOWN, CLOSE, UNSUPPORTED,
+    NO_DELAY, KEEPALIVE, SYNC,
     /* From the driver to the node. */
-    START = 32, RESUME, SIGNAL, ACCEPTED, CONNECTED, DATA, ENDED,
+    START = 32, RESUME, SIGNAL, ACCEPTED, CONNECTED, DATA, ENDED, DRAINED, SYNC_TIME, DEBUGGER,
 };
 
 /* SEND, UNSUPPORTED and DATA are followed by `a` bytes. */
@@ -80,13 +83,19 @@ struct socket {
     uint64_t position;
     bool ended_in_queue;
     uint32_t backlog; /* For a listener, the number of QUEUED sockets. */
-    uint64_t read_timeout;
+    uint64_t read_timeout, write_timeout;
+    bool has_no_delay;
+    uint32_t keepalive_idle, keepalive_interval;
+    uint32_t in_flight;     /* The number of sent bytes that the peer has not read. */
     uint32_t start, length; /* The unread part of the receive buffer. */
 };
 
 struct node {
     /* Times are microseconds since the start of the run. */
-    uint64_t now, driver_now;
+    uint64_t now, turn_ends, sync_time;
+    /* Set while the node executes an observer's commands, which should take no time. */
+    bool is_observed;
+    uint32_t observed_ticks;
     int64_t wall_offset;
     uint64_t random, accepted;
     uint32_t ip;
@@ -95,12 +104,18 @@ struct node {
     struct task tasks[MAX_TASKS];
     struct process processes[MAX_PROCESSES]; /* The server itself is process 0. */
     struct socket sockets[MAX_SOCKETS];
-    size_t output_length;
-    char output[OUTPUT_SIZE];
     char buffers[MAX_SOCKETS][WINDOW];
 };
 
+/* The records that have not been sent yet. They are in a mapped file, so that the driver can still
+ * read them if the server dies in the middle of a turn. */
+struct output {
+    uint64_t length;
+    char bytes[OUTPUT_SIZE];
+};
+
 extern struct node *node;
+extern struct output *output;
 /* The calling task. It is null in wrapper scripts and before initialisation, and every replacement
  * then falls through to libc. */
 extern __thread struct task *self __attribute__((tls_model("initial-exec")));
@@ -129,6 +144,7 @@ void yield(void);
 void wake(const void *object, int count);
 void wake_io(void);
 bool deliver_signals(void);
+int raise_from(pid_t sender, int signal);
 
 /* clock.c */
 void tick(void);
@@ -145,6 +161,8 @@ bool has_exited(int process, bool blocks);
 
 /* sockets.c */
 struct socket *socket_of(int fd);
+uint32_t id_of(const struct socket *socket);
+int take_error(struct socket *socket);
 short socket_events(const struct socket *socket);
 ssize_t socket_read(int fd, void *bytes, size_t length, int flags);
 ssize_t socket_write(int fd, const void *bytes, size_t length, int flags);

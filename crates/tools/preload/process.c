@@ -101,19 +101,13 @@ EXPORT int kill(pid_t pid, int signal) {
             process->signals |= 1ULL << (signal - 1);
             return 0;
         }
-        /* A crash handler ends this way, and data that the server has written must be sent. */
-        if (id == 0) flush_output();
-        return raise(signal);
+        return raise_from(pid, signal);
     }
     return fail(ESRCH);
 }
 
 __attribute__((destructor)) static void end_process(void) {
-    if (!self) return;
-    if (self->process == 0) {
-        flush_output();
-        return;
-    }
+    if (!self || self->process == 0) return;
     node->processes[self->process].state = PROCESS_EXITING;
     self = NULL;
     return_turn();

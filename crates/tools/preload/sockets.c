@@ -1,6 +1,6 @@
 /* TCP sockets over IPv4. Each is backed by an eventfd, which only reserves the descriptor number
  * and holds O_NONBLOCK. The library allocates even socket IDs, and the driver allocates odd IDs for
- * incoming connections. Writes never block, because the network has no bandwidth limit. */
+ * incoming connections. */
 
 #include "preload.h"
 #include <arpa/inet.h>
@@ -15,7 +15,7 @@ static int fd_limit;
 
 struct socket *socket_of(int fd) { return self && fd >= 0 && fd < fd_limit ? by_fd[fd] : NULL; }
 
-static uint32_t id_of(const struct socket *socket) { return socket - node->sockets; }
+uint32_t id_of(const struct socket *socket) { return socket - node->sockets; }
 
 static int attach(int fd, struct socket *socket) {
     if (fd < 0) return -1;
@@ -74,6 +74,8 @@ void socket_event(const struct record *record) {
         listener->backlog++;
     } else if (record->kind == CONNECTED) {
         socket->state = OPEN, socket->local = record->a;
+    } else if (record->kind == DRAINED) {
+        socket->in_flight -= record->a;
     } else {
         socket->error = record->a;
         /* A connection that ends before it is accepted stays in the queue. */
@@ -86,14 +88,15 @@ void socket_event(const struct record *record) {
 short socket_events(const struct socket *socket) {
     switch (socket->state) {
     case LISTENING: return socket->backlog ? POLLIN : 0;
-    case OPEN: return POLLOUT | (socket->length ? POLLIN : 0);
+    case OPEN:
+        return (socket->in_flight < SEND_BUFFER ? POLLOUT : 0) | (socket->length ? POLLIN : 0);
     case FINISHED: return POLLIN | POLLOUT | POLLRDHUP | (socket->error ? POLLERR | POLLHUP : 0);
     case FRESH: return POLLOUT | POLLHUP;
     default: return 0;
     }
 }
 
-static int take_error(struct socket *socket) {
+int take_error(struct socket *socket) {
     int error = socket->error;
     socket->error = 0;
     return error;
@@ -105,8 +108,8 @@ static bool await_event(int fd, short event, int flags) {
     if (socket_events(socket) & (event | POLLHUP)) return true;
     errno = EAGAIN;
     if (flags & MSG_DONTWAIT || !is_blocking(fd)) return false;
-    bool has_timeout = event == POLLIN && socket->read_timeout;
-    return wait_for_fd(fd, event, has_timeout ? node->now + socket->read_timeout : NEVER);
+    uint64_t timeout = event == POLLIN ? socket->read_timeout : socket->write_timeout;
+    return wait_for_fd(fd, event, timeout ? node->now + timeout : NEVER);
 }
 
 ssize_t socket_read(int fd, void *bytes, size_t length, int flags) {
@@ -127,18 +130,21 @@ ssize_t socket_write(int fd, const void *bytes, size_t length, int flags) {
     struct socket *socket = by_fd[fd];
     if (socket->state == FRESH || socket->state == LISTENING) return fail(ENOTCONN);
     tick();
-    if (!await_event(fd, POLLOUT, flags)) return -1;
-    if (socket->error) return fail(take_error(socket));
-    if (socket->state == FINISHED) {
-        /* The first write after a FIN succeeds, and the peer replies with a reset. */
-        socket->error = EPIPE;
-        return length;
-    }
-    for (size_t done = 0; done < length; done += WINDOW) {
+    size_t done = 0;
+    while (done < length) {
+        if (!await_event(fd, POLLOUT, flags)) return done ? (ssize_t)done : -1;
+        if (socket->error) return done ? (ssize_t)done : fail(take_error(socket));
+        if (socket->state == FINISHED) {
+            /* The first write after a FIN succeeds, and the peer replies with a reset. */
+            socket->error = EPIPE;
+            return length;
+        }
         size_t count = length - done < WINDOW ? length - done : WINDOW;
+        socket->in_flight += count;
         emit_bytes(SEND, id_of(socket), (const char *)bytes + done, count);
+        done += count;
     }
-    return length;
+    return done;
 }
 
 static bool read_address(const struct sockaddr *address, socklen_t length, uint64_t *packed) {
@@ -238,6 +244,7 @@ EXPORT int connect(int fd, const struct sockaddr *address, socklen_t length) {
     if (!read_address(address, length, &socket->peer)) return fail(EAFNOSUPPORT);
     socket->state = CONNECTING;
     emit(CONNECT, id_of(socket), socket->peer, 0);
+    if (socket->has_no_delay) emit(NO_DELAY, id_of(socket), 0, 0);
     if (!is_blocking(fd)) return fail(EINPROGRESS);
     if (!wait_for_fd(fd, POLLOUT, NEVER)) return -1;
     return socket->error ? fail(take_error(socket)) : 0;
@@ -265,28 +272,6 @@ EXPORT int getpeername(int fd, struct sockaddr *address, socklen_t *length) {
     if (!socket) return REAL(getpeername)(fd, address, length);
     bool is_connected = socket->state == OPEN || (socket->state == FINISHED && !socket->error);
     return is_connected ? write_address(socket->peer, address, length) : fail(ENOTCONN);
-}
-
-/* Options other than the read timeout are accepted and have no effect. */
-EXPORT int setsockopt(int fd, int level, int name, const void *value, socklen_t length) {
-    struct socket *socket = socket_of(fd);
-    if (!socket) return REAL(setsockopt)(fd, level, name, value, length);
-    if (level == SOL_SOCKET && name == SO_RCVTIMEO) {
-        const struct timeval *timeout = value;
-        if (length < sizeof *timeout) return fail(EINVAL);
-        socket->read_timeout = timeout->tv_sec * 1000000 + timeout->tv_usec;
-    }
-    return 0;
-}
-
-EXPORT int getsockopt(int fd, int level, int name, void *value, socklen_t *length) {
-    struct socket *socket = socket_of(fd);
-    if (!socket) return REAL(getsockopt)(fd, level, name, value, length);
-    if (level != SOL_SOCKET || name != SO_ERROR) return fail(ENOPROTOOPT);
-    if (*length < sizeof(int)) return fail(EINVAL);
-    *(int *)value = take_error(socket);
-    *length = sizeof(int);
-    return 0;
 }
 
 /* Resolves only numeric addresses and localhost, so that no query leaves the process. */

@@ -42,6 +42,15 @@ static void forbid_real_sockets(void) {
     }
 }
 
+static struct output *map_output(void) {
+    const char *path = getenv("SIM_OUTPUT");
+    int fd = path ? open(path, O_RDWR) : -1;
+    if (fd < 0 || ftruncate(fd, sizeof *output) < 0) return MAP_FAILED;
+    void *mapping = mmap(NULL, sizeof *output, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    close(fd);
+    return mapping;
+}
+
 /* A wrapper script and its helpers load this library too. The server is the process whose first
  * argument is the one that the driver passed, because a shell has the script in that position. */
 __attribute__((constructor)) static void start(int argc, char **argv, char **envp) {
@@ -56,7 +65,9 @@ __attribute__((constructor)) static void start(int argc, char **argv, char **env
     close(STDIN_FILENO);
     int flags = MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE;
     node = mmap(NULL, sizeof *node, PROT_READ | PROT_WRITE, flags, -1, 0);
-    if (channel < 0 || open("/dev/null", O_RDONLY) != STDIN_FILENO || node == MAP_FAILED) {
+    output = map_output();
+    bool is_mapped = node != MAP_FAILED && output != MAP_FAILED;
+    if (channel < 0 || !is_mapped || open("/dev/null", O_RDONLY) != STDIN_FILENO) {
         perror("cannot initialise the preloaded library");
         _exit(127);
     }
@@ -64,7 +75,7 @@ __attribute__((constructor)) static void start(int argc, char **argv, char **env
     task->thread = pthread_self();
     node->processes[0] = (struct process){PROCESS_LIVE, .real_pid = getpid(), .main = task};
     self = task;
-    emit(HELLO, 0, 0, 0);
+    emit(HELLO, 0, node->processes[0].real_pid, 0);
     exchange(0);
 }
 

@@ -73,7 +73,7 @@ static void run(struct task *task) {
     while (!is_dead && !take_turn(SCHEDULER, &(struct timespec){.tv_nsec = 5000000})) {
         is_dead = has_exited(process, false);
     }
-    if (node->output_length > OUTPUT_SIZE / 2) flush_output();
+    if (output->length > OUTPUT_SIZE / 2) flush_output();
     if (!is_dead && node->processes[process].state != PROCESS_EXITING) return;
 
     /* Wait until the kernel has closed the child's pipes, so that every run sees the same state. */
@@ -89,7 +89,7 @@ static void run(struct task *task) {
 
 static void schedule(void) {
     for (;;) {
-        if (node->now >= node->driver_now + MAX_DRIFT) exchange(node->now);
+        if (node->now >= node->turn_ends) exchange(node->now);
         struct task *task = next_runnable();
         if (task == SCHEDULER) return;
         if (task) run(task);
@@ -97,14 +97,19 @@ static void schedule(void) {
     }
 }
 
+/* Like raise, but hides the real process and user IDs, which crash reports would print. */
+int raise_from(pid_t sender, int signal) {
+    siginfo_t info = {.si_signo = signal, .si_code = SI_USER};
+    info.si_pid = sender;
+    return syscall(SYS_rt_tgsigqueueinfo, syscall(SYS_getpid), syscall(SYS_gettid), signal, &info);
+}
+
 /* Runs the handlers of pending signals on the calling thread. Returns true if there were any. */
 bool deliver_signals(void) {
     uint64_t signals = pending_signals(self);
     if (!signals) return false;
     node->processes[self->process].signals = 0;
-    /* A signal may be fatal, and data that the server has written must still be sent. */
-    if (self->process == 0) flush_output();
-    for (; signals; signals &= signals - 1) raise(__builtin_ctzll(signals) + 1);
+    for (; signals; signals &= signals - 1) raise_from(getppid(), __builtin_ctzll(signals) + 1);
     return true;
 }
 

@@ -185,7 +185,8 @@ impl VirtualDisk {
 }
 
 /// Truncates a file after the second word of its middle line.
-fn first_half(text: &str) -> Option<&str> {
+#[must_use]
+pub fn first_half(text: &str) -> Option<&str> {
     let line = text.bytes().take(text.len() / 2).rposition(|byte| byte == b'\n');
     let line = line.map_or(0, |end| end + 1);
     let (end, _) = text[line..].match_indices(' ').take(2).last()?;

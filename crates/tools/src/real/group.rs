@@ -19,6 +19,7 @@ const GUARD: &str = r#"trap '' HUP INT QUIT TERM TSTP; echo; read -r _; [ -z "$1
 #[derive(Debug)]
 pub(super) struct GuardedGroup {
     guard: Child,
+    is_killed: bool,
 }
 
 impl GuardedGroup {
@@ -29,7 +30,8 @@ impl GuardedGroup {
         guard.args(["-c", GUARD, "guard"]).arg(directory);
         guard.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let cannot = |cause| RealError::CannotRun { program: "sh".into(), cause };
-        let mut group = GuardedGroup { guard: guard.process_group(0).spawn().map_err(cannot)? };
+        let guard = guard.process_group(0).spawn().map_err(cannot)?;
+        let mut group = GuardedGroup { guard, is_killed: false };
         // Wait for the newline that the guard prints once its signal traps are installed.
         if let Some(mut ready) = group.guard.stdout.take() {
             ready.read_exact(&mut [0]).map_err(cannot)?;
@@ -44,12 +46,19 @@ impl GuardedGroup {
     pub(super) fn spawn(&self, command: &mut Command) -> io::Result<Child> {
         command.process_group(self.id().as_raw_nonzero().get()).spawn()
     }
+
+    /// Kills the group, but only once, because its ID can be reused after the guard is reaped.
+    pub(super) fn kill(&mut self) {
+        if !std::mem::replace(&mut self.is_killed, true) {
+            let _ = kill_process_group(self.id(), Signal::KILL);
+            let _ = self.guard.wait();
+        }
+    }
 }
 
 impl Drop for GuardedGroup {
     fn drop(&mut self) {
-        let _ = kill_process_group(self.id(), Signal::KILL);
-        let _ = self.guard.wait();
+        self.kill();
     }
 }
 

@@ -50,7 +50,7 @@ impl Mock {
 }
 
 fn run(program: &Path, seed: u64) -> Result<Cluster, LockstepError> {
-    let mut cluster = Cluster::new(&setup(program, 1, "", seed))?;
+    let mut cluster = Cluster::new(&setup(program, 1, "", seed)?)?;
     cluster.start(NodeNo(0))?;
     cluster.run_for(Span::secs(1_000))?;
     Ok(cluster)
@@ -108,7 +108,7 @@ fn hangs_and_unsupported_calls_are_reported() {
 #[test]
 fn busy_program_takes_virtual_time_and_receives_signals() {
     let mock = Mock::new("poll_clock", &[]);
-    let mut cluster = Cluster::new(&setup(&mock.program, 1, "", 1)).unwrap();
+    let mut cluster = Cluster::new(&setup(&mock.program, 1, "", 1).unwrap()).unwrap();
     cluster.start(NodeNo(0)).unwrap();
     cluster.run_for(Span::millis(50)).unwrap();
     cluster.terminate(NodeNo(0));
@@ -126,7 +126,7 @@ fn crash_is_a_result_with_its_output() {
 #[test]
 fn configuration_must_pass_the_allowlist() {
     let mock = Mock::new("spin", &[]);
-    let error = Cluster::new(&setup(&mock.program, 1, "dir ..\n", 1)).unwrap_err();
+    let error = Cluster::new(&setup(&mock.program, 1, "dir ..\n", 1).unwrap()).unwrap_err();
     assert!(matches!(error, LockstepError::Real(RealError::NotAllowed(_))), "{error}");
 }
 

@@ -49,14 +49,14 @@ fn start(cluster: &mut Cluster, node: u32) {
 }
 
 fn standalone(server: &Path, nodes: u32, config: &str) -> Cluster {
-    let mut cluster = Cluster::new(&setup(server, nodes, config, 1)).unwrap();
+    let mut cluster = Cluster::new(&setup(server, nodes, config, 1).unwrap()).unwrap();
     (0..nodes).for_each(|node| start(&mut cluster, node));
     cluster
 }
 
 /// Forms a cluster in which nodes 3 to 5 replicate nodes 0 to 2.
 fn form(server: &Path, config: &str, seed: u64) -> Cluster {
-    let mut cluster = Cluster::new(&setup(server, 6, config, seed)).unwrap();
+    let mut cluster = Cluster::new(&setup(server, 6, config, seed).unwrap()).unwrap();
     let c = &mut cluster;
     for node in 0..6 {
         start(c, node);
@@ -232,7 +232,7 @@ fn rejected_configuration_is_a_result() {
 fn io_threads_work_or_are_reported() {
     for_each_server(|server| {
         let run = || -> Result<u64, LockstepError> {
-            let mut c = Cluster::new(&setup(server, 1, "io-threads 4\n", 1))?;
+            let mut c = Cluster::new(&setup(server, 1, "io-threads 4\n", 1)?)?;
             c.start(NodeNo(0))?;
             c.run_for(Span::millis(200))?;
             let clients: Vec<_> = (0..50).map(|_| c.connect(address(0), None).unwrap()).collect();

@@ -3,11 +3,10 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use crate::real::allowlist::Allowlist;
 use crate::real::lockstep::{Cluster, LockstepError};
 use sim_engine::codec::{Replies, Requests, write_command};
 use sim_engine::network::streams::StreamEvent;
-use sim_engine::network::{NodeNo, Site};
+use sim_engine::network::{NodeNo, Probe, Site};
 use sim_node::effect::LinkId;
 use sim_store::resp::{Args, Reply};
 use sim_store::time::Span;
@@ -15,6 +14,17 @@ use sim_store::time::Span;
 /// An open client. It is not `Clone`, so it cannot be used after [`Cluster::disconnect`].
 #[derive(Debug, PartialEq, Eq)]
 pub struct ClientId(LinkId);
+
+/// Identifies a client among those that are open. It can be reused after a disconnect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientKey(LinkId);
+
+impl ClientId {
+    #[must_use]
+    pub fn key(&self) -> ClientKey {
+        ClientKey(self.0)
+    }
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClientState {
@@ -33,25 +43,24 @@ struct Client {
     received: Vec<u8>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Clients {
-    allowlist: Allowlist,
     open: BTreeMap<LinkId, Client>,
 }
 
 impl Clients {
-    pub(super) fn new(allowlist: Allowlist) -> Clients {
-        Clients { allowlist, open: BTreeMap::new() }
-    }
-
-    pub(super) fn deliver(&mut self, link: LinkId, event: StreamEvent) {
-        let Some(client) = self.open.get_mut(&link) else { return };
+    /// Handles an event, and returns the client that can observe it.
+    pub(super) fn deliver(&mut self, link: LinkId, event: StreamEvent) -> Option<ClientKey> {
+        let client = self.open.get_mut(&link)?;
         match event {
             StreamEvent::Data(bytes) => client.received.extend(bytes),
             StreamEvent::Accepted | StreamEvent::Connected => client.state = ClientState::Open,
             StreamEvent::Refused | StreamEvent::TimedOut => client.state = ClientState::Failed,
             StreamEvent::Closed | StreamEvent::Reset => client.state = ClientState::Closed,
+            // A client's send buffer has no limit.
+            StreamEvent::Drained(_) => return None,
         }
+        Some(ClientKey(link))
     }
 
     fn get(&mut self, client: &ClientId) -> &mut Client {
@@ -62,14 +71,18 @@ impl Clients {
 impl Cluster {
     /// Starts connecting to a node. A client `beside` a node is subject to that node's partitions.
     ///
+    /// Any address can be dialled, because it only exists on the simulated network.
+    ///
     /// # Errors
-    /// Fails if the address is not the client address of a node.
+    /// Fails if the address is not an IPv4 address.
     pub fn connect(
         &mut self,
         to: SocketAddr,
         beside: Option<NodeNo>,
     ) -> Result<ClientId, LockstepError> {
-        self.clients.allowlist.address(to)?;
+        if to.is_ipv6() {
+            return Err(LockstepError::InvalidAddress(to));
+        }
         let link = self.net.connect(self.now(), beside.map_or(Site::Clients, Site::Beside), to);
         let (state, requests) = (ClientState::Connecting, Requests::default());
         self.clients.open.insert(link, Client { state, requests, received: Vec::new() });
@@ -86,7 +99,8 @@ impl Cluster {
     /// # Errors
     /// Fails if the command is not allowed.
     pub fn send(&mut self, client: &ClientId, command: &Args) -> Result<(), LockstepError> {
-        self.clients.allowlist.command(command)?;
+        self.allowlist.command(command)?;
+        self.logins.learn(command);
         let mut bytes = Vec::new();
         write_command(command, &mut bytes);
         self.net.send(self.now(), client.0, bytes);
@@ -111,7 +125,15 @@ impl Cluster {
 
     /// Takes the bytes that have arrived so far.
     pub fn read(&mut self, client: &ClientId) -> Vec<u8> {
-        std::mem::take(&mut self.clients.get(client).received)
+        let bytes = std::mem::take(&mut self.clients.get(client).received);
+        self.net.consume(self.now(), client.0, bytes.len());
+        bytes
+    }
+
+    /// Returns the outcome of a TCP keepalive probe sent now.
+    #[must_use]
+    pub fn probe(&self, client: &ClientId) -> Probe {
+        self.net.probe(self.now(), client.0)
     }
 
     pub fn disconnect(&mut self, client: ClientId) {
@@ -144,7 +166,7 @@ impl Cluster {
         timeout: Span,
     ) -> Result<Reply, LockstepError> {
         let (until, mut replies) = (self.now() + timeout, Replies::default());
-        while self.step(until)? {
+        while self.step(until)?.is_some() {
             replies.push(&self.read(client));
             if let Some(reply) = replies.take().map_err(|_| LockstepError::InvalidReply(address))? {
                 return Ok(reply);

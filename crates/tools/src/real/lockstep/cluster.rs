@@ -1,19 +1,16 @@
 //! The driver: advances virtual time, gives nodes their turns and injects faults.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
-
-use rustix::process::Signal;
 
 use crate::real::allowlist::Allowlist;
 use crate::real::group::ProcessGroup;
 use crate::real::lockstep::clients::Clients;
 use crate::real::lockstep::node::Node;
-use crate::real::lockstep::probe::probe;
-use crate::real::lockstep::process::install_library;
-use crate::real::lockstep::{Exit, LockstepError, NodeSetup};
-use crate::real::server::LOG;
+use crate::real::lockstep::peek::Logins;
+use crate::real::lockstep::{
+    Breakpoint, ClientKey, Exit, History, LockstepError, LogLine, NodeSetup, Program,
+};
 use sim_engine::network::graph::Paths;
 use sim_engine::network::streams::Streams;
 use sim_engine::network::{NetworkConfig, NodeNo, Site};
@@ -31,55 +28,89 @@ pub struct Setup {
     pub nodes: Vec<NodeSetup>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    Down,
+    Running,
+    Paused,
+    PoweredOff,
+}
+
+/// The work that [`Cluster::step`] has done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Stepped {
+    Turn(NodeNo),
+    /// A client has received data or changed its state.
+    Client(ClientKey),
+    Network,
+}
+
 /// Real servers on a simulated network. Dropping it kills them and removes their files.
 ///
-/// Methods that take a [`NodeNo`] panic if it is not an index into [`Setup::nodes`]. Faults have no
-/// effect on a node that is not running, except for clock jumps.
+/// Methods that take a [`NodeNo`] panic if it is not an index into [`Setup::nodes`].
 #[derive(Debug)]
 pub struct Cluster {
     // Declared first so that the processes are killed before their directory is removed.
-    nodes: Vec<Node>,
+    pub(super) nodes: Vec<Node>,
     _directory: ProcessGroup,
-    library: PathBuf,
-    seed: Seed,
-    now: Time,
+    pub(super) seed: Seed,
+    pub(super) now: Time,
     pub(super) net: Streams,
     pub(super) clients: Clients,
+    /// Every address that a node has had or will have.
+    addresses: BTreeSet<SocketAddr>,
+    pub(super) allowlist: Allowlist,
+    pub(super) logins: Logins,
+    pub(super) breakpoint: Option<Breakpoint>,
     exits: Vec<Exit>,
+    log: Vec<LogLine>,
     fingerprint: Fingerprint,
-    turns: u64,
+    history: History,
 }
 
 impl Cluster {
-    /// Checks the programs and writes the nodes' files. No node is started.
+    /// Writes the nodes' files. No node is started.
     ///
     /// # Errors
-    /// Fails if an address or a file is not allowed, or if a program cannot run on virtual time.
+    /// Fails if an address or a file is not allowed.
     pub fn new(setup: &Setup) -> Result<Cluster, LockstepError> {
-        let addresses: Vec<SocketAddr> = setup.nodes.iter().map(|node| node.address).collect();
-        check_addresses(&addresses, setup.network.client_ip)?;
+        Cluster::with_spare_addresses(setup, &[])
+    }
+
+    /// Like [`Cluster::new`], but also allows files and commands to name addresses that nodes only
+    /// move to later.
+    ///
+    /// # Errors
+    /// Fails if an address or a file is not allowed.
+    pub fn with_spare_addresses(
+        setup: &Setup,
+        spare: &[SocketAddr],
+    ) -> Result<Cluster, LockstepError> {
+        let initial: Vec<SocketAddr> = setup.nodes.iter().map(|node| node.address).collect();
+        check_addresses(&initial, setup.network.client_ip)?;
+        let addresses: BTreeSet<SocketAddr> = initial.iter().chain(spare).copied().collect();
         let allowlist = Allowlist::new(addresses.iter().copied());
         let group = ProcessGroup::new(None)?;
-        let library = install_library(group.directory())?;
-        let (mut programs, mut nodes) = (BTreeMap::new(), Vec::new());
+        let (mut nodes, mut logins) = (Vec::new(), Logins::default());
         for (node, number) in setup.nodes.iter().zip(0..) {
-            if !programs.contains_key(&node.program) {
-                programs.insert(&node.program, probe(&node.program, &library, group.directory())?);
-            }
-            let program = programs[&node.program].clone();
-            nodes.push(Node::new(NodeNo(number), node, program, setup.start, &allowlist, &group)?);
+            nodes.push(Node::new(NodeNo(number), node, setup.start, &allowlist, &group)?);
+            logins.learn_config(&node.config);
         }
         Ok(Cluster {
             nodes,
             _directory: group,
-            library,
             seed: setup.seed,
             now: Time::ZERO,
-            net: Streams::new(setup.network.clone(), setup.seed, &addresses),
-            clients: Clients::new(allowlist),
+            net: Streams::new(setup.network.clone(), setup.seed, &initial),
+            clients: Clients::default(),
+            addresses,
+            allowlist,
+            logins,
+            breakpoint: None,
             exits: Vec::new(),
+            log: Vec::new(),
             fingerprint: Fingerprint::default(),
-            turns: 0,
+            history: History::default(),
         })
     }
 
@@ -89,16 +120,22 @@ impl Cluster {
     }
 
     /// Returns a hash of every turn so far: its time, its node, and the node's socket calls, sent
-    /// bytes, next deadline and exit status.
+    /// bytes, log, next deadline and exit status. Peeks only contribute to it through the log.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.fingerprint.value()
     }
 
-    /// Returns the number of turns so far. Each costs two context switches.
+    /// Returns the number of turns so far, not counting peeks. Each costs two context switches.
     #[must_use]
     pub fn turns(&self) -> u64 {
-        self.turns
+        self.history.count()
+    }
+
+    /// Returns the turns so far, for comparison with another run.
+    #[must_use]
+    pub fn history(&self) -> &History {
+        &self.history
     }
 
     #[must_use]
@@ -106,66 +143,92 @@ impl Cluster {
         &self.exits
     }
 
+    #[must_use]
+    pub fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    #[must_use]
+    pub fn status(&self, node: NodeNo) -> Status {
+        match &self.nodes[node.index()].running {
+            Some(running) if running.is_paused => Status::Paused,
+            Some(_) => Status::Running,
+            None if self.net.has_power(node) => Status::Down,
+            None => Status::PoweredOff,
+        }
+    }
+
+    #[must_use]
+    pub fn address(&self, node: NodeNo) -> SocketAddr {
+        self.nodes[node.index()].address
+    }
+
+    /// Returns the time on a node's wall clock.
+    #[must_use]
+    pub fn wall(&self, node: NodeNo) -> Wall {
+        Wall(self.now.0.saturating_add_signed(self.nodes[node.index()].clock.offset(self.now)))
+    }
+
+    /// Returns the program that a node will use at its next start.
+    #[must_use]
+    pub fn program(&self, node: NodeNo) -> &Program {
+        &self.nodes[node.index()].program
+    }
+
+    pub fn set_program(&mut self, node: NodeNo, program: Program) {
+        self.nodes[node.index()].program = program;
+    }
+
+    #[must_use]
+    pub fn paths(&self) -> &Paths {
+        self.net.paths()
+    }
+
     /// Returns a node's log, across all its restarts.
     #[must_use]
     pub fn log(&self, node: NodeNo) -> String {
-        String::from_utf8_lossy(&self.nodes[node.index()].read(LOG)).into_owned()
+        self.nodes[node.index()].log.text()
     }
 
-    /// Returns the real process ID of a node's program, or `None` if it is not running.
+    /// Takes the lines that the nodes have logged since the last call, in time order.
+    pub fn take_log(&mut self) -> Vec<LogLine> {
+        std::mem::take(&mut self.log)
+    }
+
+    /// Returns the contents of a file in a node's directory. The name must not come from a scenario.
+    #[must_use]
+    pub fn read_file(&self, node: NodeNo, name: &str) -> Option<Vec<u8>> {
+        self.nodes[node.index()].disk.read(name)
+    }
+
+    /// Replaces a node's redis.conf.
+    ///
+    /// # Errors
+    /// Fails if a line is not allowed, or if the file cannot be written.
+    pub fn write_config(&mut self, node: NodeNo, text: &str) -> Result<(), LockstepError> {
+        text.lines().try_for_each(|line| self.allowlist.config_line(line))?;
+        self.logins.learn_config(text);
+        Ok(self.nodes[node.index()].disk.write("redis.conf", text.as_bytes())?)
+    }
+
+    /// Replaces a node's nodes.conf.
+    ///
+    /// # Errors
+    /// Fails if a line is not allowed, or if the file cannot be written.
+    pub fn write_nodes_conf(&mut self, node: NodeNo, text: &str) -> Result<(), LockstepError> {
+        text.lines().try_for_each(|line| self.allowlist.nodes_conf_line(line))?;
+        Ok(self.nodes[node.index()].disk.write("nodes.conf", text.as_bytes())?)
+    }
+
+    /// Returns the real process ID of a node's server, or `None` if it is not running.
     #[must_use]
     pub fn pid(&self, node: NodeNo) -> Option<u32> {
         self.nodes[node.index()].running.as_ref().map(|running| running.process.pid())
     }
 
-    /// Starts or restarts a node with the files that it has. Does nothing if it is running.
-    ///
-    /// # Errors
-    /// Fails if the program cannot be run. A server that rejects its configuration is an [`Exit`].
-    pub fn start(&mut self, node: NodeNo) -> Result<(), LockstepError> {
-        let node = &mut self.nodes[node.index()];
-        if node.running.is_some() { Ok(()) } else { node.start(self.now, self.seed, &self.library) }
-    }
-
-    /// Kills a node's server and its children with SIGKILL.
-    pub fn kill(&mut self, node: NodeNo) {
-        self.nodes[node.index()].kill(self.now, &mut self.net);
-    }
-
-    /// Sends SIGTERM, which the server handles in its next turn.
-    pub fn terminate(&mut self, node: NodeNo) {
-        self.nodes[node.index()].signal(Signal::TERM);
-    }
-
-    /// Sends SIGSEGV, which makes the server write a crash report.
-    pub fn crash(&mut self, node: NodeNo) {
-        self.nodes[node.index()].signal(Signal::SEGV);
-    }
-
-    /// Stops a node's server and its children. Its kernel still accepts connections and data.
-    pub fn pause(&mut self, node: NodeNo) {
-        self.set_paused(node, true);
-    }
-
-    pub fn resume(&mut self, node: NodeNo) {
-        self.set_paused(node, false);
-    }
-
-    fn set_paused(&mut self, node: NodeNo, is_paused: bool) {
-        if let Some(running) = &mut self.nodes[node.index()].running {
-            running.is_paused = is_paused;
-        }
-    }
-
-    /// Moves a node's wall clock, but not before 1970. Its monotonic clock is not affected.
-    pub fn jump_clock(&mut self, node: NodeNo, micros: i64) {
-        let offset = &mut self.nodes[node.index()].wall_offset;
-        *offset = offset.saturating_add(micros).max(-(self.now.0 as i64));
-    }
-
-    /// Cuts, heals, delays or adds loss to paths.
-    pub fn change_paths(&mut self, change: impl FnOnce(&mut Paths)) {
-        self.net.change_paths(self.now, change);
+    pub(super) fn allow_address(&mut self, address: SocketAddr) {
+        self.addresses.insert(address);
+        self.allowlist = Allowlist::new(self.addresses.iter().copied());
     }
 
     /// Advances virtual time.
@@ -174,52 +237,64 @@ impl Cluster {
     /// See [`Cluster::step`].
     pub fn run_for(&mut self, span: Span) -> Result<(), LockstepError> {
         let until = self.now + span;
-        while self.step(until)? {}
+        while self.step(until)?.is_some() {}
         Ok(())
     }
 
     /// Processes one network event or one turn. If neither is due by `until`, advances the time to
-    /// `until` and returns false.
+    /// `until` and returns `None`.
     ///
     /// # Errors
     /// Fails if a server hangs or makes an unsupported call. That server is killed.
-    pub fn step(&mut self, until: Time) -> Result<bool, LockstepError> {
+    pub fn step(&mut self, until: Time) -> Result<Option<Stepped>, LockstepError> {
         // Network events sort first, so that one turn handles everything that arrives at once.
-        let turns = self.nodes.iter().enumerate();
-        let turns = turns.filter_map(|(index, node)| Some((node.next_turn()?, Some(index))));
+        let turns = self.nodes.iter().zip(0..);
+        let turns = turns.filter_map(|(node, no)| Some((node.next_turn()?, Some(NodeNo(no)))));
         let all = turns.chain(self.net.next_time().map(|at| (at, None)));
-        let next = all.map(|(at, index)| (at.max(self.now), index)).min();
-        let Some((at, index)) = next.filter(|&(at, _)| at <= until) else {
+        let next = all.map(|(at, node)| (at.max(self.now), node)).min();
+        let Some((at, node)) = next.filter(|&(at, _)| at <= until) else {
             self.now = self.now.max(until);
-            return Ok(false);
+            return Ok(None);
         };
         self.now = at;
-        match index {
-            Some(index) => self.run_turn(index)?,
-            None => self.step_network(),
-        }
-        Ok(true)
+        let Some(node) = node else { return Ok(Some(self.step_network())) };
+        self.check_breakpoint(node)?;
+        self.run_turn(node, false)?;
+        Ok(Some(Stepped::Turn(node)))
     }
 
-    fn run_turn(&mut self, index: usize) -> Result<(), LockstepError> {
-        self.turns += 1;
-        self.fingerprint.absorb(self.now.0);
-        self.fingerprint.absorb(index as u64);
-        let node = &mut self.nodes[index];
-        let result = node.run_turn(self.now, &mut self.net, &mut self.fingerprint);
-        self.exits.extend(result.inspect_err(|_| node.kill(self.now, &mut self.net))?);
+    pub(super) fn run_turn(&mut self, number: NodeNo, is_peek: bool) -> Result<(), LockstepError> {
+        let (node, now) = (&mut self.nodes[number.index()], self.now);
+        let fingerprint = if is_peek { &mut Fingerprint::default() } else { &mut self.fingerprint };
+        fingerprint.absorb(now.0);
+        fingerprint.absorb(number.0.into());
+        let result = node.run_turn(now, is_peek, &mut self.net, fingerprint);
+        for text in node.log.read_lines() {
+            self.fingerprint.absorb_bytes(text.as_bytes());
+            self.log.push(LogLine { node: number, at: now, text });
+        }
+        if !is_peek {
+            self.history.push(now, number, self.fingerprint.value());
+        }
+        self.exits.extend(result.inspect_err(|_| node.kill(now, &mut self.net))?);
         Ok(())
     }
 
-    fn step_network(&mut self) {
-        let Some((link, event)) = self.net.step() else { return };
+    fn step_network(&mut self) -> Stepped {
+        let Some((link, event)) = self.net.step() else { return Stepped::Network };
         let Some(Site::Node(node)) = self.net.site(link) else {
-            return self.clients.deliver(link, event);
+            return self.clients.deliver(link, event).map_or(Stepped::Network, Stepped::Client);
         };
         if let Some(running) = &mut self.nodes[node.index()].running {
             running.sockets.deliver(self.now, &mut self.net, link, event);
         }
+        Stepped::Network
     }
+}
+
+/// Returns true if a server can listen on the address.
+pub(super) fn is_node_address(address: SocketAddr) -> bool {
+    address.is_ipv4() && !address.ip().is_unspecified() && address.port() != 0
 }
 
 fn check_addresses(nodes: &[SocketAddr], client_ip: IpAddr) -> Result<(), LockstepError> {
@@ -227,8 +302,6 @@ fn check_addresses(nodes: &[SocketAddr], client_ip: IpAddr) -> Result<(), Lockst
         return Err(LockstepError::InvalidAddress(SocketAddr::new(client_ip, 0)));
     }
     let mut seen = BTreeSet::new();
-    let is_invalid = |it: &&SocketAddr| {
-        !(it.is_ipv4() && it.ip().is_loopback() && it.port() != 0 && seen.insert(**it))
-    };
+    let is_invalid = |it: &&SocketAddr| !(is_node_address(**it) && seen.insert(**it));
     nodes.iter().find(is_invalid).map_or(Ok(()), |it| Err(LockstepError::InvalidAddress(*it)))
 }

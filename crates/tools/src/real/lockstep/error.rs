@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use crate::real::RealError;
 use crate::real::allowlist::NotAllowed;
+use sim_engine::world::FaultError;
 use sim_store::time::{Span, Time};
 
 /// The reason why a process did not end its turn.
@@ -23,6 +24,10 @@ pub enum LockstepError {
     Real(#[from] RealError),
     #[error(transparent)]
     NotAllowed(#[from] NotAllowed),
+    #[error(transparent)]
+    Fault(#[from] FaultError),
+    #[error("the fault is not supported on real servers: {0}")]
+    UnsupportedFault(&'static str),
     #[error(
         "this build cannot run servers on virtual time: use a build for 64-bit Linux with glibc"
     )]
@@ -41,7 +46,7 @@ pub enum LockstepError {
     Unsupported { program: PathBuf, what: String },
     #[error("{} corrupted its connection to the simulator", .0.display())]
     Protocol(PathBuf),
-    #[error("invalid node address {0}: expected a unique IPv4 loopback address and port")]
+    #[error("invalid node address {0}: expected a unique IPv4 address and port")]
     InvalidAddress(SocketAddr),
     #[error("invalid command: {0}")]
     InvalidCommand(String),

@@ -6,15 +6,26 @@
 
 mod clients;
 mod cluster;
+mod debugger;
+mod disk;
 mod error;
+mod faults;
+mod history;
+mod log;
 mod node;
-mod probe;
+mod peek;
 mod process;
+mod program;
 mod protocol;
 mod sockets;
 mod watchdog;
 
-pub use clients::{ClientId, ClientState};
-pub use cluster::{Cluster, Setup};
+pub use clients::{ClientId, ClientKey, ClientState};
+pub use cluster::{Cluster, Setup, Status, Stepped};
+pub use debugger::Breakpoint;
 pub use error::{Hang, LockstepError};
+pub use faults::unsupported;
+pub use history::{Divergence, History};
+pub use log::LogLine;
 pub use node::{Exit, NodeSetup};
+pub use program::Program;

@@ -1,9 +1,7 @@
 //! One node: its files, its clock, and the turns of its current process.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use rustix::process::Signal;
@@ -11,11 +9,15 @@ use rustix::process::Signal;
 use crate::real::allowlist::Allowlist;
 use crate::real::checked::{ServerFiles, prepare_server};
 use crate::real::group::ProcessGroup;
-use crate::real::lockstep::LockstepError;
+use crate::real::lockstep::disk::Disk;
+use crate::real::lockstep::faults::Clock;
+use crate::real::lockstep::log::Log;
+use crate::real::lockstep::peek::Observer;
 use crate::real::lockstep::process::Process;
 use crate::real::lockstep::protocol::{Input, Request};
 use crate::real::lockstep::sockets::{CallError, Sockets};
-use crate::real::program::{Brand, ServerProgram};
+use crate::real::lockstep::{LockstepError, Program};
+use crate::real::program::Brand;
 use crate::real::server::{LOG, OUTPUT_FILE};
 use sim_engine::network::NodeNo;
 use sim_engine::network::streams::Streams;
@@ -29,8 +31,7 @@ const TIMER_JITTER: Span = Span::micros(100);
 /// The description of a node.
 #[derive(Debug, Clone)]
 pub struct NodeSetup {
-    /// The server executable or a wrapper script. It must not come from a scenario.
-    pub program: PathBuf,
+    pub program: Program,
     /// The client address. It only exists on the simulated network.
     pub address: SocketAddr,
     /// The contents of redis.conf, which must pass the allowlist.
@@ -51,28 +52,43 @@ pub struct Exit {
 #[derive(Debug)]
 pub(super) struct Node {
     number: NodeNo,
-    program: ServerProgram,
-    address: SocketAddr,
-    directory: PathBuf,
-    /// The Unix time at `Time::ZERO` by this node's clock, in microseconds.
-    pub(super) wall_offset: i64,
-    starts: u64,
     pub(super) running: Option<Running>,
+    pub(super) program: Program,
+    pub(super) address: SocketAddr,
+    pub(super) disk: Disk,
+    pub(super) log: Log,
+    pub(super) clock: Clock,
+    starts: u64,
 }
 
 #[derive(Debug)]
 pub(super) struct Running {
     pub(super) process: Process,
     pub(super) sockets: Sockets,
+    pub(super) observer: Observer,
     pub(super) is_paused: bool,
+    pub(super) is_crashing: bool,
     /// Encoded records for the next turn, other than socket events.
     input: Vec<u8>,
     deadline: Option<Time>,
     /// The time that the node's clock reached in its last turn.
-    busy_until: Time,
+    pub(super) busy_until: Time,
     jitter: SmallStream,
+    /// The lateness of the next timer. A peek does not draw a new one.
+    lateness: Span,
     /// The length of the log when the process started.
     log_start: usize,
+}
+
+impl Running {
+    pub(super) fn has_input(&self) -> bool {
+        !self.input.is_empty() || self.sockets.has_input()
+    }
+
+    /// Returns true if the last turn ended although a task could have continued.
+    pub(super) fn is_runnable(&self) -> bool {
+        self.deadline.is_some_and(|at| at <= self.busy_until)
+    }
 }
 
 impl Node {
@@ -80,30 +96,25 @@ impl Node {
     pub(super) fn new(
         number: NodeNo,
         setup: &NodeSetup,
-        program: ServerProgram,
         start: Wall,
         allowlist: &Allowlist,
         group: &ProcessGroup,
     ) -> Result<Node, LockstepError> {
-        let (address, name) = (setup.address, setup.address.to_string());
+        let (address, name) = (setup.address, format!("node{}", number.0));
+        let (program, path) = (setup.program.clone(), &setup.program.server().path);
         let (config, nodes_conf) = (&setup.config, setup.nodes_conf.as_deref());
         let files = ServerFiles { name: &name, config, nodes_conf };
-        let server =
-            prepare_server(allowlist, group, &program.path, address.port(), files, Vec::new())?;
-        let (directory, wall_offset) = (server.file(""), start.0 as i64);
-        Ok(Node { number, program, address, directory, wall_offset, starts: 0, running: None })
+        let server = prepare_server(allowlist, group, path, address.port(), files, Vec::new())?;
+        let (log, disk) = (Log::create(server.file(LOG))?, Disk::new(server.file(""))?);
+        let clock = Clock::new(start);
+        Ok(Node { number, running: None, program, address, disk, log, clock, starts: 0 })
     }
 
     /// Spawns the process, which runs nothing until its first turn.
-    pub(super) fn start(
-        &mut self,
-        now: Time,
-        seed: Seed,
-        library: &Path,
-    ) -> Result<(), LockstepError> {
-        let (program, log_start) = (&self.program.path, self.read(LOG).len());
-        let mut process =
-            Process::spawn(program, &self.arguments(), library, &self.directory, now)?;
+    pub(super) fn start(&mut self, now: Time, seed: Seed) -> Result<(), LockstepError> {
+        let (program, log_start) = (&self.program.server().path, self.log.length());
+        let (library, directory) = (self.program.library(), self.disk.directory());
+        let mut process = Process::spawn(program, &self.arguments(), library, directory, now)?;
         if !process.handshake()? {
             return Err(LockstepError::NotPreloaded(program.clone()));
         }
@@ -112,14 +123,18 @@ impl Node {
         let (pid, ip) = (1_000 + stream(Purpose::Pid).below(30_000), self.address.ip());
         let mut input = Vec::new();
         Input::Start { pid, random: stream(Purpose::Identity).bits(), ip }.write(&mut input);
+        Input::SyncTime(self.disk.sync_time).write(&mut input);
         self.running = Some(Running {
             process,
             sockets: Sockets::new(self.number, ip),
+            observer: Observer::default(),
             is_paused: false,
+            is_crashing: false,
             input,
             deadline: None,
             busy_until: now,
             jitter: stream(Purpose::Loop),
+            lateness: Span::ZERO,
             log_start,
         });
         Ok(())
@@ -131,7 +146,8 @@ impl Node {
         arguments.extend(["--daemonize", "no", "--protected-mode", "no"]);
         // A shared jemalloc starts its background thread without going through the library.
         arguments.extend(["--jemalloc-bg-thread", "no"]);
-        if self.program.brand != Brand::Redis || !self.program.version.starts_with("6.") {
+        let server = self.program.server();
+        if server.brand != Brand::Redis || !server.version.starts_with("6.") {
             arguments.extend(["--enable-debug-command", "yes"]);
         }
         arguments.into_iter().map(str::to_owned).collect()
@@ -140,30 +156,40 @@ impl Node {
     /// Returns the earliest time for the next turn, which may be in the past.
     pub(super) fn next_turn(&self) -> Option<Time> {
         let running = self.running.as_ref().filter(|running| !running.is_paused)?;
-        let has_input = !running.input.is_empty() || running.sockets.has_input();
-        if has_input { Some(running.busy_until) } else { running.deadline }
+        if running.has_input() { Some(running.busy_until) } else { running.deadline }
     }
 
     /// Runs the process until all its tasks wait, or until it exits.
     pub(super) fn run_turn(
         &mut self,
         now: Time,
+        is_peek: bool,
         net: &mut Streams,
         fingerprint: &mut Fingerprint,
     ) -> Result<Option<Exit>, LockstepError> {
         let Some(running) = &mut self.running else { return Ok(None) };
         running.sockets.write_input(&mut running.input);
-        Input::Resume { now, wall_offset: self.wall_offset }.write(&mut running.input);
+        self.disk.begin_turn(now)?;
+        // A peek does not wait for the driver's clock to catch up with the node's.
+        let (begin, wall_offset) = (now.max(running.busy_until), self.clock.offset(now));
+        Input::Resume { now: begin, wall_offset, is_peek }.write(&mut running.input);
         running.process.begin_turn(now, &running.input)?;
         running.input.clear();
-        let unsupported =
-            |what| LockstepError::Unsupported { program: self.program.path.clone(), what };
+        let path = &self.program.server().path;
+        let unsupported = |what| LockstepError::Unsupported { program: path.clone(), what };
+        let mut synced = None;
         while let Some(request) = running.process.receive(fingerprint)? {
             match request {
                 Request::Wait { deadline, busy_until } => {
+                    if let Some(inode) = synced {
+                        self.disk.sync(now, inode)?;
+                    }
+                    if !is_peek {
+                        running.lateness = running.jitter.span(Span::ZERO, TIMER_JITTER);
+                    }
                     running.busy_until = busy_until;
                     running.deadline = deadline.map(|at| match at > busy_until {
-                        true => at + running.jitter.span(Span::ZERO, TIMER_JITTER),
+                        true => at + running.lateness,
                         false => busy_until,
                     });
                     return Ok(None);
@@ -177,21 +203,27 @@ impl Node {
                     }
                 },
                 Request::Unsupported(what) => return Err(unsupported(what)),
-                Request::Hello => return Err(running.process.protocol_error()),
+                Request::Sync(inode) => synced = Some(inode),
+                Request::Hello(_) => return Err(running.process.protocol_error()),
             }
         }
         let (status, log_start) = (running.process.exit_status()?, running.log_start);
         fingerprint.absorb(status.into_raw() as u64);
         self.kill(now, net);
-        let (log, output) = (self.read(LOG), self.read(OUTPUT_FILE));
+        let [log, output] = [LOG, OUTPUT_FILE].map(|name| self.disk.read(name).unwrap_or_default());
         let log = [log.get(log_start..).unwrap_or_default(), &output].concat();
         let log = String::from_utf8_lossy(&log).into_owned();
         Ok(Some(Exit { node: self.number, at: now, status, log }))
     }
 
     pub(super) fn signal(&mut self, signal: Signal) {
+        self.notify(&Input::Signal(signal.as_raw()));
+    }
+
+    /// Queues a record for the next turn, if the node is running.
+    pub(super) fn notify(&mut self, input: &Input<'_>) {
         if let Some(running) = &mut self.running {
-            Input::Signal(signal.as_raw()).write(&mut running.input);
+            input.write(&mut running.input);
         }
     }
 
@@ -199,10 +231,5 @@ impl Node {
         if let Some(mut running) = self.running.take() {
             running.sockets.close_all(now, net);
         }
-    }
-
-    /// Returns the contents of a file in the node's directory, or nothing if it does not exist.
-    pub(super) fn read(&self, name: &str) -> Vec<u8> {
-        fs::read(self.directory.join(name)).unwrap_or_default()
     }
 }

@@ -3,24 +3,27 @@
 use std::fs::{self, File};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::FileExt as _;
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Signal, kill_process_group};
+use rustix::process::test_kill_process_group;
 
 use crate::real::RealError;
 use crate::real::group::GuardedGroup;
 use crate::real::lockstep::LockstepError;
-use crate::real::lockstep::protocol::{Request, WINDOW};
+use crate::real::lockstep::protocol::{Input, Request, WINDOW};
 use crate::real::lockstep::watchdog::{SAMPLE_INTERVAL, Watchdog, has_live_members};
 use crate::real::server::OUTPUT_FILE;
 use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::time::Time;
 
 const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/preload.so"));
+/// The file in which the library collects the records that it has not sent yet.
+pub(super) const UNSENT_FILE: &str = "unsent.bin";
 /// How long to wait for killed processes to disappear.
 const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 const EXIT_POLL_INTERVAL: Duration = Duration::from_micros(500);
@@ -43,7 +46,11 @@ pub(super) struct Process {
     /// that a wrapper script started without `exec`.
     group: GuardedGroup,
     child: Child,
+    /// The ID of the server, which is not the child if a wrapper script does not use `exec`.
+    server_pid: u32,
     channel: UnixStream,
+    /// `None` once it has been read, after the server's exit.
+    unsent: Option<File>,
     /// The bytes in `start..end` have been received but not parsed.
     buffer: Vec<u8>,
     start: usize,
@@ -51,6 +58,7 @@ pub(super) struct Process {
     /// The virtual time of the current turn, for error messages.
     turn_began: Time,
     watchdog: Watchdog,
+    is_debugged: bool,
 }
 
 impl Process {
@@ -67,6 +75,10 @@ impl Process {
         channel.set_read_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot)?;
         channel.set_write_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot)?;
         let output = File::create(directory.join(OUTPUT_FILE)).map_err(cannot)?;
+        let unsent_path = directory.join(UNSENT_FILE);
+        // A new file is cheaper than a truncated one, which ext4 flushes when it is closed.
+        let _ = fs::remove_file(&unsent_path);
+        let unsent = File::create_new(&unsent_path).map_err(cannot)?;
         // A bare name is looked up in PATH. Other paths must not depend on the working directory.
         let mut command = match program.components().count() {
             1 => Command::new(program),
@@ -78,25 +90,36 @@ impl Process {
             command.envs(std::env::var_os(name).map(|value| (name, value)));
         }
         command.env("LD_PRELOAD", library).env("SIM_FIRST_ARGUMENT", &arguments[0]);
-        command.stdin(OwnedFd::from(remote));
+        command.env("SIM_OUTPUT", unsent_path).stdin(OwnedFd::from(remote));
         command.stderr(output.try_clone().map_err(cannot)?).stdout(output);
         let group = GuardedGroup::new(Path::new(""))?;
         let child = group.spawn(&mut command).map_err(cannot)?;
         Ok(Process {
             program: program.to_owned(),
             group,
+            server_pid: child.id(),
             child,
             channel,
+            unsent: Some(unsent),
             buffer: vec![0; 4 * WINDOW],
             start: 0,
             end: 0,
             turn_began: now,
             watchdog: Watchdog::new(),
+            is_debugged: false,
         })
     }
 
     pub(super) fn pid(&self) -> u32 {
-        self.child.id()
+        self.server_pid
+    }
+
+    /// Lets a debugger attach, and disables the watchdog. This does not start a turn.
+    pub(super) fn allow_debugger(&mut self) -> Result<(), LockstepError> {
+        self.is_debugged = true;
+        let mut record = Vec::new();
+        Input::Debugger.write(&mut record);
+        self.begin_turn(self.turn_began, &record)
     }
 
     /// Waits until the library has connected and is ready for its first turn. Returns false if the
@@ -104,7 +127,10 @@ impl Process {
     pub(super) fn handshake(&mut self) -> Result<bool, LockstepError> {
         let unused = &mut Fingerprint::default();
         match (self.receive(unused)?, self.receive(unused)?) {
-            (Some(Request::Hello), Some(Request::Wait { .. })) => Ok(true),
+            (Some(Request::Hello(pid)), Some(Request::Wait { .. })) => {
+                self.server_pid = pid;
+                Ok(true)
+            }
             (None, _) => Ok(false),
             _ => Err(self.protocol_error()),
         }
@@ -135,7 +161,10 @@ impl Process {
             let unparsed = &self.buffer[self.start..self.end];
             let parsed = Request::parse(unparsed).map_err(|_| self.protocol_error())?;
             if let Some((request, length)) = parsed {
-                fingerprint.absorb_bytes(&unparsed[..length]);
+                // Inode numbers differ between runs.
+                if !matches!(request, Request::Sync(_)) {
+                    fingerprint.absorb_bytes(&unparsed[..length]);
+                }
                 self.start += length;
                 return Ok(Some(request));
             }
@@ -146,7 +175,13 @@ impl Process {
             match self.channel.read(&mut self.buffer[self.end..]).map_err(|error| error.kind()) {
                 Ok(count @ 1..) => self.end += count,
                 Err(ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
-                Ok(0) | Err(_) => return Ok(None),
+                Ok(0) | Err(_) => match self.unsent.take().and_then(|file| read_unsent(&file)) {
+                    Some(records) => {
+                        self.buffer.splice(self.end..self.end, records.iter().copied());
+                        self.end += records.len();
+                    }
+                    None => return Ok(None),
+                },
             }
         }
     }
@@ -168,6 +203,9 @@ impl Process {
     }
 
     fn check_progress(&mut self) -> Result<(), LockstepError> {
+        if self.is_debugged {
+            return Ok(());
+        }
         self.watchdog.check(self.group.id()).map_err(|hang| LockstepError::Hung {
             program: self.program.clone(),
             at: self.turn_began,
@@ -176,12 +214,25 @@ impl Process {
     }
 }
 
+/// Reads `struct output`, which is a length followed by records.
+fn read_unsent(file: &File) -> Option<Vec<u8>> {
+    let mut length = [0; 8];
+    file.read_exact_at(&mut length, 0).ok()?;
+    let mut records = vec![0; u64::from_ne_bytes(length).min(4 * WINDOW as u64) as usize];
+    file.read_exact_at(&mut records, length.len() as u64).ok()?;
+    Some(records)
+}
+
 impl Drop for Process {
     fn drop(&mut self) {
-        let _ = kill_process_group(self.group.id(), Signal::KILL);
+        self.group.kill();
         // The program may have left the group.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        // Scanning /proc is slow, and is only needed if the server had children.
+        if test_kill_process_group(self.group.id()).is_err() {
+            return;
+        }
         // A restarted server must find nodes.conf unlocked, however slowly the kernel cleans up.
         let begin = Instant::now();
         while has_live_members(self.group.id()) && begin.elapsed() < KILL_TIMEOUT {

@@ -7,7 +7,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use rustix::io::Errno;
 
-use sim_store::time::Time;
+use sim_engine::network::streams::Keepalive;
+use sim_store::time::{Span, Time};
 
 pub(super) const MAX_SOCKETS: u32 = 4096;
 /// The size of a socket's receive buffer in the library, and the limit for a record's payload.
@@ -17,13 +18,16 @@ const HEADER: usize = 24;
 /// A record from a node.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Request {
-    Hello,
+    /// Holds the real process ID of the server.
+    Hello(u32),
     /// Ends the turn. The node's own clock has advanced to `busy_until`.
     Wait {
         deadline: Option<Time>,
         busy_until: Time,
     },
     Socket(u32, SocketCall),
+    /// The server is syncing the file with this inode number, and ends its turn next.
+    Sync(u64),
     Unsupported(String),
 }
 
@@ -37,6 +41,8 @@ pub(super) enum SocketCall {
     /// Ends the connection but keeps the socket ID in use.
     Shutdown,
     Close,
+    NoDelay,
+    Keepalive(Keepalive),
 }
 
 /// A record to a node.
@@ -51,6 +57,7 @@ pub(super) enum Input<'a> {
     Resume {
         now: Time,
         wall_offset: i64,
+        is_peek: bool,
     },
     Signal(i32),
     Accepted {
@@ -70,6 +77,14 @@ pub(super) enum Input<'a> {
         socket: u32,
         error: Option<Errno>,
     },
+    /// The peer has read this many bytes.
+    Drained {
+        socket: u32,
+        count: usize,
+    },
+    SyncTime(Span),
+    /// Allows a debugger to attach.
+    Debugger,
 }
 
 /// The bytes from a node are not a valid record.
@@ -80,7 +95,9 @@ impl Input<'_> {
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         let (kind, socket, a, b): (u32, u32, u64, u64) = match *self {
             Input::Start { pid, random, ip } => (32, pid, random, ip_bits(ip)),
-            Input::Resume { now, wall_offset } => (33, 0, now.0, wall_offset as u64),
+            Input::Resume { now, wall_offset, is_peek } => {
+                (33, is_peek.into(), now.0, wall_offset as u64)
+            }
             Input::Signal(number) => (34, 0, number as u64, 0),
             Input::Accepted { socket, peer, listener } => (35, socket, pack(peer), listener.into()),
             Input::Connected { socket, local } => (36, socket, pack(local), 0),
@@ -88,6 +105,9 @@ impl Input<'_> {
             Input::Ended { socket, error } => {
                 (38, socket, error.map_or(0, Errno::raw_os_error) as u64, 0)
             }
+            Input::Drained { socket, count } => (39, socket, count as u64, 0),
+            Input::SyncTime(span) => (40, 0, span.0, 0),
+            Input::Debugger => (41, 0, 0, 0),
         };
         out.extend_from_slice(&kind.to_ne_bytes());
         out.extend_from_slice(&socket.to_ne_bytes());
@@ -113,7 +133,7 @@ impl Request {
         let Some(payload) = rest.get(..length as usize) else { return Ok(None) };
         let call = |call| Request::Socket(socket, call);
         let request = match kind {
-            1 => Request::Hello,
+            1 => Request::Hello(a as u32),
             2 => {
                 Request::Wait { deadline: (a != u64::MAX).then_some(Time(a)), busy_until: Time(b) }
             }
@@ -124,6 +144,13 @@ impl Request {
             7 => call(SocketCall::Shutdown),
             8 => call(SocketCall::Close),
             9 => Request::Unsupported(String::from_utf8_lossy(payload).into_owned()),
+            10 => call(SocketCall::NoDelay),
+            11 => call(SocketCall::Keepalive(Keepalive {
+                idle: Span::secs(a >> 32),
+                interval: Span::secs((a as u32).into()),
+                probes: b as u32,
+            })),
+            12 => Request::Sync(a),
             _ => return Err(Malformed),
         };
         Ok(Some((request, HEADER + payload.len())))

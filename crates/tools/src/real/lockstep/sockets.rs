@@ -7,10 +7,13 @@ use std::net::{IpAddr, SocketAddr};
 use rustix::io::Errno;
 
 use crate::real::lockstep::protocol::{Input, MAX_SOCKETS, SocketCall, WINDOW};
-use sim_engine::network::streams::{StreamEvent, Streams};
+use sim_engine::network::streams::{DRAIN_STEP, StreamEvent, Streams};
 use sim_engine::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
 use sim_store::time::Time;
+
+/// The source port of the hidden connection, which identifies it in CLIENT LIST.
+const HIDDEN_PORT: u16 = 1;
 
 /// A socket call that the driver cannot execute.
 #[derive(Debug)]
@@ -23,7 +26,7 @@ pub(super) enum CallError {
 
 #[derive(Debug)]
 struct Connection {
-    /// `None` after `shutdown`.
+    /// `None` after `shutdown`, and for the hidden connection.
     link: Option<LinkId>,
     /// Data that has arrived but has not been passed to the library.
     inbox: VecDeque<u8>,
@@ -34,13 +37,22 @@ struct Connection {
 }
 
 impl Connection {
-    fn new(link: LinkId) -> Connection {
-        Connection { link: Some(link), inbox: VecDeque::new(), buffered: 0, end: None }
+    fn new(link: Option<LinkId>) -> Connection {
+        Connection { link, inbox: VecDeque::new(), buffered: 0, end: None }
     }
 
     fn has_input(&self) -> bool {
         if self.inbox.is_empty() { self.end.is_some() } else { self.buffered < WINDOW }
     }
+}
+
+/// The connection that [`Cluster::peek`](super::Cluster::peek) uses. It bypasses the network.
+#[derive(Debug, Default)]
+struct Hidden {
+    /// `None` if there is no connection, or if the server has closed it.
+    socket: Option<u32>,
+    received: Vec<u8>,
+    undrained: usize,
 }
 
 #[derive(Debug)]
@@ -50,10 +62,11 @@ pub(super) struct Sockets {
     listeners: BTreeMap<u32, SocketAddr>,
     connections: BTreeMap<u32, Connection>,
     by_link: BTreeMap<LinkId, u32>,
-    /// Encoded `Accepted` and `Connected` records, in the order in which they occurred.
-    handshakes: Vec<u8>,
+    /// Encoded `Accepted`, `Connected` and `Drained` records, in the order in which they occurred.
+    events: Vec<u8>,
     /// The connections for which `has_input` is true.
     ready: BTreeSet<u32>,
+    hidden: Hidden,
 }
 
 impl Sockets {
@@ -64,18 +77,19 @@ impl Sockets {
             listeners: BTreeMap::new(),
             connections: BTreeMap::new(),
             by_link: BTreeMap::new(),
-            handshakes: Vec::new(),
+            events: Vec::new(),
             ready: BTreeSet::new(),
+            hidden: Hidden::default(),
         }
     }
 
     pub(super) fn has_input(&self) -> bool {
-        !self.handshakes.is_empty() || !self.ready.is_empty()
+        !self.events.is_empty() || !self.ready.is_empty()
     }
 
     /// Encodes the queued events, with as much data as fits into the library's buffers.
     pub(super) fn write_input(&mut self, out: &mut Vec<u8>) {
-        out.append(&mut self.handshakes);
+        out.append(&mut self.events);
         while let Some(socket) = self.ready.pop_first() {
             let Some(connection) = self.connections.get_mut(&socket) else { continue };
             while !connection.inbox.is_empty() && connection.buffered < WINDOW {
@@ -109,10 +123,10 @@ impl Sockets {
         match event {
             StreamEvent::Accepted => {}
             StreamEvent::Connected => {
-                Input::Connected { socket, local: net.addresses(link).0 }
-                    .write(&mut self.handshakes);
+                Input::Connected { socket, local: net.addresses(link).0 }.write(&mut self.events);
             }
             StreamEvent::Data(bytes) => connection.inbox.extend(&bytes),
+            StreamEvent::Drained(count) => Input::Drained { socket, count }.write(&mut self.events),
             StreamEvent::Closed => connection.end = Some(None),
             StreamEvent::Reset => connection.end = Some(Some(Errno::CONNRESET)),
             StreamEvent::Refused => connection.end = Some(Some(Errno::CONNREFUSED)),
@@ -125,15 +139,50 @@ impl Sockets {
 
     fn accept(&mut self, now: Time, net: &mut Streams, link: LinkId) {
         let (local, peer) = net.addresses(link);
-        let listener = self.listeners.iter().find(|(_, address)| **address == local);
+        match self.enqueue(local, peer, Some(link)) {
+            Some(socket) => drop(self.by_link.insert(link, socket)),
+            None => net.close(now, link, true),
+        }
+    }
+
+    /// Adds a connection to a listener's queue, and returns its socket ID.
+    fn enqueue(&mut self, to: SocketAddr, peer: SocketAddr, link: Option<LinkId>) -> Option<u32> {
+        let (&listener, _) = self.listeners.iter().find(|(_, address)| **address == to)?;
         // The library allocates the even IDs.
-        let free = (1..MAX_SOCKETS).step_by(2).find(|id| !self.connections.contains_key(id));
-        let (Some((&listener, _)), Some(socket)) = (listener, free) else {
-            return net.close(now, link, true);
-        };
+        let socket = (1..MAX_SOCKETS).step_by(2).find(|id| !self.connections.contains_key(id))?;
         self.connections.insert(socket, Connection::new(link));
-        self.by_link.insert(link, socket);
-        Input::Accepted { socket, peer, listener }.write(&mut self.handshakes);
+        Input::Accepted { socket, peer, listener }.write(&mut self.events);
+        Some(socket)
+    }
+
+    pub(super) fn has_hidden(&self) -> bool {
+        self.hidden.socket.is_some()
+    }
+
+    /// Opens the hidden connection. Returns false if the server is not listening.
+    pub(super) fn connect_hidden(&mut self, to: SocketAddr) -> bool {
+        let socket = self.enqueue(to, SocketAddr::new(self.ip, HIDDEN_PORT), None);
+        self.hidden = Hidden { socket, ..Hidden::default() };
+        socket.is_some()
+    }
+
+    pub(super) fn send_hidden(&mut self, bytes: &[u8]) {
+        let Some(socket) = self.hidden.socket else { return };
+        let Some(connection) = self.connections.get_mut(&socket) else { return };
+        connection.inbox.extend(bytes);
+        if connection.has_input() {
+            self.ready.insert(socket);
+        }
+    }
+
+    /// Takes the bytes that the server has written to the hidden connection.
+    pub(super) fn read_hidden(&mut self) -> Vec<u8> {
+        self.hidden.undrained += self.hidden.received.len();
+        if let Some(socket) = self.hidden.socket.filter(|_| self.hidden.undrained >= DRAIN_STEP) {
+            let count = std::mem::take(&mut self.hidden.undrained);
+            Input::Drained { socket, count }.write(&mut self.events);
+        }
+        std::mem::take(&mut self.hidden.received)
     }
 
     /// Executes a call that the server has made.
@@ -154,17 +203,32 @@ impl Sockets {
             }
             (SocketCall::Connect(to), None) => {
                 let link = net.connect(now, Site::Node(self.node), to);
-                self.connections.insert(socket, Connection::new(link));
+                self.connections.insert(socket, Connection::new(Some(link)));
                 self.by_link.insert(link, socket);
             }
             (SocketCall::Send(bytes), Some(connection)) => {
                 if let Some(link) = connection.link {
                     net.send(now, link, bytes);
+                } else if self.hidden.socket == Some(socket) {
+                    self.hidden.received.extend(bytes);
+                }
+            }
+            (SocketCall::NoDelay, Some(connection)) => {
+                if let Some(link) = connection.link {
+                    net.set_no_delay(link);
+                }
+            }
+            (SocketCall::Keepalive(keepalive), Some(connection)) => {
+                if let Some(link) = connection.link {
+                    net.set_keepalive(now, link, keepalive);
                 }
             }
             (SocketCall::Consumed(count), Some(connection)) => {
                 let left = connection.buffered.checked_sub(count);
                 connection.buffered = left.ok_or(CallError::Invalid)?;
+                if let Some(link) = connection.link {
+                    net.consume(now, link, count);
+                }
                 if connection.has_input() {
                     self.ready.insert(socket);
                 }
@@ -192,10 +256,12 @@ impl Sockets {
 
     fn disconnect(&mut self, now: Time, net: &mut Streams, socket: u32) {
         let Some(connection) = self.connections.get_mut(&socket) else { return };
-        let Some(link) = connection.link.take() else { return };
-        net.close(now, link, connection.buffered + connection.inbox.len() > 0);
+        if let Some(link) = connection.link.take() {
+            net.close(now, link, connection.buffered + connection.inbox.len() > 0);
+            self.by_link.remove(&link);
+        }
         (connection.inbox, connection.end) = (VecDeque::new(), None);
-        self.by_link.remove(&link);
+        self.hidden.socket.take_if(|hidden| *hidden == socket);
         self.ready.remove(&socket);
     }
 }

@@ -1,16 +1,16 @@
-//! Checks that a program is a server and loads the library, by running it with `--version`.
-//!
-//! This must happen before the first start. Without the library, a server would open real ports.
+//! A server program that is known to run on virtual time.
 
 use std::fs::File;
 use std::io::Read as _;
 use std::net::Ipv4Addr;
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use crate::real::RealError;
+use crate::real::group::ProcessGroup;
 use crate::real::lockstep::LockstepError;
-use crate::real::lockstep::process::Process;
+use crate::real::lockstep::process::{Process, install_library};
 use crate::real::lockstep::protocol::{Input, Request};
 use crate::real::program::ServerProgram;
 use crate::real::server::OUTPUT_FILE;
@@ -21,11 +21,41 @@ use sim_store::time::Time;
 const MAX_TURNS: u32 = 1_000;
 const MAX_OUTPUT: u64 = 4096;
 
-pub(super) fn probe(
-    program: &Path,
-    library: &Path,
-    directory: &Path,
-) -> Result<ServerProgram, LockstepError> {
+/// A checked program and a copy of the library. Clones are cheap, and can be shared between threads.
+#[derive(Debug, Clone)]
+pub struct Program(Arc<Installed>);
+
+#[derive(Debug)]
+struct Installed {
+    server: ServerProgram,
+    library: PathBuf,
+    _directory: ProcessGroup,
+}
+
+impl Program {
+    /// Checks that a program is a server and loads the library, by running it with `--version`.
+    /// Without the library, a server would open real ports. The path must not come from a scenario.
+    ///
+    /// # Errors
+    /// Fails if the program is not a server, or cannot run on virtual time.
+    pub fn probe(path: &Path) -> Result<Program, LockstepError> {
+        let group = ProcessGroup::new(None)?;
+        let library = install_library(group.directory())?;
+        let server = probe(path, &library, group.directory())?;
+        Ok(Program(Arc::new(Installed { server, library, _directory: group })))
+    }
+
+    #[must_use]
+    pub fn server(&self) -> &ServerProgram {
+        &self.0.server
+    }
+
+    pub(super) fn library(&self) -> &Path {
+        &self.0.library
+    }
+}
+
+fn probe(program: &Path, library: &Path, directory: &Path) -> Result<ServerProgram, LockstepError> {
     if is_statically_linked(program) == Some(true) {
         return Err(LockstepError::StaticallyLinked(program.to_owned()));
     }
@@ -53,7 +83,7 @@ fn runs_to_exit(process: &mut Process) -> Result<bool, LockstepError> {
     let (mut batch, mut now) = (Vec::new(), Time::ZERO);
     Input::Start { pid: 2, random: 0, ip: Ipv4Addr::LOCALHOST.into() }.write(&mut batch);
     for _ in 0..MAX_TURNS {
-        Input::Resume { now, wall_offset: 0 }.write(&mut batch);
+        Input::Resume { now, wall_offset: 0, is_peek: false }.write(&mut batch);
         process.begin_turn(now, &std::mem::take(&mut batch))?;
         match process.receive(&mut Fingerprint::default())? {
             None => return Ok(true),

@@ -1,17 +1,25 @@
 //! Byte streams over the simulated network, for programs that do their own framing.
 //!
 //! `World` carries typed messages between model nodes. [`Streams`] drives the same [`Network`] with
-//! opaque bytes, so real servers get the same latency, cuts, loss and retransmission. Nagle's
-//! algorithm, half-closed connections and power loss are not modelled here.
+//! opaque bytes, so real servers get the same latency, cuts, loss and retransmission.
+//! Half-closed connections are not modelled.
+
+mod hosts;
+mod options;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+
+pub use options::{DRAIN_STEP, Keepalive};
 
 use crate::network::connection::EndState;
 use crate::network::graph::Paths;
 use crate::network::message::{Kind, Message};
 use crate::network::nagle::Pass;
 use crate::network::ports::PortService;
+use crate::network::streams::options::Flow;
 use crate::network::{Attempt, Dial, Network, NetworkConfig, NodeNo, Sent, Site};
 use sim_node::effect::LinkId;
 use sim_store::rng::Seed;
@@ -25,9 +33,11 @@ pub enum StreamEvent {
     /// The handshake completed at the connecting end.
     Connected,
     Refused,
-    /// Every SYN was lost.
+    /// Every SYN was lost, or every keepalive probe.
     TimedOut,
     Data(Vec<u8>),
+    /// The peer has read this many more bytes, which makes room in the send buffer.
+    Drained(usize),
     /// The peer closed the connection with a FIN.
     Closed,
     Reset,
@@ -46,6 +56,8 @@ enum Pending {
     /// A retransmission of the data that has been buffered since the given time.
     Resend(Time),
     Orphan,
+    Drained(usize),
+    Keepalive,
 }
 
 /// A network of TCP connections with its own event queue.
@@ -55,8 +67,12 @@ pub struct Streams {
     /// Keyed by time and then by insertion order.
     queue: BTreeMap<(Time, u64), (LinkId, Pending)>,
     scheduled: u64,
-    /// The number of connection IDs that have ever been allocated.
-    connections: u32,
+    /// Indexed by link, for every connection ID that has ever been allocated.
+    flows: Vec<Flow>,
+    /// The client address of each node.
+    nodes: Vec<SocketAddr>,
+    /// Distinguishes writes at the same instant, which Nagle's algorithm does not merge.
+    write_number: u8,
     free: Vec<LinkId>,
 }
 
@@ -68,7 +84,18 @@ impl Streams {
         for (address, node) in nodes.iter().zip(0..) {
             network.ports_mut().claim(address.ip(), address.port(), NodeNo(node));
         }
-        Streams { network, queue: BTreeMap::new(), scheduled: 0, connections: 0, free: Vec::new() }
+        for (address, node) in nodes.iter().zip(0..) {
+            network.ports_mut().claim(address.ip(), hosts::bus_port(*address), NodeNo(node));
+        }
+        Streams {
+            network,
+            queue: BTreeMap::new(),
+            scheduled: 0,
+            flows: Vec::new(),
+            nodes: nodes.to_vec(),
+            write_number: 0,
+            free: Vec::new(),
+        }
     }
 
     #[must_use]
@@ -102,12 +129,14 @@ impl Streams {
     /// [`Streams::close`], as it must every end for which it receives `Accepted`.
     pub fn connect(&mut self, now: Time, from: Site, to: SocketAddr) -> LinkId {
         let link = self.free.pop().unwrap_or_else(|| {
-            self.connections += 1;
-            LinkId((self.connections - 1) * 2)
+            self.flows.extend([Flow::default(); 2]);
+            LinkId(self.flows.len() as u32 - 2)
         });
+        (*self.flow(link), *self.flow(link.other())) = Default::default();
         let (to_ip, to_port) = (to.ip(), to.port());
         self.network.dial(now, Dial { link, kind: Kind::Call, from, to_ip, to_port });
         self.network.connection_mut(link).references += 1;
+        self.choose_segments(link, to);
         self.send_syn(now, link, 0);
         link
     }
@@ -131,6 +160,7 @@ impl Streams {
     /// Sends bytes. They are discarded if the connection has already ended.
     pub fn send(&mut self, now: Time, from: LinkId, bytes: Vec<u8>) {
         if self.state(from).is_in_use() {
+            self.write_number = self.write_number.wrapping_add(1);
             self.transmit(now, from, Message::Bytes(Box::new(bytes.into())));
         }
     }
@@ -166,9 +196,13 @@ impl Streams {
             }
             Pending::Orphan => {
                 if self.network.orphan_deadline(link).is_some_and(|at| at <= now) {
-                    self.drop_held(link);
+                    self.vanish(link);
                 }
             }
+            Pending::Drained(count) => {
+                return self.network.is_open(link).then_some(StreamEvent::Drained(count));
+            }
+            Pending::Keepalive => return self.keep_alive(now, link),
             // The remaining events belong to a handshake, which the program may have abandoned.
             _ if self.state(link) != EndState::Connecting => {}
             Pending::SynRetry(attempt) => self.send_syn(now, link, attempt),
@@ -209,6 +243,10 @@ impl Streams {
         if self.state(link) != EndState::Open {
             return None;
         }
+        self.flow(link).heard = now;
+        if link.is_opener() {
+            self.flush_acknowledged(now, link);
+        }
         match message {
             // The listener closed during the handshake.
             Message::Established if self.network.listener(link).is_none() => {
@@ -243,12 +281,16 @@ impl Streams {
     }
 
     fn transmit(&mut self, now: Time, from: LinkId, message: Message) {
-        match self.network.send(Pass { at: now, number: 0 }, EventId::OUTSIDE, from, message) {
+        match self.network.send(self.pass(now), EventId::OUTSIDE, from, message) {
             Sent::Arrives(at, it) => self.schedule(at, from.other(), Pending::Arrival(it)),
             Sent::HeldUntil(at) => self.schedule(at, from, Pending::Resend(now)),
             Sent::Rejected(at, _) => self.schedule(at, from, Pending::Arrival(Message::Reset)),
             Sent::Held | Sent::Lost(_) => {}
         }
+    }
+
+    fn pass(&self, now: Time) -> Pass {
+        Pass { at: now, number: self.write_number }
     }
 
     /// Flushes the send buffer, with `first` ahead of its contents.
@@ -266,6 +308,11 @@ impl Streams {
         match self.state(link) {
             EndState::Open if self.state(link.other()).is_in_use() => {
                 self.network.connection_mut(link).end_mut(link).state = EndState::Closed;
+                // Closing flushes any data delayed by Nagle's algorithm.
+                if link.is_opener() {
+                    self.network.connection_mut(link).nagle.acknowledge(now);
+                    self.flush_acknowledged(now, link);
+                }
                 self.transmit(now, link, last);
                 if let Some(at) = self.network.orphan_deadline(link) {
                     self.schedule(at.max(now), link, Pending::Orphan);
@@ -307,66 +354,5 @@ impl Streams {
             connection.retired = true;
             self.free.push(if link.is_opener() { link } else { link.other() });
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use StreamEvent::{Accepted, Closed, Connected, Data, Refused, Reset, TimedOut};
-
-    const LATER: Time = Time(1_000_000);
-
-    fn address(node: u16) -> SocketAddr {
-        ([127, 0, 0, 1], 7000 + node).into()
-    }
-
-    /// Returns a network of two nodes, of which node 1 is listening.
-    fn network() -> Streams {
-        let mut net = Streams::new(NetworkConfig::default(), Seed(1), &[address(0), address(1)]);
-        assert!(net.listen(Time::ZERO, NodeNo(1), address(1)));
-        net
-    }
-
-    fn drain(net: &mut Streams) -> Vec<StreamEvent> {
-        let mut events = Vec::new();
-        while net.next_time().is_some() {
-            events.extend(net.step().map(|(_, event)| event));
-        }
-        events
-    }
-
-    #[test]
-    fn cut_delays_data_and_close_until_healed() {
-        let mut net = network();
-        let link = net.connect(Time::ZERO, NodeNo(0).into(), address(1));
-        net.send(Time::ZERO, link, vec![1]);
-        assert_eq!(drain(&mut net), [Connected, Accepted, Data(vec![1])]);
-        net.change_paths(LATER, |paths| paths.partition(&[vec![NodeNo(0)]]));
-        net.send(LATER, link, vec![2]);
-        assert_eq!(net.next_time(), None);
-        net.close(LATER, link, false);
-        net.change_paths(Time(2_000_000), Paths::heal);
-        assert_eq!(drain(&mut net), [Data(vec![2]), Closed]);
-    }
-
-    #[test]
-    fn close_with_unread_data_resets() {
-        let mut net = network();
-        let link = net.connect(Time::ZERO, Site::Clients, address(1));
-        drain(&mut net);
-        net.close(LATER, link.other(), true);
-        assert_eq!(drain(&mut net), [Reset]);
-    }
-
-    #[test]
-    fn failed_connections_are_reported_and_their_ids_reused() {
-        let mut net = network();
-        let link = net.connect(Time::ZERO, NodeNo(1).into(), address(0));
-        assert_eq!(drain(&mut net), [Refused]);
-        net.close(LATER, link, false);
-        net.change_paths(LATER, |paths| paths.partition(&[vec![NodeNo(0)]]));
-        assert_eq!(net.connect(LATER, NodeNo(0).into(), address(1)), link);
-        assert_eq!(drain(&mut net), [TimedOut]);
     }
 }

@@ -1,0 +1,118 @@
+//! Flow control, keepalive and Nagle's algorithm for byte streams.
+
+use std::net::SocketAddr;
+
+use crate::network::kernel::Segments;
+use crate::network::streams::hosts::bus_port;
+use crate::network::streams::{Pending, StreamEvent, Streams};
+use crate::network::{Probe, Site};
+use sim_node::effect::LinkId;
+use sim_store::time::{Span, Time};
+
+/// A sender is notified each time that its peer has read this many bytes. Send buffers must be
+/// larger, or a sender would wait forever.
+pub const DRAIN_STEP: usize = 1 << 20;
+
+/// The TCP keepalive settings of a socket.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Keepalive {
+    pub idle: Span,
+    pub interval: Span,
+    pub probes: u32,
+}
+
+/// The state of one end of a connection.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Flow {
+    /// The bytes that this end has read since its peer was last notified.
+    read: usize,
+    /// The time at which this end last received anything.
+    pub(super) heard: Time,
+    keepalive: Option<Keepalive>,
+    unanswered_probes: u32,
+}
+
+impl Streams {
+    /// Records that a program has read bytes, which eventually lets its peer send more.
+    pub fn consume(&mut self, now: Time, link: LinkId, count: usize) {
+        let flow = self.flow(link);
+        flow.read += count;
+        if flow.read >= DRAIN_STEP {
+            let count = std::mem::take(&mut flow.read);
+            let at = self.network.hop(now, link);
+            self.schedule(at, link.other(), Pending::Drained(count));
+        }
+    }
+
+    /// Disables Nagle's algorithm, as TCP_NODELAY does.
+    pub fn set_no_delay(&mut self, link: LinkId) {
+        let connection = self.network.connection_mut(link);
+        if link.is_opener() && connection.uses_nagle() {
+            connection.segments = Segments::One;
+        }
+    }
+
+    /// Enables keepalive probes. Later changes of the settings apply from the next probe on.
+    pub fn set_keepalive(&mut self, now: Time, link: LinkId, keepalive: Keepalive) {
+        if self.flow(link).keepalive.replace(keepalive).is_none() {
+            self.schedule(now + keepalive.idle, link, Pending::Keepalive);
+        }
+    }
+
+    /// Returns the outcome of a keepalive probe sent now.
+    #[must_use]
+    pub fn probe(&self, now: Time, link: LinkId) -> Probe {
+        self.network.probe(now, link)
+    }
+
+    /// Handles the keepalive timer.
+    pub(super) fn keep_alive(&mut self, now: Time, link: LinkId) -> Option<StreamEvent> {
+        let Flow { heard, keepalive, unanswered_probes, .. } = *self.flow(link);
+        let keepalive = keepalive.filter(|_| self.state(link).is_in_use())?;
+        // Linux does not probe while it is connecting or retransmitting.
+        let is_sending =
+            !self.network.is_open(link) || !self.network.connection(link).held(link).is_empty();
+        let (next, unanswered) = match self.probe(now, link) {
+            _ if now < heard + keepalive.idle => (heard + keepalive.idle, 0),
+            _ if is_sending => (now + keepalive.idle, 0),
+            _ if unanswered_probes >= keepalive.probes => {
+                self.vanish(link);
+                return Some(StreamEvent::TimedOut);
+            }
+            Probe::Answered => (now + keepalive.idle, 0),
+            Probe::Unanswered => (now + keepalive.interval, unanswered_probes + 1),
+            Probe::Reset => {
+                self.forget(link);
+                return Some(StreamEvent::Reset);
+            }
+        };
+        self.flow(link).unanswered_probes = unanswered;
+        self.schedule(next, link, Pending::Keepalive);
+        None
+    }
+
+    /// Gives a bus link the segment sizes that it has in the model: a packet exceeds the MTU
+    /// between hosts, and on one host it is small enough for Nagle's algorithm to delay it.
+    pub(super) fn choose_segments(&mut self, link: LinkId, to: SocketAddr) {
+        let Some(Site::Node(owner)) = self.site(link.other()) else { return };
+        if to.port() == bus_port(self.nodes[owner.index()]) {
+            let is_local = self.addresses(link).0.ip() == to.ip();
+            self.network.connection_mut(link).segments = match is_local {
+                false => Segments::Several,
+                true if self.network.config().nagle => Segments::OneAtATime,
+                true => Segments::One,
+            };
+        }
+    }
+
+    /// Sends the data that Nagle's algorithm has delayed, if the previous data is acknowledged.
+    pub(super) fn flush_acknowledged(&mut self, now: Time, opener: LinkId) {
+        if self.network.connection(opener).can_flush(self.pass(now)) {
+            self.send_held(now, opener, None);
+        }
+    }
+
+    pub(super) fn flow(&mut self, link: LinkId) -> &mut Flow {
+        &mut self.flows[link.0 as usize]
+    }
+}
