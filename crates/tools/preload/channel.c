@@ -3,6 +3,7 @@
  * the driver relies on end-of-file to detect that the server has exited. */
 
 #include "preload.h"
+#include <poll.h>
 #include <sys/prctl.h>
 
 int channel = -1;
@@ -46,6 +47,8 @@ static void receive(void *into, size_t length) {
     static size_t start, end;
     while (length) {
         if (start == end) {
+            /* A blocked read would also be woken when the driver consumes this side's output. */
+            syscall(SYS_ppoll, &(struct pollfd){channel, POLLIN, 0}, 1, NULL, NULL, 0);
             long count = syscall(SYS_read, channel, input, sizeof input);
             if (count < 0 && errno == EINTR) continue;
             if (count <= 0) driver_is_gone();

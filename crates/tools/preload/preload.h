@@ -144,7 +144,7 @@ void yield(void);
 void wake(const void *object, int count);
 void wake_io(void);
 bool deliver_signals(void);
-int raise_from(pid_t sender, int signal);
+void raise_from(pid_t sender, int signal);
 
 /* clock.c */
 void tick(void);

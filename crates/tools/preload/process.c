@@ -97,11 +97,9 @@ EXPORT int kill(pid_t pid, int signal) {
         struct process *process = &node->processes[id];
         if (process->state == PROCESS_FREE || process->pid != pid) continue;
         if (signal == 0) return 0;
-        if (id != self->process) {
-            process->signals |= 1ULL << (signal - 1);
-            return 0;
-        }
-        return raise_from(pid, signal);
+        if (id == self->process) raise_from(pid, signal);
+        else process->signals |= 1ULL << (signal - 1);
+        return 0;
     }
     return fail(ESRCH);
 }

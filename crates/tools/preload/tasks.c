@@ -97,11 +97,19 @@ static void schedule(void) {
     }
 }
 
-/* Like raise, but hides the real process and user IDs, which crash reports would print. */
-int raise_from(pid_t sender, int signal) {
+__attribute__((noinline)) static void queue_signal(pid_t sender, int signal) {
     siginfo_t info = {.si_signo = signal, .si_code = SI_USER};
     info.si_pid = sender;
-    return syscall(SYS_rt_tgsigqueueinfo, syscall(SYS_getpid), syscall(SYS_gettid), signal, &info);
+    syscall(SYS_rt_tgsigqueueinfo, syscall(SYS_getpid), syscall(SYS_gettid), signal, &info);
+}
+
+/* Like raise, but keeps the real process ID out of crash reports, which print the sender and the
+ * registers. The signal is therefore delivered by a later system call. */
+void raise_from(pid_t sender, int signal) {
+    uint64_t blocked = 1ULL << (signal - 1), previous;
+    syscall(SYS_rt_sigprocmask, SIG_BLOCK, &blocked, &previous, sizeof blocked);
+    queue_signal(sender, signal);
+    syscall(SYS_rt_sigprocmask, SIG_SETMASK, &previous, NULL, sizeof blocked, 0L, 0L);
 }
 
 /* Runs the handlers of pending signals on the calling thread. Returns true if there were any. */

@@ -1,6 +1,8 @@
 /* A stand-in for a server. BEHAVIOUR names the function that it runs. */
 #define _GNU_SOURCE
 #include <errno.h>
+#include <fcntl.h>
+#include <netinet/in.h>
 #include <pthread.h>
 #include <semaphore.h>
 #include <signal.h>
@@ -39,6 +41,47 @@ void segfault(void) {
 void idle_with_child(void) {
     fork();
     for (;;) sleep(1);
+}
+
+static int accept_client(void) {
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(7000)};
+    CHECK(bind(listener, (void *)&address, sizeof address) == 0 && listen(listener, 1) == 0);
+    return accept(listener, NULL, NULL);
+}
+
+void reply_and_abort(void) {
+    CHECK(write(accept_client(), "goodbye", 7) == 7);
+    abort();
+}
+
+void send_a_lot(void) {
+    static char bytes[10 << 20];
+    CHECK(write(accept_client(), bytes, sizeof bytes) == sizeof bytes);
+}
+
+static void put(const char *name, int flags, const char *text, int syncs) {
+    int fd = open(name, O_WRONLY | O_CREAT | flags, 0600);
+    CHECK(write(fd, text, 3) == 3 && (!syncs || fsync(fd) == 0) && close(fd) == 0);
+}
+
+void write_files(void) {
+    put("appended", O_APPEND, "old", 1);
+    put("overwritten", 0, "old", 1);
+    put("replaced", 0, "old", 1);
+    put("appended", O_APPEND, "new", 0);
+    put("overwritten", 0, "new", 0);
+    put("temporary", 0, "new", 0);
+    CHECK(rename("temporary", "replaced") == 0);
+    put("unsynced", 0, "new", 0);
+    for (;;) sleep(1);
+}
+
+void log_real_randomness(void) {
+    for (int i = 0; i < 7; i++) sleep(1);
+    unsigned long random;
+    CHECK(syscall(SYS_getrandom, &random, sizeof random, 0) == sizeof random);
+    fprintf(fopen("redis.log", "a"), "%lx\n", random);
 }
 
 static pthread_mutex_t mutex = PTHREAD_MUTEX_INITIALIZER;

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use crate::setup;
+use crate::support::{address, setup};
 use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
 use sim_store::time::Span;
 use sim_tools::real::RealError;
 use sim_tools::real::lockstep::{Cluster, Hang, LockstepError};
@@ -121,6 +122,58 @@ fn crash_is_a_result_with_its_output() {
     let cluster = run(&Mock::new("segfault", &[]).program, 1).unwrap();
     let exit = &cluster.exits()[0];
     assert_eq!((exit.status.signal(), exit.log.as_str()), (Some(11), "last words\n"));
+}
+
+#[test]
+fn data_written_just_before_a_crash_is_delivered() {
+    let mock = Mock::new("reply_and_abort", &[]);
+    let mut cluster = run(&mock.program, 1).unwrap();
+    let client = cluster.connect(address(0), None).unwrap();
+    cluster.run_for(Span::secs(1)).unwrap();
+    assert_eq!(cluster.exits()[0].status.signal(), Some(6));
+    assert_eq!(cluster.read(&client), b"goodbye");
+}
+
+#[test]
+fn writes_block_until_the_peer_reads() {
+    let mock = Mock::new("send_a_lot", &[]);
+    let mut cluster = run(&mock.program, 1).unwrap();
+    let client = cluster.connect(address(0), None).unwrap();
+    let mut megabytes = Vec::new();
+    for _ in 0..3 {
+        cluster.run_for(Span::secs(1)).unwrap();
+        megabytes.push(cluster.read(&client).len() >> 20);
+    }
+    assert_eq!(megabytes, [4, 4, 2]);
+    assert!(cluster.exits()[0].status.success());
+}
+
+#[test]
+fn power_failure_keeps_only_durable_data() {
+    let mock = Mock::new("write_files", &[]);
+    let survivors = |sync_time, wait| {
+        let mut cluster = Cluster::new(&setup(&mock.program, 1, "", 1).unwrap()).unwrap();
+        cluster.apply(&Fault::SlowDisk(NodeNo(0), Span::secs(sync_time))).unwrap();
+        cluster.start(NodeNo(0)).unwrap();
+        cluster.run_for(Span::millis(wait)).unwrap();
+        cluster.apply(&Fault::PowerOff(NodeNo(0))).unwrap();
+        ["appended", "overwritten", "replaced", "unsynced"].map(|name| {
+            let bytes = cluster.read_file(NodeNo(0), name);
+            bytes.map_or("missing".to_owned(), |bytes| String::from_utf8(bytes).unwrap())
+        })
+    };
+    assert_eq!(survivors(0, 29_000), ["old", "old", "old", ""]);
+    assert_eq!(survivors(0, 36_000), ["oldnew", "new", "new", "new"]);
+    assert_eq!(survivors(1, 1_500), ["old", "", "missing", "missing"]);
+}
+
+#[test]
+fn first_nondeterministic_turn_is_identified() {
+    let mock = Mock::new("log_real_randomness", &[]);
+    let (first, second) = (run(&mock.program, 1).unwrap(), run(&mock.program, 1).unwrap());
+    assert_eq!(first.history().divergence(first.history()), None);
+    let divergence = first.history().divergence(second.history()).unwrap();
+    assert_eq!((divergence.node, divergence.at.0 / 1_000_000), (NodeNo(0), 7));
 }
 
 #[test]

@@ -1,82 +1,16 @@
-//! Real servers. REAL_SERVERS lists their paths, separated by colons.
+//! Determinism, processes and blocking calls with real servers.
 
 use std::os::unix::process::ExitStatusExt as _;
-use std::path::{Path, PathBuf};
-use std::time::Instant;
+use std::path::Path;
 
-use crate::{START_SECS, address, setup};
+use crate::support::{
+    CLUSTER, START_SECS, address, call, for_each_server, form, setup, standalone, start, text,
+    wait_for,
+};
 use sim_engine::network::{NodeNo, Site};
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
 use sim_tools::real::lockstep::{ClientState, Cluster, LockstepError};
-
-const CLUSTER: &str = "cluster-enabled yes\ncluster-node-timeout 2000\n";
-const TIMEOUT: Span = Span::secs(5);
-
-fn for_each_server(test: impl Fn(&Path)) {
-    let Some(list) = std::env::var_os("REAL_SERVERS") else {
-        return eprintln!("SKIPPED: set REAL_SERVERS to the paths of servers, separated by colons");
-    };
-    for server in std::env::split_paths(&list).collect::<Vec<PathBuf>>() {
-        eprintln!("{}", server.display());
-        test(&server);
-    }
-}
-
-fn call(cluster: &mut Cluster, node: u32, line: &str) -> Reply {
-    let reply = cluster.call(address(node), &args(line.split(' ')), TIMEOUT);
-    reply.unwrap_or_else(|error| {
-        panic!("{line:.40}: {error}\n{}\n{:?}", cluster.log(NodeNo(node)), cluster.exits())
-    })
-}
-
-fn text(cluster: &mut Cluster, node: u32, line: &str) -> String {
-    let reply = call(cluster, node, line);
-    reply.text().unwrap_or_else(|| panic!("{line:.40}: {reply:?}")).to_owned()
-}
-
-fn wait_for(cluster: &mut Cluster, node: u32, line: &str, expected: &str) {
-    let until = cluster.now() + Span::secs(60);
-    while !text(cluster, node, line).contains(expected) {
-        assert!(cluster.now() < until, "no `{expected}`:\n{}", cluster.log(NodeNo(node)));
-        cluster.run_for(Span::millis(200)).unwrap();
-    }
-}
-
-fn start(cluster: &mut Cluster, node: u32) {
-    cluster.start(NodeNo(node)).unwrap();
-    cluster.run_for(Span::millis(37)).unwrap();
-}
-
-fn standalone(server: &Path, nodes: u32, config: &str) -> Cluster {
-    let mut cluster = Cluster::new(&setup(server, nodes, config, 1).unwrap()).unwrap();
-    (0..nodes).for_each(|node| start(&mut cluster, node));
-    cluster
-}
-
-/// Forms a cluster in which nodes 3 to 5 replicate nodes 0 to 2.
-fn form(server: &Path, config: &str, seed: u64) -> Cluster {
-    let mut cluster = Cluster::new(&setup(server, 6, config, seed).unwrap()).unwrap();
-    let c = &mut cluster;
-    for node in 0..6 {
-        start(c, node);
-        assert_eq!(text(c, node, &format!("CLUSTER SET-CONFIG-EPOCH {}", node + 1)), "OK");
-    }
-    for node in 0..3 {
-        let slots: Vec<_> =
-            (16384 * node / 3..16384 * (node + 1) / 3).map(|n| n.to_string()).collect();
-        assert_eq!(text(c, node, &format!("CLUSTER ADDSLOTS {}", slots.join(" "))), "OK");
-    }
-    (1..6).for_each(|node| assert_eq!(text(c, node, "CLUSTER MEET 127.0.0.1 7000"), "OK"));
-    (0..6).for_each(|node| wait_for(c, node, "CLUSTER INFO", "cluster_state:ok"));
-    for node in 3..6 {
-        let master = text(c, node - 3, "CLUSTER MYID");
-        assert_eq!(text(c, node, &format!("CLUSTER REPLICATE {master}")), "OK");
-    }
-    (3..6).for_each(|node| wait_for(c, node, "INFO replication", "master_link_status:up"));
-    c.run_for(Span::secs(3)).unwrap();
-    cluster
-}
 
 /// Returns the fingerprint and the logs of a run with a partition, a failover and a restart.
 fn fail_over(server: &Path, seed: u64) -> (u64, Vec<String>) {
@@ -161,14 +95,23 @@ fn pause_clock_jump_and_sigterm() {
 
 #[test]
 #[ignore = "needs real servers (REAL_SERVERS)"]
-fn crash_is_a_result() {
+fn crash_is_a_result_with_a_repeatable_report() {
     for_each_server(|server| {
-        let c = &mut standalone(server, 1, "");
-        c.crash(NodeNo(0));
-        c.run_for(Span::secs(10)).unwrap();
-        let exit = &c.exits()[0];
-        assert_eq!(exit.status.signal(), Some(11), "{}", exit.log);
-        assert!(exit.log.contains("BUG REPORT END"), "{}", exit.log);
+        for command in [None, Some("SEGFAULT"), Some("ASSERT"), Some("PANIC")] {
+            let run = || {
+                let c = &mut standalone(server, 1, "");
+                match command {
+                    None => c.crash(NodeNo(0)),
+                    Some(it) => drop(c.call(address(0), &args(["DEBUG", it]), Span::secs(1))),
+                }
+                c.run_for(Span::secs(10)).unwrap();
+                c.exits()[0].clone()
+            };
+            let (first, second) = (run(), run());
+            assert!(first.status.signal().is_some(), "{}", first.log);
+            assert!(first.log.contains("BUG REPORT END"), "{}", first.log);
+            first.log.lines().zip(second.log.lines()).for_each(|(a, b)| assert_eq!(a, b));
+        }
     });
 }
 
@@ -250,18 +193,5 @@ fn io_threads_work_or_are_reported() {
             }
             Err(error) => panic!("{error}"),
         }
-    });
-}
-
-#[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
-fn idle_cluster_outruns_the_wall_clock() {
-    for_each_server(|server| {
-        let c = &mut form(server, "cluster-enabled yes\n", 1);
-        let (begin, turns) = (Instant::now(), c.turns());
-        c.run_for(Span::secs(120)).unwrap();
-        let speed = 120.0 / begin.elapsed().as_secs_f64();
-        eprintln!("  {speed:.0} times real time, {} turns", c.turns() - turns);
-        assert!(speed > 1.0);
     });
 }

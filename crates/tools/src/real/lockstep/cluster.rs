@@ -187,7 +187,7 @@ impl Cluster {
     /// Returns a node's log, across all its restarts.
     #[must_use]
     pub fn log(&self, node: NodeNo) -> String {
-        self.nodes[node.index()].log.text()
+        self.nodes[node.index()].log.text().to_owned()
     }
 
     /// Takes the lines that the nodes have logged since the last call, in time order.
@@ -269,9 +269,10 @@ impl Cluster {
         fingerprint.absorb(now.0);
         fingerprint.absorb(number.0.into());
         let result = node.run_turn(now, is_peek, &mut self.net, fingerprint);
-        for text in node.log.read_lines() {
+        node.log.update();
+        for text in node.log.take_lines() {
             self.fingerprint.absorb_bytes(text.as_bytes());
-            self.log.push(LogLine { node: number, at: now, text });
+            self.log.push(LogLine { node: number, at: now, text: text.to_owned() });
         }
         if !is_peek {
             self.history.push(now, number, self.fingerprint.value());

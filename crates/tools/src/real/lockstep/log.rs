@@ -1,10 +1,11 @@
 //! Follows a node's log file.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Read as _;
-use std::path::PathBuf;
+use std::path::Path;
 
 use crate::real::RealError;
+use crate::real::lockstep::process::LIBRARY_FILE;
 use sim_engine::network::NodeNo;
 use sim_store::time::Time;
 
@@ -19,42 +20,52 @@ pub struct LogLine {
 
 #[derive(Debug)]
 pub(super) struct Log {
-    path: PathBuf,
     file: File,
-    length: usize,
+    /// The complete lines so far.
+    text: String,
+    /// The length of the text that `take_lines` has returned.
+    taken: usize,
     /// The start of a line whose newline has not been written yet.
     partial: Vec<u8>,
+    /// The library's path, which is random and appears in stack traces.
+    library: String,
 }
 
 impl Log {
-    pub(super) fn create(path: PathBuf) -> Result<Log, RealError> {
+    pub(super) fn create(path: &Path) -> Result<Log, RealError> {
         let cannot = RealError::refused(format!("create {}", path.display()));
-        let file = File::create_new(&path).map_err(cannot)?;
-        Ok(Log { path, file, length: 0, partial: Vec::new() })
+        let file = File::create_new(path).map_err(cannot)?;
+        Ok(Log { file, text: String::new(), taken: 0, partial: Vec::new(), library: String::new() })
     }
 
-    /// Returns the number of bytes that have been read.
-    pub(super) fn length(&self) -> usize {
-        self.length
+    pub(super) fn set_library(&mut self, path: &Path) {
+        self.library = path.to_string_lossy().into_owned();
     }
 
-    pub(super) fn text(&self) -> String {
-        String::from_utf8_lossy(&fs::read(&self.path).unwrap_or_default()).into_owned()
+    pub(super) fn text(&self) -> &str {
+        &self.text
     }
 
-    /// Returns the new lines. This takes one system call if there are none.
-    pub(super) fn read_lines(&mut self) -> Vec<String> {
+    /// Converts a server's output to text that is the same in every run.
+    pub(super) fn decode(&self, bytes: &[u8]) -> String {
+        String::from_utf8_lossy(bytes).replace(&self.library, LIBRARY_FILE)
+    }
+
+    /// Reads the new lines. This takes one system call if there are none.
+    pub(super) fn update(&mut self) {
         let mut buffer = [0; 1024];
         while let Ok(count @ 1..) = self.file.read(&mut buffer) {
-            self.length += count;
             self.partial.extend(&buffer[..count]);
         }
-        let Some(end) = self.partial.iter().rposition(|&byte| byte == b'\n') else {
-            return Vec::new();
-        };
-        let lines = self.partial[..end].split(|&byte| byte == b'\n');
-        let lines = lines.map(|line| String::from_utf8_lossy(line).into_owned()).collect();
-        self.partial.drain(..=end);
-        lines
+        if let Some(end) = self.partial.iter().rposition(|&byte| byte == b'\n') {
+            let lines = self.decode(&self.partial[..=end]);
+            self.text.push_str(&lines);
+            self.partial.drain(..=end);
+        }
+    }
+
+    pub(super) fn take_lines(&mut self) -> impl Iterator<Item = &str> {
+        let start = std::mem::replace(&mut self.taken, self.text.len());
+        self.text[start..].lines()
     }
 }

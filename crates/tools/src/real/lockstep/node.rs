@@ -105,19 +105,20 @@ impl Node {
         let (config, nodes_conf) = (&setup.config, setup.nodes_conf.as_deref());
         let files = ServerFiles { name: &name, config, nodes_conf };
         let server = prepare_server(allowlist, group, path, address.port(), files, Vec::new())?;
-        let (log, disk) = (Log::create(server.file(LOG))?, Disk::new(server.file(""))?);
+        let (log, disk) = (Log::create(&server.file(LOG))?, Disk::new(server.file(""))?);
         let clock = Clock::new(start);
         Ok(Node { number, running: None, program, address, disk, log, clock, starts: 0 })
     }
 
     /// Spawns the process, which runs nothing until its first turn.
     pub(super) fn start(&mut self, now: Time, seed: Seed) -> Result<(), LockstepError> {
-        let (program, log_start) = (&self.program.server().path, self.log.length());
+        let (program, log_start) = (&self.program.server().path, self.log.text().len());
         let (library, directory) = (self.program.library(), self.disk.directory());
         let mut process = Process::spawn(program, &self.arguments(), library, directory, now)?;
         if !process.handshake()? {
             return Err(LockstepError::NotPreloaded(program.clone()));
         }
+        self.log.set_library(library);
         self.starts += 1;
         let stream = |purpose| seed.small_stream(purpose, self.number.0.into(), self.starts);
         let (pid, ip) = (1_000 + stream(Purpose::Pid).below(30_000), self.address.ip());
@@ -210,9 +211,9 @@ impl Node {
         let (status, log_start) = (running.process.exit_status()?, running.log_start);
         fingerprint.absorb(status.into_raw() as u64);
         self.kill(now, net);
-        let [log, output] = [LOG, OUTPUT_FILE].map(|name| self.disk.read(name).unwrap_or_default());
-        let log = [log.get(log_start..).unwrap_or_default(), &output].concat();
-        let log = String::from_utf8_lossy(&log).into_owned();
+        self.log.update();
+        let output = self.log.decode(&self.disk.read(OUTPUT_FILE).unwrap_or_default());
+        let log = format!("{}{output}", &self.log.text()[log_start..]);
         Ok(Some(Exit { node: self.number, at: now, status, log }))
     }
 

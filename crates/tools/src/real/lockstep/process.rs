@@ -10,6 +10,7 @@ use std::process::{Child, Command, ExitStatus};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::test_kill_process_group;
 
 use crate::real::RealError;
@@ -22,6 +23,7 @@ use sim_engine::world::fingerprint::Fingerprint;
 use sim_store::time::Time;
 
 const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/preload.so"));
+pub(super) const LIBRARY_FILE: &str = "preload.so";
 /// The file in which the library collects the records that it has not sent yet.
 pub(super) const UNSENT_FILE: &str = "unsent.bin";
 /// How long to wait for killed processes to disappear.
@@ -33,7 +35,7 @@ pub(super) fn install_library(directory: &Path) -> Result<PathBuf, LockstepError
     if LIBRARY.is_empty() {
         return Err(LockstepError::NoLibrary);
     }
-    let path = directory.join("preload.so");
+    let path = directory.join(LIBRARY_FILE);
     fs::write(&path, LIBRARY).map_err(RealError::refused(format!("write {}", path.display())))?;
     Ok(path)
 }
@@ -72,7 +74,6 @@ impl Process {
     ) -> Result<Process, RealError> {
         let cannot = |cause| RealError::CannotRun { program: program.to_owned(), cause };
         let (channel, remote) = UnixStream::pair().map_err(cannot)?;
-        channel.set_read_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot)?;
         channel.set_write_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot)?;
         let output = File::create(directory.join(OUTPUT_FILE)).map_err(cannot)?;
         let unsent_path = directory.join(UNSENT_FILE);
@@ -172,6 +173,9 @@ impl Process {
             self.check_progress()?;
             self.buffer.copy_within(self.start..self.end, 0);
             (self.start, self.end) = (0, self.end - self.start);
+            if !self.await_input() {
+                continue;
+            }
             match self.channel.read(&mut self.buffer[self.end..]).map_err(|error| error.kind()) {
                 Ok(count @ 1..) => self.end += count,
                 Err(ErrorKind::Interrupted | ErrorKind::WouldBlock) => {}
@@ -184,6 +188,13 @@ impl Process {
                 },
             }
         }
+    }
+
+    /// Waits for at most one sample interval. A blocked `read` would also be woken when the server
+    /// consumes its input, which doubles the number of context switches.
+    fn await_input(&self) -> bool {
+        let timeout = Timespec::try_from(SAMPLE_INTERVAL).unwrap_or_default();
+        poll(&mut [PollFd::new(&self.channel, PollFlags::IN)], Some(&timeout)) == Ok(1)
     }
 
     /// Waits for the exit status after `receive` has returned `None`.
