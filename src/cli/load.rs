@@ -8,7 +8,7 @@ use crate::cli::examples;
 use crate::cli::input::{ScenarioFiles, is_stdin, note, read};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::listing::Origin;
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, ServerChoice};
 use sim_store::rules::Version;
 
 /// Loads a scenario with the overrides given on the command line.
@@ -23,10 +23,21 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> CliResult<Plan> {
 
 /// Loads the text of the scenario at `path`, and prints its notes.
 pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
-    let plan = sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path));
-    let plan = plan.map_err(CliError::Rejected)?;
+    let plan = load_quietly(path, text, overrides)?;
     print_notes(&plan.notes);
+    let mut choices = plan.nodes.iter().filter_map(|node| node.server.as_ref());
+    if choices.any(|choice| matches!(choice.value, ServerChoice::Label(_))) {
+        note(
+            "the `server` key only takes effect with `--server`; simulated nodes follow `version`",
+        );
+    }
     Ok(plan)
+}
+
+/// Like [`load_text`], but does not print the scenario's notes.
+pub(super) fn load_quietly(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
+    sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path))
+        .map_err(CliError::Rejected)
 }
 
 /// Returns the version to simulate for an existing cluster. Detects it from the CLUSTER NODES

@@ -27,6 +27,7 @@ mod run;
 mod schema;
 #[cfg(unix)]
 mod serve;
+mod servers;
 mod signal;
 mod sweep;
 mod terminal;

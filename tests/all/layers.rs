@@ -46,7 +46,10 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
         ],
     ),
     ("crates/runner/src", &[&["runner"], &["story"], &["sweep"], &["lesson"], &["report"]]),
-    ("crates/tools/src", &[&["real"], &["fuzz", "whatif", "diagnosis", "verify"], &["report"]]),
+    (
+        "crates/tools/src",
+        &[&["real"], &["real_runner"], &["fuzz", "whatif", "diagnosis", "verify"], &["report"]],
+    ),
     (
         "src",
         &[&["shipped", "challenge", "page", "live"], &["playground", "cli"], &["compat", "main"]],

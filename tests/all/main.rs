@@ -43,6 +43,7 @@ mod listings;
 mod packet_rates;
 mod page;
 mod pasted;
+mod real_nodes;
 mod real_redis;
 mod reckless;
 mod recorded_faults;

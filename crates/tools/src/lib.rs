@@ -6,6 +6,7 @@ pub mod diagnosis;
 pub mod fuzz;
 #[cfg(all(feature = "servers", unix))]
 pub mod real;
+pub mod real_runner;
 pub mod report;
 #[cfg(all(feature = "servers", unix))]
 pub mod verify;

@@ -6,11 +6,15 @@ use std::path::PathBuf;
 use clap::ValueEnum;
 
 use crate::cli::args::JobsArgs;
+use crate::cli::servers::ServerArgs;
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct RunArgs {
     #[command(flatten)]
     pub(in crate::cli) scenario: ScenarioArgs,
+
+    #[command(flatten)]
+    pub(in crate::cli) servers: ServerArgs,
 
     /// Stop at this time, given as an offset (`+90s`), a UTC time (`05:17:41`) or a date.
     #[arg(long, value_name = "TIME")]
@@ -25,7 +29,7 @@ pub(in crate::cli) struct RunArgs {
     pub(in crate::cli) log: Vec<String>,
 
     /// Check all invariants and print violations to stderr (see `sim help invariants`).
-    #[arg(long)]
+    #[arg(long, conflicts_with = "server")]
     pub(in crate::cli) check: bool,
 
     /// The output format.
@@ -48,7 +52,7 @@ pub(in crate::cli) struct TestArgs {
     pub(in crate::cli) paths: Vec<PathBuf>,
 
     /// Create missing snapshots and update outdated ones.
-    #[arg(long, short)]
+    #[arg(long, short, conflicts_with = "server")]
     pub(in crate::cli) update: bool,
 
     /// Run only the scenarios whose path contains this text. Can be repeated.
@@ -57,8 +61,11 @@ pub(in crate::cli) struct TestArgs {
 
     /// The server version to simulate, for example `valkey-9.1`. Each version has its own
     /// snapshots.
-    #[arg(long = "as", value_name = "VERSION")]
+    #[arg(long = "as", value_name = "VERSION", conflicts_with = "server")]
     pub(in crate::cli) version: Option<String>,
+
+    #[command(flatten)]
+    pub(in crate::cli) servers: ServerArgs,
 
     /// Also run scenarios marked with `ignore` in `[test]`.
     #[arg(long)]

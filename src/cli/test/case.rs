@@ -1,7 +1,7 @@
 //! A single test case. Loads and runs a scenario, then compares or updates its snapshot.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::cli::args::version_key;
@@ -9,8 +9,10 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::load;
 use crate::cli::output::OutputFile;
 use crate::cli::progress::Stopwatch;
+use crate::cli::servers::RealServers;
 use crate::cli::test::discover::display_name;
 use crate::cli::test::layout::SnapshotPath;
+use crate::cli::test::real;
 use crate::cli::test::snap_file::{self, StoredSnapshot};
 use sim_runner::report::snapshot::{self, SnapshotRun};
 use sim_scenario::diagnostic::{Rejected, render};
@@ -18,7 +20,9 @@ use sim_scenario::plan::Plan;
 
 /// The options that apply to every case.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TestMode {
+pub(super) struct TestMode<'a> {
+    /// The programs of `--server`.
+    pub(super) real: Option<&'a RealServers>,
     /// The modelled version that `--as` selects.
     pub(super) version: Option<&'static str>,
     pub(super) update: bool,
@@ -26,10 +30,11 @@ pub(super) struct TestMode {
     pub(super) writes_pending: bool,
 }
 
-pub(super) struct TestCase {
+pub(super) struct TestCase<'a> {
     name: String,
+    path: PathBuf,
     snapshot: SnapshotPath,
-    mode: TestMode,
+    mode: TestMode<'a>,
     /// The loaded test case, or an early outcome if there is no need to run it.
     ready: Result<ReadyCase, CaseOutcome>,
 }
@@ -63,6 +68,8 @@ pub(super) enum CaseOutcome {
         actual: ExitStatus,
         error: Option<String>,
     },
+    /// A real server crashed. Holds the rendered diagnostic and the command to replay the run.
+    Crashed(String),
     /// The scenario or its snapshot could not be loaded. Holds the rendered error.
     Invalid(String),
 }
@@ -92,6 +99,7 @@ impl CaseResult {
             | CaseOutcome::Updated
             | CaseOutcome::Ignored(_) => ExitStatus::Success,
             CaseOutcome::Missing(_)
+            | CaseOutcome::Crashed(_)
             | CaseOutcome::Mismatch { .. }
             | CaseOutcome::WrongExit { actual: ExitStatus::Success, .. } => ExitStatus::Failure,
             CaseOutcome::WrongExit { actual, .. } => actual,
@@ -100,9 +108,14 @@ impl CaseResult {
     }
 }
 
-impl TestCase {
-    /// Loads every scenario and checks every output path before any scenario runs.
-    pub(super) fn load_all(paths: &[&Path], mode: TestMode) -> CliResult<Vec<TestCase>> {
+impl<'a> TestCase<'a> {
+    /// Loads every scenario and checks every output path before any scenario runs. `named` holds
+    /// the paths on the command line.
+    pub(super) fn load_all(
+        paths: &[&Path],
+        named: &[PathBuf],
+        mode: TestMode<'a>,
+    ) -> CliResult<Vec<TestCase<'a>>> {
         let mut owners = BTreeMap::new();
         let mut cases = Vec::new();
         for path in paths {
@@ -110,8 +123,12 @@ impl TestCase {
             if let Some(other) = owners.insert(snapshot.file.clone(), name.clone()) {
                 return Err(shared_snapshot(&name, &other, &snapshot));
             }
-            let ready = ReadyCase::load(path, &snapshot, mode);
-            cases.push(TestCase { name, snapshot, mode, ready });
+            let ready = match mode.real {
+                Some(servers) => real::load(servers, path, named.iter().any(|it| it == path), mode)
+                    .map(|plan| ReadyCase { plan, stored: None, output: None }),
+                None => ReadyCase::load(path, &snapshot, mode),
+            };
+            cases.push(TestCase { name, path: path.to_path_buf(), snapshot, mode, ready });
         }
         Ok(cases)
     }
@@ -132,6 +149,9 @@ impl TestCase {
 
     fn check(&self, ready: &ReadyCase) -> CliResult<CaseOutcome> {
         let ReadyCase { plan, stored, output } = ready;
+        if let Some(servers) = self.mode.real {
+            return real::check(servers, &self.path, plan);
+        }
         let SnapshotRun { text, summary, unused_phrases } = snapshot::run(plan);
         snap_file::discard_pending(&self.snapshot.file);
         let (expected, actual) = (plan.test.exit_code, ExitStatus::from(summary.ending));
@@ -174,7 +194,7 @@ impl ReadyCase {
     fn load(
         path: &Path,
         snapshot: &SnapshotPath,
-        mode: TestMode,
+        mode: TestMode<'_>,
     ) -> Result<ReadyCase, CaseOutcome> {
         let overrides: Vec<String> = mode.version.map(version_key).into_iter().collect();
         let plan = load(path, &overrides)?;
@@ -194,7 +214,7 @@ impl ReadyCase {
 }
 
 /// Returns true if `scenario` exists and this is its snapshot.
-fn is_owner(scenario: &Path, snapshot: &SnapshotPath, mode: TestMode) -> bool {
+fn is_owner(scenario: &Path, snapshot: &SnapshotPath, mode: TestMode<'_>) -> bool {
     scenario.is_file() && SnapshotPath::of(scenario, mode.version).file == snapshot.file
 }
 

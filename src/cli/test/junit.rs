@@ -14,7 +14,7 @@ pub(super) const REPORTS: OutputKind =
 
 pub(super) fn write(
     results: &[CaseResult],
-    mode: TestMode,
+    mode: TestMode<'_>,
     elapsed: Duration,
     out: &mut dyn Write,
 ) -> io::Result<()> {

@@ -6,6 +6,7 @@ mod discover;
 mod junit;
 mod layout;
 mod print;
+mod real;
 mod snap_file;
 
 use std::collections::BTreeMap;
@@ -27,7 +28,9 @@ use crate::cli::versions;
 pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
     let stopwatch = Stopwatch::start();
     let version = args.version.as_deref().map(versions::named).transpose()?.map(|(name, _)| name);
+    let real = args.servers.probe()?;
     let mode = TestMode {
+        real: real.as_ref(),
         version,
         update: args.update,
         include_ignored: args.include_ignored,
@@ -35,7 +38,7 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
     };
     let found = discover::scenarios(&args.paths)?;
     let selected = discover::filter(&found, &args.filter)?;
-    let cases = TestCase::load_all(&selected, mode)?;
+    let cases = TestCase::load_all(&selected, &args.paths, mode)?;
     let is_snapshot =
         |path: &&Path| path.to_string_lossy().trim_end_matches(".new").ends_with(".snap");
     if let Some(path) = args.junit.as_deref().filter(is_snapshot) {
@@ -70,7 +73,7 @@ pub(super) fn run(args: &TestArgs, out: &mut dyn io::Write) -> CliResult {
 /// Runs the test cases in parallel. Results are reported in the original order, so that the output
 /// does not depend on `--jobs`.
 fn run_in_order(
-    cases: &[TestCase],
+    cases: &[TestCase<'_>],
     pool: &rayon::ThreadPool,
     mut report: impl FnMut(&CaseResult),
 ) -> Vec<CaseResult> {

@@ -8,6 +8,8 @@ use std::time::Duration;
 use anstyle::{AnsiColor, Style};
 
 use crate::cli::error::ExitStatus;
+use crate::cli::servers::RealServers;
+use crate::cli::terminal::shell_word;
 use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
 use crate::cli::test::diff;
 use crate::cli::test::discover::display_name;
@@ -22,12 +24,12 @@ const NOTICE: Style = AnsiColor::Yellow.on_default();
 /// pipe cannot hide a failed test.
 pub(super) struct TestPrinter<'o> {
     out: &'o mut dyn Write,
-    mode: TestMode,
+    mode: TestMode<'o>,
     written: io::Result<()>,
 }
 
 impl<'o> TestPrinter<'o> {
-    pub(super) fn new(out: &'o mut dyn Write, mode: TestMode) -> TestPrinter<'o> {
+    pub(super) fn new(out: &'o mut dyn Write, mode: TestMode<'o>) -> TestPrinter<'o> {
         TestPrinter { out, mode, written: Ok(()) }
     }
 
@@ -39,6 +41,10 @@ impl<'o> TestPrinter<'o> {
 
     pub(super) fn start(&mut self, count: usize) {
         let version = self.mode.version.map_or(String::new(), |version| format!(" as {version}"));
+        let on = |real: &RealServers| {
+            format!(" on {}, without snapshots", real.servers().default_title())
+        };
+        let version = self.mode.real.map_or(version, on);
         self.print(format_args!("running {}{version}\n", plural(count, "scenario")));
     }
 
@@ -113,7 +119,7 @@ pub(super) struct TestFailure {
 }
 
 /// Describes why a test failed, or returns `None` if it did not.
-pub(super) fn failure(result: &CaseResult, mode: TestMode) -> Option<TestFailure> {
+pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFailure> {
     let version = mode.version.map_or(String::new(), |version| format!(" --as {version}"));
     let update = format!("sim test {}{version} --update", Visible(&shell_word(&result.name)));
     let snapshot = Visible(&result.snapshot);
@@ -142,6 +148,7 @@ pub(super) fn failure(result: &CaseResult, mode: TestMode) -> Option<TestFailure
             format!("the run ended with exit code {}, expected {expected}", *actual as u8),
             error.as_ref().map_or(String::new(), |error| format!("{error}\n")),
         ),
+        CaseOutcome::Crashed(error) => ("a server crashed".to_owned(), error.clone()),
         CaseOutcome::Invalid(error) => {
             let plain = anstream::adapter::strip_str(error).to_string();
             let summary = plain.lines().next().unwrap_or_default().to_owned();
@@ -149,12 +156,4 @@ pub(super) fn failure(result: &CaseResult, mode: TestMode) -> Option<TestFailure
         }
     };
     Some(TestFailure { details: format!("{summary}\n{details}"), summary })
-}
-
-/// Quotes a path for a POSIX shell if necessary.
-fn shell_word(path: &str) -> String {
-    match path.chars().all(|c| c.is_alphanumeric() || "_./-@+".contains(c)) {
-        true => path.to_owned(),
-        false => format!("'{}'", path.replace('\'', r"'\''")),
-    }
 }

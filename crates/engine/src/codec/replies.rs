@@ -89,7 +89,7 @@ pub(super) fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(LINE_END);
 }
 
-/// An incremental decoder for RESP2 replies.
+/// An incremental decoder for RESP2 and RESP3 replies.
 ///
 /// ```
 /// use sim_engine::codec::Replies;
@@ -106,21 +106,25 @@ pub(super) fn write_number(kind: u8, number: i64, out: &mut Vec<u8>) {
 #[derive(Debug, Clone, Default)]
 pub struct Replies {
     incoming: ByteQueue,
-    /// The stack of partially decoded arrays, outermost first.
-    open: Vec<OpenArray>,
+    /// The stack of partially decoded aggregates, outermost first.
+    open: Vec<OpenAggregate>,
 }
 
 #[derive(Debug, Clone)]
-struct OpenArray {
-    elements: Vec<Reply>,
+struct OpenAggregate {
+    build: Build,
+    elements: Vec<resp3::Reply>,
     missing: usize,
 }
 
+/// Turns the elements of an array, set, map or push message into a reply.
+type Build = fn(Vec<resp3::Reply>) -> resp3::Reply;
+
 /// The result of parsing one RESP item.
 enum Read {
-    Whole(Reply),
-    /// The header of a non-empty array with the given length.
-    Head(usize),
+    Whole(resp3::Reply),
+    /// The header of a non-empty aggregate with the given number of elements.
+    Head(Build, usize),
 }
 
 impl Replies {
@@ -129,16 +133,26 @@ impl Replies {
         self.incoming.push(bytes);
     }
 
-    /// Returns the next complete reply, if any. Status and error text is decoded lossily, because
-    /// errors can quote arbitrary client input.
+    /// Returns the next complete reply in its RESP2 form, if any. Status and error text is decoded
+    /// lossily, because errors can quote arbitrary client input.
     ///
     /// # Errors
     /// Returns an error if the input is malformed. Later calls return the same error.
     pub fn take(&mut self) -> Result<Option<Reply>, BadReply> {
+        Ok(self.take_typed()?.map(resp3::Reply::into_resp2))
+    }
+
+    /// Like [`Replies::take`], but keeps the RESP3 types.
+    ///
+    /// # Errors
+    /// Returns an error if the input is malformed. Later calls return the same error.
+    pub fn take_typed(&mut self) -> Result<Option<resp3::Reply>, BadReply> {
         while let Some((read, end)) = self.read()? {
             self.incoming.take(end);
             match read {
-                Read::Head(missing) => self.open.push(OpenArray { elements: Vec::new(), missing }),
+                Read::Head(build, missing) => {
+                    self.open.push(OpenAggregate { build, elements: Vec::new(), missing });
+                }
                 Read::Whole(reply) => {
                     if let Some(whole) = self.close(reply) {
                         return Ok(Some(whole));
@@ -149,24 +163,27 @@ impl Replies {
         Ok(None)
     }
 
-    /// Adds a value to the innermost open array. Returns the top-level reply once it is complete.
-    fn close(&mut self, mut reply: Reply) -> Option<Reply> {
-        while let Some(array) = self.open.last_mut() {
-            array.elements.push(reply);
-            array.missing -= 1;
-            if array.missing > 0 {
+    /// Adds a value to the innermost open aggregate. Returns the top-level reply once it is
+    /// complete.
+    fn close(&mut self, mut reply: resp3::Reply) -> Option<resp3::Reply> {
+        while let Some(aggregate) = self.open.last_mut() {
+            aggregate.elements.push(reply);
+            aggregate.missing -= 1;
+            if aggregate.missing > 0 {
                 return None;
             }
-            reply = Reply::Array(self.open.pop()?.elements);
+            let OpenAggregate { build, elements, .. } = self.open.pop()?;
+            reply = build(elements);
         }
         Some(reply)
     }
 
     /// Parses the next item and returns it with its encoded length, or `None` if it is incomplete.
     fn read(&self) -> Result<Option<(Read, usize)>, BadReply> {
+        use resp3::Reply::*;
         let rest = self.incoming.rest();
         let Some(&kind) = rest.first() else { return Ok(None) };
-        if !b"+-:$*".contains(&kind) {
+        if !b"+-:$*_,(#=%~>".contains(&kind) {
             return Err(BadReply::Type(kind));
         }
         let Some((text, start)) = self.incoming.line() else { return Ok(None) };
@@ -179,25 +196,37 @@ impl Replies {
             None => Err(bad()),
         };
         let reply = match kind {
-            b'+' => Reply::Status(words()),
-            b'-' => Reply::Error(words()),
-            b':' => Reply::Int(number::parse(text).ok_or_else(bad)?),
-            b'$' => match length()? {
-                None => Reply::Nil,
+            b'+' => Status(words()),
+            b'-' => Error(words()),
+            b':' => Int(number::parse(text).ok_or_else(bad)?),
+            b'_' => Nil,
+            b',' => Double(words()),
+            b'(' => BigNumber(words()),
+            b'#' => Boolean(text == b"t"),
+            b'$' | b'=' => match length()? {
+                None => Nil,
                 Some(length) => return read_string(rest, start, length),
             },
-            _ => match length()? {
-                None => Reply::NilArray,
-                Some(0) => Reply::Array(Vec::new()),
-                Some(_) if self.open.len() == DEPTH_MAX => return Err(BadReply::Depth),
-                Some(count) => return Ok(Some((Read::Head(count), start))),
-            },
+            _ => {
+                let (build, width): (Build, usize) = match kind {
+                    b'%' => (Map, 2),
+                    b'~' => (Set, 1),
+                    b'>' => (Push, 1),
+                    _ => (Array, 1),
+                };
+                match length()?.map(|count| count.saturating_mul(width)) {
+                    None => NilArray,
+                    Some(0) => build(Vec::new()),
+                    Some(_) if self.open.len() == DEPTH_MAX => return Err(BadReply::Depth),
+                    Some(count) => return Ok(Some((Read::Head(build, count), start))),
+                }
+            }
         };
         Ok(Some((Read::Whole(reply), start)))
     }
 }
 
-/// Parses the body of a bulk string, or returns `None` if it is incomplete.
+/// Parses the body of a bulk or verbatim string, or returns `None` if it is incomplete.
 fn read_string(
     rest: &[u8],
     start: usize,
@@ -211,7 +240,10 @@ fn read_string(
     if terminator != LINE_END {
         return Err(BadReply::End);
     }
-    let string = Reply::Bulk(rest[start..start + length].to_vec());
+    let string = match (rest[0], &rest[start..start + length]) {
+        (b'=', &[a, b, c, b':', ref text @ ..]) => resp3::Reply::Verbatim([a, b, c], text.to_vec()),
+        (_, bytes) => resp3::Reply::Bulk(bytes.to_vec()),
+    };
     Ok(Some((Read::Whole(string), start + length + LINE_END.len())))
 }
 
@@ -263,14 +295,17 @@ mod tests {
     }
 
     #[test]
-    fn encodes_resp3_types() {
+    fn resp3_types_round_trip() {
         use resp3::Reply::*;
         let map = Map(vec![Int(1), Set(vec![Nil])]);
         let items =
             vec![map, Boolean(true), Double("1.5".to_owned()), resp3::Reply::verbatim("a\nb")];
         let mut bytes = Vec::new();
-        write_resp3(&Push(items), &mut bytes);
+        write_resp3(&Push(items.clone()), &mut bytes);
         assert_eq!(bytes, b">4\r\n%1\r\n:1\r\n~1\r\n_\r\n#t\r\n,1.5\r\n=7\r\ntxt:a\nb\r\n");
+        let mut replies = Replies::default();
+        replies.push(&bytes);
+        assert_eq!(replies.take_typed(), Ok(Some(Push(items))));
     }
 
     proptest! {

@@ -24,7 +24,7 @@ pub const NEVER: Time = Time(u64::MAX);
 
 /// How long a machine stays up after its server exits during a clean shutdown. Connections are
 /// refused during this time.
-const SHUTDOWN_DELAY: Span = Span::secs(1);
+pub const SHUTDOWN_DELAY: Span = Span::secs(1);
 
 /// A simulated world together with the actors that operate on it.
 #[derive(Debug)]

@@ -14,48 +14,60 @@ use sim_store::time::Time;
 /// The acknowledged writes of a workload.
 #[derive(Debug, Clone, Default)]
 pub struct AckLog {
-    /// The values returned by each key's acknowledged writes, in ascending order. Writes known to
-    /// be lost are removed.
-    acknowledged: BTreeMap<String, Vec<u32>>,
-    losses: Vec<Loss>,
+    /// Each key's acknowledged writes, in ascending order of their values. Writes known to be lost
+    /// are removed.
+    acknowledged: BTreeMap<String, Vec<Ack>>,
+    lost: Vec<(String, Ack)>,
+}
+
+/// An acknowledged write: the value that it returned, the time, and the node that replied.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Ack {
+    pub(crate) value: u32,
+    pub(crate) at: Time,
+    pub(crate) by: NodeNo,
 }
 
 impl AckLog {
-    pub(crate) fn acknowledge(&mut self, key: &[u8], value: u32) {
+    pub(crate) fn acknowledge(&mut self, key: &[u8], ack: Ack) {
         let key = String::from_utf8_lossy(key);
-        let values = self.acknowledged.entry(key.to_string()).or_default();
-        lose_from(&key, values, value, &mut self.losses);
-        values.push(value);
+        let acks = self.acknowledged.entry(key.to_string()).or_default();
+        lose_from(&key, acks, ack.value, &mut self.lost);
+        acks.push(ack);
     }
 
     /// Adds the counts of kept and lost writes to a summary. `read` returns a key's current value,
     /// or `None` if no node serves it.
-    pub fn audit(
-        mut self,
-        summary: &mut Summary,
-        at: Time,
-        mut read: impl FnMut(&str) -> Option<u32>,
-    ) {
-        for (key, mut values) in self.acknowledged {
+    ///
+    /// The losses are grouped by the node that acknowledged them, and dated at the last of them.
+    pub fn audit(mut self, summary: &mut Summary, mut read: impl FnMut(&str) -> Option<u32>) {
+        for (key, mut acks) in self.acknowledged {
             let Some(value) = read(&key) else {
-                summary.unknown += values.len() as u64;
+                summary.unknown += acks.len() as u64;
                 continue;
             };
-            lose_from(&key, &mut values, value.saturating_add(1), &mut self.losses);
-            summary.kept += values.len() as u64;
-            summary.applied += u64::from(value).saturating_sub(values.len() as u64);
+            lose_from(&key, &mut acks, value.saturating_add(1), &mut self.lost);
+            summary.kept += acks.len() as u64;
+            summary.applied += u64::from(value).saturating_sub(acks.len() as u64);
         }
-        let lost = self.losses.len() as u64;
-        summary.events = vec![Event { at, cause: Cause::Unseen(NodeNo(0)), lost }];
-        summary.losses = self.losses;
+        self.lost.sort_by_key(|(_, ack)| ack.at);
+        for (key, Ack { value, at, by }) in self.lost {
+            let (cause, events) = (Cause::Unseen(by), &mut summary.events);
+            let event = events.iter().position(|event| event.cause == cause).unwrap_or_else(|| {
+                events.push(Event { at, cause, lost: 0 });
+                events.len() - 1
+            });
+            events[event].at = at;
+            events[event].lost += 1;
+            summary.losses.push(Loss { key, value, acknowledged: Some((at, by)), event });
+        }
     }
 }
 
 /// Marks all writes with a value of `first` or higher as lost.
-fn lose_from(key: &str, values: &mut Vec<u32>, first: u32, losses: &mut Vec<Loss>) {
-    let lost = values.drain(values.partition_point(|&value| value < first)..);
-    let loss = |value| Loss { key: key.to_owned(), value, acknowledged: None, event: 0 };
-    losses.extend(lost.map(loss));
+fn lose_from(key: &str, acks: &mut Vec<Ack>, first: u32, lost: &mut Vec<(String, Ack)>) {
+    let from = acks.partition_point(|ack| ack.value < first);
+    lost.extend(acks.drain(from..).map(|ack| (key.to_owned(), ack)));
 }
 
 #[cfg(test)]
@@ -65,13 +77,16 @@ mod tests {
     #[test]
     fn repeated_value_means_lost_write() {
         let (mut log, mut summary) = (AckLog::default(), Summary::default());
-        for value in [1, 2, 3, 2, 3, 4] {
-            log.acknowledge(b"key", value);
+        let ack = |value, by| Ack { value, at: Time(value.into()), by: NodeNo(by) };
+        for (value, by) in [(1, 1), (2, 1), (3, 1), (2, 4), (3, 4), (4, 4)] {
+            log.acknowledge(b"key", ack(value, by));
         }
-        assert_eq!(log.losses.len(), 2);
-        log.acknowledge(b"unserved", 1);
-        log.audit(&mut summary, Time::ZERO, |key| (key == "key").then_some(3));
+        assert_eq!(log.lost.len(), 2);
+        log.acknowledge(b"unserved", ack(1, 2));
+        log.audit(&mut summary, |key| (key == "key").then_some(3));
         let Summary { kept, applied, unknown, .. } = summary;
         assert_eq!((kept, summary.losses.len(), applied, unknown), (3, 3, 0, 1));
+        let events: Vec<_> = summary.events.iter().map(|it| (it.cause, it.lost)).collect();
+        assert_eq!(events, [(Cause::Unseen(NodeNo(1)), 2), (Cause::Unseen(NodeNo(4)), 1)]);
     }
 }

@@ -94,6 +94,13 @@ impl EndpointTable {
         self.resolve(host.text()?, u16::try_from(*port).ok()?, by)
     }
 
+    /// Returns the real server that has an endpoint's address, or else the one that last had it.
+    pub(crate) fn member_at(&mut self, net: &impl Transport, endpoint: EndpointNo) -> NodeNo {
+        let KnownEndpoint { address, node } = &mut self.known[endpoint.index()];
+        *node = self.members.iter().copied().find(|&it| net.address(it) == *address).or(*node);
+        node.unwrap_or(self.members[0])
+    }
+
     /// Returns the node that is running at an endpoint. If there is none, returns the node that
     /// last ran there.
     #[inline]

@@ -133,6 +133,11 @@ impl WriteHistory {
         self.keys[key.0 as usize].value
     }
 
+    /// Records the last acknowledged value of a key on real servers, to detect stale reads.
+    pub(crate) fn set_value(&mut self, key: KeyNo, value: u32) {
+        self.keys[key.0 as usize].value = value;
+    }
+
     pub(crate) fn record_ack(
         &mut self,
         world: &World,

@@ -1,7 +1,7 @@
 //! State shared by the clients of a workload.
 
 use crate::network::{NodeNo, Site};
-use crate::workload::acks::AckLog;
+use crate::workload::acks::{Ack, AckLog};
 use crate::workload::checks::Checks;
 use crate::workload::command_cache::CommandCache;
 use crate::workload::endpoints::{EndpointNo, EndpointTable, knows_slots};
@@ -46,7 +46,11 @@ impl Shared {
                     self.history.record_ack(world, key, written, by);
                 }
             }
-            None => self.acks.acknowledge(self.history.name(key), written.value),
+            None => {
+                let (value, by) = (written.value, self.endpoints.member_at(net, at));
+                self.history.set_value(key, value);
+                self.acks.acknowledge(self.history.name(key), Ack { value, at: net.now(), by });
+            }
         }
         if self.settings.checks {
             self.checks.record_ack(key, written.value);

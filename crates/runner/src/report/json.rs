@@ -25,6 +25,7 @@ pub const VERSION: u32 = 1;
 pub struct JsonLines<'a, W> {
     out: W,
     plan: &'a Plan,
+    has_bus_counters: bool,
     error: Option<io::Error>,
 }
 
@@ -118,6 +119,15 @@ struct FailureRecord<'a> {
 #[derive(Serialize)]
 struct Counters {
     events: u64,
+    #[serde(flatten)]
+    bus: Option<BusCounters>,
+    connections: u64,
+    commands: u64,
+}
+
+/// The counters that only simulated nodes provide.
+#[derive(Serialize)]
+struct BusCounters {
     ticks: u64,
     packets: u64,
     packets_by_type: serde_json::Map<String, serde_json::Value>,
@@ -125,13 +135,17 @@ struct Counters {
     lost: u64,
     bytes: u64,
     gossip_entries: u64,
-    connections: u64,
-    commands: u64,
 }
 
 impl<'a, W: Write> JsonLines<'a, W> {
     pub fn new(out: W, plan: &'a Plan) -> JsonLines<'a, W> {
-        JsonLines { out, plan, error: None }
+        JsonLines { out, plan, has_bus_counters: true, error: None }
+    }
+
+    /// Omits the counters that real servers do not provide.
+    #[must_use]
+    pub fn without_bus_counters(self) -> JsonLines<'a, W> {
+        JsonLines { has_bus_counters: false, ..self }
     }
 
     /// Finishes the output and returns the first write error, if any.
@@ -140,12 +154,11 @@ impl<'a, W: Write> JsonLines<'a, W> {
     }
 
     fn print(&mut self, record: &Record) -> io::Result<()> {
-        let line = JsonRecord {
-            v: VERSION,
-            at_us: record.at.0,
-            clock: clock(record.wall),
-            what: kind(&record.what, self.plan),
-        };
+        let mut what = kind(&record.what, self.plan);
+        if let RecordKind::End(end) = &mut what {
+            end.stats.bus.take_if(|_| !self.has_bus_counters);
+        }
+        let line = JsonRecord { v: VERSION, at_us: record.at.0, clock: clock(record.wall), what };
         write_json_line(&mut self.out, &line)
     }
 }
@@ -226,8 +239,7 @@ fn end<'a>(summary: &'a Summary, plan: &'a Plan) -> EndRecord<'a> {
 
 fn counters(stats: &Stats) -> Counters {
     let by_type = MessageType::ALL.iter().zip(stats.sent).filter(|(_, count)| *count > 0);
-    Counters {
-        events: stats.events,
+    let bus = BusCounters {
         ticks: stats.ticks,
         packets: stats.packets(),
         packets_by_type: by_type
@@ -237,6 +249,10 @@ fn counters(stats: &Stats) -> Counters {
         lost: stats.lost,
         bytes: stats.bytes,
         gossip_entries: stats.gossip_entries,
+    };
+    Counters {
+        events: stats.events,
+        bus: Some(bus),
         connections: stats.dialled,
         commands: stats.commands,
     }

@@ -43,6 +43,24 @@ impl fmt::Display for StatsTable<'_> {
     }
 }
 
+/// The table for a run on real servers, whose bus traffic is not counted.
+#[derive(Debug)]
+pub struct RealStatsTable<'a>(pub StatsTable<'a>);
+
+impl fmt::Display for RealStatsTable<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let StatsTable { summary: Summary { stats, fingerprint: hash, .. }, wall_time } = self.0;
+        let (virtual_us, wall_us) = (u128::from(stats.time.0), wall_time.as_micros().max(1));
+        let mut row = |name: &str, value: String| writeln!(f, "{name:<16}{value:>18}");
+        row("turns", count(stats.events))?;
+        row("client commands", count(stats.commands))?;
+        row("virtual time", seconds(virtual_us))?;
+        row("wall time", seconds(wall_us))?;
+        row("speed-up", format!("{} x", count(virtual_us / wall_us)))?;
+        row("fingerprint", fingerprint(*hash))
+    }
+}
+
 fn seconds(us: u128) -> String {
     format!("{}.{:03} s", count(us / 1_000_000), us / 1_000 % 1_000)
 }

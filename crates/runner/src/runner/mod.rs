@@ -77,6 +77,27 @@ pub enum LiveLogs {
     All,
 }
 
+impl LiveLogs {
+    #[must_use]
+    pub fn includes(&self, node: NodeNo) -> bool {
+        match self {
+            LiveLogs::None => false,
+            LiveLogs::All => true,
+            LiveLogs::Of(nodes) => nodes.contains(&node),
+        }
+    }
+
+    /// Returns true if the lines of several nodes are shown, in a run with `nodes` nodes.
+    #[must_use]
+    pub fn is_interleaved(&self, nodes: usize) -> bool {
+        match self {
+            LiveLogs::None => false,
+            LiveLogs::All => nodes > 1,
+            LiveLogs::Of(nodes) => nodes.len() > 1,
+        }
+    }
+}
+
 /// The result of a finished run.
 #[derive(Debug)]
 pub struct Finished {

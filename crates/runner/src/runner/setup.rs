@@ -1,5 +1,9 @@
 //! Converts a plan into the initial setup of a simulated world.
 
+use std::net::SocketAddr;
+
+use sim_engine::network::NodeNo;
+use sim_engine::workload::Workload;
 use sim_engine::world::{Formation, NodeSetup, Setup};
 use sim_node::process::Disk;
 use sim_scenario::plan::{NodePlan, Plan};
@@ -33,4 +37,15 @@ pub fn of(plan: &Plan, seed: Seed) -> Setup {
         memory_budget: header.memory_budget,
         ..Setup::new(seed, plan.nodes.iter().map(node).collect())
     }
+}
+
+/// Creates the plan's workloads without starting them.
+#[must_use]
+pub fn workloads(plan: &Plan, seed: Seed) -> Vec<Workload> {
+    let addresses: Vec<SocketAddr> = plan.nodes.iter().map(|node| node.address).collect();
+    let members: Vec<NodeNo> = plan.roster.members().collect();
+    let workloads = (0..).zip(&plan.workloads).map(|(number, workload)| {
+        Workload::new(seed, number, workload.settings.clone(), &addresses, &members)
+    });
+    workloads.collect()
 }

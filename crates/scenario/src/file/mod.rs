@@ -255,6 +255,9 @@ pub struct NodeTable {
     pub host: Option<Located<String>>,
     /// The server version. Default: the version in `[cluster]`.
     pub version: Option<Located<String>>,
+    /// The label of the program that runs this node with `--server LABEL=PATH`. Default: the
+    /// program without a label.
+    pub server: Option<Located<String>>,
     /// Version rules to enable (`+NAME`) or disable (`-NAME`) on this node.
     pub rules: Option<Located<Vec<Located<String>>>>,
     /// Defects to inject into this node, in addition to those in `[cluster]`.

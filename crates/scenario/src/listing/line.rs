@@ -1,7 +1,10 @@
 //! Parses the output of CLUSTER NODES line by line, exactly as a live server returns it. Nothing is
 //! merged, inferred or omitted.
 
+use std::net::IpAddr;
+
 use crate::listing::entry;
+use crate::listing::host::ListedHost;
 use crate::listing::ids::{self, ListedIds};
 use crate::listing::lines::TextLine;
 use sim_node::wire::flags::Flags;
@@ -12,6 +15,8 @@ use sim_store::slot::SlotSet;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeLine {
     pub id: NodeId,
+    /// The IP address, if it is known.
+    pub ip: Option<IpAddr>,
     /// The client port, or 0 if unknown.
     pub port: u16,
     pub flags: Flags,
@@ -33,6 +38,10 @@ impl NodeLine {
         let flags = Flags::NAMES.iter().filter(|(_, name)| is_set(name));
         Some(NodeLine {
             id,
+            ip: match entry.host {
+                Some(ListedHost::Ip(ip)) => Some(ip),
+                _ => None,
+            },
             port: entry.port,
             flags: flags.fold(Flags::NONE, |all, (flag, _)| all | *flag),
             master: entry.master,

@@ -22,6 +22,7 @@ mod workloads;
 
 pub use builder::{ExtraStep, ScriptBuilder};
 pub use header::LIMIT;
+pub use nodes::is_group_name;
 pub(crate) use nodes::listing_mistakes;
 pub use script::defined_name;
 pub use snapshot_test::TestSettings;
@@ -84,6 +85,8 @@ pub struct Plan {
     pub directives: Vec<Directive>,
     /// The text and location of every `nodes-conf` value.
     pub nodes_confs: Vec<Located<String>>,
+    /// The names and locations of the keys that only apply to simulated nodes, such as `defects`.
+    pub model_keys: Vec<Located<&'static str>>,
 }
 
 /// The global settings of a scenario.
@@ -125,6 +128,17 @@ pub struct NodePlan {
     pub clock_offset: i64,
     /// Whether this is a real server that `sim serve` connects to the cluster.
     pub real: bool,
+    /// The key that selects this node's program in a run on real servers.
+    pub server: Option<Located<ServerChoice>>,
+}
+
+/// Selects one of the programs on the command line. A scenario never names a program's path.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ServerChoice {
+    /// The `server` key.
+    Label(String),
+    /// The node's own `version` key.
+    Version(Version),
 }
 
 /// The configuration of a client workload.
@@ -265,6 +279,7 @@ fn assemble(
         notes,
         directives,
         nodes_confs,
+        model_keys: model_keys(file),
     };
     if is_complete {
         let limit = if is_limit_known { plan.header.limit } else { header::LIMIT_MAX };
@@ -278,6 +293,25 @@ fn assemble(
     plan.notes.extend(about_commands);
     mistakes.extend(unmodelled);
     (plan, mistakes)
+}
+
+fn model_keys(file: &ScenarioFile) -> Vec<Located<&'static str>> {
+    let mut keys = Vec::new();
+    let mut add = |value, span: Option<&ByteSpan>| {
+        keys.extend(span.map(|span| Located { value, span: span.clone() }));
+    };
+    add("recording", file.recording.as_ref().map(|it| &it.span));
+    for node in &file.node {
+        add("real", node.value.real.as_ref().filter(|it| it.value).map(|it| &it.span));
+    }
+    let of_cluster = file.cluster.iter().map(|it| (&it.value.rules, &it.value.defects));
+    let of_nodes = file.node.iter().map(|it| (&it.value.rules, &it.value.defects));
+    for (rules, defects) in of_cluster.chain(of_nodes) {
+        for (name, list) in [("rules", rules), ("defects", defects)] {
+            add(name, list.as_ref().filter(|it| !it.value.is_empty()).map(|it| &it.span));
+        }
+    }
+    keys
 }
 
 #[warn(missing_docs)]

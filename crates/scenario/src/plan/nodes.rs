@@ -12,7 +12,9 @@ use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::{ClusterTable, Directive, Directives, NodeTable, NodesConf, ScenarioFile};
 use crate::located::Located;
 use crate::plan::directive::bad_directive;
-use crate::plan::{Formation, Header, NodePlan, ValueReader, defects, start, versions};
+use crate::plan::{
+    Formation, Header, NodePlan, ServerChoice, ValueReader, defects, start, versions,
+};
 use crate::roster::{DEFAULT_IP, GroupKind, Roster};
 use crate::source::ByteSpan;
 use crate::units;
@@ -311,12 +313,23 @@ impl Builder<'_, '_> {
         let pids = self.pids(node);
         let nodes_conf = node.nodes_conf.as_ref().and_then(|conf| self.nodes_conf(conf, id));
         let offset = self.clock_offset(node.clock_offset.as_ref());
+        let server = self.server(node, version);
         if let Some(last) = self.roster.all().last().filter(|_| added) {
             self.join_groups(node, last);
         }
         if let Some(plan) = self.nodes.last_mut().filter(|_| added) {
             let real = node.real.as_ref().is_some_and(|real| real.value);
-            *plan = NodePlan { id, pids, nodes_conf, clock_offset: offset, real, ..plan.clone() };
+            let (address, config) = (plan.address, plan.config.clone());
+            *plan = NodePlan {
+                address,
+                config,
+                id,
+                pids,
+                nodes_conf,
+                clock_offset: offset,
+                real,
+                server,
+            };
         }
     }
 
@@ -343,8 +356,24 @@ impl Builder<'_, '_> {
         let (pids, offset) = (self.pids(node), self.clock_offset(node.clock_offset.as_ref()));
         self.join_groups(node, member);
         self.roster.configure(member, &config);
+        let server = self.server(node, config.version);
         let plan = &mut self.nodes[member.index()];
-        *plan = NodePlan { config, pids, clock_offset: offset, ..plan.clone() };
+        *plan = NodePlan { config, pids, clock_offset: offset, server, ..plan.clone() };
+    }
+
+    fn server(&mut self, node: &NodeTable, version: Version) -> Option<Located<ServerChoice>> {
+        let Some(Located { value, span }) = node.server.clone() else {
+            let span = node.version.as_ref()?.span.clone();
+            return Some(Located { value: ServerChoice::Version(version), span });
+        };
+        if !is_group_name(&value) {
+            let label = "expected a label of letters, digits, `-`, `_` and `.`";
+            let hint =
+                "a scenario cannot name a program's path; pass it with `--server LABEL=PATH`";
+            self.reader
+                .report(Diagnostic::new("invalid server label", span.clone(), label).hint(hint));
+        }
+        Some(Located { value: ServerChoice::Label(value), span })
     }
 
     /// Reports cluster-only keys on a standalone server.
@@ -400,6 +429,7 @@ impl Builder<'_, '_> {
             nodes_conf: None,
             clock_offset: 0,
             real: false,
+            server: None,
         });
         true
     }
@@ -572,7 +602,9 @@ fn too_many(
     Some(Diagnostic::new(message, span.clone(), label))
 }
 
-fn is_group_name(name: &str) -> bool {
+/// Returns true if `name` is valid for a zone, a host or a server label.
+#[must_use]
+pub fn is_group_name(name: &str) -> bool {
     let is_word = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.');
     !name.is_empty() && name.chars().all(is_word)
 }

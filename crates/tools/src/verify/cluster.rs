@@ -8,20 +8,21 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::real::allowlist::{Allowlist, is_set_by_the_run};
+use crate::real::allowlist::Allowlist;
 use crate::real::checked::{CheckedCli, CheckedClient, ServerFiles, prepare_server};
 use crate::real::group::ProcessGroup;
 use crate::real::network::ProxyNetwork;
 use crate::real::program::{Brand, ServerProgram};
 use crate::real::server::{LOG, Server};
 use crate::real::{POLL_INTERVAL, RealError, ports};
+use crate::real_runner::initial_files::InitialFiles;
 use crate::verify::Verification;
 use crate::verify::addresses::AddressBook;
 use crate::verify::unsupported::{is_slow, needs_proxies};
 use crate::verify::view::NodeSnapshot;
 use sim_engine::network::graph::{Delay, Paths};
 use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{ProcessStatus, Start, World};
+use sim_engine::world::{ProcessStatus, Start};
 use sim_node::config::Mode;
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::setup;
@@ -29,7 +30,6 @@ use sim_scenario::files::NodeFile;
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::RedisCli;
-use sim_store::id::NodeId;
 use sim_store::resp::{Reply, args};
 use sim_store::time::Wall;
 
@@ -49,7 +49,7 @@ pub(super) struct RealCluster<'a> {
     pub(super) addresses: AddressBook,
     pub(super) allowlist: Allowlist,
     network: Option<ProxyNetwork>,
-    texts: Vec<InitialTexts>,
+    texts: Vec<InitialFiles>,
     servers: Vec<Server>,
     /// The state of each process at the last [`poll`](RealCluster::poll), and when it entered that
     /// state.
@@ -78,20 +78,17 @@ impl<'a> RealCluster<'a> {
             let delay = Delay { low: latency.latency_low, high: latency.latency_high };
             network.change(|paths| slow_down(paths, plan, delay));
         }
-        let files = InitialFiles::of(plan, announced);
-        let texts: Vec<InitialTexts> =
-            plan.roster.all().map(|node| files.texts(plan, node)).collect();
+        let texts = initial_files(plan, announced, &addresses);
         let servers = plan.roster.all().map(|node| {
             let (announced, real) = both[node.index()];
             let mut settings = base_arguments(plan, node, program);
             if has_proxies {
                 settings.extend(announce_arguments(announced));
             }
-            let nodes_conf = files.nodes_conf(plan, node, &addresses);
             let files = ServerFiles {
                 name: &plan.name(node),
-                config: &texts[node.index()].written,
-                nodes_conf: nodes_conf.as_deref(),
+                config: &texts[node.index()].config,
+                nodes_conf: texts[node.index()].nodes_conf.as_deref(),
             };
             prepare_server(&allowlist, &group, &program.path, real, files, settings)
         });
@@ -206,12 +203,6 @@ impl<'a> RealCluster<'a> {
         }
     }
 
-    /// Returns the ID in a node's nodes.conf.
-    pub(super) fn saved_id(&self, node: NodeNo) -> Option<NodeId> {
-        let text = fs::read_to_string(self.path(node, NodeFile::Nodes)).ok()?;
-        text.lines().find(|line| line.contains("myself"))?.split(' ').next()?.parse().ok()
-    }
-
     pub(super) fn paths(&self) -> Paths {
         let intact = || Paths::new(self.servers.len() as u32);
         self.network.as_ref().map_or_else(intact, ProxyNetwork::paths)
@@ -236,37 +227,28 @@ impl<'a> RealCluster<'a> {
     /// Reads one of a node's files, translated to the scenario's addresses.
     pub(super) fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
         let text = String::from_utf8_lossy(&fs::read(self.path(node, file)).ok()?).into_owned();
-        let InitialTexts { shown, written, has_id_only } = &self.texts[node.index()];
+        let initial = &self.texts[node.index()];
         match file {
-            // Show the scenario's version of the file unless CONFIG REWRITE has changed it.
-            NodeFile::Config if text == *written => Some(shown.clone()),
+            NodeFile::Config => {
+                initial.unchanged_config(&text).or_else(|| Some(self.addresses.text(&text)))
+            }
             // Hide the stub nodes.conf that only exists to set the node's ID.
-            NodeFile::Nodes if *has_id_only && self.servers[node.index()].was_never_started() => {
+            NodeFile::Nodes
+                if initial.has_id_only && self.servers[node.index()].was_never_started() =>
+            {
                 None
             }
             _ => Some(self.addresses.text(&text)),
         }
     }
 
-    fn path(&self, node: NodeNo, file: NodeFile) -> PathBuf {
+    pub(super) fn path(&self, node: NodeNo, file: NodeFile) -> PathBuf {
         self.servers[node.index()].file(match file {
             NodeFile::Config => "redis.conf",
             NodeFile::Nodes => "nodes.conf",
             NodeFile::Log => LOG,
         })
     }
-}
-
-/// The initial contents of a node's configuration files.
-#[derive(Debug)]
-struct InitialTexts {
-    /// The redis.conf as written in the scenario.
-    shown: String,
-    /// The redis.conf written to disk. It omits the directives that are set automatically for each
-    /// run.
-    written: String,
-    /// True if nodes.conf is either absent or just a stub that sets the node's ID.
-    has_id_only: bool,
 }
 
 /// Returns the command-line arguments that every server gets in addition to the scenario's
@@ -305,48 +287,17 @@ fn slow_down(paths: &mut Paths, plan: &Plan, delay: Delay) {
     }
 }
 
-/// Uses a simulated cluster to generate the initial configuration files for the real servers.
-struct InitialFiles(World);
-
-impl InitialFiles {
-    fn of(plan: &Plan, ports: &[u16]) -> InitialFiles {
-        let mut setup = setup::of(plan, plan.header.seed);
-        for (node, &port) in setup.nodes.iter_mut().zip(ports) {
-            node.ip = sim_scenario::roster::DEFAULT_IP;
-            node.config.port = port;
-            node.config.announce_ip = None;
-        }
-        InitialFiles(World::new(setup))
+/// Generates the initial files for servers that announce these loopback ports.
+fn initial_files(plan: &Plan, ports: &[u16], addresses: &AddressBook) -> Vec<InitialFiles> {
+    let mut setup = setup::of(plan, plan.header.seed);
+    for (node, &port) in setup.nodes.iter_mut().zip(ports) {
+        node.ip = sim_scenario::roster::DEFAULT_IP;
+        node.config.port = port;
+        node.config.announce_ip = None;
+        let given = node.disk.nodes_conf.as_deref();
+        node.disk.nodes_conf = given.map(|text| addresses.nodes_conf(text).into());
     }
-
-    fn texts(&self, plan: &Plan, node: NodeNo) -> InitialTexts {
-        let node_plan = &plan.nodes[node.index()];
-        InitialTexts {
-            shown: node_plan.config.lines.iter().map(|line| format!("{line}\n")).collect(),
-            written: self.config(node),
-            has_id_only: node_plan.nodes_conf.is_none() && self.0.nodes_conf(node).is_none(),
-        }
-    }
-
-    /// Returns the node's redis.conf without the directives that are set automatically for each
-    /// run.
-    fn config(&self, node: NodeNo) -> String {
-        let lines = self.0.config_lines(node).iter().filter(|line| !is_set_by_the_run(line));
-        lines.map(|line| format!("{line}\n")).collect()
-    }
-
-    fn nodes_conf(&self, plan: &Plan, node: NodeNo, addresses: &AddressBook) -> Option<String> {
-        let node_plan = &plan.nodes[node.index()];
-        if let Some(text) = &node_plan.nodes_conf {
-            return Some(addresses.nodes_conf(text));
-        }
-        let stub = |id| {
-            format!(
-                "{id} :0@0 myself,master - 0 0 0 connected\nvars currentEpoch 0 lastVoteEpoch 0\n"
-            )
-        };
-        self.0.nodes_conf(node).or_else(|| node_plan.id.map(stub))
-    }
+    InitialFiles::of(plan, setup)
 }
 
 /// Returns the current wall-clock time.

@@ -58,7 +58,7 @@ impl FinalState {
                 let mut slots = SlotSet::default();
                 let owned = ranges.iter().filter(|(.., owner)| *owner == id);
                 owned.for_each(|&(first, last, _)| slots.insert_run(first, last));
-                NodeLine { id, port: 0, flags, master, config_epoch, is_connected, slots }
+                NodeLine { id, ip: None, port: 0, flags, master, config_epoch, is_connected, slots }
             };
             let lines = (0..view.known_nodes(node)?).filter_map(|index| view.entry(node, index));
             Some((plan.name(node), lines.map(line).collect()))

@@ -1,16 +1,15 @@
 //! Finds the parts of a scenario that cannot run on real servers. These are faults that only the
 //! simulator can inject, and input that the allowlist refuses.
 
+use crate::real_runner::allowed::{in_file_order, refused, too_many_nodes};
 use crate::verify::preflight::not_allowed;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;
-use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::located::Located;
+use sim_scenario::plan::{Plan, PlannedStep, ServerChoice};
 use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
 use sim_store::rules::Defects;
 use sim_store::time::Span;
-
-/// The largest cluster to run on real servers. Starting more would overload a typical machine.
-const NODES_MAX: usize = 100;
 
 /// Returns an error, in file order, for each part of a scenario that is unsupported or not allowed
 /// on real servers.
@@ -18,11 +17,7 @@ const NODES_MAX: usize = 100;
 pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
     let mut found: Vec<Diagnostic> = plan.steps.iter().filter_map(of_step).collect();
     let whole_file = 0..0;
-    if plan.nodes.len() > NODES_MAX {
-        let message = format!("too many nodes for real servers: {}", plan.nodes.len());
-        let label = format!("expected at most {NODES_MAX} nodes");
-        found.push(Diagnostic::new(message, whole_file.clone(), label));
-    }
+    found.extend(too_many_nodes(plan));
     let has = |wants: &dyn Fn(&sim_scenario::plan::NodePlan) -> bool| plan.nodes.iter().any(wants);
     if has(&|node| node.config.defects != Defects::default()) {
         let label = "defects can only be injected into simulated nodes";
@@ -32,16 +27,13 @@ pub fn impossible(plan: &Plan) -> Vec<Diagnostic> {
         let label = "all real servers share this machine's clock";
         found.push(refused("clock-offset", whole_file, label));
     }
+    let is_label = |it: &&Located<ServerChoice>| matches!(it.value, ServerChoice::Label(_));
+    for choice in plan.nodes.iter().filter_map(|node| node.server.as_ref()).filter(is_label) {
+        let label = "on the wall clock, all servers run the same executable";
+        found.push(refused("server", choice.span.clone(), label));
+    }
     found.extend(not_allowed(plan));
-    // Report each source span only once, even if the step is repeated or several nodes share the
-    // directive.
-    found.sort_by_key(|diagnostic| diagnostic.span.start);
-    found.dedup_by(|later, first| later.span == first.span && !first.span.is_empty());
-    found
-}
-
-fn refused(what: &str, span: std::ops::Range<usize>, label: &str) -> Diagnostic {
-    Diagnostic::new(format!("`{what}` is not supported on real servers"), span, label)
+    in_file_order(found)
 }
 
 fn of_step(planned: &PlannedStep) -> Option<Diagnostic> {

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use crate::real::allowlist::Allowlist;
 use crate::real::checked::CheckedClient;
+use crate::real_runner;
 use crate::verify::cluster::RealCluster;
 use crate::verify::poller::lock;
 use crate::verify::sockets::Sockets;
@@ -83,7 +84,7 @@ impl RealWorkload {
         let mut reader = AuditReader { ports: self.ports.clone(), connections: BTreeMap::new() };
         thread::spawn(move || {
             let read = |key: &str| u32::try_from(reader.count(key, command)?.max(0)).ok();
-            acks.audit(&mut summary, now, read);
+            acks.audit(&mut summary, read);
             summary
         })
     }
@@ -102,16 +103,9 @@ fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
     Some(workload.alarm().unwrap_or(NEVER))
 }
 
-/// Returns true if a statistic can be computed without access to the servers' internal state.
+/// Returns true if a statistic can be computed for servers on the wall clock.
 pub(super) fn can_be_counted(figure: Figure) -> bool {
-    !matches!(
-        figure,
-        Figure::LostByFailover
-            | Figure::LostByMerge
-            | Figure::LostUnseen
-            | Figure::StaleReads
-            | Figure::Failovers
-    )
+    real_runner::can_be_counted(figure) && figure != Figure::Failovers
 }
 
 /// Reads keys for the audit, following MOVED redirects.

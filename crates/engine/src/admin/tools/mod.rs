@@ -11,6 +11,7 @@ mod mailbox;
 mod standalone;
 mod stdin;
 mod tool;
+mod transport;
 mod wire_trace;
 
 #[cfg(test)]
@@ -21,15 +22,15 @@ use std::net::SocketAddr;
 use std::num::NonZeroU32;
 
 use crate::admin::{Address, CliRunError, ExitCode, Shell, initial_addresses};
-use crate::network::{NodeNo, Site};
+use crate::network::Site;
+use crate::world::ClientNotification;
 pub use crate::world::ToolNo;
-use crate::world::{ClientNotification, Program, World};
 use sim_store::rng::Seed;
-use sim_store::rules::Version;
 use sim_store::rules::version::Release;
 use sim_store::time::Time;
 use tool::Tool;
 pub use tool::resolve;
+pub use transport::ToolTransport;
 pub use wire_trace::SentRequest;
 
 /// The arguments and environment for starting `redis-cli`.
@@ -137,31 +138,32 @@ impl Tools {
         }
     }
 
-    pub fn start<P: Program>(&mut self, world: &mut World<P>, invocation: Invocation) -> ToolNo {
-        self.start_at(world, Site::Clients, invocation)
+    pub fn start(&mut self, net: &mut dyn ToolTransport, invocation: Invocation) -> ToolNo {
+        self.start_at(net, Site::Clients, invocation)
     }
 
     /// Starts a tool at the given site. A tool on a node's machine is affected by the same
     /// partitions as that node.
-    pub fn start_at<P: Program>(
+    pub fn start_at(
         &mut self,
-        world: &mut World<P>,
+        net: &mut dyn ToolTransport,
         site: Site,
         invocation: Invocation,
     ) -> ToolNo {
         let no = ToolNo(self.started);
         self.started += 1;
-        let release = self.release.unwrap_or_else(|| default_release(world, &invocation.words));
+        let release =
+            self.release.unwrap_or_else(|| net.release_at(first_contact(&invocation.words)));
         self.tools.insert(no, Tool::new(no, (self.seed, release), site, invocation));
         self.running.push(no);
-        self.update(no, |tool| tool.launch(world));
+        self.update(no, |tool| tool.launch(net));
         no
     }
 
     /// Kills a tool if it is still running and discards its output. The `ToolNo` must not be used
     /// afterwards.
-    pub fn forget<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
-        self.interrupt(world, tool);
+    pub fn forget(&mut self, net: &mut dyn ToolTransport, tool: ToolNo) {
+        self.interrupt(net, tool);
         self.tools.remove(&tool);
     }
 
@@ -198,24 +200,24 @@ impl Tools {
     }
 
     /// Writes a line to a tool's stdin.
-    pub fn type_line<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo, line: &str) {
+    pub fn type_line(&mut self, net: &mut dyn ToolTransport, tool: ToolNo, line: &str) {
         self.update(tool, |tool| {
             tool.mailbox().stdin.push_line(line);
-            tool.advance(world);
+            tool.advance(net);
         });
     }
 
     /// Closes a tool's stdin.
-    pub fn end_input<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
+    pub fn end_input(&mut self, net: &mut dyn ToolTransport, tool: ToolNo) {
         self.update(tool, |tool| {
             tool.mailbox().stdin.end();
-            tool.advance(world);
+            tool.advance(net);
         });
     }
 
     /// Kills a tool and closes its connections.
-    pub fn interrupt<P: Program>(&mut self, world: &mut World<P>, tool: ToolNo) {
-        self.update(tool, |tool| tool.interrupt(world));
+    pub fn interrupt(&mut self, net: &mut dyn ToolTransport, tool: ToolNo) {
+        self.update(tool, |tool| tool.interrupt(net));
     }
 
     #[must_use]
@@ -236,30 +238,25 @@ impl Tools {
     }
 
     /// Delivers a connection event to a tool, which handles it on the next [`Tools::advance`].
-    pub(crate) fn deliver(&mut self, tool: ToolNo, event: ClientNotification) {
+    pub fn deliver(&mut self, tool: ToolNo, event: ClientNotification) {
         if let Some(tool) = self.tools.get_mut(&tool) {
             tool.deliver(event);
         }
     }
 
     /// Resumes every tool that is ready, in start order.
-    pub(crate) fn advance<P: Program>(&mut self, world: &mut World<P>) {
+    pub fn advance(&mut self, net: &mut dyn ToolTransport) {
         let Tools { tools, running: at_work, .. } = self;
         at_work.retain(|no| {
             tools.get_mut(no).is_some_and(|tool| {
-                tool.advance(world);
+                tool.advance(net);
                 !tool.has_terminated()
             })
         });
     }
 }
 
-/// Returns the release of the first server that a tool connects to, falling back to node 0.
-fn default_release<P: Program>(world: &World<P>, words: &[String]) -> Release {
-    let contact = initial_addresses(words).first().and_then(|contact| resolve(contact).ok());
-    let contact = contact.map(SocketAddr::from);
-    let mut nodes = (0..world.node_count() as u32).map(NodeNo);
-    let node = nodes.find(|node| contact == Some(world.address(*node))).unwrap_or(NodeNo(0));
-    let version = world.node_setup(node).map_or(Version::default(), |setup| setup.config.version);
-    version.release()
+/// Returns the address of the first server that a tool connects to.
+fn first_contact(words: &[String]) -> Option<SocketAddr> {
+    initial_addresses(words).first().and_then(|contact| resolve(contact).ok()).map(SocketAddr::from)
 }

@@ -11,15 +11,13 @@ use std::rc::Rc;
 use super::keepalive::Keepalive;
 use super::mailbox::{MailboxHost, Request, ToolMailbox, ToolResponse};
 use super::stdin::Stdin;
-use super::{BlockedOn, Invocation, SentRequest, Status};
+use super::{BlockedOn, Invocation, SentRequest, Status, ToolTransport};
 use crate::admin::cluster::JOINING;
 use crate::admin::executor::Task;
 use crate::admin::host::{Address, Connection, Echo, Lost};
 use crate::admin::{CliRunError, ExitCode, run};
 use crate::network::Site;
-use crate::world::{
-    ClientEvent, ClientNo, ClientNotification, ClientOwner, Program, ToolNo, World,
-};
+use crate::world::{ClientEvent, ClientNo, ClientNotification, ToolNo};
 use sim_store::rng::Seed;
 use sim_store::rules::version::Release;
 use sim_store::time::{EventId, Span, Time};
@@ -157,10 +155,10 @@ impl Tool {
         (self.end.is_none() && wakes_at != NEVER).then_some(wakes_at)
     }
 
-    pub(super) fn launch<P: Program>(&mut self, world: &mut World<P>) {
-        world.react_to(self.reason);
-        let answer = self.resume(world, None);
-        self.run_until_blocked(world, answer);
+    pub(super) fn launch(&mut self, net: &mut dyn ToolTransport) {
+        net.react_to(self.reason);
+        let answer = self.resume(net, None);
+        self.run_until_blocked(net, answer);
     }
 
     /// Queues a connection event for the process to consume.
@@ -171,17 +169,17 @@ impl Tool {
     }
 
     /// Fires any due keepalive timers and resumes the process if it is ready.
-    pub(super) fn advance<P: Program>(&mut self, world: &mut World<P>) {
-        world.react_to(self.reason);
-        if self.next_probe <= world.now() {
-            self.probe(world);
+    pub(super) fn advance(&mut self, net: &mut dyn ToolTransport) {
+        net.react_to(self.reason);
+        if self.next_probe <= net.now() {
+            self.probe(net);
         }
-        self.run_until_blocked(world, None);
+        self.run_until_blocked(net, None);
     }
 
     /// Sends the keepalive probes that are due, and drops the connections that have failed.
-    fn probe<P: Program>(&mut self, world: &mut World<P>) {
-        let now = world.now();
+    fn probe(&mut self, net: &mut dyn ToolTransport) {
+        let now = net.now();
         let awaited = match self.waiting {
             Suspension::Reply(connection, _) => Some(connection),
             _ => None,
@@ -190,14 +188,14 @@ impl Tool {
         *next_probe = NEVER;
         open.retain(|&connection, open| {
             if open.keepalive.next() <= now {
-                let probe = world.client_probe(open.client);
+                let probe = net.probe(open.client);
                 open.keepalive.probed(now, probe, awaited == Some(connection));
             }
             let Some(loss) = open.keepalive.lost() else {
                 *next_probe = (*next_probe).min(open.keepalive.next());
                 return true;
             };
-            world.client_abort(open.client);
+            net.abort(open.client);
             desk.borrow_mut().losses.insert(connection, loss);
             if awaited == Some(connection) {
                 *waiting = Suspension::LostReply;
@@ -206,28 +204,24 @@ impl Tool {
         });
     }
 
-    fn run_until_blocked<P: Program>(
-        &mut self,
-        world: &mut World<P>,
-        mut ready: Option<ToolResponse>,
-    ) {
+    fn run_until_blocked(&mut self, net: &mut dyn ToolTransport, mut ready: Option<ToolResponse>) {
         while self.end.is_none()
-            && let Some(answer) = ready.take().or_else(|| self.take_response(world))
+            && let Some(answer) = ready.take().or_else(|| self.take_response(net))
         {
-            ready = self.resume(world, Some(answer));
+            ready = self.resume(net, Some(answer));
         }
-        self.reason = world.reason();
+        self.reason = net.reason();
     }
 
     /// Returns the response to the pending request, if it is available.
-    fn take_response<P: Program>(&mut self, world: &mut World<P>) -> Option<ToolResponse> {
+    fn take_response(&mut self, net: &mut dyn ToolTransport) -> Option<ToolResponse> {
         Some(match self.waiting {
             Suspension::Nothing => return None,
             Suspension::Connect(client, ref to, since) => {
-                let outcome = match read(&mut self.unread, client, world)? {
+                let outcome = match read(&mut self.unread, client, net)? {
                     ClientEvent::Connected => {
                         let connection = Connection(client.0);
-                        let watch = Keepalive::after_receive(world.now());
+                        let watch = Keepalive::after_receive(net.now());
                         self.next_probe = self.next_probe.min(watch.next());
                         self.open.insert(
                             connection,
@@ -235,14 +229,14 @@ impl Tool {
                         );
                         Ok(connection)
                     }
-                    _ if world.now().since(since) >= CONNECT_TIMEOUT => Err("Connection timed out"),
+                    _ if net.now().since(since) >= CONNECT_TIMEOUT => Err("Connection timed out"),
                     _ => Err("Connection refused"),
                 };
                 ToolResponse::Connected(outcome.map_err(str::to_owned))
             }
             Suspension::Reply(connection, client) => {
                 let reply = loop {
-                    match read(&mut self.unread, client, world)? {
+                    match read(&mut self.unread, client, net)? {
                         ClientEvent::Reply(reply) => break Some(ToolResponse::Replied(Ok(reply))),
                         ClientEvent::Frame(frame) if frame.ends_command => {
                             break Some(ToolResponse::RepliedTyped(frame.reply));
@@ -254,7 +248,7 @@ impl Tool {
                 };
                 match (reply, self.open.get_mut(&connection)) {
                     (Some(reply), Some(open)) => {
-                        open.keepalive = Keepalive::after_receive(world.now());
+                        open.keepalive = Keepalive::after_receive(net.now());
                         reply
                     }
                     _ => {
@@ -265,7 +259,7 @@ impl Tool {
             }
             Suspension::LostReply => ToolResponse::Replied(Err(Lost)),
             Suspension::Sleep(until) => {
-                if world.now() < until {
+                if net.now() < until {
                     return None;
                 }
                 ToolResponse::Woken
@@ -278,40 +272,35 @@ impl Tool {
 
     /// Resumes the process and starts executing its next request. Returns the response if it is
     /// available immediately.
-    fn resume<P: Program>(
+    fn resume(
         &mut self,
-        world: &mut World<P>,
+        net: &mut dyn ToolTransport,
         answer: Option<ToolResponse>,
     ) -> Option<ToolResponse> {
         self.waiting = Suspension::Nothing;
-        self.mailbox().prepare_resume(world.now(), world.wall(), answer);
+        self.mailbox().prepare_resume(net.now(), net.wall(), answer);
         let outcome = self.task.as_mut()?.run();
         let (closed, request) = self.mailbox().collect();
         for connection in closed {
             if let Some(open) = self.open.remove(&connection) {
-                world.client_close(open.client);
+                net.close(open.client);
             }
         }
         match (outcome, request) {
-            (Some(Ok(code)), _) => self.finish(world, Status::Ended(code)),
-            (Some(Err(stuck)), _) => self.finish(world, Status::Stuck(stuck)),
-            (None, Some(request)) => return self.begin(world, request),
+            (Some(Ok(code)), _) => self.finish(net, Status::Ended(code)),
+            (Some(Err(stuck)), _) => self.finish(net, Status::Stuck(stuck)),
+            (None, Some(request)) => return self.begin(net, request),
             (None, None) => unreachable!("tool suspended without posting a request"),
         }
         None
     }
 
-    fn begin<P: Program>(
-        &mut self,
-        world: &mut World<P>,
-        request: Request,
-    ) -> Option<ToolResponse> {
+    fn begin(&mut self, net: &mut dyn ToolTransport, request: Request) -> Option<ToolResponse> {
         self.waiting = match request {
             Request::Connect(to) => match resolve(&to) {
                 Ok(address) => {
-                    let owner = ClientOwner::Tool(self.no);
-                    let client = world.client_connect_from(self.site, address.into(), owner);
-                    Suspension::Connect(client, to, world.now())
+                    let client = net.connect(self.no, self.site, address.into());
+                    Suspension::Connect(client, to, net.now())
                 }
                 Err(error) => return Some(ToolResponse::Connected(Err(error.to_owned()))),
             },
@@ -323,51 +312,51 @@ impl Tool {
                 self.last_sent =
                     Some(SentRequest { to: open.to.clone(), command: command.clone() });
                 self.requests += 1;
-                open.keepalive.sent(world.now(), world.client_probe(client));
+                open.keepalive.sent(net.now(), net.probe(client));
                 self.next_probe = self.next_probe.min(open.keepalive.next());
-                world.client_send(client, command);
+                net.send(client, command);
                 if self.kill_after.is_some_and(|last| self.requests >= last.get()) {
-                    self.interrupt(world);
+                    self.interrupt(net);
                     return None;
                 }
                 Suspension::Reply(connection, client)
             }
-            Request::Sleep(span) => Suspension::Sleep(world.now() + span),
+            Request::Sleep(span) => Suspension::Sleep(net.now() + span),
             Request::Read { limit, echo } => Suspension::Input(limit, echo),
         };
         None
     }
 
-    pub(super) fn interrupt<P: Program>(&mut self, world: &mut World<P>) {
+    pub(super) fn interrupt(&mut self, net: &mut dyn ToolTransport) {
         if self.end.is_none() {
-            world.react_to(self.reason);
-            self.finish(world, Status::Interrupted);
+            net.react_to(self.reason);
+            self.finish(net, Status::Interrupted);
         }
     }
 
     /// Terminates the process and closes its connections.
-    fn finish<P: Program>(&mut self, world: &mut World<P>, end: Status) {
+    fn finish(&mut self, net: &mut dyn ToolTransport, end: Status) {
         self.task = None;
         self.end = Some(end);
         self.unread.clear();
         if let Suspension::Connect(client, ..) = self.waiting {
-            world.client_close(client);
+            net.close(client);
         }
         for open in std::mem::take(&mut self.open).into_values() {
-            world.client_close(open.client);
+            net.close(open.client);
         }
     }
 }
 
 /// Pops a client's oldest queued event and records it as the cause of the client's next actions.
-fn read<P: Program>(
+fn read(
     unread: &mut Vec<ClientNotification>,
     client: ClientNo,
-    world: &mut World<P>,
+    net: &mut dyn ToolTransport,
 ) -> Option<ClientEvent> {
     let notification =
         unread.remove(unread.iter().position(|notification| notification.client == client)?);
-    world.react_to(notification.during);
+    net.react_to(notification.during);
     Some(notification.event)
 }
 

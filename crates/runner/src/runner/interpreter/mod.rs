@@ -15,6 +15,7 @@ mod processes;
 mod queries;
 pub(crate) mod reasons;
 mod replies;
+mod terminals;
 mod timers;
 mod view;
 mod waits;
@@ -31,6 +32,7 @@ pub(crate) use conditions::{WatchedCondition, status_word};
 pub use names::resolve;
 pub use queries::InquiryResult;
 pub use reasons::Observed;
+pub use terminals::{TerminalHost, Terminals};
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
 
@@ -94,7 +96,7 @@ impl ScriptState {
     }
 
     /// Ends the run because the current step cannot be executed.
-    pub(crate) fn impossible<T>(&self, message: &str, label: impl Into<String>) -> RunResult<T> {
+    pub fn impossible<T>(&self, message: &str, label: impl Into<String>) -> RunResult<T> {
         Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, self.span.clone(), label)))
     }
 
@@ -105,7 +107,7 @@ impl ScriptState {
 
     /// Fails the current step if a fault was rejected. Only faults that target a node can be
     /// rejected.
-    pub(crate) fn accept(
+    pub fn accept(
         &self,
         plan: &Plan,
         node: Option<NodeNo>,

@@ -120,7 +120,8 @@ impl dyn Backend<'_> + '_ {
         }
     }
 
-    pub(crate) fn start_timers_of_dead_nodes(&mut self) {
+    /// Starts the `for` timers that were waiting for a node to exit. Call this as time passes.
+    pub fn start_timers_of_dead_nodes(&mut self) {
         let mut index = 0;
         while let Some(AfterDeath { nodes, .. }) = self.script().timers.after_deaths.get(index) {
             if nodes.iter().any(|&node| self.is_armed(node) || self.is_shutting_down(node)) {

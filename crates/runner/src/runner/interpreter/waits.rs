@@ -4,10 +4,13 @@ use crate::runner::interpreter::{Already, Backend, ClusterView, Observed, Watche
 use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::{Halt, RunResult};
 use sim_engine::stage::NEVER;
-use sim_scenario::condition::Condition;
+use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::units::human;
 use sim_store::time::{Span, Time};
+
+/// How many node timeouts a cluster gets to detect nodes that are down at startup and fail over.
+const TIMEOUTS_TO_SETTLE: u64 = 4;
 
 /// The condition that ends a `wait until` step.
 pub struct WaitGoal<'a> {
@@ -38,6 +41,24 @@ impl dyn Backend<'_> + '_ {
             }
         }
         Ok(true)
+    }
+
+    /// Waits until a pre-formed cluster serves. If some members are down from the start, waits a
+    /// limited time for the others to mark them as FAIL and to fail over.
+    pub fn wait_until_serving(&mut self, node_timeout: Span) -> RunResult {
+        let (plan, serves) = (self.plan(), Condition::Cluster(State::Ok));
+        let absent = plan.absent();
+        let sees = |node| {
+            absent.iter().map(move |&down| (node, Condition::Sees(node, down, PeerStatus::Fail)))
+        };
+        let is_known = Condition::Every(plan.roster.members().flat_map(sees).collect());
+        let goal = |it| WaitGoal { condition: WatchedCondition::new(plan, it, ""), failed: None };
+        let mut deadline = NEVER;
+        if !absent.is_empty() {
+            deadline = self.now() + node_timeout.times(TIMEOUTS_TO_SETTLE);
+            self.wait_for(&mut goal(&is_known), deadline)?;
+        }
+        self.wait_for(&mut goal(&serves), deadline).map(drop)
     }
 
     pub(super) fn begin_wait(&self, within: Option<Span>) -> (Time, Time) {

@@ -1,16 +1,18 @@
 //! Connects the interpreter to the simulated world.
 
 use crate::runner::interpreter::{
-    Backend, ClusterView, InquiryResult, Observed, ScriptEvent, ScriptState, WaitGoal,
+    Backend, ClusterView, InquiryResult, Observed, ScriptEvent, ScriptState, TerminalHost,
+    Terminals, WaitGoal,
 };
 use crate::runner::record::RecordEvent;
 use crate::runner::simulator::faults::Affected;
 use crate::runner::simulator::view::WorldView;
 use crate::runner::simulator::{Runner, query};
 use crate::runner::{Halt, RunResult};
-use sim_engine::admin::tools::Status;
+use sim_engine::admin::tools::{Status, ToolNo, ToolTransport, Tools};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
+use sim_engine::stage::NEVER;
 use sim_engine::workload::{Summary, Transport};
 use sim_engine::world::schedule::FaultPattern;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
@@ -38,7 +40,8 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn emit_from_timer(&mut self, what: RecordEvent) -> RunResult {
-        self.record_between_lines(what)
+        let record = self.stamped(what);
+        self.terminals.record_between_lines(self.sink, record)
     }
 
     fn notify(&mut self, event: ScriptEvent<'_>) -> RunResult {
@@ -48,7 +51,7 @@ impl<'a> Backend<'a> for Runner<'a> {
                 self.early_end.is_allowed = ends_early && index >= self.early_end.quiet_from;
                 self.logs.borrow_mut().reach(index);
             }
-            ScriptEvent::Starting => self.show_background()?,
+            ScriptEvent::Starting => self.terminal_host().show_background()?,
             ScriptEvent::RedisCli(cli) => self.note_before(cli)?,
             ScriptEvent::Completed(step) => self.track(step),
             ScriptEvent::Left => self.check_memory_budget()?,
@@ -176,27 +179,24 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
-        self.redis_cli(cli)
+        self.terminal_host().redis_cli(cli)
     }
 
     fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
-        self.start_detached(cli);
+        self.terminal_host().start_detached(cli);
         Ok(())
     }
 
     fn background_is_running(&self) -> Option<bool> {
-        Some(self.stage.tools.status(self.terminals.background.as_ref()?.tool) == Status::Running)
+        (self as &dyn TerminalHost<'_>).background_tool_is_running()
     }
 
     fn describe_background(&self) -> Observed {
-        self.terminals.background.as_ref().map_or_else(
-            || "no redis-cli is running in the background".into(),
-            |it| self.awaited_by(it),
-        )
+        (self as &dyn TerminalHost<'_>).describe_background_tool()
     }
 
     fn end_background(&mut self) -> RunResult {
-        self.conclude_background()
+        self.terminal_host().conclude_background()
     }
 
     fn start_workload(&mut self, name: &str) {
@@ -230,5 +230,35 @@ impl<'a> Backend<'a> for Runner<'a> {
 
     fn has_reader(&self) -> bool {
         self.sink.reads()
+    }
+}
+
+impl<'a> TerminalHost<'a> for Runner<'a> {
+    fn terminals(&self) -> &Terminals {
+        &self.terminals
+    }
+
+    fn terminals_mut(&mut self) -> &mut Terminals {
+        &mut self.terminals
+    }
+
+    fn tools(&self) -> &Tools {
+        &self.stage.tools
+    }
+
+    fn tools_mut(&mut self) -> (&mut Tools, &mut dyn ToolTransport) {
+        (&mut self.stage.tools, &mut self.stage.world)
+    }
+
+    fn run_tool(&mut self, tool: ToolNo) -> RunResult {
+        self.advance_until(NEVER, |stage| stage.tools.status(tool) != Status::Running).map(drop)
+    }
+
+    fn hint_for(&self, cli: &RedisCli) -> Option<String> {
+        self.unfinished_join(cli)
+    }
+
+    fn tool_exited(&mut self, cli: &RedisCli, has_failed: bool, hint: Option<String>) -> RunResult {
+        self.note_after(cli, has_failed, hint)
     }
 }

@@ -11,34 +11,29 @@ mod notes;
 mod output;
 mod pending_faults;
 pub(super) mod query;
-mod redis_cli;
 mod time;
 pub(super) mod view;
 
 use std::cell::RefCell;
-use std::net::SocketAddr;
 use std::rc::Rc;
 
 pub(crate) use invariants::describe_violation;
 
-use crate::runner::interpreter::{Backend, ScriptState};
+use crate::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
 use crate::runner::record::{RecordEvent, Sink, Summary};
 use crate::runner::{Finished, Halt, LiveLogs, Options, Pacer, RunResult, setup};
 use early_exit::EarlyEnd;
 use faults::TrackedFaults;
 use logs::{LogStore, SharedLogStore};
 use notes::RecentChanges;
-use redis_cli::BackgroundTerminals;
 use sim_engine::invariants::{InvariantChecker, Report};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::stage::external::ExternalClients;
-use sim_engine::workload::{ClientGroups, Workload};
-use sim_engine::world::World;
+use sim_engine::workload::ClientGroups;
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, Step};
-use sim_store::rng::Seed;
 use sim_store::time::Time;
 
 /// A simulated run.
@@ -51,9 +46,7 @@ pub(super) struct Runner<'a> {
     logs: SharedLogStore,
     /// The time at which the script started.
     began: Time,
-    terminals: BackgroundTerminals,
-    /// True if the last program output did not end with a newline.
-    line_is_open: bool,
+    terminals: Terminals,
     early_end: EarlyEnd,
     /// The time of the next progress report.
     progress: Time,
@@ -72,7 +65,7 @@ pub(super) struct Suspended {
     script: ScriptState,
     logs: SharedLogStore,
     began: Time,
-    terminals: BackgroundTerminals,
+    terminals: Terminals,
     faults: TrackedFaults,
 }
 
@@ -90,7 +83,7 @@ impl Suspended {
     /// Returns true if no timer or redis-cli process is pending. In that case, time can be advanced
     /// without a `Runner`.
     pub(super) fn is_idle(&self) -> bool {
-        let BackgroundTerminals { background, detached, .. } = &self.terminals;
+        let Terminals { background, detached, .. } = &self.terminals;
         background.is_none() && detached.is_empty() && self.script.timers.is_empty()
     }
 }
@@ -112,7 +105,7 @@ impl<'a> Runner<'a> {
         for (node, _) in (0..).zip(&plan.nodes).filter(|(_, node_plan)| node_plan.real) {
             world.make_remote(NodeNo(node));
         }
-        runner.stage.crew = workloads(plan, seed, world);
+        runner.stage.crew = ClientGroups::new(setup::workloads(plan, seed), world);
         runner.stage.external = ExternalClients::recorded(plan.recording.clone());
         runner
     }
@@ -135,8 +128,7 @@ impl<'a> Runner<'a> {
             script,
             logs: Rc::new(RefCell::new(logs)),
             began: Time::ZERO,
-            terminals: BackgroundTerminals::default(),
-            line_is_open: false,
+            terminals: Terminals::default(),
             early_end: EarlyEnd::default(),
             progress: Time::ZERO,
             faults: TrackedFaults::default(),
@@ -148,6 +140,10 @@ impl<'a> Runner<'a> {
     }
 
     pub(super) fn interpreter(&mut self) -> &mut (dyn Backend<'a> + 'a) {
+        self
+    }
+
+    fn terminal_host(&mut self) -> &mut (dyn TerminalHost<'a> + 'a) {
         self
     }
 
@@ -168,7 +164,7 @@ impl<'a> Runner<'a> {
             self.show_fresh_logs()
         });
         if !matches!(result, Err(Halt::Cancelled)) {
-            self.show_rest_of_background();
+            self.terminal_host().show_rest_of_background();
         }
         let (ending, failure) = self.script.ending(self.plan, result);
         let Stage { world, crew, .. } = &self.stage;
@@ -195,16 +191,6 @@ impl<'a> Runner<'a> {
         self.early_end.quiet_from = early_exit::quiet_from(&self.plan.steps);
         self.interpreter().run_script()
     }
-}
-
-/// Creates the plan's workloads without starting them.
-fn workloads(plan: &Plan, seed: Seed, world: &mut World) -> ClientGroups {
-    let addresses: Vec<SocketAddr> = plan.nodes.iter().map(|node| node.address).collect();
-    let members: Vec<NodeNo> = plan.roster.members().collect();
-    let workloads = (0..).zip(&plan.workloads).map(|(number, workload)| {
-        Workload::new(seed, number, workload.settings.clone(), &addresses, &members)
-    });
-    ClientGroups::new(workloads.collect(), world)
 }
 
 /// Returns true if a step prints a node's log file. A later step may check that output, so logs

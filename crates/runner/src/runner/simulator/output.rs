@@ -1,10 +1,8 @@
 //! Passes records and log lines to the sink.
 
-use std::ops::ControlFlow;
-
 use crate::runner::record::{LogLine, Record, RecordEvent};
 use crate::runner::simulator::Runner;
-use crate::runner::{Halt, LiveLogs, RunResult};
+use crate::runner::{LiveLogs, RunResult};
 use sim_engine::network::NodeNo;
 
 impl Runner<'_> {
@@ -14,7 +12,7 @@ impl Runner<'_> {
         for &node in nodes {
             let lines = self.logs.borrow_mut().take_new(node);
             // With live logging, these lines have already been shown.
-            if !self.is_live(node) {
+            if !self.options.live_logs.includes(node) {
                 self.show_lines(lines, together)?;
             }
         }
@@ -29,46 +27,25 @@ impl Runner<'_> {
         Ok(())
     }
 
-    fn is_live(&self, node: NodeNo) -> bool {
-        match &self.options.live_logs {
-            LiveLogs::None => false,
-            LiveLogs::All => true,
-            LiveLogs::Of(nodes) => nodes.contains(&node),
-        }
-    }
-
     /// Shows newly written log lines, if live logging is enabled.
     pub(super) fn show_fresh_logs(&mut self) -> RunResult {
         if self.options.live_logs == LiveLogs::None || !self.logs.borrow().has_fresh() {
             return Ok(());
         }
         let mut fresh = self.logs.borrow_mut().take_fresh();
-        fresh.retain(|line| self.is_live(line.node));
-        let together = match &self.options.live_logs {
-            LiveLogs::None => false,
-            LiveLogs::Of(nodes) => nodes.len() > 1,
-            LiveLogs::All => self.plan.nodes.len() > 1,
-        };
+        fresh.retain(|line| self.options.live_logs.includes(line.node));
+        let together = self.options.live_logs.is_interleaved(self.plan.nodes.len());
         self.show_lines(fresh, together)
     }
 
     pub(super) fn record(&mut self, what: RecordEvent) -> RunResult {
-        if let RecordEvent::Output(_, _, text) = &what {
-            self.line_is_open = !text.ends_with('\n');
-        } else if !matches!(what, RecordEvent::Met(_)) {
-            self.line_is_open = false;
-        }
         self.show_world_to_sink();
-        let record = Record { at: self.stage.world.now(), wall: self.stage.world.wall(), what };
-        self.pass_on(&record)?;
-        if self.line_is_open { Ok(()) } else { self.flush_deferred() }
+        let record = self.stamped(what);
+        self.terminals.record(self.sink, &record)
     }
 
-    fn pass_on(&mut self, record: &Record) -> RunResult {
-        match self.sink.record(record) {
-            ControlFlow::Continue(()) => Ok(()),
-            ControlFlow::Break(()) => Err(Halt::Cancelled),
-        }
+    pub(super) fn stamped(&self, what: RecordEvent) -> Record {
+        Record { at: self.stage.now(), wall: self.stage.world.wall(), what }
     }
 
     /// Passes the current world to the sink, if the sink has requested it.
@@ -76,19 +53,5 @@ impl Runner<'_> {
         if self.sink.looks_on() {
             self.sink.look(&self.stage.world, &self.script.output);
         }
-    }
-
-    /// Like [`Runner::record`], but defers the record until the current line of program output is
-    /// complete.
-    pub(super) fn record_between_lines(&mut self, what: RecordEvent) -> RunResult {
-        let (at, wall) = (self.stage.now(), self.stage.world.wall());
-        self.terminals.deferred.push(Record { at, wall, what });
-        if self.line_is_open { Ok(()) } else { self.flush_deferred() }
-    }
-
-    fn flush_deferred(&mut self) -> RunResult {
-        std::mem::take(&mut self.terminals.deferred)
-            .iter()
-            .try_for_each(|record| self.pass_on(record))
     }
 }

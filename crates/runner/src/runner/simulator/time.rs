@@ -1,22 +1,16 @@
 //! Advances virtual time, either one event at a time or in batches if nothing needs to observe
 //! individual events.
 
-use crate::runner::interpreter::WatchedCondition;
 use crate::runner::simulator::Runner;
-use crate::runner::simulator::view::WorldView;
 use crate::runner::{Halt, LiveLogs, RunResult};
 use sim_engine::admin::tools::Tools;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::{NEVER, Stage};
 use sim_engine::world::ProcessStatus;
-use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_store::time::{Span, Time};
 
 /// How often progress is reported, in virtual time.
 const PROGRESS: Span = Span::millis(500);
-
-/// How many node timeouts a cluster gets to detect nodes that are down at startup and fail over.
-const TIMEOUTS_TO_SETTLE: u64 = 4;
 
 impl Runner<'_> {
     /// Advances virtual time to `time`.
@@ -55,7 +49,7 @@ impl Runner<'_> {
             if !self.stage.run_until_tools(pause, has_ended).unwrap_or_default() {
                 self.interpreter().run_due_timers()?;
             }
-            self.show_detached()?;
+            self.terminal_host().show_detached()?;
         }
         self.report_progress()
     }
@@ -98,8 +92,8 @@ impl Runner<'_> {
         self.show_world_to_sink();
         if !self.can_batch() || !self.terminals.detached.is_empty() {
             self.show_fresh_logs()?;
-            self.show_background()?;
-            self.show_detached()?;
+            self.terminal_host().show_background()?;
+            self.terminal_host().show_detached()?;
             if self.script.timers.await_deaths() {
                 self.interpreter().start_timers_of_dead_nodes();
             }
@@ -135,33 +129,10 @@ impl Runner<'_> {
             while waiting.next_if(|&node| runs(node)).is_some() {}
             waiting.peek().is_none()
         })?;
-        let serves = Condition::Cluster(State::Ok);
-        let mut question = WatchedCondition::new(self.plan, &serves, "");
-        let absent = self.plan.absent();
-        if absent.is_empty() {
-            self.advance_until(NEVER, |stage| question.holds(&WorldView(&stage.world)))?;
-        } else {
-            let deadline = self.stage.now() + self.stage.node_timeout().times(TIMEOUTS_TO_SETTLE);
-            let known = self.all_see_fail(&absent);
-            let mut is_known = WatchedCondition::new(self.plan, &known, "");
-            self.advance_until(deadline, |stage| is_known.holds(&WorldView(&stage.world)))?;
-            self.advance_until(deadline, |stage| question.holds(&WorldView(&stage.world)))?;
-        }
+        let node_timeout = self.stage.node_timeout();
+        self.interpreter().wait_until_serving(node_timeout)?;
         // Hide the startup logs from later `log` steps.
         self.logs.borrow_mut().mark_all_shown();
         Ok(())
-    }
-
-    /// Builds a condition that holds once every running node has marked all `absent` nodes as FAIL.
-    fn all_see_fail(&self, absent: &[NodeNo]) -> Condition {
-        let sees = |node| {
-            absent.iter().map(move |&down| (node, Condition::Sees(node, down, PeerStatus::Fail)))
-        };
-        Condition::Every(self.plan.roster.members().flat_map(sees).collect())
-    }
-
-    /// Advances virtual time by `span`.
-    pub(crate) fn pass(&mut self, span: Span) -> RunResult {
-        self.pass_until(self.stage.world.now() + span)
     }
 }

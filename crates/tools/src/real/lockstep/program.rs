@@ -28,6 +28,7 @@ pub struct Program(Arc<Installed>);
 #[derive(Debug)]
 struct Installed {
     server: ServerProgram,
+    version_line: String,
     library: PathBuf,
     _directory: ProcessGroup,
 }
@@ -41,8 +42,8 @@ impl Program {
     pub fn probe(path: &Path) -> Result<Program, LockstepError> {
         let group = ProcessGroup::new(None)?;
         let library = install_library(group.directory())?;
-        let server = probe(path, &library, group.directory())?;
-        Ok(Program(Arc::new(Installed { server, library, _directory: group })))
+        let (server, version_line) = probe(path, &library, group.directory())?;
+        Ok(Program(Arc::new(Installed { server, version_line, library, _directory: group })))
     }
 
     #[must_use]
@@ -50,12 +51,22 @@ impl Program {
         &self.0.server
     }
 
+    /// Returns the line that the program prints for `--version`.
+    #[must_use]
+    pub fn version_line(&self) -> &str {
+        &self.0.version_line
+    }
+
     pub(super) fn library(&self) -> &Path {
         &self.0.library
     }
 }
 
-fn probe(program: &Path, library: &Path, directory: &Path) -> Result<ServerProgram, LockstepError> {
+fn probe(
+    program: &Path,
+    library: &Path,
+    directory: &Path,
+) -> Result<(ServerProgram, String), LockstepError> {
     if is_statically_linked(program) == Some(true) {
         return Err(LockstepError::StaticallyLinked(program.to_owned()));
     }
@@ -73,7 +84,9 @@ fn probe(program: &Path, library: &Path, directory: &Path) -> Result<ServerProgr
         .map_err(RealError::refused("read the output of `--version`"))?;
     let output = String::from_utf8_lossy(&output);
     // Warnings from a wrapper script or the dynamic loader may precede the version.
-    let parse = |text| ServerProgram::from_version_text(program, text);
+    let parse = |text: &str| {
+        ServerProgram::from_version_text(program, text).map(|it| (it, text.to_owned()))
+    };
     let server =
         output.lines().find_map(|line| parse(line).ok()).map_or_else(|| parse(&output), Ok)?;
     if is_preloaded { Ok(server) } else { Err(LockstepError::NotPreloaded(program.to_owned())) }

@@ -1,0 +1,78 @@
+//! The clock and the connections of redis-cli processes.
+
+use std::net::SocketAddr;
+
+use crate::network::{ClientNo, NodeNo, Probe, Site};
+use crate::world::{ClientOwner, Program, ToolNo, World};
+use sim_store::resp::Args;
+use sim_store::rules::Version;
+use sim_store::rules::version::Release;
+use sim_store::time::{EventId, Time, Wall};
+
+/// Connects [`Tools`](super::Tools) to simulated nodes, or to real servers on virtual time. The
+/// caller passes the events of these connections to [`Tools::deliver`](super::Tools::deliver).
+pub trait ToolTransport {
+    fn now(&self) -> Time;
+    fn wall(&self) -> Wall;
+    /// Returns the release of the server at an address, falling back to the first node.
+    fn release_at(&self, address: Option<SocketAddr>) -> Release;
+
+    fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo;
+    fn send(&mut self, client: ClientNo, command: Args);
+    /// Returns the outcome of a TCP keepalive probe.
+    fn probe(&self, client: ClientNo) -> Probe;
+    fn close(&mut self, client: ClientNo);
+    /// Drops a connection whose keepalive has failed.
+    fn abort(&mut self, client: ClientNo);
+
+    /// Returns the event recorded as the cause of a client's next action. See [`World::reason`].
+    fn reason(&self) -> EventId {
+        EventId::OUTSIDE
+    }
+    /// Sets the event recorded as the cause of a client's next action.
+    fn react_to(&mut self, _event: EventId) {}
+}
+
+impl<P: Program> ToolTransport for World<P> {
+    fn now(&self) -> Time {
+        World::now(self)
+    }
+
+    fn wall(&self) -> Wall {
+        World::wall(self)
+    }
+
+    fn release_at(&self, address: Option<SocketAddr>) -> Release {
+        let mut nodes = (0..self.node_count() as u32).map(NodeNo);
+        let node = nodes.find(|node| address == Some(self.address(*node))).unwrap_or(NodeNo(0));
+        self.node_setup(node).map_or(Version::default(), |setup| setup.config.version).release()
+    }
+
+    fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo {
+        self.client_connect_from(from, to, ClientOwner::Tool(tool))
+    }
+
+    fn send(&mut self, client: ClientNo, command: Args) {
+        self.client_send(client, command);
+    }
+
+    fn probe(&self, client: ClientNo) -> Probe {
+        self.client_probe(client)
+    }
+
+    fn close(&mut self, client: ClientNo) {
+        self.client_close(client);
+    }
+
+    fn abort(&mut self, client: ClientNo) {
+        self.client_abort(client);
+    }
+
+    fn reason(&self) -> EventId {
+        World::reason(self)
+    }
+
+    fn react_to(&mut self, event: EventId) {
+        World::react_to(self, event);
+    }
+}

@@ -1,0 +1,116 @@
+//! The errors of redis-cli steps.
+
+use std::net::SocketAddr;
+
+use crate::runner::Halt;
+use crate::runner::interpreter::terminals::{Terminal, TerminalHost};
+use crate::runner::interpreter::{Observed, reasons, status_word};
+use crate::runner::record::Ending;
+use sim_engine::admin::tools::{BlockedOn, resolve};
+use sim_engine::admin::{Address, initial_addresses};
+use sim_engine::world::ProcessStatus;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::step::TypedLine;
+
+/// The hint for a redis-cli that is waiting for nodes that cannot reach each other.
+const ENDLESS_JOIN: &str = "redis-cli waits forever here; `heal` lets the nodes meet, and `abort after N:` interrupts \
+    redis-cli like Ctrl-C";
+
+impl dyn TerminalHost<'_> + '_ {
+    /// Returns the error for an `abort after` that never triggered, which indicates a mistake in
+    /// the scenario.
+    pub(super) fn never_aborted(&self, terminal: &Terminal) -> Halt {
+        let requests = self.tools().requests(terminal.tool);
+        let label = match requests {
+            0 => "it sent no requests".to_owned(),
+            1 => "it sent only 1 request".to_owned(),
+            _ => format!("it sent only {requests} requests"),
+        };
+        let message = "redis-cli exited before it could be aborted";
+        Halt::Failed(Ending::Unexpected, Diagnostic::new(message, terminal.span.clone(), label))
+    }
+
+    /// Extends a time limit error with a description of what redis-cli was waiting for. `last` is
+    /// the last line typed into an interactive session.
+    pub(super) fn explain_time_limit(
+        &self,
+        halt: Halt,
+        terminal: &Terminal,
+        last: Option<&TypedLine>,
+    ) -> Halt {
+        let is_requested = self.script().stops_on_request();
+        let (Halt::TimeUp, false) = (&halt, is_requested) else { return halt };
+        let mut diagnostic = self.script().limit_reached(self.plan());
+        let Some(line) = last else {
+            let Observed { found, hint } = self.awaited_by(terminal);
+            diagnostic.label = found;
+            return Halt::Failed(Ending::Limit, diagnostic.maybe_hint(hint));
+        };
+        let step = std::mem::replace(&mut diagnostic.span, line.span.clone());
+        diagnostic.label = "redis-cli is still waiting for the reply to this line".to_owned();
+        let hint = "redis-cli reads the next line only after the reply to this one; \
+            `limit` at the top of the file sets how long a run may take";
+        Halt::Failed(Ending::Limit, diagnostic.see(step, "typed into this command").hint(hint))
+    }
+
+    /// Describes what a running redis-cli is waiting for, and why it is stuck.
+    pub(super) fn awaited_by(&self, terminal: &Terminal) -> Observed {
+        let view = self.view();
+        let server = |address: &Address| {
+            let at = resolve(address).ok().map(SocketAddr::from)?;
+            self.plan().roster.all().find(|&node| view.address(node) == at)
+        };
+        let is_silent = |address: &Address| {
+            let node = server(address)?;
+            let status = self.status(node);
+            let answers = status == ProcessStatus::Running;
+            (!answers).then(|| format!(": {} is {}", self.plan().name(node), status_word(status)))
+        };
+        match self.tools().blocked_on(terminal.tool) {
+            Some(BlockedOn::Join) => {
+                let nodes = initial_addresses(&terminal.words)
+                    .iter()
+                    .filter_map(server)
+                    .collect::<Vec<_>>();
+                let waits = "redis-cli is still waiting for the nodes to join";
+                match reasons::why_not_connected(self.plan(), &*view, &nodes) {
+                    None => waits.into(),
+                    Some(why) => Observed {
+                        found: format!("{waits}: {why}"),
+                        hint: Some(ENDLESS_JOIN.to_owned()),
+                    },
+                }
+            }
+            Some(BlockedOn::Connection(to)) => {
+                let why = is_silent(&to).unwrap_or_default();
+                format!("redis-cli is still waiting for a connection to {to}{why}").into()
+            }
+            Some(BlockedOn::Reply(sent)) => {
+                let why = is_silent(&sent.to).unwrap_or_default();
+                format!("redis-cli is still waiting for a reply ({sent}){why}").into()
+            }
+            None => "redis-cli is still running".into(),
+        }
+    }
+
+    pub(super) fn unread(&self, line: &TypedLine, hint: Option<String>) -> Halt {
+        let message = "redis-cli exited before it read this input";
+        let label = match self.script().output.lines().rfind(|line| !line.trim().is_empty()) {
+            Some(last) => format!("its last output was: {}", last.trim()),
+            None => "it printed nothing".to_owned(),
+        };
+        let diagnostic = Diagnostic::new(message, line.span.clone(), label).maybe_hint(hint);
+        Halt::Failed(
+            Ending::Impossible,
+            diagnostic.see(self.script().span.clone(), "typed into this command"),
+        )
+    }
+}
+
+pub(super) fn unanswered(terminal: &Terminal, question: &str) -> Halt {
+    let label = format!("it prompts with `{}`", question.trim_end());
+    let diagnostic =
+        Diagnostic::new("redis-cli is waiting for input", terminal.span.clone(), label);
+    let hint = "add a step such as \"> yes\" after this one";
+    Halt::Failed(Ending::Impossible, diagnostic.hint(hint))
+}

@@ -1,0 +1,94 @@
+//! Reads the output of redis-cli and reports it, through its pipeline if it has one.
+
+use crate::runner::RunResult;
+use crate::runner::interpreter::run_pipeline;
+use crate::runner::interpreter::terminals::{Terminal, TerminalHost};
+use crate::runner::record::{Channel, Job, RecordEvent};
+use sim_engine::admin::ExitCode;
+use sim_engine::admin::tools::TextSource;
+use sim_scenario::shell::FilterOutput;
+
+impl dyn TerminalHost<'_> + '_ {
+    /// Runs redis-cli's output through its pipeline and shows the result.
+    pub(super) fn end_pipe(
+        &mut self,
+        terminal: &mut Terminal,
+        code: ExitCode,
+    ) -> RunResult<ExitCode> {
+        if terminal.filters.is_empty() {
+            return Ok(code);
+        }
+        let output = self.tools().printed(terminal.tool, |printed| {
+            let all = printed.iter().filter(|printed| printed.source == TextSource::Stdout);
+            all.flat_map(|printed| printed.text.iter().copied()).collect()
+        });
+        let ended = run_pipeline(&terminal.filters, FilterOutput { output, code });
+        let text = String::from_utf8_lossy(&ended.output).into_owned();
+        if !text.is_empty() {
+            terminal.output.push_str(&text);
+            self.emit(RecordEvent::Output(terminal.job, Channel::Stdout, text))?;
+        }
+        Ok(ended.code)
+    }
+
+    /// Shows the output that redis-cli has produced since the last call.
+    pub(super) fn show(&mut self, terminal: &mut Terminal) -> RunResult {
+        self.take_printed(terminal);
+        let is_alive = self.tools().status(terminal.tool).is_alive();
+        let rest = match terminal.job {
+            Job::Background if is_alive => unfinished_line(&mut terminal.held_back),
+            Job::Foreground | Job::Background | Job::Beside(_) => Vec::new(),
+        };
+        self.print_held_back(terminal, rest)
+    }
+
+    /// Prints the buffered output and replaces it with `rest`.
+    pub(super) fn print_held_back(
+        &mut self,
+        terminal: &mut Terminal,
+        rest: Vec<(TextSource, String)>,
+    ) -> RunResult {
+        for (source, text) in std::mem::replace(&mut terminal.held_back, rest) {
+            if source == TextSource::Stdout && !terminal.filters.is_empty() {
+                continue;
+            }
+            terminal.output.push_str(&text);
+            self.emit(match source {
+                TextSource::Stdout => RecordEvent::Output(terminal.job, Channel::Stdout, text),
+                TextSource::Stderr => RecordEvent::Output(terminal.job, Channel::Stderr, text),
+                TextSource::Typed => RecordEvent::Typed(text.trim_end_matches('\n').to_owned()),
+            })?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn take_printed(&self, terminal: &mut Terminal) {
+        let Terminal { tool, taken, held_back, .. } = terminal;
+        let (piece, bytes) = *taken;
+        self.tools().printed(*tool, |printed| {
+            let Some((last, before)) = printed.split_last() else { return };
+            *taken = (before.len(), last.text.len());
+            for (at, printed) in printed[piece..].iter().enumerate() {
+                // The last chunk may have grown since it was read.
+                let fresh = &printed.text[if at == 0 { bytes } else { 0 }..];
+                if !fresh.is_empty() {
+                    held_back.push((printed.source, String::from_utf8_lossy(fresh).into_owned()));
+                }
+            }
+        });
+    }
+}
+
+/// Removes and returns the text after the last newline.
+fn unfinished_line(pieces: &mut Vec<(TextSource, String)>) -> Vec<(TextSource, String)> {
+    let Some(last) = pieces.iter().rposition(|(_, text)| text.contains('\n')) else {
+        return std::mem::take(pieces);
+    };
+    let mut rest = pieces.split_off(last + 1);
+    let (source, text) = &mut pieces[last];
+    let end = text.split_off(text.rfind('\n').map_or(0, |at| at + 1));
+    if !end.is_empty() {
+        rest.insert(0, (*source, end));
+    }
+    rest
+}

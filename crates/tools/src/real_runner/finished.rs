@@ -1,0 +1,68 @@
+//! The result of a run on real servers.
+
+use std::fmt;
+
+use crate::real_runner::Trace;
+use crate::real_runner::view::{NodeSource, RealView};
+use sim_engine::network::NodeNo;
+use sim_runner::runner::interpreter::ClusterView;
+use sim_runner::runner::record::{Ending, Summary};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::files::NodeFile;
+use sim_store::resp::{Args, Reply};
+use sim_store::time::Time;
+
+/// The reason why a scenario could not be run. A server's crash is a result, not an error.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    #[error("real servers can only run on virtual time on Linux")]
+    Platform,
+    /// Parts of the scenario are not supported or not allowed on real servers.
+    #[error("{}", .0.first().map_or("", |first| &first.message))]
+    Refused(Vec<Diagnostic>),
+    #[cfg(all(feature = "servers", target_os = "linux"))]
+    #[error(transparent)]
+    Lockstep(#[from] crate::real::lockstep::LockstepError),
+}
+
+/// A finished run. Its servers stay alive, with their clocks stopped, until it is dropped.
+pub struct RealFinished {
+    /// Of the counters, only the time, events (turns), connections and commands are filled in.
+    pub summary: Summary,
+    /// The time at which the script started.
+    pub began: Time,
+    pub ended: Time,
+    pub trace: Trace,
+    /// The nodes that crashed although the scenario did not ask for it. The script continues after
+    /// a crash, but the summary reports the first crash as the run's failure.
+    pub crashed: Vec<NodeNo>,
+    /// How the script ended, regardless of any crashes.
+    pub script_ending: Ending,
+    pub(super) nodes: Box<dyn NodeSource>,
+}
+
+impl RealFinished {
+    /// Returns the final state of the nodes.
+    #[must_use]
+    pub fn view(&self) -> impl ClusterView + '_ {
+        RealView::new(&*self.nodes)
+    }
+
+    /// Executes commands on a node, bypassing the network. Returns `None` if it cannot reply.
+    #[must_use]
+    pub fn peek(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
+        self.nodes.call(node, commands)
+    }
+
+    /// Returns the text of a node's file, if it exists.
+    #[must_use]
+    pub fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
+        self.nodes.file(node, file)
+    }
+}
+
+impl fmt::Debug for RealFinished {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RealFinished").field("summary", &self.summary).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,45 @@
+//! Runs scenarios on real servers in virtual time. See `docs/lockstep.md`.
+//!
+//! [`run`] executes a plan with the same interpreter, redis-cli model and workloads as the
+//! simulator, but the nodes are unmodified Redis or Valkey processes. It needs Linux. On other
+//! platforms, [`Servers`] cannot be created.
+//!
+//! *Architecture invariant:* querying a real node is visible to that node, so the queries depend
+//! only on the plan and the seed, never on the options or the sink. Tools read the [`Trace`]
+//! afterwards. One seed therefore gives the same run under every command.
+#![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
+
+#[cfg(all(feature = "servers", unix))]
+pub(crate) mod allowed;
+mod finished;
+#[cfg(all(feature = "servers", unix))]
+pub(crate) mod initial_files;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod preflight;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod run;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod servers;
+mod snapshot;
+mod trace;
+#[cfg(not(all(feature = "servers", target_os = "linux")))]
+mod unavailable;
+#[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
+pub(crate) mod view;
+
+pub use finished::{RealFinished, RunError};
+pub use snapshot::NodeSnapshot;
+pub use trace::{Trace, TraceEvent};
+#[cfg(not(all(feature = "servers", target_os = "linux")))]
+pub use unavailable::{Servers, preflight, run};
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub use {preflight::preflight, run::run, servers::Servers};
+
+use sim_engine::workload::Figure;
+
+/// Returns true if a workload statistic is available for real servers. The cause of a lost write
+/// is only known for simulated nodes.
+#[must_use]
+pub fn can_be_counted(figure: Figure) -> bool {
+    !matches!(figure, Figure::LostByFailover | Figure::LostByMerge | Figure::LostUnseen)
+}

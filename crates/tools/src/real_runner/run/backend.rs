@@ -1,0 +1,231 @@
+//! Connects the interpreter to real servers on virtual time.
+
+use crate::real_runner::run::VirtualRun;
+use crate::real_runner::view::{NodeSource as _, RealView};
+use crate::real_runner::{TraceEvent, can_be_counted};
+use sim_engine::admin::tools::{ToolTransport, Tools};
+use sim_engine::network::NodeNo;
+use sim_engine::workload::{Figure, Summary, Transport};
+use sim_engine::world::schedule::FaultPattern;
+use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_runner::runner::interpreter::{
+    Backend, ClusterView, InquiryResult, Observed, ScriptEvent, ScriptState, TerminalHost,
+    Terminals, WaitGoal,
+};
+use sim_runner::runner::record::RecordEvent;
+use sim_runner::runner::{Halt, RunResult};
+use sim_scenario::files::NodeFile;
+use sim_scenario::inquiry::ClientQuery;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::{RedisCli, Step};
+use sim_store::time::{Span, Time};
+
+/// How long `expect` waits for a reply.
+const QUERY_TIMEOUT: Span = Span::secs(60);
+
+impl<'a> Backend<'a> for VirtualRun<'a> {
+    fn plan(&self) -> &'a Plan {
+        self.plan
+    }
+
+    fn script(&self) -> &ScriptState {
+        &self.script
+    }
+
+    fn script_mut(&mut self) -> &mut ScriptState {
+        &mut self.script
+    }
+
+    fn emit(&mut self, what: RecordEvent) -> RunResult {
+        if let RecordEvent::Workload(outcome) = &what {
+            self.net.nodes.record(TraceEvent::Workload(outcome.clone()));
+        }
+        let record = self.stamped(what);
+        self.terminals.record(self.sink, &record)
+    }
+
+    fn emit_from_timer(&mut self, what: RecordEvent) -> RunResult {
+        let record = self.stamped(what);
+        self.terminals.record_between_lines(self.sink, record)
+    }
+
+    fn notify(&mut self, event: ScriptEvent<'_>) -> RunResult {
+        match event {
+            ScriptEvent::Reached(index) => {
+                self.net.nodes.refresh();
+                self.net.nodes.record(TraceEvent::Step(index));
+            }
+            ScriptEvent::Starting => self.terminal_host().show_background()?,
+            _ => {}
+        }
+        self.check()
+    }
+
+    fn now(&self) -> Time {
+        self.net.nodes.now()
+    }
+
+    fn has_virtual_time(&self) -> bool {
+        true
+    }
+
+    fn tick(&mut self, end: Time) -> RunResult<bool> {
+        self.next_event(end)
+    }
+
+    fn advance(&mut self, time: Time) -> RunResult {
+        self.interpreter().advance_until(time, &mut |_| false)?;
+        self.net.nodes.refresh();
+        Ok(())
+    }
+
+    fn wait_for(&mut self, goal: &mut WaitGoal<'_>, deadline: Time) -> RunResult<bool> {
+        let horizon = self.script.horizon;
+        let mut evaluated = None;
+        loop {
+            self.net.nodes.watch_closely();
+            let version = Some(self.net.nodes.version());
+            if evaluated != version && goal.is_reached(&RealView::new(&self.net.nodes)) {
+                return Ok(true);
+            }
+            evaluated = version;
+            if !self.next_event(deadline.min(horizon))? {
+                self.net.nodes.refresh();
+                return match goal.is_reached(&RealView::new(&self.net.nodes)) {
+                    false if deadline > horizon => Err(Halt::TimeUp),
+                    is_reached => Ok(is_reached),
+                };
+            }
+        }
+    }
+
+    fn status(&self, node: NodeNo) -> ProcessStatus {
+        self.net.nodes.status(node)
+    }
+
+    fn view(&self) -> Box<dyn ClusterView + '_> {
+        Box::new(RealView::new(&self.net.nodes))
+    }
+
+    fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
+        self.net.nodes.file(node, file)
+    }
+
+    fn last_log_line(&self, node: NodeNo) -> String {
+        self.net.nodes.last_output(node, 1)
+    }
+
+    fn show_logs(&mut self, nodes: &[NodeNo]) -> RunResult {
+        self.show_new_lines(nodes)
+    }
+
+    fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
+        self.net.nodes.apply(fault)
+    }
+
+    fn schedule_pattern(&mut self, pattern: FaultPattern, _: Vec<usize>) {
+        self.actions.add_pattern(&mut self.net.nodes, pattern);
+    }
+
+    fn start_when_down(&mut self, node: NodeNo) {
+        self.actions.start_when_down(&mut self.net.nodes, node);
+    }
+
+    fn change_machine(&mut self, step: &Step, stays_down: bool) -> RunResult {
+        self.begin_machine_step(step, stays_down)
+    }
+
+    fn is_shutting_down(&self, node: NodeNo) -> bool {
+        self.actions.is_shutting_down(node)
+    }
+
+    fn transport(&mut self) -> &mut dyn Transport {
+        &mut self.net
+    }
+
+    fn query(&mut self, inquiry: &ClientQuery) -> RunResult<InquiryResult> {
+        let deadline = self.now() + QUERY_TIMEOUT;
+        match self.interpreter().inquire(inquiry, deadline) {
+            Err(Halt::TimeUp) if self.now() < self.script.horizon => {
+                Ok(Err(self.interpreter().describe_no_reply(&inquiry.asked)))
+            }
+            other => other,
+        }
+    }
+
+    fn server_version(&self) -> String {
+        self.net.nodes.with(|it| format!("{}\n", it.program(NodeNo(0)).version_line()))
+    }
+
+    fn run_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
+        self.terminal_host().redis_cli(cli)
+    }
+
+    fn spawn_redis_cli(&mut self, cli: &RedisCli) -> RunResult {
+        self.terminal_host().start_detached(cli);
+        Ok(())
+    }
+
+    fn background_is_running(&self) -> Option<bool> {
+        (self as &dyn TerminalHost<'_>).background_tool_is_running()
+    }
+
+    fn describe_background(&self) -> Observed {
+        (self as &dyn TerminalHost<'_>).describe_background_tool()
+    }
+
+    fn end_background(&mut self) -> RunResult {
+        self.terminal_host().conclude_background()
+    }
+
+    fn start_workload(&mut self, name: &str) {
+        self.workloads.start(name, &self.net.nodes);
+    }
+
+    fn workload_is_running(&mut self, name: &str) -> bool {
+        self.workloads.named(name).is_some_and(|workload| workload.is_running())
+    }
+
+    fn stop_workload(&mut self, name: &str) -> RunResult {
+        if let Some(workload) = self.workloads.named(name) {
+            workload.stop();
+        }
+        while self.workloads.named(name).is_some_and(|workload| !workload.is_idle()) {
+            if !self.next_event(self.script.horizon)? {
+                return Err(Halt::TimeUp);
+            }
+        }
+        if let Some(workload) = self.workloads.named(name) {
+            workload.close_on(&mut self.net);
+        }
+        Ok(())
+    }
+
+    fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
+        self.net.nodes.refresh();
+        let summary = self.workloads.audit(name, &self.net.nodes);
+        self.check().map(|()| summary)
+    }
+
+    fn can_count(&self, figure: Figure) -> bool {
+        can_be_counted(figure)
+    }
+}
+
+impl<'a> TerminalHost<'a> for VirtualRun<'a> {
+    fn terminals(&self) -> &Terminals {
+        &self.terminals
+    }
+
+    fn terminals_mut(&mut self) -> &mut Terminals {
+        &mut self.terminals
+    }
+
+    fn tools(&self) -> &Tools {
+        &self.tools
+    }
+
+    fn tools_mut(&mut self) -> (&mut Tools, &mut dyn ToolTransport) {
+        (&mut self.tools, &mut self.net)
+    }
+}

@@ -1,0 +1,198 @@
+//! A run of a scenario: the event loop that joins the servers, the script and the clients.
+
+mod backend;
+mod connections;
+mod crashes;
+mod logs;
+mod machines;
+mod nodes;
+mod polling;
+mod startup;
+mod workloads;
+
+use crate::real::lockstep::LockstepError;
+use crate::real_runner::allowed::refusal_at;
+use crate::real_runner::{RealFinished, RunError, Servers, preflight};
+use connections::Connections;
+use logs::ShownLogs;
+use machines::MachineActions;
+use sim_engine::admin::tools::Tools;
+use sim_engine::world::{ClientOwner, Stats};
+use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
+use sim_runner::runner::record::{Record, RecordEvent, Sink, Summary};
+use sim_runner::runner::{Halt, Options, RunResult};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
+use sim_store::time::{Span, Time};
+use workloads::Workloads;
+
+/// How often progress is reported, in virtual time.
+const PROGRESS: Span = Span::millis(500);
+
+/// Runs a plan on real servers and sends its records to `sink`. Of the options, only the seed, the
+/// stop time and the live logs apply.
+///
+/// # Errors
+/// Fails if the plan does not pass [`preflight`], or if a server cannot run on virtual time.
+pub fn run(
+    plan: &Plan,
+    servers: &Servers,
+    options: &Options,
+    sink: &mut dyn Sink,
+) -> Result<RealFinished, RunError> {
+    preflight(plan, servers).map_err(RunError::Refused)?;
+    let seed = options.seed.unwrap_or(plan.header.seed);
+    let run = VirtualRun {
+        plan,
+        servers,
+        sink,
+        script: ScriptState::new(plan, seed, options.until),
+        net: Connections::new(startup::prepare(plan, servers, seed)?),
+        tools: Tools::new(seed),
+        terminals: Terminals::default(),
+        workloads: Workloads::new(plan, seed),
+        actions: MachineActions::default(),
+        logs: ShownLogs::new(plan, options.live_logs.clone()),
+        first_crash: None,
+        began: Time::ZERO,
+        next_progress: Time::ZERO,
+        error: None,
+    };
+    run.finish()
+}
+
+struct VirtualRun<'a> {
+    plan: &'a Plan,
+    servers: &'a Servers,
+    sink: &'a mut dyn Sink,
+    script: ScriptState,
+    net: Connections,
+    tools: Tools,
+    terminals: Terminals,
+    workloads: Workloads,
+    actions: MachineActions,
+    logs: ShownLogs,
+    first_crash: Option<Diagnostic>,
+    began: Time,
+    next_progress: Time,
+    /// The error that cancelled the run.
+    error: Option<RunError>,
+}
+
+impl<'a> VirtualRun<'a> {
+    fn interpreter(&mut self) -> &mut (dyn Backend<'a> + 'a) {
+        self
+    }
+
+    fn terminal_host(&mut self) -> &mut (dyn TerminalHost<'a> + 'a) {
+        self
+    }
+
+    fn finish(mut self) -> Result<RealFinished, RunError> {
+        let result = self.run_script();
+        // The final view must be current however the script ended.
+        self.net.nodes.refresh();
+        let result = self.check().and(result);
+        if let Some(error) = self.error.take() {
+            return Err(error);
+        }
+        if !matches!(result, Err(Halt::Cancelled)) {
+            let _ = self.show_live_logs();
+            self.terminal_host().show_rest_of_background();
+        }
+        let (script_ending, failure) = self.script.ending(self.plan, result);
+        let (ending, failure) = crashes::outcome(self.first_crash.take(), script_ending, failure);
+        let (ended, (dialled, commands)) = (self.now(), self.net.counts());
+        let (events, fingerprint) = self.net.nodes.with(|it| (it.turns(), it.fingerprint()));
+        let stats = Stats { time: ended, events, dialled, commands, ..Stats::default() };
+        let summary = Summary { ending, failure, stats, fingerprint };
+        // Ignore cancellation by the sink, since the run is over anyway.
+        let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
+        let mut nodes = Box::new(self.net.nodes);
+        let trace = std::mem::take(&mut nodes.trace);
+        let crashed = nodes.crashes.iter().map(|exit| exit.node).collect();
+        Ok(RealFinished { summary, began: self.began, ended, trace, crashed, script_ending, nodes })
+    }
+
+    fn run_script(&mut self) -> RunResult {
+        self.emit(RecordEvent::Begin {
+            title: self.plan.header.title.clone(),
+            servers: self.servers.title(self.plan),
+            seed: self.script.seed,
+            nodes: self.plan.nodes.len(),
+        })?;
+        self.start_cluster()?;
+        self.began = self.now();
+        self.interpreter().run_script()?;
+        self.interpreter().end_script()
+    }
+
+    /// Processes the next event. Returns false if there is none by `end`.
+    fn next_event(&mut self, end: Time) -> RunResult<bool> {
+        // Check first, so that an error is attributed to the current step and not to a timer.
+        self.check()?;
+        let alarms = [
+            self.tools.next_wake(),
+            self.workloads.next_alarm(),
+            self.actions.next_fault(),
+            self.net.nodes.next_poll(),
+        ];
+        let due = alarms.into_iter().flatten().fold(self.script.next_timer(), Time::min);
+        let has_stepped = self.net.step(end.min(due));
+        let is_due = !has_stepped && due <= end;
+        if is_due {
+            self.net.nodes.poll_due();
+            self.actions.apply_due(&mut self.net.nodes);
+        }
+        self.actions.handle_exits(&mut self.net.nodes);
+        self.advance_clients();
+        self.check()?;
+        self.interpreter().start_timers_of_dead_nodes();
+        if is_due {
+            self.interpreter().run_due_timers()?;
+        }
+        self.show_live_logs()?;
+        self.terminal_host().show_background()?;
+        self.terminal_host().show_detached()?;
+        if self.now() >= self.next_progress {
+            self.next_progress = self.now() + PROGRESS;
+            self.sink.progress(self.net.nodes.now());
+        }
+        Ok(has_stepped || is_due)
+    }
+
+    fn advance_clients(&mut self) {
+        while let Some((owner, notification)) = self.net.take_notification() {
+            match owner {
+                ClientOwner::Tool(tool) => self.tools.deliver(tool, notification),
+                ClientOwner::Workload(client) => {
+                    self.workloads.deliver(&mut self.net, client, notification);
+                }
+                ClientOwner::External(_) => {}
+            }
+        }
+        self.tools.advance(&mut self.net);
+        self.workloads.advance(&mut self.net);
+    }
+
+    /// Notes the first crash, and halts the run if the driver has reported an error.
+    fn check(&mut self) -> RunResult {
+        if self.first_crash.is_none() {
+            let describe = |exit| crashes::describe(self.plan, &self.script, exit);
+            self.first_crash = self.net.nodes.crashes.first().map(describe);
+        }
+        if let Some(error) = self.net.nodes.take_error() {
+            self.error.get_or_insert(match error {
+                LockstepError::NotAllowed(refusal) => {
+                    RunError::Refused(vec![refusal_at(refusal, self.script.span.clone())])
+                }
+                other => other.into(),
+            });
+        }
+        if self.error.is_some() { Err(Halt::Cancelled) } else { Ok(()) }
+    }
+
+    fn stamped(&self, what: RecordEvent) -> Record {
+        Record { at: self.now(), wall: self.net.nodes.wall(), what }
+    }
+}

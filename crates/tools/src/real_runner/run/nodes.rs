@@ -1,0 +1,274 @@
+//! The servers of a run: their processes, their files and the trace of what they did.
+
+use std::cell::RefCell;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::real::lockstep::{Cluster, Exit, LockstepError, Status, Stepped};
+use crate::real::server::LOG;
+use crate::real_runner::initial_files::InitialFiles;
+use crate::real_runner::run::crashes::Requested;
+use crate::real_runner::run::polling::Polling;
+use crate::real_runner::view::{NodeSource, cluster_node_timeout, own_id, read_batch};
+use crate::real_runner::{NodeSnapshot, Trace, TraceEvent};
+use sim_engine::network::NodeNo;
+use sim_engine::network::graph::Paths;
+use sim_engine::world::{Fault, FaultError, ProcessStatus};
+use sim_scenario::files::NodeFile;
+use sim_scenario::plan::Plan;
+use sim_store::id::NodeId;
+use sim_store::resp::{Args, Reply, args};
+use sim_store::time::{Span, Time, Wall};
+
+/// The driver, and everything that is known about its nodes. All times are the scenario's.
+pub(super) struct RealNodes {
+    /// A view only has a shared reference, but a query needs a turn of the node.
+    cluster: RefCell<Cluster>,
+    /// The first error of the driver, which cancels the run.
+    error: RefCell<Option<LockstepError>>,
+    /// The driver's time at the scenario's time zero. A settled cluster starts before then.
+    pub(super) warm_up: Span,
+    start: Wall,
+    pub(super) states: Vec<NodeState>,
+    pub(super) polling: Polling,
+    pub(super) trace: Trace,
+    /// The exits that the scenario did not ask for.
+    pub(super) crashes: Vec<Exit>,
+    exits_seen: usize,
+}
+
+pub(super) struct NodeState {
+    files: InitialFiles,
+    pub(super) node_timeout: Option<Span>,
+    /// The status of the process, if there is one and it is not paused.
+    pub(super) phase: ProcessStatus,
+    pub(super) snapshot: Option<Arc<NodeSnapshot>>,
+    pub(super) requested: Requested,
+    has_started: bool,
+}
+
+impl RealNodes {
+    pub(super) fn new(
+        cluster: Cluster,
+        plan: &Plan,
+        files: Vec<InitialFiles>,
+        warm_up: Span,
+    ) -> RealNodes {
+        let states = files.into_iter().zip(&plan.nodes).map(|(files, node)| NodeState {
+            files,
+            node_timeout: cluster_node_timeout(&node.config),
+            phase: ProcessStatus::Down,
+            snapshot: None,
+            requested: Requested::Nothing,
+            has_started: false,
+        });
+        let states: Vec<NodeState> = states.collect();
+        RealNodes {
+            cluster: RefCell::new(cluster),
+            error: RefCell::new(None),
+            warm_up,
+            start: plan.header.start,
+            polling: Polling::new(&states),
+            states,
+            trace: Trace::default(),
+            crashes: Vec::new(),
+            exits_seen: 0,
+        }
+    }
+
+    pub(super) fn with<T>(&self, read: impl FnOnce(&Cluster) -> T) -> T {
+        read(&self.cluster.borrow())
+    }
+
+    pub(super) fn cluster(&mut self) -> &mut Cluster {
+        self.cluster.get_mut()
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = NodeNo> + use<> {
+        (0..self.states.len() as u32).map(NodeNo)
+    }
+
+    pub(super) fn now(&self) -> Time {
+        self.scenario_time(self.with(Cluster::now))
+    }
+
+    fn scenario_time(&self, driver_time: Time) -> Time {
+        Time(driver_time.0.saturating_sub(self.warm_up.0))
+    }
+
+    pub(super) fn wall(&self) -> Wall {
+        self.start + Span(self.now().0)
+    }
+
+    pub(super) fn has_power(&self, node: NodeNo) -> bool {
+        self.with(|cluster| cluster.status(node)) != Status::PoweredOff
+    }
+
+    pub(super) fn record(&mut self, event: TraceEvent) {
+        self.trace.events.push((self.now(), event));
+    }
+
+    /// Returns the value of a result, or keeps its error for [`RealNodes::take_error`].
+    pub(super) fn checked<T>(&self, result: Result<T, LockstepError>) -> Option<T> {
+        let keep = |mut error| {
+            if let LockstepError::Hung { at, .. } = &mut error {
+                *at = self.scenario_time(*at);
+            }
+            self.error.borrow_mut().get_or_insert(error);
+        };
+        result.map_err(keep).ok()
+    }
+
+    pub(super) fn take_error(&mut self) -> Option<LockstepError> {
+        self.error.get_mut().take()
+    }
+
+    /// Processes one event of the driver. Returns `None` if there is none by `until`.
+    pub(super) fn step(&mut self, until: Time) -> Option<Stepped> {
+        let until = Time(until.0.saturating_add(self.warm_up.0));
+        let stepped = self.cluster().step(until);
+        let stepped = self.checked(stepped)??;
+        if let Stepped::Turn(node) = stepped {
+            let has_logged = self.collect();
+            self.after_turn(node, has_logged);
+        }
+        Some(stepped)
+    }
+
+    /// Records new log lines and exits. Returns true if there were any lines.
+    pub(super) fn collect(&mut self) -> bool {
+        let lines = self.cluster().take_log();
+        let has_logged = !lines.is_empty();
+        for line in lines {
+            self.record(TraceEvent::Log(line.node, line.text));
+        }
+        while let Some(mut exit) = self.cluster.get_mut().exits().get(self.exits_seen).cloned() {
+            self.exits_seen += 1;
+            exit.at = self.scenario_time(exit.at);
+            self.record(TraceEvent::Exit(exit.node, exit.status));
+            self.note_activity();
+            let state = &mut self.states[exit.node.index()];
+            state.snapshot = None;
+            if state.requested.is_violated_by(&exit, state.phase) {
+                self.crashes.push(exit);
+            }
+        }
+        has_logged
+    }
+
+    pub(super) fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
+        self.apply_with(fault, |cluster| cluster.apply(fault))
+    }
+
+    /// Records a fault that `change` applies to the driver.
+    pub(super) fn apply_with(
+        &mut self,
+        fault: &Fault,
+        change: impl FnOnce(&mut Cluster) -> Result<(), LockstepError>,
+    ) -> Result<(), FaultError> {
+        if let Fault::Pause(node) = *fault {
+            // A paused node cannot be queried, so it is described by its last snapshot.
+            self.refresh_node(node);
+        }
+        match change(self.cluster()) {
+            Err(LockstepError::Fault(error)) => return Err(error),
+            other => self.checked(other),
+        };
+        self.record(TraceEvent::Fault(fault.clone()));
+        self.note_fault();
+        let Some(&node) = fault.nodes().first() else { return Ok(()) };
+        let state = &mut self.states[node.index()];
+        match fault {
+            Fault::Start(_) => {
+                (state.phase, state.requested) = (ProcessStatus::Starting, Requested::Nothing);
+                state.has_started = true;
+            }
+            Fault::Kill(_) | Fault::PowerOff(_) => state.snapshot = None,
+            Fault::Terminate(_) => state.requested = state.requested.max(Requested::Shutdown),
+            Fault::Crash(_) => {
+                (state.phase, state.requested) = (ProcessStatus::Crashing, Requested::Crash);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the last non-blank lines that a node's last process wrote before it exited.
+    pub(super) fn last_output(&self, node: NodeNo, count: usize) -> String {
+        let log = self.with(|cluster| {
+            let exit = cluster.exits().iter().rfind(|exit| exit.node == node);
+            exit.map_or_else(|| cluster.log(node), |exit| exit.log.clone())
+        });
+        let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
+        lines[lines.len().saturating_sub(count)..].join("\n")
+    }
+
+    fn text_of(&self, node: NodeNo, name: &str) -> Option<String> {
+        Some(String::from_utf8_lossy(&self.with(|it| it.read_file(node, name))?).into_owned())
+    }
+}
+
+impl NodeSource for RealNodes {
+    fn node_count(&self) -> usize {
+        self.states.len()
+    }
+
+    fn status(&self, node: NodeNo) -> ProcessStatus {
+        match self.with(|cluster| cluster.status(node)) {
+            Status::Down | Status::PoweredOff => ProcessStatus::Down,
+            Status::Paused => ProcessStatus::Paused,
+            Status::Running => self.states[node.index()].phase,
+        }
+    }
+
+    fn address(&self, node: NodeNo) -> SocketAddr {
+        self.with(|cluster| cluster.address(node))
+    }
+
+    fn node_timeout(&self, node: NodeNo) -> Option<Span> {
+        self.states[node.index()].node_timeout
+    }
+
+    fn paths(&self) -> Paths {
+        self.with(|cluster| cluster.paths().clone())
+    }
+
+    fn snapshot(&self, node: NodeNo) -> Option<Arc<NodeSnapshot>> {
+        self.states[node.index()].snapshot.clone()
+    }
+
+    fn call(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
+        let replies = self.cluster.borrow_mut().peek(node, commands);
+        self.checked(replies)?
+    }
+
+    fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
+        let NodeState { files, has_started, .. } = &self.states[node.index()];
+        match file {
+            NodeFile::Config => {
+                let text = self.text_of(node, "redis.conf")?;
+                files.unchanged_config(&text).or(Some(text))
+            }
+            // Hide the stub nodes.conf that only exists to set the node's ID.
+            NodeFile::Nodes if files.has_id_only && !has_started => None,
+            NodeFile::Nodes => self.text_of(node, "nodes.conf"),
+            NodeFile::Log => self.text_of(node, LOG),
+        }
+    }
+
+    fn saved_id(&self, node: NodeNo) -> Option<NodeId> {
+        own_id(&self.text_of(node, "nodes.conf")?)
+    }
+
+    /// Also reads from a node that considers the cluster to be down.
+    fn read(&self, node: NodeNo, command: Args) -> Option<Reply> {
+        let read = read_batch(command);
+        let reply = self.call(node, &read)?.pop()?;
+        if reply.error() != Some("CLUSTERDOWN The cluster is down") {
+            return Some(reply);
+        }
+        // The server executes the whole batch at once, so no other client sees the setting.
+        let allow = |value| [args(["CONFIG", "SET", "cluster-allow-reads-when-down", value])];
+        self.call(node, &[&allow("yes")[..], &read, &allow("no")].concat())?.into_iter().nth_back(1)
+    }
+}

@@ -1,0 +1,227 @@
+//! Decides when to query the nodes, and keeps their snapshots.
+//!
+//! A node's state can only change in one of its turns, but a query costs as much as a turn. A node
+//! is therefore queried after a turn, immediately if it has logged something, and otherwise at a
+//! limited rate. Polling is needed because some changes, such as PFAIL, are not logged.
+
+use std::sync::Arc;
+
+use crate::real_runner::run::nodes::{NodeState, RealNodes};
+use crate::real_runner::view::NodeSource as _;
+use crate::real_runner::{NodeSnapshot, TraceEvent};
+use sim_engine::network::NodeNo;
+use sim_engine::world::ProcessStatus;
+use sim_runner::runner::interpreter::info_field;
+use sim_store::resp::{Args, Reply};
+use sim_store::time::{Span, Time};
+
+/// The minimum interval between two queries of a node while changes are likely. This bounds the
+/// error of event times.
+const ACTIVE_INTERVAL: Span = Span::millis(20);
+/// The interval once the cluster is quiescent.
+const QUIET_INTERVAL: Span = Span::secs(1);
+
+pub(super) struct Polling {
+    commands: [Args; 2],
+    nodes: Vec<NodePolling>,
+    /// How long changes remain likely after a fault, an admin command or another change.
+    aftermath: Span,
+    active_until: Time,
+    has_network_faults: bool,
+    /// Increases whenever the result of a condition may have changed.
+    version: u64,
+    /// The number of times that a replica became a master with slots.
+    pub(super) promotions: u64,
+}
+
+#[derive(Clone, Default)]
+struct NodePolling {
+    last_query: Time,
+    /// True if the node has had a turn since its last query.
+    is_stale: bool,
+}
+
+impl Polling {
+    pub(super) fn new(states: &[NodeState]) -> Polling {
+        let timeout = states.iter().filter_map(|state| state.node_timeout).max();
+        Polling {
+            commands: NodeSnapshot::commands(),
+            nodes: vec![NodePolling::default(); states.len()],
+            // A silent peer is pinged after half a timeout, and flagged one timeout later.
+            aftermath: timeout.unwrap_or_default().times(2) + QUIET_INTERVAL,
+            active_until: Time::ZERO,
+            has_network_faults: false,
+            version: 0,
+            promotions: 0,
+        }
+    }
+
+    fn due(&self, node: &NodePolling) -> Option<Time> {
+        let is_active = self.has_network_faults || node.last_query < self.active_until;
+        let interval = if is_active { ACTIVE_INTERVAL } else { QUIET_INTERVAL };
+        node.is_stale.then_some(node.last_query + interval)
+    }
+}
+
+impl RealNodes {
+    pub(super) fn version(&self) -> u64 {
+        self.polling.version
+    }
+
+    /// Keeps the queries frequent for the time being, because the script is waiting for a change.
+    pub(super) fn watch_closely(&mut self) {
+        self.stay_active(QUIET_INTERVAL);
+    }
+
+    /// Makes the queries frequent until the effects of an event have died down.
+    pub(super) fn note_activity(&mut self) {
+        self.polling.version += 1;
+        self.stay_active(self.polling.aftermath);
+    }
+
+    fn stay_active(&mut self, span: Span) {
+        self.polling.active_until = self.polling.active_until.max(self.now() + span);
+    }
+
+    pub(super) fn note_fault(&mut self) {
+        self.polling.has_network_faults = !self.cluster().paths().all_intact();
+        self.note_activity();
+    }
+
+    pub(super) fn next_poll(&self) -> Option<Time> {
+        self.polling.nodes.iter().filter_map(|node| self.polling.due(node)).min()
+    }
+
+    pub(super) fn after_turn(&mut self, node: NodeNo, has_logged: bool) {
+        self.polling.nodes[node.index()].is_stale = true;
+        if has_logged || self.status(node) == ProcessStatus::Starting || self.is_due(node) {
+            self.refresh_node(node);
+        }
+    }
+
+    fn is_due(&self, node: NodeNo) -> bool {
+        self.polling.due(&self.polling.nodes[node.index()]).is_some_and(|due| due <= self.now())
+    }
+
+    pub(super) fn poll_due(&mut self) {
+        for node in self.all() {
+            if self.is_due(node) {
+                self.refresh_node(node);
+            }
+        }
+    }
+
+    /// Brings all snapshots up to date.
+    pub(super) fn refresh(&mut self) {
+        self.all().for_each(|node| self.refresh_node(node));
+    }
+
+    pub(super) fn refresh_node(&mut self, node: NodeNo) {
+        use ProcessStatus::{Blocked, Running, Starting};
+        let (now, status) = (self.now(), self.status(node));
+        let polling = &mut self.polling.nodes[node.index()];
+        if !std::mem::take(&mut polling.is_stale) || !matches!(status, Starting | Running | Blocked)
+        {
+            return;
+        }
+        polling.last_query = now;
+        self.polling.version += 1;
+        let replies = self.call(node, &self.polling.commands);
+        let phase = &mut self.states[node.index()].phase;
+        match replies.as_deref() {
+            Some([info, nodes]) => {
+                *phase = Running;
+                self.update_snapshot(node, info, nodes);
+            }
+            _ if status == Running => *phase = Blocked,
+            _ => {}
+        }
+        self.collect();
+    }
+
+    fn update_snapshot(&mut self, node: NodeNo, info: &Reply, nodes: &Reply) {
+        let current = &mut self.states[node.index()].snapshot;
+        if let Some(error) = info.error().or(nodes.error()) {
+            // A server that is loading or running a script keeps its view of the cluster.
+            current.take_if(|_| !error.starts_with("LOADING") && !error.starts_with("BUSY"));
+            return;
+        }
+        let (Some(info_text), Some(nodes_text)) = (info.text(), nodes.text()) else { return };
+        let is_same = |before: &NodeSnapshot, links| {
+            let is_same_field =
+                |name| info_field(&before.info, name) == info_field(info_text, name);
+            ["cluster_state", "cluster_current_epoch"].into_iter().all(is_same_field)
+                && stable_fields(&before.nodes, links).eq(stable_fields(nodes_text, links))
+        };
+        if let Some(before) = current.as_mut().filter(|before| is_same(before, Links::All)) {
+            // Only counters and timestamps have changed, so there is nothing to parse.
+            let snapshot = Arc::make_mut(before);
+            info_text.clone_into(&mut snapshot.info);
+            nodes_text.clone_into(&mut snapshot.nodes);
+            return;
+        }
+        let Some(snapshot) = NodeSnapshot::from_replies(info, nodes).map(Arc::new) else { return };
+        let before = current.replace(Arc::clone(&snapshot));
+        if before.as_ref().is_some_and(|before| is_same(before, Links::ToHealthyPeers)) {
+            return;
+        }
+        let was_replica =
+            before.is_some_and(|it| it.myself().is_some_and(|it| it.flags.is_replica()));
+        let serves =
+            snapshot.myself().is_some_and(|it| it.flags.is_master() && !it.slots.is_empty());
+        self.polling.promotions += u64::from(was_replica && serves);
+        self.record(TraceEvent::Snapshot(node, snapshot));
+        self.note_activity();
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Links {
+    All,
+    /// A node reconnects to a dead peer in every cron tick. This would flood the trace.
+    ToHealthyPeers,
+}
+
+/// Returns the words of CLUSTER NODES, without the times of the last ping and pong.
+fn stable_fields(nodes: &str, links: Links) -> impl Iterator<Item = &str> {
+    const FLAGS: usize = 2;
+    const PING_SENT: usize = 4;
+    const PONG_RECEIVED: usize = 5;
+    const LINK_STATE: usize = 7;
+    nodes.lines().flat_map(move |line| {
+        let is_failing = move || {
+            let flags = line.split(' ').nth(FLAGS).unwrap_or_default();
+            flags.split(',').any(|flag| matches!(flag, "fail" | "fail?"))
+        };
+        line.split(' ').enumerate().filter_map(move |(index, word)| match index {
+            PING_SENT | PONG_RECEIVED => None,
+            LINK_STATE if links == Links::ToHealthyPeers && is_failing() => None,
+            _ => Some(word),
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamps_and_links_to_failing_peers_are_not_changes() {
+        let is_same = |one: &str, other: &str, links| {
+            stable_fields(one, links).eq(stable_fields(other, links))
+        };
+        let healthy = "a :1@2 master - 5 6 1 connected 0-9";
+        assert!(is_same(healthy, "a :1@2 master - 0 7 1 connected 0-9", Links::All));
+        for changed in [
+            "a :1@2 master - 5 6 2 connected 0-9",
+            "a :1@2 master - 5 6 1 disconnected 0-9",
+            "a :1@2 master,fail? - 5 6 1 connected 0-9",
+            "a :1@2 master - 5 6 1 connected 0-9 [3->-b]",
+        ] {
+            assert!(!is_same(healthy, changed, Links::ToHealthyPeers), "{changed}");
+        }
+        let (up, down) =
+            ("a : master,fail - 5 6 1 connected", "a : master,fail - 5 6 1 disconnected");
+        assert!(is_same(up, down, Links::ToHealthyPeers) && !is_same(up, down, Links::All));
+    }
+}

@@ -1,0 +1,120 @@
+//! The programs from the command line, and the choice of a program for each node.
+
+use std::path::{Path, PathBuf};
+
+use crate::real::lockstep::Program;
+use crate::real::program::{Brand, ServerProgram};
+use crate::real_runner::RunError;
+use sim_scenario::plan::{NodePlan, Plan, ServerChoice};
+use sim_scenario::step::Step;
+use sim_store::rules::Version;
+use sim_store::rules::version::Release;
+
+/// The programs of a run: a default, and any number with labels. They are checked once and can be
+/// shared by many runs.
+#[derive(Debug, Clone)]
+pub struct Servers {
+    default: Program,
+    labelled: Vec<(String, Program)>,
+}
+
+impl Servers {
+    /// Uses one program for all nodes.
+    ///
+    /// # Errors
+    /// Fails if the program is not a server that can run on virtual time.
+    pub fn single(path: &Path) -> Result<Servers, RunError> {
+        Servers::new(path, &[])
+    }
+
+    /// Uses `default` for the nodes that do not select one of the labelled programs.
+    ///
+    /// # Errors
+    /// Fails if a program is not a server that can run on virtual time.
+    pub fn new(default: &Path, labelled: &[(String, PathBuf)]) -> Result<Servers, RunError> {
+        let mut servers = Servers { default: Program::probe(default)?, labelled: Vec::new() };
+        for (label, path) in labelled {
+            servers.labelled.push((label.clone(), Program::probe(path)?));
+        }
+        Ok(servers)
+    }
+
+    /// Returns the name of the modelled version that is nearest to the default program.
+    #[must_use]
+    pub fn version(&self) -> &'static str {
+        nearest_model(&self.default).0
+    }
+
+    /// Returns the product and version of the default program, such as `Valkey 9.1.2`.
+    #[must_use]
+    pub fn default_title(&self) -> String {
+        self.default.server().to_string()
+    }
+
+    /// Returns the distinct versions that a plan's nodes start with, such as
+    /// `Redis 7.0.15 and Valkey 9.1.2`.
+    #[must_use]
+    pub fn title(&self, plan: &Plan) -> String {
+        let mut titles: Vec<String> = Vec::new();
+        for title in plan.nodes.iter().map(|node| self.of_node(node).server().to_string()) {
+            if !titles.contains(&title) {
+                titles.push(title);
+            }
+        }
+        titles.join(" and ")
+    }
+
+    /// Returns the labels of the programs that no node or `upgrade` step selects.
+    #[must_use]
+    pub fn unused_labels(&self, plan: &Plan) -> Vec<&str> {
+        let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
+            Step::Upgrade(_, version) => self.of_version(version),
+            _ => None,
+        });
+        let used: Vec<&Program> =
+            plan.nodes.iter().map(|node| self.of_node(node)).chain(upgrades).collect();
+        let is_used = |program| used.iter().any(|other| std::ptr::eq(*other, program));
+        let unused = self.labelled.iter().filter(|(_, program)| !is_used(program));
+        unused.map(|(label, _)| label.as_str()).collect()
+    }
+
+    /// Returns a node's initial program. Preflight has rejected choices that match no program.
+    pub(super) fn of_node(&self, node: &NodePlan) -> &Program {
+        node.server.as_ref().and_then(|choice| self.chosen(&choice.value)).unwrap_or(&self.default)
+    }
+
+    pub(super) fn chosen(&self, choice: &ServerChoice) -> Option<&Program> {
+        match choice {
+            ServerChoice::Label(label) => self.with_label(|other| other == label),
+            ServerChoice::Version(version) => self.of_version(*version),
+        }
+    }
+
+    /// Returns the program whose label names a version, or else the first that is nearest to it.
+    pub(super) fn of_version(&self, version: Version) -> Option<&Program> {
+        let is_same = |other: Version| other.release() == version.release();
+        let named = self.with_label(|it| Version::resolve(it).is_ok_and(|it| is_same(it.version)));
+        let mut all = std::iter::once(&self.default).chain(self.labelled.iter().map(|(_, it)| it));
+        named.or_else(|| all.find(|program| is_same(nearest_model(program).1)))
+    }
+
+    fn with_label(&self, matches: impl Fn(&str) -> bool) -> Option<&Program> {
+        self.labelled.iter().find(|(label, _)| matches(label)).map(|(_, program)| program)
+    }
+}
+
+/// Returns a program's release. Unstable builds call themselves 255.255.255, so a number that
+/// cannot be read also counts as the highest.
+pub(super) fn release(program: &Program) -> Release {
+    let ServerProgram { brand, version, .. } = program.server();
+    let mut numbers = version.split(['.', '-']).map(str::parse);
+    let mut next = || numbers.next().and_then(Result::ok).unwrap_or(u8::MAX);
+    match brand {
+        Brand::Redis => Release::Redis(next(), next(), next()),
+        Brand::Valkey => Release::Valkey(next(), next(), next()),
+    }
+}
+
+pub(super) fn nearest_model(program: &Program) -> (&'static str, Version) {
+    Version::nearest(release(program))
+}

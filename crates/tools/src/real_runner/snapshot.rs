@@ -1,0 +1,51 @@
+//! The cluster state of a real node, parsed from CLUSTER INFO and CLUSTER NODES.
+
+use sim_node::wire::flags::Flags;
+use sim_runner::runner::interpreter::info_field;
+use sim_scenario::listing::NodeLine;
+use sim_store::resp::{Args, Reply, args};
+
+/// The cluster state of one node.
+#[derive(Debug, Clone)]
+pub struct NodeSnapshot {
+    /// The text of CLUSTER INFO.
+    pub info: String,
+    /// The text of CLUSTER NODES.
+    pub nodes: String,
+    /// The parsed lines of CLUSTER NODES.
+    pub lines: Vec<NodeLine>,
+}
+
+impl NodeSnapshot {
+    /// Returns the commands whose replies [`NodeSnapshot::from_replies`] expects.
+    #[must_use]
+    pub fn commands() -> [Args; 2] {
+        [args(["CLUSTER", "INFO"]), args(["CLUSTER", "NODES"])]
+    }
+
+    /// Returns `None` if a reply is an error, as it is from a node that is not in cluster mode.
+    #[must_use]
+    pub fn from_replies(info: &Reply, nodes: &Reply) -> Option<NodeSnapshot> {
+        let text =
+            |reply: &Reply| reply.text().filter(|_| reply.error().is_none()).map(str::to_owned);
+        let (info, nodes) = (text(info)?, text(nodes)?);
+        let lines = nodes.lines().filter_map(NodeLine::parse).collect();
+        Some(NodeSnapshot { info, nodes, lines })
+    }
+
+    #[must_use]
+    pub fn state_ok(&self) -> bool {
+        info_field(&self.info, "cluster_state") == Some("ok")
+    }
+
+    #[must_use]
+    pub fn current_epoch(&self) -> Option<u64> {
+        info_field(&self.info, "cluster_current_epoch")?.parse().ok()
+    }
+
+    /// Returns the node's line for itself.
+    #[must_use]
+    pub fn myself(&self) -> Option<&NodeLine> {
+        self.lines.iter().find(|line| line.flags.any(Flags::MYSELF))
+    }
+}

@@ -1,0 +1,38 @@
+//! The history of a run on real servers.
+
+use std::process::ExitStatus;
+use std::sync::Arc;
+
+use crate::real_runner::NodeSnapshot;
+use sim_engine::network::NodeNo;
+use sim_engine::world::Fault;
+use sim_runner::runner::record::Outcome;
+use sim_store::resp::Args;
+use sim_store::time::Time;
+
+/// Everything that was observed during a run, in time order. It includes the cluster's startup,
+/// which precedes the script.
+#[derive(Debug, Clone, Default)]
+pub struct Trace {
+    pub events: Vec<(Time, TraceEvent)>,
+}
+
+#[derive(Debug, Clone)]
+pub enum TraceEvent {
+    /// The script reached the step with this index. The step may still wait for its `at` time.
+    Step(usize),
+    /// A fault was applied, by a step, a timer or a pattern. Every process begins with a
+    /// [`Fault::Start`].
+    Fault(Fault),
+    /// A node's cluster state changed, or the node replied for the first time since it started.
+    Snapshot(NodeNo, Arc<NodeSnapshot>),
+    /// A node wrote this line to its log.
+    Log(NodeNo, String),
+    /// A process ended by itself or through a signal that it handles. [`Fault::Kill`] and
+    /// [`Fault::PowerOff`] end a process at once, and are not followed by this event.
+    Exit(NodeNo, ExitStatus),
+    /// A step or redis-cli sent a command to a node. The commands of workloads are not recorded.
+    Command(NodeNo, Arc<Args>),
+    /// A workload was stopped and audited.
+    Workload(Box<Outcome>),
+}

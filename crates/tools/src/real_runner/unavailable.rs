@@ -1,0 +1,53 @@
+//! The interface on platforms that cannot run servers on virtual time, so that callers need no
+//! conditional compilation.
+
+use std::path::{Path, PathBuf};
+
+use crate::real_runner::{RealFinished, RunError};
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Sink;
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
+
+/// The programs of a run. No value of this type exists on this platform.
+#[derive(Debug, Clone)]
+pub enum Servers {}
+
+impl Servers {
+    pub fn single(_: &Path) -> Result<Servers, RunError> {
+        Err(RunError::Platform)
+    }
+
+    pub fn new(_: &Path, _: &[(String, PathBuf)]) -> Result<Servers, RunError> {
+        Err(RunError::Platform)
+    }
+
+    pub fn version(&self) -> &'static str {
+        match *self {}
+    }
+
+    pub fn default_title(&self) -> String {
+        match *self {}
+    }
+
+    pub fn title(&self, _: &Plan) -> String {
+        match *self {}
+    }
+
+    pub fn unused_labels(&self, _: &Plan) -> Vec<&str> {
+        match *self {}
+    }
+}
+
+pub fn preflight(_: &Plan, servers: &Servers) -> Result<(), Vec<Diagnostic>> {
+    match *servers {}
+}
+
+pub fn run(
+    _: &Plan,
+    servers: &Servers,
+    _: &Options,
+    _: &mut dyn Sink,
+) -> Result<RealFinished, RunError> {
+    match *servers {}
+}

@@ -1,0 +1,153 @@
+//! Reads the state of real nodes through CLUSTER INFO and CLUSTER NODES.
+
+use std::cell::OnceCell;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::real_runner::NodeSnapshot;
+use sim_engine::network::NodeNo;
+use sim_engine::network::graph::Paths;
+use sim_engine::world::ProcessStatus;
+use sim_node::config::{Config, Mode};
+use sim_runner::runner::interpreter::{ClusterView, KeyValue, PeerEntry};
+use sim_scenario::files::NodeFile;
+use sim_scenario::listing::NodeLine;
+use sim_store::id::NodeId;
+use sim_store::resp::{Args, Reply, args};
+use sim_store::slot::Slot;
+use sim_store::time::Span;
+
+/// Access to real servers, on the wall clock or on virtual time.
+pub(crate) trait NodeSource {
+    fn node_count(&self) -> usize;
+    fn status(&self, node: NodeNo) -> ProcessStatus;
+    /// Returns a node's address in the scenario.
+    fn address(&self, node: NodeNo) -> SocketAddr;
+    /// Returns the address in the scenario that a line of CLUSTER NODES refers to.
+    fn listed_address(&self, line: &NodeLine) -> Option<SocketAddr> {
+        Some(SocketAddr::new(line.ip?, line.port))
+    }
+    /// Returns the configured `cluster-node-timeout`, or `None` for a standalone server.
+    fn node_timeout(&self, node: NodeNo) -> Option<Span>;
+    fn paths(&self) -> Paths;
+    /// Returns the cluster state of a running or paused node.
+    fn snapshot(&self, node: NodeNo) -> Option<Arc<NodeSnapshot>>;
+    /// Executes commands on a node, regardless of partitions. Returns `None` if it cannot reply.
+    fn call(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>>;
+    fn file(&self, node: NodeNo, file: NodeFile) -> Option<String>;
+
+    /// Returns the ID in a node's nodes.conf.
+    fn saved_id(&self, node: NodeNo) -> Option<NodeId>;
+
+    /// Executes a read-only command on a node's own data.
+    fn read(&self, node: NodeNo, command: Args) -> Option<Reply> {
+        self.call(node, &read_batch(command))?.pop()
+    }
+}
+
+/// Prefixes a command so that a replica, or a node that is importing the slot, does not redirect it.
+pub(crate) fn read_batch(command: Args) -> [Args; 3] {
+    [args(["READONLY"]), args(["ASKING"]), command]
+}
+
+/// Returns the node timeout of a configuration, or `None` for a standalone server.
+pub(crate) fn cluster_node_timeout(config: &Config) -> Option<Span> {
+    let millis = u64::try_from(config.node_timeout.0).unwrap_or(0);
+    (config.mode == Mode::Cluster).then(|| Span::millis(millis))
+}
+
+/// Returns the node's own ID from the text of a nodes.conf.
+pub(crate) fn own_id(nodes_conf: &str) -> Option<NodeId> {
+    nodes_conf.lines().find(|line| line.contains("myself"))?.split(' ').next()?.parse().ok()
+}
+
+/// A view of real servers that fetches each part lazily and caches it.
+pub(crate) struct RealView<'c> {
+    source: &'c dyn NodeSource,
+    paths: OnceCell<Paths>,
+    snapshots: Vec<OnceCell<Option<Arc<NodeSnapshot>>>>,
+}
+
+impl<'c> RealView<'c> {
+    pub(crate) fn new(source: &'c dyn NodeSource) -> RealView<'c> {
+        let snapshots = vec![OnceCell::new(); source.node_count()];
+        RealView { source, paths: OnceCell::new(), snapshots }
+    }
+
+    fn snapshot(&self, node: NodeNo) -> Option<&NodeSnapshot> {
+        self.snapshots[node.index()].get_or_init(|| self.source.snapshot(node)).as_deref()
+    }
+
+    fn lines(&self, node: NodeNo) -> &[NodeLine] {
+        self.snapshot(node).map_or(&[], |snapshot| &snapshot.lines)
+    }
+}
+
+impl ClusterView for RealView<'_> {
+    fn status(&self, node: NodeNo) -> ProcessStatus {
+        self.source.status(node)
+    }
+
+    fn address(&self, node: NodeNo) -> SocketAddr {
+        self.source.address(node)
+    }
+
+    fn id(&self, node: NodeNo) -> Option<NodeId> {
+        self.myself(node).map(|myself| myself.id).or_else(|| self.source.saved_id(node))
+    }
+
+    fn node_timeout(&self, node: NodeNo) -> Option<Span> {
+        self.source.node_timeout(node)
+    }
+
+    fn key(&self, node: NodeNo, key: &str) -> Option<KeyValue> {
+        Some(match self.source.read(node, args(["GET", key]))? {
+            Reply::Bulk(value) => KeyValue::String(value),
+            reply if reply.error().is_some_and(|it| it.starts_with("WRONGTYPE")) => KeyValue::Other,
+            _ => KeyValue::Missing,
+        })
+    }
+
+    fn paths(&self) -> &Paths {
+        self.paths.get_or_init(|| self.source.paths())
+    }
+
+    fn state_ok(&self, node: NodeNo) -> Option<bool> {
+        self.snapshot(node).map(NodeSnapshot::state_ok)
+    }
+
+    fn info(&self, node: NodeNo) -> Option<String> {
+        Some(self.snapshot(node)?.info.clone())
+    }
+
+    fn known_nodes(&self, node: NodeNo) -> Option<usize> {
+        Some(self.snapshot(node)?.lines.len())
+    }
+
+    fn entry(&self, node: NodeNo, index: usize) -> Option<PeerEntry> {
+        let line = self.lines(node).get(index)?;
+        let NodeLine { id, flags, master, config_epoch, is_connected, .. } = *line;
+        let address = self.source.listed_address(line);
+        let slot_count = line.slots.len();
+        Some(PeerEntry { id, address, flags, master, config_epoch, is_connected, slot_count })
+    }
+
+    fn owner(&self, node: NodeNo, slot: Slot) -> Option<NodeId> {
+        Some(self.lines(node).iter().find(|line| line.slots.contains(slot))?.id)
+    }
+
+    fn slot_ranges(&self, node: NodeNo) -> Vec<(Slot, Slot, NodeId)> {
+        let mut ranges = Vec::new();
+        for line in self.lines(node) {
+            ranges.extend(line.slots.runs().map(|(first, last)| (first, last, line.id)));
+        }
+        ranges.sort_unstable();
+        ranges
+    }
+
+    fn is_unresponsive(&self, node: NodeNo) -> bool {
+        self.status(node) != ProcessStatus::Down
+            && self.source.node_timeout(node).is_some()
+            && self.snapshot(node).is_none()
+    }
+}

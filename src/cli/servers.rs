@@ -1,0 +1,184 @@
+//! The `--server` option, which runs a scenario on real servers in virtual time.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use crate::cli::args::{ScenarioArgs, version_key};
+use crate::cli::error::{CliError, CliResult};
+use crate::cli::input::note;
+use crate::cli::load::{load_quietly, name, print_notes, text};
+use crate::cli::terminal::shell_word;
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Sink;
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::plan::{Plan, is_group_name};
+use sim_scenario::visible::sanitised;
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
+use sim_tools::real_runner::{self, RealFinished, RunError, Servers};
+
+#[derive(Debug, clap::Args)]
+pub(super) struct ServerArgs {
+    /// Run this `redis-server` or `valkey-server` on virtual time instead of the model (Linux only;
+    /// see `sim help lockstep`). Repeat as `LABEL=PROGRAM` for nodes with `server = "LABEL"`.
+    #[arg(long, value_name = "[LABEL=]PROGRAM")]
+    server: Vec<OsString>,
+}
+
+impl ServerArgs {
+    pub(super) fn is_given(&self) -> bool {
+        !self.server.is_empty()
+    }
+
+    /// Checks the programs. Returns `None` if the scenario is to run on the model.
+    pub(super) fn probe(&self) -> CliResult<Option<RealServers>> {
+        if !self.is_given() {
+            return Ok(None);
+        }
+        let (default, labelled) = self.programs()?;
+        let servers = Servers::new(&default, &labelled).map_err(program_error)?;
+        let option =
+            |value: &OsString| format!(" --server {}", shell_word(&value.to_string_lossy()));
+        Ok(Some(RealServers { servers, options: self.server.iter().map(option).collect() }))
+    }
+
+    /// Returns the program without a label, and those with labels.
+    fn programs(&self) -> CliResult<(PathBuf, Vec<(String, PathBuf)>)> {
+        let (mut default, mut labelled) = (None, Vec::<(String, PathBuf)>::new());
+        for value in &self.server {
+            let pair = value.to_str().and_then(|value| value.split_once('='));
+            match pair.filter(|(label, _)| is_group_name(label)) {
+                Some((label, _)) if labelled.iter().any(|(other, _)| other == label) => {
+                    let message = format!("two `--server` options have the label `{label}`");
+                    return Err(CliError::usage(message, "give each program its own label"));
+                }
+                Some((label, path)) => labelled.push((label.to_owned(), path.into())),
+                None if default.is_some() => {
+                    let hint = "label the others, as in `--server old=PROGRAM`, and select them \
+                        with `server = \"old\"` in a `[[node]]` table";
+                    return Err(CliError::usage("only one `--server` can have no label", hint));
+                }
+                None => default = Some(PathBuf::from(value)),
+            }
+        }
+        let hint = "add `--server PROGRAM` for the nodes that do not select a label";
+        Ok((
+            default.ok_or_else(|| CliError::usage("every `--server` has a label", hint))?,
+            labelled,
+        ))
+    }
+}
+
+/// The checked programs of `--server`.
+#[derive(Debug)]
+pub(super) struct RealServers {
+    servers: Servers,
+    /// The `--server` options, quoted for a shell.
+    options: String,
+}
+
+impl RealServers {
+    pub(super) fn servers(&self) -> &Servers {
+        &self.servers
+    }
+
+    /// Loads a scenario with the overrides given on the command line.
+    pub(super) fn load(&self, args: &ScenarioArgs) -> CliResult<Plan> {
+        if args.version.is_some() {
+            let hint = "`--as` selects a version of the model; a real server has its own version";
+            return Err(CliError::usage("`--as` cannot be used with `--server`", hint));
+        }
+        self.load_text(&args.file, &text(&args.file)?, &args.overrides())
+    }
+
+    /// Loads the text of a scenario, and checks that it can run on these servers.
+    pub(super) fn load_text(
+        &self,
+        path: &Path,
+        text: &[u8],
+        overrides: &[String],
+    ) -> CliResult<Plan> {
+        let plan = self.load_unchecked(path, text, overrides)?;
+        real_runner::preflight(&plan, &self.servers)
+            .map_err(|refusals| run_error(&plan, RunError::Refused(refusals)))?;
+        for label in self.servers.unused_labels(&plan) {
+            note(&format!(
+                "no node or `upgrade` step in {} selects `--server {label}=…`",
+                name(path)
+            ));
+        }
+        Ok(plan)
+    }
+
+    /// Loads the text of a scenario for the modelled version that is nearest to the default
+    /// program. That version decides which directives and commands are valid.
+    pub(super) fn load_unchecked(
+        &self,
+        path: &Path,
+        text: &[u8],
+        overrides: &[String],
+    ) -> CliResult<Plan> {
+        // Errors are reported below, together with those of the later checks.
+        let file = sim_scenario::parse(&name(path), text, overrides).unwrap_or_default();
+        let cluster = file.cluster.map(|cluster| cluster.value).unwrap_or_default();
+        let mut overrides = overrides.to_vec();
+        // Rules may be invalid for another version, which would hide that they are unsupported.
+        if cluster.rules.is_none() && file.node.iter().all(|node| node.value.rules.is_none()) {
+            overrides.push(version_key(self.servers.version()));
+        }
+        let plan = load_quietly(path, text, &overrides)?;
+        print_notes(&plan.notes);
+        let is_other = |version: &String| {
+            Version::resolve(version).ok().is_none_or(|it| it.name != self.servers.version())
+        };
+        if let Some(version) = cluster.version.map(|version| version.value).filter(is_other) {
+            let (file, title) = (name(path), self.servers.default_title());
+            note(&format!("{file} is written for version `{version}`, but runs on {title}"));
+        }
+        Ok(plan)
+    }
+
+    pub(super) fn run(
+        &self,
+        plan: &Plan,
+        options: &Options,
+        sink: &mut dyn Sink,
+    ) -> CliResult<RealFinished> {
+        real_runner::run(plan, self.servers(), options, sink)
+            .map_err(|error| run_error(plan, error))
+    }
+
+    /// Returns the command that repeats a run of the scenario at `path`.
+    pub(super) fn replay_hint(&self, path: &Path, seed: Seed) -> String {
+        let path = shell_word(&path.to_string_lossy());
+        sanitised(&format!("sim run {path}{} --seed {}", self.options, seed.0))
+    }
+
+    /// Like [`RealServers::replay_hint`], but includes the `--set` options.
+    pub(super) fn replay(&self, args: &ScenarioArgs, seed: Seed) -> String {
+        let sets = args.set.iter().map(|set| format!(" --set {}", sanitised(&shell_word(set))));
+        self.replay_hint(&args.file, seed) + &sets.collect::<String>()
+    }
+}
+
+/// Converts an error of a run of `plan`. All of these errors exit with code 2.
+pub(super) fn run_error(plan: &Plan, error: RunError) -> CliError {
+    match error {
+        RunError::Refused(diagnostics) => {
+            CliError::Rejected(Box::new(Rejected { source: plan.source.clone(), diagnostics }))
+        }
+        other => CliError::usage(other.to_string(), ""),
+    }
+}
+
+fn program_error(error: RunError) -> CliError {
+    let hint = match error {
+        RunError::Platform => {
+            "use a Linux container or virtual machine, or omit `--server` to run the model"
+        }
+        _ => {
+            "`--server` must be a redis-server or valkey-server, for example /usr/bin/redis-server"
+        }
+    };
+    CliError::usage(error.to_string(), hint)
+}

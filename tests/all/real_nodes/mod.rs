@@ -1,0 +1,11 @@
+//! Scenarios on real servers in virtual time. The ignored tests need `REAL_SERVERS`, a
+//! colon-separated list of `redis-server` or `valkey-server` programs.
+#![cfg(target_os = "linux")]
+
+use std::path::PathBuf;
+
+/// Returns the programs in `REAL_SERVERS`.
+pub fn servers() -> Vec<PathBuf> {
+    let list = std::env::var_os("REAL_SERVERS").expect("set REAL_SERVERS to a list of programs");
+    std::env::split_paths(&list).collect()
+}
