@@ -36,6 +36,8 @@ mod timeline;
 mod vary;
 #[cfg(unix)]
 mod verify;
+#[cfg(unix)]
+mod verify_random;
 mod versions;
 mod watch;
 mod whatif;

@@ -171,7 +171,7 @@ pub(super) fn run_error(plan: &Plan, error: RunError) -> CliError {
     }
 }
 
-fn program_error(error: RunError) -> CliError {
+pub(super) fn program_error(error: RunError) -> CliError {
     let hint = match error {
         RunError::Platform => {
             "use a Linux container or virtual machine, or omit `--server` to run the model"

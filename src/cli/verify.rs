@@ -28,6 +28,9 @@ impl From<RealError> for CliError {
 }
 
 pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
+    if let Some(count) = args.random.count {
+        return super::verify_random::run(args, count, out);
+    }
     let mut plan = load_to_run(&args.scenario)?;
     let source = plan.source.clone();
     let reject = |diagnostics| CliError::Rejected(Box::new(Rejected { source, diagnostics }));

@@ -48,7 +48,13 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
     ("crates/runner/src", &[&["runner"], &["story"], &["sweep"], &["lesson"], &["report"]]),
     (
         "crates/tools/src",
-        &[&["real"], &["real_runner"], &["fuzz", "whatif", "diagnosis", "verify"], &["report"]],
+        &[
+            &["real"],
+            &["real_runner"],
+            &["fuzz", "whatif", "diagnosis", "verify"],
+            &["differential"],
+            &["report"],
+        ],
     ),
     (
         "src",

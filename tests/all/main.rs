@@ -22,6 +22,7 @@ mod commands;
 mod counterfactual;
 mod detection_times;
 mod determinism;
+mod differential;
 mod docs;
 mod failover;
 mod failover_recorded;

@@ -3,6 +3,8 @@
 
 mod compat;
 pub mod diagnosis;
+#[cfg(all(feature = "servers", unix))]
+pub mod differential;
 pub mod fuzz;
 #[cfg(all(feature = "servers", unix))]
 pub mod real;

@@ -2,6 +2,8 @@
 
 mod cluster;
 mod help;
+#[cfg(unix)]
+mod random;
 mod scenario;
 mod seeds;
 #[cfg(unix)]

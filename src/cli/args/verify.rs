@@ -39,6 +39,9 @@ pub(in crate::cli) struct VerifyArgs {
     /// The output format.
     #[arg(long, value_enum, default_value_t = VerifyFormat::Text)]
     pub(in crate::cli) format: VerifyFormat,
+
+    #[command(flatten)]
+    pub(in crate::cli) random: super::random::RandomArgs,
 }
 
 /// Parses `--seeds`. A single number is a count here, because one seed is too few to compare with.

@@ -2,6 +2,8 @@
 //! colon-separated list of `redis-server` or `valkey-server` programs.
 #![cfg(target_os = "linux")]
 
+mod random;
+
 use std::path::PathBuf;
 
 /// Returns the programs in `REAL_SERVERS`.

@@ -23,7 +23,7 @@ mod divergence;
 pub mod effects;
 mod evidence;
 mod find_first;
-mod generate;
+pub(crate) mod generate;
 pub mod kind;
 pub mod known;
 pub(crate) mod legacy;

@@ -1,6 +1,8 @@
 //! Formats the results of the analysis tools as text, JSON and CSV.
 
 pub mod diagnosis;
+#[cfg(all(feature = "servers", unix))]
+pub mod differential;
 pub mod fuzz;
 #[cfg(all(feature = "servers", unix))]
 pub mod verify;

@@ -11,9 +11,10 @@ mod moves;
 mod nodes;
 mod restarts;
 mod schedule;
-mod settings;
+pub(crate) mod settings;
 
-pub(super) use crate::fuzz::generate::nodes::{FIRST_PORT, id as id_of_added, is_outsider};
+pub(crate) use crate::fuzz::generate::nodes::FIRST_PORT;
+pub(super) use crate::fuzz::generate::nodes::{id as id_of_added, is_outsider};
 pub(super) use crate::fuzz::generate::schedule::requests_before_a_move;
 
 use crate::fuzz::generate::concurrent_elections::RivalPicker;
@@ -36,7 +37,7 @@ use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::rules::Version;
 use sim_store::time::Span;
 
-pub(super) const TIMEOUT: &str = "cluster-node-timeout";
+pub(crate) const TIMEOUT: &str = "cluster-node-timeout";
 
 /// The largest supported cluster. Beyond this size a single test case takes hours.
 const NODES_MAX: u64 = 1_000;
@@ -149,10 +150,10 @@ impl BaseScenario {
 }
 
 /// A generated test case.
-pub(super) struct TestCase {
+pub(crate) struct TestCase {
     /// The scenario without its steps.
     pub(super) settings: ScenarioFile,
-    pub(super) steps: Vec<TimedStep>,
+    pub(crate) steps: Vec<TimedStep>,
 }
 
 impl TestCase {
@@ -164,7 +165,7 @@ impl TestCase {
 
     /// Returns the scenario to print or save. If the test case is invalid, the error is reported
     /// when the scenario is loaded.
-    pub(super) fn into_file(self) -> ScenarioFile {
+    pub(crate) fn into_file(self) -> ScenarioFile {
         let TestCase { mut settings, steps } = self;
         if let Ok(Plan { roster, .. }) = sim_scenario::load_settings(settings.clone()) {
             let line =
@@ -176,7 +177,7 @@ impl TestCase {
 }
 
 /// Generates the test case for `seed`. Also generates the cluster if no base scenario is given.
-pub(super) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -> TestCase {
+pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -> TestCase {
     let mut rng = seed.small_stream(Purpose::Plan, 0, 0);
     let is_generated = base.is_none();
     let base = base.cloned().unwrap_or_else(|| BaseScenario::generate(profile, &mut rng));
@@ -260,7 +261,7 @@ fn between(rng: &mut SmallStream, (low, high): (u32, u32)) -> u32 {
     low + rng.below(high - low + 1)
 }
 
-fn pick(rng: &mut SmallStream, count: usize) -> usize {
+pub(crate) fn pick(rng: &mut SmallStream, count: usize) -> usize {
     rng.below(count as u32) as usize
 }
 

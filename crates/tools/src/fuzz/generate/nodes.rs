@@ -7,7 +7,7 @@ use sim_scenario::file::{ClusterTable, NodeTable, ScenarioFile};
 use sim_scenario::located::Located;
 use sim_scenario::roster::DEFAULT_IP;
 
-pub(in crate::fuzz) const FIRST_PORT: u32 = 7000;
+pub(crate) const FIRST_PORT: u32 = 7000;
 
 /// The highest client port that leaves room for the bus port, which is 10,000 higher.
 const LAST_PORT: u32 = u16::MAX as u32 - BUS_PORT;

@@ -11,7 +11,7 @@ use sim_store::rules::Version;
 /// support.
 ///
 /// This uses a separate random stream, so the settings do not affect the fault schedule.
-pub(super) fn generate(
+pub(crate) fn generate(
     seed: Seed,
     settings: &[VariedSetting],
     version: Option<&str>,

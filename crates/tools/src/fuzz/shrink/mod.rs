@@ -30,12 +30,17 @@
 mod added;
 mod candidate;
 mod nodes;
+#[cfg(all(feature = "servers", unix))]
+mod predicate;
 mod renumber;
 mod settings;
 mod times;
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
+
+#[cfg(all(feature = "servers", unix))]
+pub(crate) use predicate::shrink_while;
 
 use crate::fuzz::cause::{ViolationCause, ViolationOrigin};
 use crate::fuzz::change::custom_override_reverts;

@@ -1,0 +1,235 @@
+//! Decides whether two sides produce the same outcomes, with as few runs as possible.
+//!
+//! An outcome depends on the seed, and a seed means different things to the two sides. So the
+//! frequency of each value of each aspect is compared, with Fisher's exact test. Both samples grow
+//! in stages for as long as a value is suspicious: the model has never produced it, or its
+//! frequencies are far apart.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::differential::outcome::{Aspect, Fact, Outcome};
+use crate::differential::sides::{Abort, Sides};
+use sim_store::rng::Seed;
+
+/// The sample sizes and the significance level of a comparison.
+pub(super) struct SequentialTest {
+    /// The number of reference runs and of model runs at each stage.
+    stages: &'static [(usize, usize)],
+    alpha: f64,
+}
+
+/// The test that decides a verdict. The level is strict because a scenario has hundreds of aspects,
+/// and each is tested at every stage. Four equal runs that 48 model runs never match are enough.
+pub(super) const FULL_TEST: SequentialTest =
+    SequentialTest { stages: &[(2, 8), (2, 24), (4, 48), (8, 96), (16, 256)], alpha: 0.000_01 };
+
+/// A cheap test for the candidates of the shrinker. Its result must be confirmed by [`FULL_TEST`].
+pub(super) const QUICK_TEST: SequentialTest =
+    SequentialTest { stages: &[(1, 3), (2, 12), (4, 16)], alpha: 0.012 };
+
+/// Frequencies with a lower p-value than this are worth more runs.
+const SUSPICIOUS: f64 = 0.1;
+
+/// The result of comparing one scenario.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Verdict {
+    Agrees,
+    /// The reference produced values that the model never did, but too rarely to rule out chance.
+    Undecided(Vec<Difference>),
+    /// These aspects differ significantly. The earliest comes first.
+    Disagrees(Vec<Difference>),
+    /// A server crashed in the run with this seed.
+    Crash(Seed, String),
+    /// The run with this seed could not be completed, for example because a server hung.
+    Error(Seed, String),
+}
+
+impl Verdict {
+    /// Returns the name of the variant, as used in reports and file names.
+    #[must_use]
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Verdict::Agrees => "agrees",
+            Verdict::Undecided(_) => "undecided",
+            Verdict::Disagrees(_) => "disagrees",
+            Verdict::Crash(..) => "crash",
+            Verdict::Error(..) => "error",
+        }
+    }
+
+    /// Returns true if the verdict shows a fault in the model or in the server.
+    #[must_use]
+    pub const fn is_failure(&self) -> bool {
+        !matches!(self, Verdict::Agrees | Verdict::Undecided(_))
+    }
+
+    #[must_use]
+    pub fn differences(&self) -> &[Difference] {
+        match self {
+            Verdict::Undecided(differences) | Verdict::Disagrees(differences) => differences,
+            _ => &[],
+        }
+    }
+}
+
+/// The number of runs on each side.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RunCounts {
+    pub reference: usize,
+    pub model: usize,
+}
+
+/// The values of an aspect with the number of runs that produced each, most frequent first. `None`
+/// stands for the runs to which the aspect does not apply.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Tally(pub Vec<(Option<String>, usize)>);
+
+impl Tally {
+    fn of(aspect: &Aspect, outcomes: &[Outcome]) -> Tally {
+        let mut counts: BTreeMap<Option<&String>, usize> = BTreeMap::new();
+        outcomes.iter().for_each(|outcome| *counts.entry(outcome.get(aspect)).or_default() += 1);
+        let mut counts: Vec<_> = counts.into_iter().map(|(it, runs)| (it.cloned(), runs)).collect();
+        counts.sort_by_key(|(_, runs)| std::cmp::Reverse(*runs));
+        Tally(counts)
+    }
+
+    fn count(&self, value: Option<&String>) -> usize {
+        self.0.iter().find(|(it, _)| it.as_ref() == value).map_or(0, |(_, runs)| *runs)
+    }
+
+    fn runs(&self) -> usize {
+        self.0.iter().map(|(_, runs)| runs).sum()
+    }
+}
+
+impl std::fmt::Display for Tally {
+    /// Formats the tally like `"master" in 3 of 4 runs, none in 1`.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        const SHOWN: usize = 3;
+        for (index, (value, runs)) in self.0.iter().take(SHOWN).enumerate() {
+            let value = value.as_ref().map(|value| format!("`{}`", value.replace('\n', "; ")));
+            let value = value.as_deref().unwrap_or("none");
+            match index {
+                0 => write!(f, "{value} in {runs} of {} runs", self.runs())?,
+                _ => write!(f, ", {value} in {runs}")?,
+            }
+        }
+        if self.0.len() > SHOWN { f.write_str(", …") } else { Ok(()) }
+    }
+}
+
+/// The values of one aspect on both sides.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Difference {
+    pub aspect: Aspect,
+    pub reference: Tally,
+    pub model: Tally,
+    /// The lowest p-value among the values.
+    pub p_value: f64,
+}
+
+impl Difference {
+    fn of(aspect: &Aspect, reference: &[Outcome], model: &[Outcome]) -> Difference {
+        let (reference, model) = (Tally::of(aspect, reference), Tally::of(aspect, model));
+        let p_value = reference.0.iter().chain(&model.0).map(|(value, _)| {
+            let sample = |tally: &Tally| (tally.count(value.as_ref()), tally.runs());
+            fisher(sample(&reference), sample(&model))
+        });
+        let p_value = p_value.fold(1.0, f64::min);
+        Difference { aspect: aspect.clone(), reference, model, p_value }
+    }
+
+    fn has_unmatched_value(&self) -> bool {
+        self.reference.0.iter().any(|(value, _)| self.model.count(value.as_ref()) == 0)
+    }
+
+    /// Returns the value whose frequency on the reference most exceeds that on the model.
+    pub(super) fn typical_value(&self) -> Option<&str> {
+        let excess = |(value, runs): &&(Option<String>, usize)| {
+            let in_model = self.model.count(value.as_ref()) * self.reference.runs();
+            (runs * self.model.runs()).saturating_sub(in_model)
+        };
+        self.reference.0.iter().max_by_key(excess)?.0.as_deref()
+    }
+}
+
+/// Compares the facts for which `is_relevant` returns true. The seeds on each side count from 1.
+pub(super) fn compare(
+    sides: &Sides<'_>,
+    test: &SequentialTest,
+    is_relevant: &dyn Fn(&Fact) -> bool,
+) -> (Verdict, RunCounts) {
+    let (mut reference, mut model) = (Vec::new(), Vec::new());
+    let next_seed = |outcomes: &[Outcome]| Seed(outcomes.len() as u64 + 1);
+    let mut suspects = Vec::new();
+    let verdict = 'test: {
+        for &(reference_runs, model_runs) in test.stages {
+            while reference.len() < reference_runs {
+                let seed = next_seed(&reference);
+                match sides.reference_outcome(seed) {
+                    Ok(outcome) => reference.push(outcome),
+                    Err(Abort::Crash(crash)) => break 'test Verdict::Crash(seed, crash),
+                    Err(Abort::Error(error)) => {
+                        break 'test Verdict::Error(seed, error.to_string());
+                    }
+                }
+            }
+            while model.len() < model_runs {
+                model.push(sides.model_outcome(next_seed(&model)));
+            }
+            let aspects: BTreeSet<&Aspect> =
+                reference.iter().chain(&model).flat_map(Outcome::keys).collect();
+            suspects = (aspects.into_iter().filter(|aspect| is_relevant(&aspect.fact)))
+                .map(|aspect| Difference::of(aspect, &reference, &model))
+                .filter(|it| it.p_value < SUSPICIOUS || it.has_unmatched_value())
+                .collect();
+            if suspects.iter().any(|it| it.p_value < test.alpha) {
+                suspects.retain(|it| it.p_value < test.alpha);
+                break 'test Verdict::Disagrees(suspects);
+            }
+            if suspects.is_empty() {
+                break;
+            }
+        }
+        suspects.retain(Difference::has_unmatched_value);
+        if suspects.is_empty() { Verdict::Agrees } else { Verdict::Undecided(suspects) }
+    };
+    (verdict, RunCounts { reference: reference.len(), model: model.len() })
+}
+
+/// Returns the p-value of Fisher's exact test, in the direction of the observed difference. Each
+/// sample is a number of hits and a number of runs.
+fn fisher((hits, runs): (usize, usize), (other_hits, other_runs): (usize, usize)) -> f64 {
+    let (all_hits, all_runs) = (hits + other_hits, runs + other_runs);
+    let probability = |hits: usize| {
+        choose(all_hits, hits) * choose(all_runs - all_hits, runs - hits) / choose(all_runs, runs)
+    };
+    f64::min((0..=hits).map(probability).sum(), (hits..=runs).map(probability).sum())
+}
+
+fn choose(n: usize, k: usize) -> f64 {
+    (0..k).map(|i| n.saturating_sub(i) as f64 / (i + 1) as f64).product()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fisher_matches_known_values() {
+        let is_close = |a: f64, b: f64| (a / b - 1.0).abs() < 1e-9;
+        // The lady tasting tea.
+        assert!(is_close(fisher((4, 4), (0, 4)), 1.0 / 70.0));
+        assert!(is_close(fisher((3, 4), (1, 4)), 17.0 / 70.0));
+        assert!(is_close(fisher((1, 4), (3, 4)), 17.0 / 70.0));
+        assert!(is_close(fisher((2, 2), (8, 8)), 1.0));
+    }
+
+    #[test]
+    fn the_full_test_needs_repeated_evidence() {
+        let differs = |reference, model| fisher(reference, model) < FULL_TEST.alpha;
+        assert!(differs((4, 4), (0, 48)) && differs((0, 4), (48, 48)));
+        assert!(differs((4, 16), (0, 256)) && differs((16, 16), (100, 256)));
+        assert!(!differs((2, 2), (0, 24)) && !differs((2, 16), (0, 256)));
+    }
+}

@@ -1,0 +1,291 @@
+//! Reduces the output of a run to values that can be compared between runs.
+//!
+//! Node IDs and the numeric values of epochs depend on the seed. Nodes are therefore named by their
+//! port, and only the order of epochs is kept.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::ControlFlow;
+
+use crate::differential::probes;
+use sim_node::wire::flags::Flags;
+use sim_runner::runner::interpreter::info_field;
+use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Sink};
+use sim_scenario::listing::NodeLine;
+
+/// Replaces a node ID or an epoch in a reply.
+pub(super) const MASK: &str = "<*>";
+
+/// The INFO fields that are compared. The others are counters or depend on the host.
+const FIELDS: [&str; 5] =
+    ["cluster_state", "role", "master_port", "master_link_status", "connected_slaves"];
+
+/// The point in the script at which a value was observed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Moment {
+    /// The step with this index.
+    Step(usize),
+    #[default]
+    End,
+}
+
+/// A property of a run. Nodes are identified by port. Causes are listed before their usual effects,
+/// so the first difference is the most informative.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fact {
+    /// The reply to a step.
+    Reply,
+    /// How the run ended.
+    Ending,
+    /// Whether a node accepts connections.
+    Running(u16),
+    /// A node's own flags and master.
+    Role(u16),
+    /// The slots that a node is importing or migrating.
+    OpenSlots(u16),
+    /// The slots that the first node assigns to the second.
+    Slots(u16, u16),
+    /// The flags and master that the first node has recorded for the second.
+    Peer(u16, u16),
+    /// A field of CLUSTER INFO or INFO.
+    Field(u16, &'static str),
+    /// Whether a node has a key.
+    Key(u16, String),
+    /// The order of the config epochs of two masters.
+    EpochOrder(u16, u16),
+}
+
+impl Fact {
+    /// Returns the name of the variant, as used in reports.
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Fact::Reply => "reply",
+            Fact::Ending => "ending",
+            Fact::Running(_) => "process",
+            Fact::Role(_) => "role",
+            Fact::OpenSlots(_) => "open-slots",
+            Fact::Slots(..) => "slots",
+            Fact::Peer(..) => "peer",
+            Fact::Field(..) => "info",
+            Fact::Key(..) => "key",
+            Fact::EpochOrder(..) => "epoch-order",
+        }
+    }
+}
+
+impl fmt::Display for Fact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Fact::Reply => write!(f, "the reply"),
+            Fact::Ending => write!(f, "the result of the run"),
+            Fact::Running(node) => write!(f, "the process of {node}"),
+            Fact::Role(node) => write!(f, "the role of {node}"),
+            Fact::OpenSlots(node) => write!(f, "the open slots of {node}"),
+            Fact::Slots(node, peer) => write!(f, "the slots of {peer} according to {node}"),
+            Fact::Peer(node, 0) => write!(f, "the nodes without an address according to {node}"),
+            Fact::Peer(node, peer) => write!(f, "the state of {peer} according to {node}"),
+            Fact::Field(node, name) => write!(f, "{name} of {node}"),
+            Fact::Key(node, key) => write!(f, "the key {key} on {node}"),
+            Fact::EpochOrder(a, b) => write!(f, "the config epoch of {a} compared with {b}"),
+        }
+    }
+}
+
+/// A fact at a point in the script.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Aspect {
+    pub moment: Moment,
+    pub fact: Fact,
+}
+
+/// The values that one run produced. An aspect is missing if it does not apply, for example because
+/// the node is down, the key does not exist or no slot is open.
+pub(super) type Outcome = BTreeMap<Aspect, String>;
+
+/// A sink that collects the output of the script's commands.
+#[derive(Debug, Default)]
+pub(super) struct Recorder {
+    moment: Moment,
+    /// The moment, command line and output of each command.
+    commands: Vec<(Moment, String, String)>,
+}
+
+impl Sink for Recorder {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        match (&record.what, self.commands.last_mut()) {
+            (RecordEvent::Note(note), _) if note == "end" || note.parse::<usize>().is_ok() => {
+                self.moment = probes::moment(note);
+            }
+            (RecordEvent::Command(line), _) => {
+                self.commands.push((self.moment, line.clone(), String::new()));
+            }
+            (RecordEvent::Output(Job::Foreground, _, text), Some((.., output))) => *output += text,
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl Recorder {
+    pub(super) fn into_outcome(self, ending: Ending) -> Outcome {
+        let mut outcome = Outcome::new();
+        let mut epochs = Vec::new();
+        for (moment, line, output) in &self.commands {
+            let probe = line.strip_prefix("redis-cli -p ").and_then(|rest| rest.split_once(' '));
+            let probe = probe.and_then(|(port, command)| Some((port.parse().ok()?, command)));
+            let facts = match probe {
+                Some((node, probes::NODES)) => {
+                    let table = NodeTable::parse(node, output);
+                    epochs.extend(table.master_epoch().filter(|_| *moment == Moment::End));
+                    table.facts()
+                }
+                Some((node, probes::STATE | probes::REPLICATION)) => fields(node, output),
+                Some((node, probes::KEYS)) => keys(node, output),
+                _ => vec![(Fact::Reply, reply(output))],
+            };
+            let at = |(fact, value)| (Aspect { moment: *moment, fact }, value);
+            outcome.extend(facts.into_iter().map(at));
+        }
+        let mut add = |fact, value: &str| {
+            outcome.insert(Aspect { moment: Moment::End, fact }, value.to_owned());
+        };
+        for (index, (a, of_a)) in epochs.iter().enumerate() {
+            for (b, of_b) in &epochs[index + 1..] {
+                let order = ["<", "=", ">"][(of_a.cmp(of_b) as isize + 1).unsigned_abs()];
+                add(Fact::EpochOrder(*a, *b), order);
+            }
+        }
+        add(Fact::Ending, ending.word());
+        outcome
+    }
+}
+
+/// Masks a reply, and removes the prompts of a redis-cli session.
+fn reply(output: &str) -> String {
+    // redis-cli names its own product, which says nothing about the server.
+    if output.starts_with("Could not connect to ") {
+        return "Connection refused".to_owned();
+    }
+    let has_epoch = output.starts_with("BUMPED ") || output.starts_with("STILL ");
+    let is_masked = |word: &str| {
+        let is_id = word.len() == 40 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+        is_id || has_epoch && word.parse::<u64>().is_ok()
+    };
+    let line = |line: &str| {
+        let is_prompt = |word: &&str| word.starts_with("127.0.0.1:") && word.ends_with('>');
+        let words = line.split(' ').skip_while(is_prompt);
+        let mask = |word: &str| match word.trim_matches(|c: char| !c.is_ascii_alphanumeric()) {
+            core if is_masked(core) => word.replace(core, MASK),
+            _ => word.to_owned(),
+        };
+        words.map(mask).collect::<Vec<_>>().join(" ")
+    };
+    output.lines().map(line).filter(|line| !line.is_empty()).collect::<Vec<_>>().join("\n")
+}
+
+fn fields(node: u16, info: &str) -> Vec<(Fact, String)> {
+    let field = |name| Some((Fact::Field(node, name), info_field(info, name)?.to_owned()));
+    FIELDS.into_iter().filter_map(field).collect()
+}
+
+fn keys(node: u16, output: &str) -> Vec<(Fact, String)> {
+    let keys = output.lines().filter_map(|line| line.split('"').nth(1));
+    keys.map(|key| (Fact::Key(node, key.to_owned()), "present".to_owned())).collect()
+}
+
+/// The output of CLUSTER NODES on one node, as parsed and original lines.
+struct NodeTable<'a> {
+    node: u16,
+    lines: Vec<(NodeLine, &'a str)>,
+}
+
+impl NodeTable<'_> {
+    fn parse(node: u16, output: &str) -> NodeTable<'_> {
+        let lines = output.lines().filter_map(|text| Some((NodeLine::parse(text)?, text)));
+        NodeTable { node, lines: lines.collect() }
+    }
+
+    fn master_epoch(&self) -> Option<(u16, u64)> {
+        let (myself, _) = self.lines.iter().find(|(line, _)| line.flags.any(Flags::MYSELF))?;
+        myself.flags.is_master().then_some((self.node, myself.config_epoch))
+    }
+
+    /// Returns the port of the node with this ID, or `?` if the table has no address for it.
+    fn name(&self, id: &str) -> String {
+        let found = self.lines.iter().find(|(line, text)| line.port != 0 && text.starts_with(id));
+        found.map_or_else(|| "?".to_owned(), |(line, _)| line.port.to_string())
+    }
+
+    fn facts(&self) -> Vec<(Fact, String)> {
+        // Several entries can share a port, for example after CLUSTER RESET HARD.
+        let mut facts: BTreeMap<Fact, Vec<String>> = BTreeMap::new();
+        let mut add = |fact, value| facts.entry(fact).or_default().push(value);
+        add(Fact::Running(self.node), if self.lines.is_empty() { "down" } else { "up" }.to_owned());
+        for (line, text) in &self.lines {
+            let words: Vec<&str> = text.split(' ').collect();
+            let state = match line.master {
+                Some(_) => format!("{} of {}", words[2], self.name(words[3])),
+                None => words[2].to_owned(),
+            };
+            match line.flags.any(Flags::MYSELF) {
+                true => add(Fact::Role(self.node), state),
+                false => add(Fact::Peer(self.node, line.port), state),
+            }
+            let (open, owned): (Vec<&str>, Vec<&str>) =
+                words[8..].iter().partition(|word| word.starts_with('['));
+            if !owned.is_empty() {
+                add(Fact::Slots(self.node, line.port), owned.join(" "));
+            }
+            for (slot, id) in open.iter().filter_map(|word| word.rsplit_once('-')) {
+                let other = self.name(id.trim_end_matches(']'));
+                add(Fact::OpenSlots(self.node), format!("{slot}-{other}]"));
+            }
+        }
+        let join = |(fact, mut values): (Fact, Vec<String>)| {
+            values.sort();
+            (fact, values.join("\n"))
+        };
+        facts.into_iter().map(join).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn replies_keep_everything_except_ids_and_epochs() {
+        let id = "a".repeat(40);
+        assert_eq!(
+            reply(&format!("(error) ERR Unknown node {id}\n")),
+            "(error) ERR Unknown node <*>"
+        );
+        assert_eq!(reply("BUMPED 7\n"), "BUMPED <*>");
+        assert_eq!(reply("(integer) 7\n"), "(integer) 7");
+        let session = "127.0.0.1:7000> OK\n127.0.0.1:7000> (error) ASK 5 127.0.0.1:7001\n";
+        assert_eq!(reply(session), "OK\n(error) ASK 5 127.0.0.1:7001");
+    }
+
+    #[test]
+    fn node_tables_name_nodes_by_port() {
+        let [a, b, c] = ["a", "b", "c"].map(|digit| digit.repeat(40));
+        let output = format!(
+            "{a} 127.0.0.1:7000@17000 myself,master - 0 0 4 connected 0-9 12 [5->-{c}]\n\
+             {b} 127.0.0.1:7001@17001 slave,fail {a} 0 0 4 disconnected\n\
+             {c} :0@0 master,noaddr - 0 0 2 disconnected 10\n"
+        );
+        let table = NodeTable::parse(7000, &output);
+        let expected = [
+            (Fact::Running(7000), "up"),
+            (Fact::Role(7000), "myself,master"),
+            (Fact::OpenSlots(7000), "[5->-?]"),
+            (Fact::Slots(7000, 0), "10"),
+            (Fact::Slots(7000, 7000), "0-9 12"),
+            (Fact::Peer(7000, 0), "master,noaddr"),
+            (Fact::Peer(7000, 7001), "slave,fail of 7000"),
+        ];
+        assert_eq!(table.facts(), expected.map(|(fact, value)| (fact, value.to_owned())));
+        assert_eq!(table.master_epoch(), Some((7000, 4)));
+    }
+}

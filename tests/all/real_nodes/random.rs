@@ -1,0 +1,16 @@
+//! Tests of `sim verify --random` on real servers.
+
+use crate::real_nodes::servers;
+use crate::support::project::Project;
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn the_model_agrees_and_the_report_does_not_depend_on_threads() {
+    let project = Project::with(&[]);
+    for server in servers() {
+        let verify = format!("verify --random 2 --format json --server {}", server.display());
+        let [one, two] = [1, 2].map(|jobs| project.sim(&format!("{verify} --jobs {jobs}")));
+        assert!(one.code == Some(0) && one.stdout.contains("\"agree\":2"), "{one:?}");
+        assert_eq!(one.stdout, two.stdout);
+    }
+}
