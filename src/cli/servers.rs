@@ -1,6 +1,6 @@
 //! The `--server` option, which runs a scenario on real servers in virtual time.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use crate::cli::args::{ScenarioArgs, version_key};
@@ -37,9 +37,10 @@ impl ServerArgs {
         }
         let (default, labelled) = self.programs()?;
         let servers = Servers::new(&default, &labelled).map_err(program_error)?;
-        let option =
-            |value: &OsString| format!(" --server {}", shell_word(&value.to_string_lossy()));
-        Ok(Some(RealServers { servers, options: self.server.iter().map(option).collect() }))
+        Ok(Some(RealServers {
+            servers,
+            options: self.server.iter().map(|it| server_option(it)).collect(),
+        }))
     }
 
     /// Returns the program without a label, and those with labels.
@@ -150,15 +151,30 @@ impl RealServers {
 
     /// Returns the command that repeats a run of the scenario at `path`.
     pub(super) fn replay_hint(&self, path: &Path, seed: Seed) -> String {
-        let path = shell_word(&path.to_string_lossy());
-        sanitised(&format!("sim run {path}{} --seed {}", self.options, seed.0))
+        replay_command(path, &self.options, seed, &[])
     }
 
     /// Like [`RealServers::replay_hint`], but includes the `--set` options.
     pub(super) fn replay(&self, args: &ScenarioArgs, seed: Seed) -> String {
-        let sets = args.set.iter().map(|set| format!(" --set {}", sanitised(&shell_word(set))));
-        self.replay_hint(&args.file, seed) + &sets.collect::<String>()
+        replay_command(&args.file, &self.options, seed, &args.set)
     }
+
+    /// Returns the `--server` options for [`replay_command`].
+    pub(super) fn options(&self) -> &str {
+        &self.options
+    }
+}
+
+/// Formats a `--server` option for a shell, with a leading space.
+pub(super) fn server_option(value: &OsStr) -> String {
+    format!(" --server {}", shell_word(&value.to_string_lossy()))
+}
+
+/// Returns the command that repeats a run. `servers` is empty for a run on the model.
+pub(super) fn replay_command(path: &Path, servers: &str, seed: Seed, set: &[String]) -> String {
+    let path = shell_word(&path.to_string_lossy());
+    let set: String = set.iter().map(|pair| format!(" --set {}", shell_word(pair))).collect();
+    sanitised(&format!("sim run {path}{servers} --seed {}{set}", seed.0))
 }
 
 /// Converts an error of a run of `plan`. All of these errors exit with code 2.

@@ -5,10 +5,12 @@ use std::num::NonZeroUsize;
 
 use crate::cli::args::{SweepArgs, SweepFormat, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_error, print_failure};
+use crate::cli::input::note;
 use crate::cli::jobs;
-use crate::cli::load::load;
+use crate::cli::load::{load, text};
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::Progress;
+use crate::cli::servers::{RealServers, replay_command, run_error};
 use crate::cli::signal::Signals;
 use crate::cli::vary::{varied, without_each};
 use crate::cli::versions::keep_only_invariant_checks;
@@ -18,16 +20,23 @@ use sim_runner::story::narration::count;
 use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
+use sim_store::rng::Seed;
+use sim_tools::real_runner::{self, RunError, SweepError, unobservable};
 
 /// `--output` may overwrite the result of an earlier sweep, in any format.
 const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };
 
 pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-    reject_seed_override(args)?;
+    reject_ignored_overrides(args)?;
     let comparison = comparison(args)?;
+    let real = args.servers.probe()?;
+    let real = real.as_ref();
     let settings = || comparison.cases.iter().map(|(_, set)| set);
     let cases = settings().map(|set| {
-        let mut plan = load(&args.file, set)?;
+        let mut plan = match real {
+            Some(real) => real.load_text(&args.file, &text(&args.file)?, set)?,
+            None => load(&args.file, set)?,
+        };
         let measures = measures(args, &plan)?;
         if measures.is_empty() {
             keep_only_invariant_checks(&mut plan);
@@ -38,9 +47,9 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     let output = args.output.as_ref().map(|path| OutputFile::at(path, SWEEPS));
     let output = output.transpose()?;
     let signals = Signals::watch();
-    let results = cases.iter().map(|(plan, measures)| {
+    let results = cases.iter().zip(settings()).map(|((plan, measures), set)| {
         let sweep = Sweep { plan, measures, seeds: args.seeds };
-        run_sweep(&sweep, jobs::count(&args.jobs), &signals)
+        run_sweep(&sweep, jobs::count(&args.jobs), &signals, &Replay { args, real, set })
     });
     let mut results: Vec<Results> = results.collect::<Result<_, _>>()?;
     let (done, all): (usize, usize) =
@@ -62,7 +71,7 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     // table already shows the failure counts.
     let reported = if args.without_each { 1 } else { cases.len() };
     for (((plan, _), set), results) in cases.iter().zip(settings()).zip(&results).take(reported) {
-        print_failures(args, set, plan, results, err);
+        print_failures(&Replay { args, real, set }, plan, results, err);
     }
     if let Some(signal) = signals.caught().filter(|_| done < all) {
         let what = if comparison.cases.len() > 1 { "runs" } else { "seeds" };
@@ -123,11 +132,17 @@ fn comparison(args: &SweepArgs) -> CliResult<Comparison> {
     Ok(Comparison { key: key.to_owned(), cases: values.into_iter().map(case).collect() })
 }
 
-/// Rejects `--set seed=N`, which would be silently ignored in favour of `--seeds`.
-fn reject_seed_override(args: &SweepArgs) -> CliResult<()> {
+/// Rejects `--set seed=N`, which would be silently ignored in favour of `--seeds`, and the
+/// model's version on real servers.
+fn reject_ignored_overrides(args: &SweepArgs) -> CliResult<()> {
     for pair in args.set.iter().chain(&args.vary) {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-        if key.trim().trim_matches(['"', '\'']) == "seed" {
+        let key = key.replace(['"', '\'', ' '], "");
+        if key == "cluster.version" && args.servers.is_given() {
+            let message = format!("`{pair}` has no effect, because `--server` selects the version");
+            return Err(CliError::usage(message, "run one sweep for each program"));
+        }
+        if key == "seed" {
             let message =
                 format!("`--set {pair}` has no effect, because `--seeds` selects the seeds");
             let hint = format!("to run a single seed, use `--seeds {}`", value.trim());
@@ -153,10 +168,22 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
             return Err(CliError::usage(message, "remove the duplicate"));
         }
     }
+    let unavailable = |measure: &Measure| {
+        let reason = unobservable(measure, plan).filter(|_| args.servers.is_given())?;
+        Some((format!("`{}` cannot be measured on real servers", measure.name), reason))
+    };
+    if let Some((message, reason)) = requested.iter().find_map(unavailable) {
+        return Err(CliError::usage(message, reason));
+    }
     if !args.measure.is_empty() {
         return Ok(requested);
     }
-    let all = Measure::all_of(plan);
+    let mut all = Measure::all_of(plan);
+    all.retain(|measure| {
+        let Some((message, reason)) = unavailable(measure) else { return true };
+        note(&format!("{message}: {reason}"));
+        false
+    });
     let expects = |step: &PlannedStep| matches!(step.step, Step::ExpectInvariants(_));
     let is_compared = args.without_each || args.vary.is_some();
     if all.is_empty() && !(is_compared && plan.steps.iter().any(expects)) {
@@ -167,12 +194,39 @@ fn measures(args: &SweepArgs, plan: &Plan) -> CliResult<Vec<Measure>> {
     Ok(all)
 }
 
-fn run_sweep(sweep: &Sweep<'_>, threads: NonZeroUsize, signals: &Signals) -> CliResult<Results> {
+fn run_sweep(
+    sweep: &Sweep<'_>,
+    threads: NonZeroUsize,
+    signals: &Signals,
+    replay: &Replay<'_>,
+) -> CliResult<Results> {
     let all = sweep.seeds.count();
     let progress = Progress::start(move |done| format!("{done} of {all} runs"));
-    let should_continue = || signals.caught().is_none();
-    let results = sweep.run_while(threads, &should_continue, &|| progress.increment());
-    results.map_err(jobs::no_threads)
+    let (should_continue, done) = (|| signals.caught().is_none(), || progress.increment());
+    let Some(real) = replay.real else {
+        return sweep.run_while(threads, &should_continue, &done).map_err(jobs::no_threads);
+    };
+    let results = real_runner::sweep(sweep, real.servers(), threads, &should_continue, &done);
+    results.map_err(|error| match error {
+        SweepError::Threads(error) => jobs::no_threads(error),
+        SweepError::Run { error: error @ RunError::Refused(_), .. } => run_error(sweep.plan, error),
+        SweepError::Run { seed, .. } => CliError::Usage(error.to_string(), replay.hint(seed)),
+    })
+}
+
+/// The options that repeat a run of a sweep with `sim run`.
+struct Replay<'a> {
+    args: &'a SweepArgs,
+    real: Option<&'a RealServers>,
+    set: &'a [String],
+}
+
+impl Replay<'_> {
+    fn hint(&self, seed: Seed) -> String {
+        let servers = self.real.map_or("", RealServers::options);
+        let command = replay_command(&self.args.file, servers, seed, self.set);
+        format!("run `{command}` to reproduce it")
+    }
 }
 
 fn print(
@@ -207,25 +261,15 @@ fn print(
 }
 
 /// Prints the first failed run and the command that reproduces it.
-fn print_failures(
-    args: &SweepArgs,
-    set: &[String],
-    plan: &Plan,
-    results: &Results,
-    err: &mut dyn io::Write,
-) {
+fn print_failures(replay: &Replay<'_>, plan: &Plan, results: &Results, err: &mut dyn io::Write) {
     let Some(first) = results.failures().next() else { return };
     if let Some(failure) = &first.failure {
         print_failure(err, plan, failure);
     }
     let (failed, of, seed) = (results.failures().count(), results.runs.len(), first.seed.0);
-    let mut replay = format!("sim run {} --seed {seed}", args.file.display());
-    for pair in set {
-        replay.push_str(&format!(" --set '{pair}'"));
-    }
     let message = format!("{failed} of {of} runs failed, the first with seed {seed}");
     // If stderr is closed, the exit code still reports the failure.
-    let _ = print_error(err, &message, &format!("run `{replay}` to reproduce it"));
+    let _ = print_error(err, &message, &replay.hint(first.seed));
 }
 
 /// Returns the most severe exit status of all runs. A failed assertion is the most severe, followed

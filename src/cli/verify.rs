@@ -1,19 +1,31 @@
 //! `sim verify`: runs a scenario on real servers and reports where the simulator differs.
 
 use std::io;
+use std::num::NonZeroUsize;
 
-use crate::cli::args::{VerifyArgs, VerifyFormat};
+use crate::cli::args::{VerifyArgs, VerifyBackend, VerifyFormat, VerifyReference};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::load::{load_to_run, print_notes};
-use crate::cli::output;
+use crate::cli::input::note;
+use crate::cli::load::load_to_run;
 use crate::cli::progress::Progress;
-use sim_scenario::diagnostic::Rejected;
+use crate::cli::servers::{replay_command, run_error, server_option};
+use crate::cli::{jobs, output};
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::plan::Plan;
 use sim_scenario::roster::DEFAULT_IP;
-use sim_scenario::step::Step;
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
 use sim_tools::real::RealError;
-use sim_tools::real::program::ServerProgram;
+use sim_tools::real_runner::RunError;
 use sim_tools::report::verify::VerifyReport;
-use sim_tools::verify::{Verification, impossible, refusal_at, run_directory};
+use sim_tools::verify::significance::RUNS_MIN;
+use sim_tools::verify::{
+    Backend, BackendKind, Experiment, RealServer, Refusal, Sample, VerifyError, forbidden,
+    refusal_at, run_directory, skip_model_only_parts,
+};
+
+/// The default number of runs on virtual time.
+const VIRTUAL_RUNS: usize = 20;
 
 impl From<RealError> for CliError {
     fn from(error: RealError) -> CliError {
@@ -31,58 +43,153 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(count) = args.random.count {
         return super::verify_random::run(args, count, out);
     }
+    let requested = requested_backend(args)?;
     let mut plan = load_to_run(&args.scenario)?;
-    let source = plan.source.clone();
-    let reject = |diagnostics| CliError::Rejected(Box::new(Rejected { source, diagnostics }));
-    // Invariants need access to the internal state of every node, which real servers do not
-    // provide.
-    plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
-    let errors = impossible(&plan);
+    skip_model_only_parts(&mut plan);
+    let errors = forbidden(&plan);
     if !errors.is_empty() {
-        return Err(reject(errors));
+        return Err(rejected(&plan, errors));
     }
     if let Some(keep) = &args.keep {
         // Otherwise the servers would load the nodes.conf and data files of an earlier run.
-        let mut directories = (0..args.runs).map(|index| run_directory(keep, index.into()));
-        directories.try_for_each(|directory| output::check_unused(&directory))?;
+        let runs = runs(args, requested.unwrap_or(VerifyBackend::Virtual));
+        (0..runs).try_for_each(|index| output::check_unused(&run_directory(keep, index)))?;
     }
-    let program = ServerProgram::detect(&args.server)?;
-    let client = args.cli.clone().or_else(|| program.client()).ok_or_else(|| {
-        let message = format!("no redis-cli found next to {}", program.path.display());
-        CliError::usage(message, "pass its path with `--cli`")
-    })?;
-    if let Some(address) =
-        plan.nodes.iter().map(|node| node.address).find(|it| it.ip() != DEFAULT_IP)
-    {
-        print_notes(&[format!(
-            "real servers all run on this machine, so {address} is mapped to a port on 127.0.0.1"
-        )]);
-    }
-    let runs = usize::from(args.runs);
-    let progress = Progress::start(move |done| format!("{done} of {runs} runs on real servers"));
-    let verification = Verification {
-        plan: &plan,
-        program: &program,
-        client: &client,
-        runs,
-        at_once: usize::from(args.jobs),
-        seeds: args.seeds.count() as u64,
-        keep: args.keep.as_deref(),
-    };
-    let comparison = verification.compare_from(args.seeds.first(), &|| progress.increment());
+    let server = RealServer::probe(&args.server, args.cli.as_deref())?;
+    let experiment = experiment(args, requested, &plan, &server)?;
+    print_backend_notes(&experiment);
+
+    let samples = [experiment.real, experiment.reference];
+    let on_servers = samples.iter().filter(|sample| sample.backend.kind() != BackendKind::Model);
+    let all: usize = on_servers.map(|sample| sample.runs).sum();
+    let progress = Progress::start(move |done| format!("{done} of {all} runs on real servers"));
+    let comparison = experiment.compare(&|| progress.increment());
     drop(progress);
-    let comparison = match comparison {
-        Err(RealError::StepNotAllowed { span, refusal, .. }) => {
-            return Err(reject(vec![refusal_at(refusal, span)]));
-        }
-        other => other?,
-    };
-    let (title, server) = (plan.header.title.as_str(), program.to_string());
-    let rules = plan.servers();
+    let comparison = comparison.map_err(|error| failure(&plan, error))?;
+
+    let (title, server) = (plan.header.title.as_str(), server.program.to_string());
+    let rules =
+        if args.against == VerifyReference::Model { plan.servers() } else { server.clone() };
     let report = VerifyReport { title, server: &server, rules: &rules, comparison: &comparison };
     match args.format {
         VerifyFormat::Text => write!(out, "{report}")?,
         VerifyFormat::Json => report.json(out)?,
     }
+    out.flush()?;
+    if let Some(seed) = comparison.ended.real_failure_seed {
+        note(&format!("run `{}` to reproduce the failure on real servers", replay(args, seed)));
+    }
     Ok(if comparison.is_same() { ExitStatus::Success } else { ExitStatus::Failure })
+}
+
+/// Returns the backend that the options demand, if they demand one.
+fn requested_backend(args: &VerifyArgs) -> CliResult<Option<VerifyBackend>> {
+    let wall_clock_option = match (args.against, &args.cli) {
+        (VerifyReference::Virtual, _) => "--against virtual",
+        (_, Some(_)) => "--cli",
+        _ => return Ok(args.backend),
+    };
+    if args.backend == Some(VerifyBackend::Virtual) {
+        let message = format!("`{wall_clock_option}` cannot be used with `--backend virtual`");
+        return Err(CliError::usage(message, "that option needs `--backend wall-clock`"));
+    }
+    Ok(Some(VerifyBackend::WallClock))
+}
+
+fn runs(args: &VerifyArgs, backend: VerifyBackend) -> usize {
+    let default = match (backend, args.against) {
+        (VerifyBackend::Virtual, _) => VIRTUAL_RUNS,
+        (VerifyBackend::WallClock, VerifyReference::Virtual) => RUNS_MIN,
+        (VerifyBackend::WallClock, VerifyReference::Model) => 1,
+    };
+    args.runs.map_or(default, usize::from)
+}
+
+/// Selects the backends and the sizes of the two samples.
+fn experiment<'a>(
+    args: &'a VerifyArgs,
+    requested: Option<VerifyBackend>,
+    plan: &'a Plan,
+    server: &'a RealServer,
+) -> CliResult<Experiment<'a>> {
+    let refused = |refusal: Refusal<'_>| match refusal {
+        Refusal::Scenario(errors) => rejected(plan, errors),
+        Refusal::Program(_) => {
+            CliError::usage(refusal.to_string(), "only `--backend wall-clock` can run this server")
+        }
+        Refusal::NoClient(_) => CliError::usage(refusal.to_string(), "pass its path with `--cli`"),
+    };
+    let (backend, fallback) = match requested {
+        Some(VerifyBackend::Virtual) => (server.on_virtual_time(plan).map_err(refused)?, None),
+        Some(VerifyBackend::WallClock) => (server.on_wall_clock(plan).map_err(refused)?, None),
+        None => server.best_backend(plan).map_err(refused)?,
+    };
+    if let Some(reason) = fallback {
+        note(&format!("using the wall clock instead of virtual time: {reason}"));
+    }
+    let mut real = Sample::new(backend, plan.header.seed, runs(args, VerifyBackend::Virtual));
+    if backend.kind() == BackendKind::WallClock {
+        (real.runs, real.threads) = (runs(args, VerifyBackend::WallClock), NonZeroUsize::MIN);
+    }
+    real.threads =
+        args.jobs.and_then(|jobs| NonZeroUsize::new(jobs.into())).unwrap_or(real.threads);
+    real.keep = args.keep.as_deref();
+    let reference = match args.against {
+        VerifyReference::Model => Backend::Model,
+        VerifyReference::Virtual => server.on_virtual_time(plan).map_err(refused)?,
+    };
+    let reference = Sample::new(reference, args.seeds.first(), args.seeds.count());
+    Ok(Experiment { plan, real, reference })
+}
+
+/// Points out known causes of differences.
+fn print_backend_notes(Experiment { plan, real, reference }: &Experiment<'_>) {
+    match (real.backend, reference.backend) {
+        (Backend::WallClock { .. }, _) => {
+            let mut addresses = plan.nodes.iter().map(|node| node.address);
+            if let Some(address) = addresses.find(|address| address.ip() != DEFAULT_IP) {
+                note(&format!(
+                    "real servers all run on this machine, so {address} is mapped to a port on 127.0.0.1"
+                ));
+            }
+        }
+        (Backend::VirtualTime(servers), Backend::Model) => {
+            let (nearest, simulated) = (servers.version(), plan.version());
+            if Version::resolve(nearest).is_ok_and(|it| it.version.release() != simulated.release())
+            {
+                note(&format!(
+                    "the model simulates {}; `--as {nearest}` selects the version closest to {}",
+                    plan.servers(),
+                    servers.default_title()
+                ));
+            }
+        }
+        _ => {}
+    }
+}
+
+fn failure(plan: &Plan, error: VerifyError) -> CliError {
+    match error {
+        VerifyError::WallClock(RealError::StepNotAllowed { span, refusal, .. }) => {
+            rejected(plan, vec![refusal_at(refusal, span)])
+        }
+        VerifyError::WallClock(error) => error.into(),
+        VerifyError::VirtualTime { error: error @ RunError::Refused(_), .. } => {
+            run_error(plan, error)
+        }
+        VerifyError::VirtualTime { .. } => CliError::usage(
+            error.to_string(),
+            "use `--backend wall-clock` if this server cannot run on virtual time",
+        ),
+        VerifyError::Threads(error) => jobs::no_threads(error),
+    }
+}
+
+fn rejected(plan: &Plan, diagnostics: Vec<Diagnostic>) -> CliError {
+    CliError::Rejected(Box::new(Rejected { source: plan.source.clone(), diagnostics }))
+}
+
+fn replay(args: &VerifyArgs, seed: Seed) -> String {
+    let server = server_option(args.server.as_os_str());
+    replay_command(&args.scenario.file, &server, seed, &args.scenario.set)
 }

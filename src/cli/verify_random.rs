@@ -49,7 +49,7 @@ pub(super) fn run(args: &VerifyArgs, count: u32, out: &mut dyn io::Write) -> Cli
             *saved.lock().unwrap_or_else(PoisonError::into_inner) = Err(error);
         }
     };
-    let pool = jobs::pool(&JobsArgs { jobs: args.jobs.into() })?;
+    let pool = jobs::pool(&JobsArgs { jobs: args.jobs })?;
     let results = pool.install(|| campaign.run(first..end, &done))?;
     drop(progress);
 

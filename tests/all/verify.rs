@@ -60,7 +60,8 @@ fn non_server_program_is_rejected() {
 fn unsupported_step_is_rejected_with_its_line() {
     let dir = tempfile::tempdir().unwrap();
     let server = mock_server(&dir, "exit 1");
-    let stderr = stderr_of_failure(&["@power_failure", "--server", server.to_str().unwrap()]);
+    let server = server.to_str().unwrap();
+    let stderr = stderr_of_failure(&["@power_failure", "--backend=wall-clock", "--server", server]);
     assert!(stderr.contains("`power-off` is not supported on real servers"), "{stderr}");
     assert!(stderr.contains("@power_failure:"), "the line: {stderr}");
     assert!(stderr.contains("only the server process can be stopped"), "{stderr}");
@@ -71,7 +72,7 @@ fn server_startup_failure_shows_its_output() {
     let dir = tempfile::tempdir().unwrap();
     let server = mock_server(&dir, "echo 'Bad directive or wrong number of arguments'; exit 1");
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))
-        .args(["verify", "@master_dies", "--server"])
+        .args(["verify", "@master_dies", "--backend=wall-clock", "--server"])
         .arg(&server)
         .env("TMPDIR", dir.path())
         .output()
@@ -83,12 +84,29 @@ fn server_startup_failure_shows_its_output() {
 }
 
 #[test]
+fn scenario_that_needs_the_wall_clock_falls_back_to_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = mock_server(&dir, "echo 'the mock was started'; exit 1");
+    let scenario = dir.path().join("a.toml");
+    let text = "config.cluster-announce-port = 6000
+        cluster = { masters = 3, formed = true }
+        script.steps = ['wait 1s']";
+    fs::write(&scenario, text).unwrap();
+    let args = [scenario.to_str().unwrap(), "--server", server.to_str().unwrap()];
+    let stderr = stderr_of_failure(&args);
+    assert!(stderr.contains("using the wall clock instead of virtual time"), "{stderr}");
+    assert!(stderr.contains("the mock was started"), "{stderr}");
+    let stderr = stderr_of_failure(&[&args[..], &["--backend=virtual"]].concat());
+    assert!(!stderr.contains("the mock was started"), "{stderr}");
+}
+
+#[test]
 fn nothing_is_left_running_if_the_program_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let pid_file = dir.path().join("pid");
     let server = mock_server(&dir, &format!("echo $$ >{}; exec sleep 300", pid_file.display()));
     let mut program = Command::new(env!("CARGO_BIN_EXE_sim"))
-        .args(["verify", "@master_dies", "--server"])
+        .args(["verify", "@master_dies", "--backend=wall-clock", "--server"])
         .arg(&server)
         .env("TMPDIR", dir.path())
         .stdout(Stdio::null())
@@ -129,9 +147,8 @@ enum Strictness {
     End,
 }
 
-/// Scenarios that may end in a different state on real servers, because of a slot ownership race or
-/// because the proxies affect partition detection.
-const OTHER_ENDS: [&str; 2] = ["two_reshards_lose_slots", "restarted_master_needs_no_majority"];
+/// Scenarios that may end in a different state on real servers, because of a slot ownership race.
+const OTHER_ENDS: [&str; 1] = ["two_reshards_lose_slots"];
 
 /// Returns true if the report has no differences that matter at this strictness.
 fn is_match(report: &Value, strictness: Strictness) -> bool {
@@ -143,13 +160,16 @@ fn is_match(report: &Value, strictness: Strictness) -> bool {
             && nodes.all(|text| text["differences"].as_array().unwrap().is_empty())
 }
 
-/// Compares scenarios with real servers, running `jobs` comparisons at a time. Failed comparisons
-/// are retried, because a loaded machine can delay the real servers.
-fn assert_same(scenarios: Vec<PathBuf>, jobs: usize, strictness: Strictness) {
+/// Compares scenarios with real servers, three at a time. Failed comparisons are retried with other
+/// seeds, because a few runs can have a rare outcome, and a loaded machine can delay servers on the
+/// wall clock.
+fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness) {
     let Some(server) = servers().map(|folder| folder.join("redis-server")) else { return };
-    let compare = |scenario: &Path| {
+    let compare = |scenario: &Path, attempt: u64| {
         let (scenario, server) = (scenario.to_str().unwrap(), server.to_str().unwrap());
-        let output = sim(&[scenario, "--server", server, "--format", "json"]);
+        let seed = format!("--seed={}", attempt * 100);
+        let output =
+            sim(&[&[scenario, "--server", server, "--format=json", &seed], options].concat());
         // Skip scenarios with steps that real servers do not support.
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         let is_refused = errors.contains("is not supported on real servers");
@@ -164,8 +184,8 @@ fn assert_same(scenarios: Vec<PathBuf>, jobs: usize, strictness: Strictness) {
     let compare_all = || {
         let mut wrong = Vec::new();
         while let Some(scenario) = scenarios.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let mut tries = (0..3).map(|_| compare(scenario));
-            let last = tries.find(|(passed, _)| *passed).or_else(|| Some(compare(scenario)));
+            let mut tries = (0..3).map(|attempt| compare(scenario, attempt));
+            let last = tries.find(|(passed, _)| *passed).or_else(|| Some(compare(scenario, 3)));
             if let Some((false, output)) = last {
                 wrong.push(format!("{}\n{output}", scenario.display()));
             }
@@ -173,7 +193,7 @@ fn assert_same(scenarios: Vec<PathBuf>, jobs: usize, strictness: Strictness) {
         wrong
     };
     let wrong: Vec<String> = thread::scope(|scope| {
-        let threads: Vec<_> = (0..jobs).map(|_| scope.spawn(compare_all)).collect();
+        let threads: Vec<_> = (0..3).map(|_| scope.spawn(compare_all)).collect();
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     });
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
@@ -190,47 +210,56 @@ fn scenarios(dir: &str) -> Vec<PathBuf> {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn operator_scenarios_match_real_servers() {
-    assert_same(scenarios("tests/data/verify"), 3, Strictness::Everything);
+    assert_same(&scenarios("tests/data/verify"), &["--runs=8"], Strictness::Everything);
+}
+
+/// These scenarios cover the proxies, the real redis-cli, timers and workloads.
+#[test]
+#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+fn the_wall_clock_backend_matches_the_model() {
+    let files =
+        ["partition", "steps", "start"].map(|it| format!("tests/data/verify/{it}.toml").into());
+    assert_same(&files, &["--backend=wall-clock"], Strictness::Everything);
 }
 
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn weaknesses_show_on_real_servers() {
-    // Start the five-minute scenarios first so that the shorter ones run alongside them.
-    let takes_long =
-        |file: &PathBuf| fs::read_to_string(file).is_ok_and(|text| text.contains("\"wait 5m\""));
-    let (long, short): (Vec<PathBuf>, Vec<PathBuf>) =
-        scenarios("scenarios/found").into_iter().partition(takes_long);
-    assert_same([long, short].concat(), 10, Strictness::End);
+    assert_same(&scenarios("scenarios/found"), &["--runs=1"], Strictness::End);
 }
 
 /// Compares a scenario in tests/data/verify with a real Valkey. Returns `None` if `REAL_VALKEY` is
 /// unset.
-fn compare_with_valkey(name: &str) -> Option<Value> {
+fn compare_with_valkey(name: &str, backend: &str) -> Option<Value> {
     let Some(server) = std::env::var_os("REAL_VALKEY").map(PathBuf::from) else {
         eprintln!("SKIPPED: set REAL_VALKEY to a valkey-server");
         return None;
     };
+    let (scenario, server) = (format!("tests/data/verify/{name}.toml"), server.to_str().unwrap());
     let client = servers().map(|folder| folder.join("redis-cli")).expect("a redis-cli");
-    let (server, client) = (server.to_str().unwrap(), client.to_str().unwrap());
-    let scenario = format!("tests/data/verify/{name}.toml");
-    let output = sim(&[&scenario, "--server", server, "--cli", client, "--format", "json"]);
+    let backend = match backend {
+        "wall-clock" => format!("--cli={}", client.display()),
+        other => format!("--backend={other}"),
+    };
+    let output = sim(&[&scenario, "--server", server, &backend, "--runs=1", "--format=json"]);
     Some(serde_json::from_slice(&output.stdout).expect("an object"))
 }
 
 #[test]
 #[ignore = "needs real Valkey (REAL_VALKEY)"]
 fn a_fault_ends_on_time_while_a_step_waits_for_a_real_server() {
-    let Some(report) = compare_with_valkey("valkey/timers") else { return };
-    assert_eq!(report["done"]["verdict"], "same", "{report}");
-    assert_eq!(report["done"]["real"], 1, "{report}");
+    for backend in ["virtual", "wall-clock"] {
+        let Some(report) = compare_with_valkey("valkey/timers", backend) else { return };
+        assert_eq!(report["done"]["verdict"], "same", "{report}");
+        assert_eq!(report["done"]["real"], 1, "{report}");
+    }
 }
 
 #[test]
 #[ignore = "needs real Valkey (REAL_VALKEY)"]
 fn final_state_matches_real_valkey() {
     for name in ["down", "manual"] {
-        let Some(report) = compare_with_valkey(name) else { return };
+        let Some(report) = compare_with_valkey(name, "virtual") else { return };
         assert_eq!(report["done"]["verdict"], "same", "{report}");
         let nodes =
             report["texts"].as_array().unwrap().iter().filter(|text| text["kind"] == "nodes");

@@ -28,7 +28,7 @@ pub(super) use seeds::{
 #[cfg(unix)]
 pub(super) use serve::{ServeArgs, ServeSpeed};
 #[cfg(unix)]
-pub(super) use verify::{VerifyArgs, VerifyFormat};
+pub(super) use verify::{VerifyArgs, VerifyBackend, VerifyFormat, VerifyReference};
 
 const VERSION: &str =
     concat!(env!("CARGO_PKG_VERSION"), ", a model of Redis 6.2 to 8.10 and Valkey 8.1 to 9.1");

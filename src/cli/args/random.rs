@@ -18,7 +18,7 @@ pub(in crate::cli) struct RandomArgs {
         id = "random",
         value_name = "N",
         value_parser = clap::value_parser!(u32).range(1..=1_000_000),
-        conflicts_with_all = ["file", "cli", "runs", "seeds", "keep"]
+        conflicts_with_all = ["file", "cli", "runs", "seeds", "keep", "backend", "against"]
     )]
     pub(in crate::cli) count: Option<u32>,
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueEnum};
 
 use crate::cli::args::JobsArgs;
+use crate::cli::servers::ServerArgs;
 use sim_runner::sweep::Seeds;
 
 #[derive(Debug, clap::Args)]
@@ -17,6 +18,9 @@ pub(in crate::cli) struct SweepArgs {
     /// The inclusive range of seeds, for example `0..999`.
     #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
     pub(in crate::cli) seeds: Seeds,
+
+    #[command(flatten)]
+    pub(in crate::cli) servers: ServerArgs,
 
     /// The metrics to report. Durations: pfail, fail-first, fail-last, election, promotion, ok,
     /// rejoin, restart-ok, known, or `FROM -> TO`. Counts: lost-writes, failovers, slot-seconds,
@@ -38,7 +42,7 @@ pub(in crate::cli) struct SweepArgs {
 
     /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
     /// `sim versions`).
-    #[arg(long = "as", value_name = "VERSION")]
+    #[arg(long = "as", value_name = "VERSION", conflicts_with = "server")]
     pub(in crate::cli) version: Option<String>,
 
     /// Override a scenario setting, for example `network.latency=5ms`.
@@ -50,7 +54,7 @@ pub(in crate::cli) struct SweepArgs {
     pub(in crate::cli) vary: Option<String>,
 
     /// Disable each version-specific behaviour in turn to see which ones affect the result.
-    #[arg(long, conflicts_with = "vary")]
+    #[arg(long, conflicts_with_all = ["vary", "server"])]
     pub(in crate::cli) without_each: bool,
 }
 

@@ -16,17 +16,29 @@ pub(in crate::cli) struct VerifyArgs {
     #[arg(long, value_name = "PROGRAM")]
     pub(in crate::cli) server: PathBuf,
 
-    /// The `redis-cli` or `valkey-cli` executable [default: the one in the server's directory].
+    /// How to run the real servers [default: virtual, or wall-clock if the platform, the server or
+    /// the scenario requires it].
+    #[arg(long, value_enum)]
+    pub(in crate::cli) backend: Option<VerifyBackend>,
+
+    /// The reference with which the real runs are compared.
+    #[arg(long, value_enum, value_name = "REFERENCE", default_value_t = VerifyReference::Model)]
+    pub(in crate::cli) against: VerifyReference,
+
+    /// The `redis-cli` or `valkey-cli` executable. Implies `--backend wall-clock` [default: the one
+    /// in the server's directory].
     #[arg(long, value_name = "PROGRAM")]
     pub(in crate::cli) cli: Option<PathBuf>,
 
-    /// The number of runs on real servers. At least 8 runs are needed to compare timings.
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=10_000))]
-    pub(in crate::cli) runs: u16,
+    /// The number of runs on real servers. At least 8 runs are needed to compare timings [default:
+    /// 20 on virtual time, 1 on the wall clock, 8 with `--against virtual`].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=10_000))]
+    pub(in crate::cli) runs: Option<u16>,
 
-    /// The number of parallel runs on real servers. High values can skew the timings.
-    #[arg(long, short, alias = "threads", value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=64))]
-    pub(in crate::cli) jobs: u16,
+    /// The number of parallel runs on real servers. On the wall clock, high values can skew the
+    /// timings [default: the number of cores on virtual time, 1 on the wall clock].
+    #[arg(long, short, alias = "threads", value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    pub(in crate::cli) jobs: Option<u16>,
 
     /// The inclusive range of seeds to simulate (50 to 100,000 seeds).
     #[arg(long, value_name = "FIRST..LAST", default_value = "1..200", value_parser = seeds)]
@@ -52,6 +64,22 @@ fn seeds(text: &str) -> Result<Seeds, String> {
         true => Ok(seeds),
         false => Err("expected 50 to 100,000 seeds, for example `1..200`".to_owned()),
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum VerifyBackend {
+    /// On virtual time, with the simulated network and the simulated redis-cli (Linux only).
+    Virtual,
+    /// In real time, with loopback sockets and the real redis-cli.
+    WallClock,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum VerifyReference {
+    /// The simulated nodes.
+    Model,
+    /// The same server on virtual time, to check that backend. Implies `--backend wall-clock`.
+    Virtual,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

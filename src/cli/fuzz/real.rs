@@ -1,36 +1,39 @@
 //! Replays findings on real servers to check that they reproduce outside the simulator.
 
 use std::io;
+use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::directory::CampaignDir;
 use crate::cli::progress::Progress;
-use sim_scenario::step::Step;
 use sim_scenario::units::plural;
+use sim_store::rng::Seed;
 use sim_tools::fuzz::campaign::Finding;
 use sim_tools::fuzz::trial;
-use sim_tools::real::program::ServerProgram;
-use sim_tools::verify::{RealReproduction, Verification, impossible};
+use sim_tools::verify::{
+    Backend, BackendKind, Experiment, RealReproduction, RealServer, Sample, skip_model_only_parts,
+};
 
-/// The number of findings to replay concurrently. Real servers are idle most of the time.
+/// The number of findings to replay concurrently. Servers on the wall clock are mostly idle.
 const CONCURRENCY: usize = 6;
 /// The number of simulated runs used to find a violation's observable symptoms.
-const SEEDS: u64 = 400;
+const SEEDS: usize = 400;
 /// The number of runs per finding and server. Several runs are needed because a violation may
 /// depend on a race.
-const RUNS: usize = 3;
+const VIRTUAL_RUNS: usize = 20;
+const WALL_CLOCK_RUNS: usize = 3;
 
 /// Probes the server binaries given with `--server`.
-pub(super) fn servers(args: &SearchArgs) -> CliResult<Vec<ServerProgram>> {
-    let ask = |path| ServerProgram::detect(path).map_err(CliError::from);
+pub(super) fn servers(args: &SearchArgs) -> CliResult<Vec<RealServer>> {
+    let ask = |path| RealServer::probe(path, None).map_err(CliError::from);
     args.server.iter().map(|path| ask(path)).collect()
 }
 
 /// Replays each finding on each server and records the outcome in the finding's scenario file.
 pub(super) fn try_all(
-    servers: &[ServerProgram],
+    servers: &[RealServer],
     findings: &[Finding],
     dir: &CampaignDir,
     out: &mut dyn io::Write,
@@ -68,25 +71,23 @@ pub(super) fn try_all(
 }
 
 /// Replays a finding on `server` and describes whether the violation's symptoms appeared.
-fn replay(finding: &Finding, server: &ServerProgram) -> CliResult<String> {
+fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     let mut plan = trial::load(&finding.shrunk.file).map_err(CliError::Rejected)?;
-    plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
-    if let Some(why) = impossible(&plan).first() {
-        return Ok(format!("skipped on {server}: {}", why.message));
-    }
-    let Some(client) = server.client() else {
-        return Ok(format!("skipped on {server}: no redis-cli in the same directory"));
+    skip_model_only_parts(&mut plan);
+    let backend = match server.best_backend(&plan) {
+        Ok((backend, _)) => backend,
+        Err(refusal) => return Ok(format!("skipped on {}: {refusal}", server.program)),
     };
-    let verification = Verification {
+    let (runs, server) = match backend.kind() {
+        BackendKind::WallClock => (WALL_CLOCK_RUNS, format!("{} (wall clock)", server.program)),
+        _ => (VIRTUAL_RUNS, server.program.to_string()),
+    };
+    let experiment = Experiment {
         plan: &plan,
-        program: server,
-        client: &client,
-        runs: RUNS,
-        at_once: 1,
-        seeds: SEEDS,
-        keep: None,
+        real: Sample { threads: NonZeroUsize::MIN, ..Sample::new(backend, plan.header.seed, runs) },
+        reference: Sample::new(Backend::Model, Seed(1), SEEDS),
     };
-    Ok(match verification.sightings(finding.signature.invariant) {
+    Ok(match experiment.sightings(finding.signature.invariant) {
         Ok(RealReproduction::Seen(0, runs)) => format!("not reproduced on {server} in {runs} runs"),
         Ok(RealReproduction::Seen(seen, runs)) => {
             format!("reproduced on {server} in {seen} of {runs} runs")

@@ -2,6 +2,7 @@
 //! colon-separated list of `redis-server` or `valkey-server` programs.
 #![cfg(target_os = "linux")]
 
+mod measure;
 mod random;
 
 use std::path::PathBuf;

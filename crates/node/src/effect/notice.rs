@@ -11,9 +11,10 @@
 
 use crate::config::Config;
 use crate::wire::packet::Epoch;
-use sim_store::id::{GroupIx, NodeIx};
+use sim_store::id::{GroupIx, NodeId, NodeIx};
 use sim_store::rules::Version;
 use sim_store::slot::Slot;
+use sim_store::text::number;
 use sim_store::time::{Millis, Span};
 
 /// A notification that a node has made a decision or changed its view of the cluster. Each variant
@@ -231,6 +232,43 @@ pub enum AdminCommand {
     ExportSlots,
     /// `CLUSTER MIGRATION CANCEL` or `CLUSTER CANCELSLOTMIGRATIONS`.
     CancelMigrations,
+}
+
+impl AdminCommand {
+    /// Classifies a command line. `find` looks up a node ID in the table of the receiving node.
+    pub fn parse(
+        args: &[Vec<u8>],
+        mut find: impl FnMut(NodeId) -> Option<NodeIx>,
+    ) -> Option<AdminCommand> {
+        let is = |at: usize, word: &str| {
+            args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
+        };
+        let mut node = |at: usize| find(NodeId::from_argument(&args[at])?);
+        let slot = || Slot::new(u16::try_from(number::parse(&args[2])?).ok()?);
+        let subcommand = args.get(1).filter(|_| is(0, "cluster"))?.to_ascii_lowercase();
+        Some(match (str::from_utf8(&subcommand).ok()?, args.len()) {
+            ("meet", _) => AdminCommand::Meet,
+            ("forget", 3) => AdminCommand::Forget(node(2)?),
+            ("reset", _) => AdminCommand::Reset,
+            ("replicate", _) => AdminCommand::Replicate,
+            ("failover", 3) if is(2, "force") => AdminCommand::ForceFailOver,
+            ("failover", 3) if is(2, "takeover") => AdminCommand::TakeOver,
+            ("failover", _) => AdminCommand::FailOver,
+            ("addslots" | "addslotsrange" | "delslots" | "delslotsrange" | "flushslots", _) => {
+                AdminCommand::ChangeSlots
+            }
+            ("setslot", 4..) if is(3, "stable") => AdminCommand::Close(slot()?),
+            ("setslot", 5..) if is(3, "importing") => AdminCommand::Import(slot()?),
+            ("setslot", 5..) if is(3, "migrating") => AdminCommand::Migrate(slot()?),
+            ("setslot", 5..) => AdminCommand::GiveSlot(slot()?, node(4)?),
+            ("bumpepoch" | "set-config-epoch", _) => AdminCommand::ChangeEpoch,
+            ("migration", _) if is(2, "import") => AdminCommand::ImportSlots,
+            ("migration", _) if is(2, "cancel") => AdminCommand::CancelMigrations,
+            ("migrateslots", _) => AdminCommand::ExportSlots,
+            ("cancelslotmigrations", _) => AdminCommand::CancelMigrations,
+            _ => return None,
+        })
+    }
 }
 
 /// The configuration values that affect a node's behaviour in the cluster.

@@ -14,6 +14,7 @@ mod distribution;
 pub mod event;
 mod instruments;
 mod measure;
+mod parallel;
 mod script;
 mod seeds;
 mod service;
@@ -22,12 +23,12 @@ use std::cell::RefCell;
 use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
 use std::rc::Rc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 pub use crate::sweep::count::{Count, TOTALS, Total, Unit};
 pub use crate::sweep::distribution::Distribution;
 pub use crate::sweep::event::Event;
 pub use crate::sweep::measure::{BadMeasure, Measure, NAMED, Quantity, TimedInterval, Victim};
+pub use crate::sweep::parallel::{NoThreads, in_parallel};
 pub use crate::sweep::seeds::{BadSeeds, Seeds};
 
 use crate::runner::record::Ending;
@@ -79,14 +80,6 @@ pub struct Results {
 
 /// The virtual time between checks for cancellation.
 const CANCEL_CHECK: Span = Span::secs(10);
-
-/// The error returned when the thread pool cannot be created.
-#[derive(Debug, thiserror::Error)]
-#[error("cannot start {threads} threads: {cause}")]
-pub struct NoThreads {
-    threads: NonZeroUsize,
-    cause: rayon::ThreadPoolBuildError,
-}
 
 #[warn(missing_docs)]
 impl Sweep<'_> {
@@ -154,27 +147,12 @@ impl Sweep<'_> {
         should_continue: &(dyn Fn() -> bool + Sync),
         done: &(dyn Fn() + Sync),
     ) -> Result<Results, NoThreads> {
-        let pool = rayon::ThreadPoolBuilder::new()
-            .num_threads(threads.get())
-            .build()
-            .map_err(|cause| NoThreads { threads, cause })?;
-        // Each thread repeatedly claims the next unclaimed seed.
-        let next = AtomicUsize::new(0);
-        let claim_index = || should_continue().then(|| next.fetch_add(1, Ordering::Relaxed));
-        let worker = |_: rayon::BroadcastContext<'_>| {
-            let indices =
-                std::iter::from_fn(claim_index).take_while(|index| *index < self.seeds.count());
-            let runs = indices.map_while(|index| {
-                let run = self.run_unless_cancelled(self.seeds.at(index), should_continue)?;
-                done();
-                Some((index, run))
-            });
-            runs.collect::<Vec<(usize, Run)>>()
+        let run = |index| {
+            let seed = should_continue().then(|| self.seeds.at(index));
+            let run = seed.and_then(|seed| self.run_unless_cancelled(seed, should_continue));
+            Ok::<_, NoThreads>(run.inspect(|_| done()))
         };
-        let mut runs: Vec<(usize, Run)> = pool.broadcast(worker).into_iter().flatten().collect();
-        runs.sort_unstable_by_key(|(index, _)| *index);
-        let without_gap = runs.into_iter().enumerate().take_while(|(at, (index, _))| at == index);
-        let runs = without_gap.map(|(_, (_, run))| run).collect();
+        let runs = in_parallel(self.seeds.count(), threads, &run)?;
         Ok(Results { measures: self.measures.to_vec(), runs })
     }
 }
@@ -205,6 +183,8 @@ impl Results {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
     use super::*;
 
     #[test]

@@ -1,6 +1,7 @@
 //! The result of a run on real servers.
 
-use std::fmt;
+use std::path::Path;
+use std::{fmt, io};
 
 use crate::real_runner::Trace;
 use crate::real_runner::view::{NodeSource, RealView};
@@ -52,6 +53,14 @@ impl RealFinished {
     #[must_use]
     pub fn peek(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
         self.nodes.call(node, commands)
+    }
+
+    /// Copies a node's configuration, log and data into the directory `to`, which is created.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read or written.
+    pub fn copy_files(&self, node: NodeNo, to: &Path) -> io::Result<()> {
+        self.nodes.copy_files(node, to)
     }
 
     /// Returns the text of a node's file, if it exists.

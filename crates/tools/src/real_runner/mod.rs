@@ -16,11 +16,13 @@ mod finished;
 pub(crate) mod initial_files;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod preflight;
+mod replay;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod run;
 #[cfg(all(feature = "servers", target_os = "linux"))]
 mod servers;
 mod snapshot;
+mod sweep;
 mod trace;
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
 mod unavailable;
@@ -29,6 +31,7 @@ pub(crate) mod view;
 
 pub use finished::{RealFinished, RunError};
 pub use snapshot::NodeSnapshot;
+pub use sweep::{SweepError, sweep, unobservable};
 pub use trace::{Trace, TraceEvent};
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
 pub use unavailable::{Servers, preflight, run};

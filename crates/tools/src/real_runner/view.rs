@@ -1,7 +1,9 @@
 //! Reads the state of real nodes through CLUSTER INFO and CLUSTER NODES.
 
 use std::cell::OnceCell;
+use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::real_runner::NodeSnapshot;
@@ -35,6 +37,12 @@ pub(crate) trait NodeSource {
     /// Executes commands on a node, regardless of partitions. Returns `None` if it cannot reply.
     fn call(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>>;
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String>;
+
+    /// Copies all files of a node into the directory `to`. Only a finished run on virtual time
+    /// needs this, since servers on the wall clock can write to any directory.
+    fn copy_files(&self, _node: NodeNo, _to: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 
     /// Returns the ID in a node's nodes.conf.
     fn saved_id(&self, node: NodeNo) -> Option<NodeId>;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::verify::evidence::Topic;
 use crate::verify::significance::Significance;
-use crate::verify::{Comparison, LineDifference, TextRow, TimeRow};
+use crate::verify::{BackendKind, Comparison, LineDifference, TextRow, TimeRow};
 use sim_runner::sweep::Distribution;
 use sim_scenario::visible::Visible;
 use sim_store::time::Span;
@@ -29,22 +29,32 @@ pub struct VerifyReport<'a> {
 
 impl Display for VerifyReport<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let Comparison { runs, took, seeds, ended, times, texts } = self.comparison;
+        let Comparison { backend, reference, runs, took, seeds, ended, times, texts } =
+            self.comparison;
         if !self.title.is_empty() {
             writeln!(f, "{}", Visible(self.title))?;
         }
         let run_count = if *runs == 1 { "1 run".to_owned() } else { format!("{runs} runs") };
-        let rules = self.rules;
+        let against = match reference {
+            BackendKind::Model => format!("simulated runs of {}", self.rules),
+            other => format!("runs on {}", backend_name(*other)),
+        };
         writeln!(
             f,
-            "{}: {run_count} of up to {} s, against {seeds} simulated runs of {rules}\n",
+            "{} on {}: {run_count} of up to {} s, against {seeds} {against}\n",
             self.server,
+            backend_name(*backend),
             took.as_secs().max(1)
         )?;
-        let mut rows =
-            vec![[String::new(), "real".to_owned(), "simulated".to_owned(), String::new()]];
+        let [real_side, simulated_side] = self.sides();
+        let mut rows = vec![["", real_side, simulated_side, ""].map(str::to_owned)];
         rows.extend(times.iter().map(|row| {
-            [row.name.clone(), format_times(&row.real), format_times(&row.simulated), verdict(row)]
+            [
+                row.name.clone(),
+                format_times(&row.real),
+                format_times(&row.simulated),
+                self.verdict(row),
+            ]
         }));
         let done = |done: usize, of: usize| format!("{done} of {of}");
         let (real, simulated) = (done(ended.real, *runs), done(ended.simulated, *seeds));
@@ -64,8 +74,12 @@ impl Display for VerifyReport<'_> {
             };
             writeln!(f, "{name:<before$}{verdict}", before = width + 50)?;
         }
+        let real_side = match ended.real_failure_seed {
+            Some(seed) => format!("real servers, seed {}", seed.0),
+            None => "real servers".to_owned(),
+        };
         let failures =
-            [("real servers", &ended.real_failure), ("simulated", &ended.simulated_failure)];
+            [(&*real_side, &ended.real_failure), (simulated_side, &ended.simulated_failure)];
         for (side, failure) in failures {
             if let Some(failure) = failure {
                 writeln!(f, "\n{side}: {}", Visible(failure))?;
@@ -89,6 +103,26 @@ const KINDS: [(&str, IsKind); 3] = [
 ];
 
 impl VerifyReport<'_> {
+    /// Returns the labels of the two samples.
+    fn sides(&self) -> [&'static str; 2] {
+        match self.comparison.reference {
+            BackendKind::Model => ["real", "simulated"],
+            BackendKind::VirtualTime | BackendKind::WallClock => ["wall-clock", "virtual"],
+        }
+    }
+
+    fn verdict(&self, row: &TimeRow) -> String {
+        match (row.likeness, row.real.median(), row.simulated.median()) {
+            (Significance::Differs, Some(real), Some(simulated)) => {
+                let apart = real.0.abs_diff(simulated.0) / 100_000;
+                let word = if real < simulated { "earlier" } else { "later" };
+                let [side, _] = self.sides();
+                format!("DIFFERS: {side} servers are {}.{} s {word}", apart / 10, apart % 10)
+            }
+            (likeness, ..) => word(likeness).to_owned(),
+        }
+    }
+
     fn differences(&self, f: &mut Formatter<'_>, row: &TextRow) -> fmt::Result {
         let topic = match &row.topic {
             Topic::Output(_, command) => format!("$ {command}"),
@@ -96,17 +130,19 @@ impl VerifyReport<'_> {
             Topic::Log(node) => format!("log of {node}"),
         };
         writeln!(f, "\n{}", Visible(&topic))?;
+        let [left, right] = self.sides();
+        let width = left.len().max(right.len());
         for LineDifference { line, real, simulated } in row.differences.iter().take(LINES_MAX) {
             let Comparison { runs, seeds, .. } = self.comparison;
-            let sign = if real * seeds > simulated * runs { "real     " } else { "simulated" };
+            let sign = if real * seeds > simulated * runs { left } else { right };
             let share =
                 match (*real == 0 || real == runs) && (*simulated == 0 || simulated == seeds) {
                     true => String::new(),
                     false => {
-                        format!("  ({real} of {runs} real runs, {simulated} of {seeds} simulated)")
+                        format!("  ({real} of {runs} {left} runs, {simulated} of {seeds} {right})")
                     }
                 };
-            writeln!(f, "  {sign} | {}{share}", Visible(line))?;
+            writeln!(f, "  {sign:<width$} | {}{share}", Visible(line))?;
         }
         match row.differences.len().saturating_sub(LINES_MAX) {
             0 => Ok(()),
@@ -119,7 +155,8 @@ impl VerifyReport<'_> {
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn json(&self, out: &mut dyn io::Write) -> io::Result<()> {
-        let Comparison { runs, seeds, ended, times, texts, .. } = self.comparison;
+        let Comparison { backend, reference, runs, seeds, ended, times, texts, .. } =
+            self.comparison;
         let micros =
             |times: &Distribution| -> Vec<u64> { times.values().iter().map(|it| it.0).collect() };
         let time = |row: &TimeRow| {
@@ -145,12 +182,15 @@ impl VerifyReport<'_> {
             "v": 1,
             "server": self.server,
             "rules": self.rules,
+            "backend": backend_word(*backend),
+            "against": backend_word(*reference),
             "same": self.comparison.is_same(),
             "runs": runs,
             "seeds": seeds,
             "done": {
                 "real": ended.real, "simulated": ended.simulated, "verdict": json_word(ended.likeness),
                 "real_failure": ended.real_failure, "simulated_failure": ended.simulated_failure,
+                "real_failure_seed": ended.real_failure_seed.map(|seed| seed.0.to_string()),
             },
             "times": times.iter().map(time).collect::<Vec<Value>>(),
             "texts": texts.iter().map(text).collect::<Vec<Value>>(),
@@ -175,16 +215,20 @@ fn format_times(times: &Distribution) -> String {
     }
 }
 
-fn verdict(row: &TimeRow) -> String {
-    let (real, simulated) = (row.real.median(), row.simulated.median());
-    match (row.likeness, real, simulated) {
-        (Significance::Differs, Some(real), Some(simulated)) => {
-            let apart = real.0.abs_diff(simulated.0) / 100_000;
-            let word = if real < simulated { "earlier" } else { "later" };
-            let apart = format!("{}.{} s", apart / 10, apart % 10);
-            format!("DIFFERS: real servers are {apart} {word}")
-        }
-        (likeness, ..) => word(likeness).to_owned(),
+fn backend_name(backend: BackendKind) -> &'static str {
+    match backend {
+        BackendKind::Model => "the model",
+        BackendKind::VirtualTime => "virtual time",
+        BackendKind::WallClock => "the wall clock",
+    }
+}
+
+/// Returns the backend's name in JSON and on the command line.
+fn backend_word(backend: BackendKind) -> &'static str {
+    match backend {
+        BackendKind::Model => "model",
+        BackendKind::VirtualTime => "virtual",
+        BackendKind::WallClock => "wall-clock",
     }
 }
 
@@ -215,6 +259,8 @@ mod tests {
     fn table_has_a_verdict_in_each_row() {
         let times = |times: [u64; 3]| times.into_iter().map(Span::millis).collect();
         let comparison = Comparison {
+            backend: BackendKind::VirtualTime,
+            reference: BackendKind::Model,
             runs: 3,
             took: Duration::from_secs(5),
             seeds: 200,
@@ -222,6 +268,7 @@ mod tests {
                 real: 3,
                 simulated: 200,
                 real_failure: None,
+                real_failure_seed: None,
                 simulated_failure: None,
                 likeness: Significance::Same,
             },
@@ -243,7 +290,7 @@ mod tests {
         let (server, rules) = ("Valkey 9.1.2", "Redis 6.2.3");
         let report = VerifyReport { title: "", server, rules, comparison: &comparison };
         let expected = "\
-Valkey 9.1.2: 3 runs of up to 5 s, against 200 simulated runs of Redis 6.2.3
+Valkey 9.1.2 on virtual time: 3 runs of up to 5 s, against 200 simulated runs of Redis 6.2.3
 
            real                    simulated
 promotion  3.00   3.10   3.40 s    2.80   3.80   4.80 s    DIFFERS: real servers are 0.7 s earlier

@@ -4,8 +4,9 @@ use std::process::Command;
 use std::time::Instant;
 
 use crate::real::RealError;
+use crate::real_runner::TraceEvent;
 use crate::verify::cluster::{RealCluster, wall};
-use crate::verify::poller::{NodePoller, RecordedEvent};
+use crate::verify::poller::NodePoller;
 use crate::verify::sockets::Sockets;
 use crate::verify::terminal::RealTerminal;
 use crate::verify::view::RealView;
@@ -85,7 +86,7 @@ impl<'a, 's> RealRun<'a, 's> {
         let running: Vec<NodeNo> = self.plan.roster.all().filter(runs).collect();
         self.watch.wait_for_first_polls(running.len());
         for node in running {
-            self.watch.add_at(Time::ZERO, RecordedEvent::Fault(Fault::Start(node)));
+            self.watch.add_at(Time::ZERO, TraceEvent::Fault(Fault::Start(node)));
         }
         let result = self.interpreter().run_script().and_then(|()| self.interpreter().end_script());
         let result = self.check().and(result);

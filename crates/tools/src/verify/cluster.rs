@@ -16,7 +16,6 @@ use crate::real::program::{Brand, ServerProgram};
 use crate::real::server::{LOG, Server};
 use crate::real::{POLL_INTERVAL, RealError, ports};
 use crate::real_runner::initial_files::InitialFiles;
-use crate::verify::Verification;
 use crate::verify::addresses::AddressBook;
 use crate::verify::unsupported::{is_slow, needs_proxies};
 use crate::verify::view::NodeSnapshot;
@@ -62,8 +61,12 @@ pub(super) struct RealCluster<'a> {
 
 impl<'a> RealCluster<'a> {
     /// Writes the servers' files without starting them. The files go into `keep` if it is given.
-    pub(super) fn new(job: &Verification<'a>, keep: Option<&Path>) -> Result<Self, RealError> {
-        let Verification { plan, program, client, .. } = *job;
+    pub(super) fn new(
+        plan: &'a Plan,
+        program: &'a ServerProgram,
+        client: &'a Path,
+        keep: Option<&Path>,
+    ) -> Result<Self, RealError> {
         let has_proxies = needs_proxies(plan);
         let count = plan.nodes.len();
         let ports = ports::free(if has_proxies { 2 * count } else { count })?;

@@ -5,13 +5,19 @@ use std::time::Duration;
 
 use crate::verify::evidence::{Evidence, Topic};
 use crate::verify::significance::{self, Significance};
+use crate::verify::{BackendKind, Experiment, Sample};
 use sim_runner::runner::record::Ending;
 use sim_runner::sweep::{Distribution, Measure};
+use sim_store::rng::Seed;
 use sim_store::time::Span;
 
 /// The result of comparing real and simulated runs of a scenario.
 #[derive(Debug, Clone)]
 pub struct Comparison {
+    /// The backend of the real runs.
+    pub backend: BackendKind,
+    /// The backend of the simulated runs.
+    pub reference: BackendKind,
     /// The number of real runs.
     pub runs: usize,
     /// The duration of the longest real run.
@@ -32,6 +38,8 @@ pub struct CompletionRow {
     pub simulated: usize,
     /// The error message of the first real run that failed.
     pub real_failure: Option<String>,
+    /// The seed that replays that run, unless it ran on the wall clock.
+    pub real_failure_seed: Option<Seed>,
     /// The error message of the first simulated run that failed.
     pub simulated_failure: Option<String>,
     pub likeness: Significance,
@@ -69,12 +77,13 @@ pub struct LineDifference {
 impl Comparison {
     /// Compares the observations from real and simulated runs.
     pub(super) fn of(
+        experiment: &Experiment<'_>,
         measures: &[Measure],
         real: &[Evidence],
         simulated: &[Evidence],
         took: Duration,
     ) -> Comparison {
-        let ended = ended(real, simulated);
+        let ended = ended(&experiment.real, real, simulated);
         // Failed runs have incomplete output, so they are only used if no run completed.
         let is_complete = |run: &&Evidence| run.ending == Ending::Done;
         let [real_whole, simulated_whole] = [real, simulated].map(|runs| {
@@ -109,7 +118,18 @@ impl Comparison {
         });
         let times = times.chain(outages);
         let times = times.filter(|row| row.real.count() + row.simulated.count() > 0).collect();
-        Comparison { runs: real.len(), took, seeds: simulated.len(), ended, times, texts }
+        let (backend, reference) =
+            (experiment.real.backend.kind(), experiment.reference.backend.kind());
+        Comparison {
+            backend,
+            reference,
+            runs: real.len(),
+            took,
+            seeds: simulated.len(),
+            ended,
+            times,
+            texts,
+        }
     }
 
     /// Returns true if no significant difference was found.
@@ -121,11 +141,14 @@ impl Comparison {
     }
 }
 
-fn ended(real: &[Evidence], simulated: &[Evidence]) -> CompletionRow {
+fn ended(sample: &Sample<'_>, real: &[Evidence], simulated: &[Evidence]) -> CompletionRow {
     let done = |runs: &[Evidence]| runs.iter().filter(|run| run.ending == Ending::Done).count();
     let failure = |runs: &[Evidence]| runs.iter().find_map(|run| run.failure.clone());
     let (real_count, simulated_count) = (done(real), done(simulated));
+    let is_replayable = sample.backend.kind() != BackendKind::WallClock;
+    let first_failed = real.iter().position(|run| run.failure.is_some()).filter(|_| is_replayable);
     CompletionRow {
+        real_failure_seed: first_failed.map(|index| sample.seed(index)),
         real: real_count,
         simulated: simulated_count,
         real_failure: failure(real),

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::ControlFlow;
 
+use sim_engine::network::NodeNo;
 use sim_engine::workload::Summary;
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
@@ -14,7 +15,7 @@ use sim_scenario::plan::Plan;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
 use sim_store::text::log::Role;
-use sim_store::time::Wall;
+use sim_store::time::Time;
 
 /// A source of output to compare between runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -80,7 +81,7 @@ pub(super) struct Collector {
     /// The longest outage of each workload, in microseconds.
     pub(super) outages: Vec<(String, u64)>,
     /// Timestamped log messages by node index.
-    logs: BTreeMap<usize, Vec<(Wall, String)>>,
+    logs: BTreeMap<usize, Vec<(Time, String)>>,
 }
 
 impl Sink for Collector {
@@ -94,8 +95,7 @@ impl Sink for Collector {
             }
             // Skip raw lines, such as crash reports, which have no timestamp.
             RecordEvent::Log { line, .. } if line.role != Role::Nobody => {
-                let logged = (line.wall, line.text.clone());
-                self.logs.entry(line.node.index()).or_default().push(logged);
+                self.add_log(line.node, record.at, &line.text);
             }
             RecordEvent::Workload(outcome) => {
                 let Summary { name, .. } = &outcome.summary;
@@ -114,15 +114,13 @@ impl Collector {
         }
     }
 
-    /// Replaces a node's collected log lines. `lines` must cover everything since the script
-    /// started.
-    pub(super) fn put_log(&mut self, node: usize, lines: Vec<String>) {
-        let lines = lines.into_iter().map(|line| (Wall(0), line));
-        self.logs.insert(node, lines.collect());
+    /// Adds a log message, without its header.
+    pub(super) fn add_log(&mut self, node: NodeNo, at: Time, text: &str) {
+        self.logs.entry(node.index()).or_default().push((at, text.to_owned()));
     }
 
     /// Discards the log lines up to `at`, the start of the script.
-    pub(super) fn discard_logs_until(&mut self, at: Wall) {
+    pub(super) fn discard_logs_until(&mut self, at: Time) {
         self.logs.values_mut().for_each(|lines| lines.retain(|(logged, _)| *logged > at));
     }
 

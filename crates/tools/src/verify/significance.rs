@@ -17,11 +17,12 @@ pub enum Significance {
 /// The minimum number of simulated runs for a significance test with only one real run.
 pub const SEEDS_MIN: usize = 50;
 /// The minimum sample size for comparing distributions.
-const RUNS_MIN: usize = 8;
+pub const RUNS_MIN: usize = 8;
 /// The significance level for comparing how often a line occurs. It is strict because each
 /// comparison tests many lines.
 const LINE_ALPHA: f64 = 0.000_1;
-/// The significance level used when the simulated runs all agree on a line.
+/// The significance level used when the simulated runs all agree on a line, and there are too few
+/// real runs to reach the strict level.
 const UNANIMOUS_LINE_ALPHA: f64 = 0.01;
 /// The Kolmogorov-Smirnov critical value for a significance level of 0.001.
 const KS_CRITICAL_VALUE: f64 = 1.95;
@@ -29,26 +30,30 @@ const KS_CRITICAL_VALUE: f64 = 1.95;
 const JITTER: Span = Span::millis(40);
 
 /// Compares a real frequency (`real` out of `runs`) with a simulated one (`simulated` out of
-/// `all`), using a binomial test.
+/// `all`), using a beta-binomial test. Unlike a binomial test, it allows for the sampling error of
+/// the simulated frequency, which matters once there are many real runs.
 #[must_use]
 pub fn share(real: usize, runs: usize, simulated: usize, all: usize) -> Significance {
-    let chance = (simulated as f64 + 0.5) / (all as f64 + 1.0);
-    let tail = at_least(real, runs, chance).min(at_least(runs - real, runs, 1.0 - chance));
+    let (hits, misses) = (simulated as f64 + 0.5, (all - simulated) as f64 + 0.5);
+    let tail = at_most(real, runs, hits, misses).min(at_most(runs - real, runs, misses, hits));
     let is_certain = simulated == 0 || simulated == all;
-    let limit = if is_certain { UNANIMOUS_LINE_ALPHA } else { LINE_ALPHA };
+    let limit = if is_certain && runs < RUNS_MIN { UNANIMOUS_LINE_ALPHA } else { LINE_ALPHA };
     if tail < limit { Significance::Differs } else { Significance::Same }
 }
 
-/// Returns the probability of at least `times` successes in `of` trials, each with probability
-/// `chance`.
-fn at_least(times: usize, of: usize, chance: f64) -> f64 {
-    let mut term = (1.0 - chance).powi(i32::try_from(of).unwrap_or(i32::MAX));
-    let mut below = 0.0;
+/// Returns the probability of at most `times` successes in `of` trials, if the probability of a
+/// success has a beta distribution with the parameters `hits` and `misses`.
+fn at_most(times: usize, of: usize, hits: f64, misses: f64) -> f64 {
+    // Use logarithms, because the first term underflows in a large sample.
+    let all_miss = (0..of).map(|trial| (misses + trial as f64) / (hits + misses + trial as f64));
+    let mut log_term: f64 = all_miss.map(f64::ln).sum();
+    let mut sum = log_term.exp();
     for number in 0..times {
-        below += term;
-        term *= (of - number) as f64 / (number + 1) as f64 * chance / (1.0 - chance);
+        let (done, left) = (number as f64, (of - number) as f64);
+        log_term += (left / (done + 1.0) * (hits + done) / (misses + left - 1.0)).ln();
+        sum += log_term.exp();
     }
-    (1.0 - below).clamp(0.0, 1.0)
+    sum
 }
 
 /// Compares real and simulated timings with a two-sample Kolmogorov-Smirnov test. Outliers count as
@@ -123,5 +128,14 @@ mod tests {
         assert_eq!(share(1, 1, 3, 200), Significance::Same);
         assert_eq!(share(0, 20, 100, 200), Significance::Differs);
         assert_eq!(share(7, 20, 100, 200), Significance::Same);
+    }
+
+    #[test]
+    fn many_real_runs_do_not_turn_sampling_error_into_a_difference() {
+        assert_eq!(share(2, 20, 0, 200), Significance::Same);
+        assert_eq!(share(5, 20, 0, 200), Significance::Differs);
+        assert_eq!(share(5_000, 10_000, 90, 200), Significance::Same);
+        assert_eq!(share(5_000, 10_000, 50, 200), Significance::Differs);
+        assert_eq!(share(10_000, 10_000, 200, 200), Significance::Same);
     }
 }

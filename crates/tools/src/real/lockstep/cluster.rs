@@ -1,7 +1,9 @@
 //! The driver: advances virtual time, gives nodes their turns and injects faults.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 
 use crate::real::allowlist::Allowlist;
 use crate::real::group::ProcessGroup;
@@ -199,6 +201,14 @@ impl Cluster {
     #[must_use]
     pub fn read_file(&self, node: NodeNo, name: &str) -> Option<Vec<u8>> {
         self.nodes[node.index()].disk.read(name)
+    }
+
+    /// Copies all files of a node into the directory `to`, which is created.
+    ///
+    /// # Errors
+    /// Fails if a file cannot be read or written.
+    pub fn copy_files(&self, node: NodeNo, to: &Path) -> io::Result<()> {
+        self.nodes[node.index()].disk.copy_to(to)
     }
 
     /// Replaces a node's redis.conf.

@@ -124,6 +124,17 @@ impl Disk {
         &self.directory
     }
 
+    /// Copies the server's files and its log into the directory `to`.
+    pub(super) fn copy_to(&self, to: &Path) -> io::Result<()> {
+        let mut files = vec![(PathBuf::from(LOG), 0)];
+        list(&self.directory, Path::new(""), &mut files)?;
+        files.iter().try_for_each(|(name, _)| {
+            let target = to.join(name);
+            fs::create_dir_all(target.parent().unwrap_or(to))?;
+            fs::copy(self.directory.join(name), target).map(drop)
+        })
+    }
+
     pub(super) fn read(&self, name: impl AsRef<Path>) -> Option<Vec<u8>> {
         fs::read(self.directory.join(name)).ok()
     }

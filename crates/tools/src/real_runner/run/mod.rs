@@ -157,6 +157,9 @@ impl<'a> VirtualRun<'a> {
         if self.now() >= self.next_progress {
             self.next_progress = self.now() + PROGRESS;
             self.sink.progress(self.net.nodes.now());
+            if self.sink.is_cancelled() {
+                return Err(Halt::Cancelled);
+            }
         }
         Ok(has_stepped || is_due)
     }

@@ -1,7 +1,9 @@
 //! The servers of a run: their processes, their files and the trace of what they did.
 
 use std::cell::RefCell;
+use std::io;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use crate::real::lockstep::{Cluster, Exit, LockstepError, Status, Stepped};
@@ -254,6 +256,10 @@ impl NodeSource for RealNodes {
             NodeFile::Nodes => self.text_of(node, "nodes.conf"),
             NodeFile::Log => self.text_of(node, LOG),
         }
+    }
+
+    fn copy_files(&self, node: NodeNo, to: &Path) -> io::Result<()> {
+        self.with(|cluster| cluster.copy_files(node, to))
     }
 
     fn saved_id(&self, node: NodeNo) -> Option<NodeId> {

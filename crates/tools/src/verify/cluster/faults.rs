@@ -7,8 +7,9 @@ use rustix::process::Signal;
 
 use crate::real::RealError;
 use crate::real::server::{CRASH_REPORT_TIMEOUT, SERVER_TIMEOUT};
+use crate::real_runner::TraceEvent;
 use crate::verify::cluster::RealCluster;
-use crate::verify::poller::{NodePoller, RecordedEvent};
+use crate::verify::poller::NodePoller;
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
@@ -96,7 +97,7 @@ impl RealCluster<'_> {
             self.paused.remove(&node);
             self.paused.extend(self.snapshot(node).map(|snapshot| (node, snapshot)));
         }
-        watch.add(RecordedEvent::Fault(fault.clone()));
+        watch.add(TraceEvent::Fault(fault.clone()));
         match *fault {
             Fault::Start(node) => self.launch(node)?,
             Fault::Kill(node) => {

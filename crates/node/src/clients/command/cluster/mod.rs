@@ -32,7 +32,7 @@ pub(super) fn cluster(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !call.ctx.out.beliefs {
         return execute(call, &subcommand);
     }
-    let order = order(call, &subcommand);
+    let order = order(call);
     order.into_iter().for_each(|order| call.ctx.out.view_notice(|| Notice::Ordered(order)));
     let answer = execute(call, &subcommand);
     let is_refused = answer.as_ref().map_or(true, |reply| reply.error().is_some());
@@ -90,31 +90,9 @@ fn execute(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
 
 /// Converts a subcommand to an `AdminCommand` for the event log. Returns `None` if the subcommand
 /// does not change cluster state.
-fn order(call: &CommandCall<'_, '_>, subcommand: &str) -> Option<AdminCommand> {
-    let node = |at| find(call, at).map(|ix| call.node.bus.table.node(ix));
-    let slot = || slots::parse(call.arg(2)).ok();
-    Some(match (subcommand, call.args.len()) {
-        ("meet", _) => AdminCommand::Meet,
-        ("forget", 3) => AdminCommand::Forget(node(2)?),
-        ("reset", _) => AdminCommand::Reset,
-        ("replicate", _) => AdminCommand::Replicate,
-        ("failover", 3) if call.is(2, "force") => AdminCommand::ForceFailOver,
-        ("failover", 3) if call.is(2, "takeover") => AdminCommand::TakeOver,
-        ("failover", _) => AdminCommand::FailOver,
-        ("addslots" | "addslotsrange" | "delslots" | "delslotsrange" | "flushslots", _) => {
-            AdminCommand::ChangeSlots
-        }
-        ("setslot", 4..) if call.is(3, "stable") => AdminCommand::Close(slot()?),
-        ("setslot", 5..) if call.is(3, "importing") => AdminCommand::Import(slot()?),
-        ("setslot", 5..) if call.is(3, "migrating") => AdminCommand::Migrate(slot()?),
-        ("setslot", 5..) => AdminCommand::GiveSlot(slot()?, node(4)?),
-        ("bumpepoch" | "set-config-epoch", _) => AdminCommand::ChangeEpoch,
-        ("migration", _) if call.is(2, "import") => AdminCommand::ImportSlots,
-        ("migration", _) if call.is(2, "cancel") => AdminCommand::CancelMigrations,
-        ("migrateslots", _) => AdminCommand::ExportSlots,
-        ("cancelslotmigrations", _) => AdminCommand::CancelMigrations,
-        _ => return None,
-    })
+fn order(call: &CommandCall<'_, '_>) -> Option<AdminCommand> {
+    let table = &call.node.bus.table;
+    AdminCommand::parse(call.args, |id| table.find_id(call.ctx.ids, id).map(|ix| table.node(ix)))
 }
 
 /// Looks up the node whose ID is in argument `at` (§9.0.4).

@@ -1,0 +1,97 @@
+//! Sweeps on real servers. The measures are computed from each run's [`Trace`](super::Trace).
+
+use std::num::NonZeroUsize;
+use std::ops::ControlFlow;
+
+use crate::real_runner::{RunError, Servers, can_be_counted, run};
+use sim_runner::runner::Options;
+use sim_runner::runner::record::{Ending, Record, Sink};
+use sim_runner::sweep::event::NodeChange;
+use sim_runner::sweep::{
+    Count, Event, Instruments, Measure, NoThreads, Quantity, Results, Run, Sweep, Total,
+    WriteCounts, in_parallel,
+};
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
+use sim_store::text::log::Level;
+
+/// An error that ends a sweep. A failed expectation or a crashed server only ends its own run.
+#[derive(Debug, thiserror::Error)]
+pub enum SweepError {
+    #[error("seed {}: {error}", seed.0)]
+    Run { seed: Seed, error: RunError },
+    #[error(transparent)]
+    Threads(#[from] NoThreads),
+}
+
+/// Returns the reason why a measure cannot be taken on real servers, or `None` if it can.
+#[must_use]
+pub fn unobservable(measure: &Measure, plan: &Plan) -> Option<&'static str> {
+    match &measure.quantity {
+        Quantity::Count(Count::Total(Total::Packets | Total::Bytes)) => {
+            Some("the bus traffic of real servers is not counted")
+        }
+        Quantity::Count(Count::Workload(_, figure)) if !can_be_counted(*figure) => {
+            Some("the cause of a lost write is only known for simulated nodes; use `lost`")
+        }
+        Quantity::Count(_) => None,
+        Quantity::Time(interval) => {
+            let is_election = |event| matches!(event, Event::Turn(NodeChange::Election, _));
+            let is_quiet = plan.nodes.iter().any(|node| node.config.loglevel > Level::Notice);
+            (is_quiet && (is_election(interval.from) || is_election(interval.to)))
+                .then_some("elections are read from the log, which needs `loglevel notice`")
+        }
+    }
+}
+
+/// Like [`Sweep::run_while`], but on real servers. Check the measures with [`unobservable`] first.
+///
+/// # Errors
+/// Returns the error of the lowest seed that cannot be run.
+pub fn sweep(
+    sweep: &Sweep<'_>,
+    servers: &Servers,
+    threads: NonZeroUsize,
+    should_continue: &(dyn Fn() -> bool + Sync),
+    done: &(dyn Fn() + Sync),
+) -> Result<Results, SweepError> {
+    let Sweep { plan, measures, seeds } = *sweep;
+    let run_at = |index| {
+        let seed = seeds.at(index);
+        if !should_continue() {
+            return Ok(None);
+        }
+        let mut sink = Cancellable { writes: WriteCounts::default(), should_continue };
+        let options = Options { seed: Some(seed), ..Options::default() };
+        let finished = run(plan, servers, &options, &mut sink)
+            .map_err(|error| SweepError::Run { seed, error })?;
+        let summary = &finished.summary;
+        if summary.ending == Ending::Unheard {
+            return Ok(None);
+        }
+        let mut instruments = Instruments::new(measures);
+        finished.trace.replay(plan, &mut instruments);
+        let values = instruments.read(measures, &sink.writes, &summary.stats);
+        let failure = summary.failure.clone().map(Box::new);
+        done();
+        Ok::<_, SweepError>(Some(Run { seed, ending: summary.ending, failure, values }))
+    };
+    let runs = in_parallel(seeds.count(), threads, &run_at)?;
+    Ok(Results { measures: measures.to_vec(), runs })
+}
+
+/// A sink that collects the workloads' summaries, and cancels the run on request.
+struct Cancellable<'a> {
+    writes: WriteCounts,
+    should_continue: &'a dyn Fn() -> bool,
+}
+
+impl Sink for Cancellable<'_> {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        self.writes.record(record)
+    }
+
+    fn is_cancelled(&self) -> bool {
+        !(self.should_continue)()
+    }
+}

@@ -1,0 +1,281 @@
+//! Executes a scenario several times on one backend, and collects the evidence of each run.
+
+use std::borrow::Cow;
+use std::cell::RefCell;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::real::RealError;
+use crate::real::program::ServerProgram;
+use crate::real_runner::view::RealView;
+use crate::real_runner::{self, Servers, TraceEvent};
+use crate::verify::VerifyError;
+use crate::verify::backend::RealRun;
+use crate::verify::cluster::{self, RealCluster};
+use crate::verify::evidence::{Collector, Evidence, FinalState, log_text};
+use sim_engine::invariants::Invariant;
+use sim_engine::network::NodeNo;
+use sim_engine::world::stats::Stats;
+use sim_runner::runner::record::{Ending, Summary};
+use sim_runner::runner::{self, LiveLogs, Options, WorldView};
+use sim_runner::sweep::{Instruments, Measure, WriteCounts, in_parallel};
+use sim_scenario::diagnostic::Diagnostic;
+use sim_scenario::plan::Plan;
+use sim_store::rng::{Purpose, Seed};
+use sim_store::time::{Span, Time, Wall};
+
+/// A way to execute a scenario.
+#[derive(Debug, Clone, Copy)]
+pub enum Backend<'a> {
+    Model,
+    /// Real servers on virtual time, with the simulated network and the simulated redis-cli.
+    VirtualTime(&'a Servers),
+    /// Real servers on loopback ports, with the real redis-cli at `client`.
+    WallClock {
+        program: &'a ServerProgram,
+        client: &'a Path,
+    },
+}
+
+/// A [`Backend`] without its programs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BackendKind {
+    Model,
+    VirtualTime,
+    WallClock,
+}
+
+impl Backend<'_> {
+    #[must_use]
+    pub fn kind(&self) -> BackendKind {
+        match self {
+            Backend::Model => BackendKind::Model,
+            Backend::VirtualTime(_) => BackendKind::VirtualTime,
+            Backend::WallClock { .. } => BackendKind::WallClock,
+        }
+    }
+}
+
+/// Runs with consecutive seeds on one backend.
+#[derive(Debug, Clone, Copy)]
+pub struct Sample<'a> {
+    pub backend: Backend<'a>,
+    pub first_seed: Seed,
+    pub runs: usize,
+    /// The maximum number of concurrent runs.
+    pub threads: NonZeroUsize,
+    /// A directory in which to keep the servers' files, with one subdirectory per run.
+    pub keep: Option<&'a Path>,
+}
+
+/// Returns the directory under `keep` for the real run with this index.
+#[must_use]
+pub fn run_directory(keep: &Path, index: usize) -> PathBuf {
+    keep.join(format!("run-{}", index + 1))
+}
+
+/// The scenario and the observations that all runs of an experiment share.
+pub(super) struct Protocol<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) measures: &'a [Measure],
+    /// An invariant to check in the model.
+    pub(super) invariant: Option<Invariant>,
+    /// Whether to randomise the start time. Gossip timestamps have a resolution of one second, and
+    /// a run on the wall clock starts at an arbitrary point within a second.
+    pub(super) varies_start: bool,
+}
+
+/// The result of one run.
+pub(super) struct Observed {
+    pub(super) evidence: Evidence,
+    /// The duration of the script, on the backend's own clock.
+    pub(super) took: Duration,
+    /// True if the run violates the protocol's invariant.
+    pub(super) is_violation: bool,
+}
+
+impl<'a> Sample<'a> {
+    /// Returns a sample that uses all cores and keeps no files.
+    #[must_use]
+    pub fn new(backend: Backend<'a>, first_seed: Seed, runs: usize) -> Sample<'a> {
+        let threads = NonZeroUsize::new(rayon::current_num_threads()).unwrap_or(NonZeroUsize::MIN);
+        Sample { backend, first_seed, runs, threads, keep: None }
+    }
+
+    pub(super) fn seed(&self, index: usize) -> Seed {
+        Seed(self.first_seed.0.wrapping_add(index as u64))
+    }
+
+    /// Executes the runs, and returns them in the order of their seeds.
+    pub(super) fn take(
+        &self,
+        protocol: &Protocol<'_>,
+        done: &(dyn Fn() + Sync),
+    ) -> Result<Vec<Observed>, VerifyError> {
+        in_parallel(self.runs, self.threads, &|index| {
+            let seed = self.seed(index);
+            let keep = self.keep.map(|keep| run_directory(keep, index));
+            let observed = match self.backend {
+                Backend::Model => return Ok(Some(protocol.on_model(seed))),
+                Backend::VirtualTime(servers) => {
+                    protocol.on_virtual_time(servers, seed, keep.as_deref())?
+                }
+                Backend::WallClock { program, client } => {
+                    let cluster = RealCluster::new(protocol.plan, program, client, keep.as_deref());
+                    protocol.on_wall_clock(cluster?, seed)?
+                }
+            };
+            done();
+            Ok(Some(observed))
+        })
+    }
+}
+
+impl Protocol<'_> {
+    fn plan_for(&self, seed: Seed) -> Cow<'_, Plan> {
+        let mut plan = Cow::Borrowed(self.plan);
+        if self.varies_start {
+            let offset = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
+            plan.to_mut().header.start = self.plan.header.start + offset;
+        }
+        plan
+    }
+
+    fn on_model(&self, seed: Seed) -> Observed {
+        let plan = self.plan_for(seed);
+        let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
+        let options = Options { judged: self.invariant.is_some(), ..with_logs(seed) };
+        let mut collector = Collector::default();
+        let observer = Box::new(Rc::clone(&instruments));
+        let finished = runner::run_watched(&plan, &options, &mut collector, Some(observer));
+        let mut found = finished.report.iter().flat_map(|report| report.violations());
+        let is_violation = found.any(|violation| Some(violation.invariant) == self.invariant);
+        let end = FinalState::of(&plan, &WorldView(&finished.world));
+        let script = ScriptResult::of(&finished.summary, finished.began);
+        let observed = self.observed(script, collector, &mut instruments.borrow_mut(), &end);
+        Observed { is_violation, ..observed }
+    }
+
+    fn on_virtual_time(
+        &self,
+        servers: &Servers,
+        seed: Seed,
+        keep: Option<&Path>,
+    ) -> Result<Observed, VerifyError> {
+        let plan = self.plan_for(seed);
+        let mut collector = Collector::default();
+        let finished = real_runner::run(&plan, servers, &with_logs(seed), &mut collector)
+            .map_err(|error| VerifyError::VirtualTime { seed, error })?;
+        let end = FinalState::of(&plan, &finished.view());
+        let mut instruments = Instruments::new(self.measures);
+        finished.trace.replay(&plan, &mut instruments);
+        if let Some(keep) = keep {
+            for node in plan.roster.all() {
+                let to = keep.join(plan.name(node));
+                let cannot = RealError::refused(format!("write {}", to.display()));
+                finished.copy_files(node, &to).map_err(cannot)?;
+            }
+        }
+        // A simulated node can crash as well, and the script then continues on both sides. The
+        // crash remains the run's failure, so the report shows it.
+        let ending = finished.script_ending;
+        let script = ScriptResult { ending, ..ScriptResult::of(&finished.summary, finished.began) };
+        Ok(self.observed(script, collector, &mut instruments, &end))
+    }
+
+    fn on_wall_clock(
+        &self,
+        mut cluster: RealCluster<'_>,
+        seed: Seed,
+    ) -> Result<Observed, RealError> {
+        cluster.settle()?;
+        let nodes: Vec<NodeNo> = self.plan.roster.all().collect();
+        // Exclude the startup messages from the comparison.
+        let logged: Vec<usize> = nodes.iter().map(|&node| cluster.log(node).len()).collect();
+        let mut collector = Collector::default();
+        let mut run = RealRun::new(cluster, seed, &mut collector);
+        let started = cluster::wall();
+        let (ending, failure) = run.run()?;
+        let took = run.started.elapsed();
+        let RealRun { cluster, watch, .. } = run;
+        // Capture the final state first, because the servers are still running.
+        let end = FinalState::of(self.plan, &RealView::new(&cluster));
+        let ended = cluster::wall();
+        for &node in &nodes {
+            for line in cluster.log(node).split_off(logged[node.index()]) {
+                let Some((wall, text)) = logged_at(&line).zip(log_text(&line)) else { continue };
+                if wall <= ended {
+                    let at = Time(wall.0.saturating_sub(started.0));
+                    collector.add_log(node, at, text);
+                    watch.add_at(at, TraceEvent::Log(node, line));
+                }
+            }
+        }
+        drop(cluster);
+        let mut instruments = Instruments::new(self.measures);
+        watch.finish().replay(self.plan, &mut instruments);
+        let script = ScriptResult { ending, failure: failure.as_ref(), began: None, took };
+        Ok(self.observed(script, collector, &mut instruments, &end))
+    }
+
+    fn observed(
+        &self,
+        script: ScriptResult<'_>,
+        mut collector: Collector,
+        instruments: &mut Instruments,
+        end: &FinalState,
+    ) -> Observed {
+        if let Some(began) = script.began {
+            collector.discard_logs_until(began);
+        }
+        let evidence = Evidence {
+            ending: script.ending,
+            failure: script.failure.map(|diagnostic| describe_failure(self.plan, diagnostic)),
+            // All measures are durations, so the counters are not needed.
+            times: instruments.read(self.measures, &WriteCounts::default(), &Stats::default()),
+            outages: std::mem::take(&mut collector.outages),
+            said: collector.into_lines(end),
+        };
+        Observed { evidence, took: script.took, is_violation: false }
+    }
+}
+
+struct ScriptResult<'a> {
+    ending: Ending,
+    failure: Option<&'a Diagnostic>,
+    /// The start of the script, if the collector also received the logs of the cluster's startup.
+    began: Option<Time>,
+    took: Duration,
+}
+
+impl ScriptResult<'_> {
+    fn of(summary: &Summary, began: Time) -> ScriptResult<'_> {
+        ScriptResult {
+            ending: summary.ending,
+            failure: summary.failure.as_ref(),
+            began: Some(began),
+            took: Duration::from_micros(summary.stats.time.since(began).as_micros()),
+        }
+    }
+}
+
+fn with_logs(seed: Seed) -> Options {
+    Options { seed: Some(seed), live_logs: LiveLogs::All, ..Options::default() }
+}
+
+/// Formats a failure, prefixed with the step that caused it.
+fn describe_failure(plan: &Plan, diagnostic: &Diagnostic) -> String {
+    let step = plan.steps.iter().find(|step| step.span == diagnostic.span);
+    let step = step.map_or(String::new(), |step| format!("`{}`: ", step.text));
+    format!("{step}{}: {}", diagnostic.message, diagnostic.label)
+}
+
+/// Parses the timestamp of a log line.
+fn logged_at(line: &str) -> Option<Wall> {
+    let date: Vec<&str> = line.split(' ').skip(1).take(4).collect();
+    let date = jiff::civil::DateTime::strptime("%d %b %Y %H:%M:%S%.f", date.join(" ")).ok()?;
+    let micros = jiff::tz::TimeZone::UTC.to_timestamp(date).ok()?.as_microsecond();
+    u64::try_from(micros).ok().map(Wall)
+}
