@@ -8,24 +8,12 @@
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/auxv.h>
 #include <sys/mman.h>
-#include <sys/personality.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 
 struct node *node;
 __thread struct task *self;
-
-/* Executes the program again without address randomisation, so that behaviour that depends on
- * pointer values is repeatable. Some containers forbid this, and the server then runs as it is. */
-static void fix_addresses(char **argv, char **envp) {
-    int persona = personality(0xffffffff);
-    if (persona < 0 || persona & ADDR_NO_RANDOMIZE) return;
-    /* AT_BASE is zero if the dynamic loader was run as a program, which has consumed arguments. */
-    if (!getauxval(AT_BASE) || personality(persona | ADDR_NO_RANDOMIZE) < 0) return;
-    syscall(SYS_execve, getauxval(AT_EXECFN), argv, envp);
-}
 
 /* Makes socket(2) fail where a call bypasses the replacements, as libc's resolver and syslog do.
  * This guards against accidents. It is not a sandbox, and the kernel may not support it. */
@@ -53,16 +41,17 @@ static struct output *map_output(void) {
 
 /* A wrapper script and its helpers load this library too. The server is the process whose first
  * argument is the one that the driver passed, because a shell has the script in that position. */
-__attribute__((constructor)) static void start(int argc, char **argv, char **envp) {
+__attribute__((constructor)) static void start(int argc, char **argv) {
     const char *expected = getenv("SIM_FIRST_ARGUMENT");
-    if (!expected || argc < 2 || strcmp(argv[1], expected) != 0) return;
-    fix_addresses(argv, envp);
+    if (!expected) return;
+    /* This also covers a server that a wrapper starts with other arguments or variables. */
     forbid_real_sockets();
+    setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
+    if (argc < 2 || strcmp(argv[1], expected) != 0) return;
 #ifdef __x86_64__
     /* The stack protector's random value appears in crash reports. No caller checks it. */
     __asm__ volatile("movq %0, %%fs:0x28" ::"r"(0x5eedc0ffee5eed00));
 #endif
-    setrlimit(RLIMIT_CORE, &(struct rlimit){0, 0});
 
     /* The driver passes the channel as standard input. */
     channel = fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3);

@@ -94,6 +94,10 @@ fn unsuitable_programs_are_rejected() {
     let mock = Mock::new("spin", &[]);
     let error = run(&mock.wrapper(r#"exec env -i MOCK "$@""#), 1).unwrap_err();
     assert!(matches!(error, LockstepError::NotPreloaded(_)), "{error}");
+    let error = run(&mock.wrapper(r#"setsid MOCK "$@""#), 1).unwrap_err();
+    assert!(matches!(error, LockstepError::LeftGroup(_)), "{error}");
+    let error = run(&mock.wrapper("exec yes"), 1).unwrap_err();
+    assert!(matches!(error, LockstepError::Real(RealError::NoServer { .. })), "{error}");
 }
 
 #[test]

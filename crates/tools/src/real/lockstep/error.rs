@@ -11,11 +11,20 @@ use sim_store::time::{Span, Time};
 /// The reason why a process did not end its turn.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Hang {
-    #[error("is spinning without waiting or reading a clock; if it uses I/O threads, disable them")]
+    #[error("used 3 s of CPU time without waiting or reading a clock")]
     Spinning,
     /// Holds the kernel functions in which the threads sleep, where Linux reveals them.
     #[error("is blocked in a call that cannot run on virtual time (waiting in: {0})")]
     Blocked(String),
+}
+
+impl Hang {
+    fn advice(&self) -> &'static str {
+        match self {
+            Hang::Spinning => "; if it uses I/O threads, set `io-threads 1`",
+            Hang::Blocked(_) => "",
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -29,18 +38,27 @@ pub enum LockstepError {
     #[error("the fault is not supported on real servers: {0}")]
     UnsupportedFault(&'static str),
     #[error(
-        "this build cannot run servers on virtual time: use a build for 64-bit Linux with glibc"
+        "this build cannot run servers on virtual time: build it for 64-bit Linux with glibc, \
+         without SIM_NO_PRELOAD"
     )]
     NoLibrary,
     #[error("{} is statically linked: use a dynamically linked build", .0.display())]
     StaticallyLinked(PathBuf),
     #[error(
-        "{} did not load the preloaded library: if it is a wrapper script, keep its environment \
-         and standard input, or use the executable that it runs",
+        "{} did not load the preloaded library: if it is a wrapper script, keep its arguments, \
+         environment and standard input, or use the executable that it runs",
         .0.display()
     )]
     NotPreloaded(PathBuf),
-    #[error("{} {hang}, at {}", program.display(), Span(at.0))]
+    #[error(
+        "{} starts the server in another process group, where it could outlive the run: remove \
+         `setsid` or `timeout` from the wrapper script",
+        .0.display()
+    )]
+    LeftGroup(PathBuf),
+    #[error("{} did not finish `--version`: it {hang}", program.display())]
+    NoVersion { program: PathBuf, hang: Hang },
+    #[error("{} {hang}, at {}{}", program.display(), Span(at.0), hang.advice())]
     Hung { program: PathBuf, at: Time, hang: Hang },
     #[error("{} needs {what}, which is not supported on virtual time", program.display())]
     Unsupported { program: PathBuf, what: String },

@@ -10,8 +10,9 @@ use std::process::{Child, Command, ExitStatus};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use nix::sys::personality::{self, Persona};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::test_kill_process_group;
+use rustix::process::{Pid, Resource, Rlimit, getpgid, prlimit, test_kill_process_group};
 
 use crate::real::RealError;
 use crate::real::group::GuardedGroup;
@@ -94,7 +95,7 @@ impl Process {
         command.env("SIM_OUTPUT", unsent_path).stdin(OwnedFd::from(remote));
         command.stderr(output.try_clone().map_err(cannot)?).stdout(output);
         let group = GuardedGroup::new(Path::new(""))?;
-        let child = group.spawn(&mut command).map_err(cannot)?;
+        let child = with_fixed_addresses(|| group.spawn(&mut command)).map_err(cannot)?;
         Ok(Process {
             program: program.to_owned(),
             group,
@@ -115,6 +116,12 @@ impl Process {
         self.server_pid
     }
 
+    /// Limits the size of the files that the program writes, if the kernel allows it.
+    pub(super) fn limit_file_size(&self, bytes: u64) {
+        let limit = Rlimit { current: Some(bytes), maximum: Some(bytes) };
+        let _ = prlimit(Some(Pid::from_child(&self.child)), Resource::Fsize, limit);
+    }
+
     /// Lets a debugger attach, and disables the watchdog. This does not start a turn.
     pub(super) fn allow_debugger(&mut self) -> Result<(), LockstepError> {
         self.is_debugged = true;
@@ -130,7 +137,11 @@ impl Process {
         match (self.receive(unused)?, self.receive(unused)?) {
             (Some(Request::Hello(pid)), Some(Request::Wait { .. })) => {
                 self.server_pid = pid;
-                Ok(true)
+                let group = Pid::from_raw(pid as i32).and_then(|pid| getpgid(Some(pid)).ok());
+                match group == Some(self.group.id()) {
+                    true => Ok(true),
+                    false => Err(LockstepError::LeftGroup(self.program.clone())),
+                }
             }
             (None, _) => Ok(false),
             _ => Err(self.protocol_error()),
@@ -223,6 +234,17 @@ impl Process {
             hang,
         })
     }
+}
+
+/// Disables address randomisation for the processes that `spawn` starts, so that behaviour that
+/// depends on pointer values is repeatable. Some containers forbid this.
+fn with_fixed_addresses<T>(spawn: impl FnOnce() -> T) -> T {
+    // The setting belongs to the calling thread, and children inherit it.
+    let previous =
+        personality::get().and_then(|it| personality::set(it | Persona::ADDR_NO_RANDOMIZE));
+    let result = spawn();
+    let _ = previous.and_then(personality::set);
+    result
 }
 
 /// Reads `struct output`, which is a length followed by records.

@@ -20,6 +20,8 @@ use sim_store::time::Time;
 /// A server prints its version within a few turns. A program that needs more is not a server.
 const MAX_TURNS: u32 = 1_000;
 const MAX_OUTPUT: u64 = 4096;
+/// Keeps a program that prints without end from filling the disk.
+const MAX_FILE_SIZE: u64 = 16 << 20;
 
 /// A checked program and a copy of the library. Clones are cheap, and can be shared between threads.
 #[derive(Debug, Clone)]
@@ -42,7 +44,13 @@ impl Program {
     pub fn probe(path: &Path) -> Result<Program, LockstepError> {
         let group = ProcessGroup::new(None)?;
         let library = install_library(group.directory())?;
-        let (server, version_line) = probe(path, &library, group.directory())?;
+        let (server, version_line) =
+            probe(path, &library, group.directory()).map_err(|error| match error {
+                LockstepError::Hung { program, hang, .. } => {
+                    LockstepError::NoVersion { program, hang }
+                }
+                other => other,
+            })?;
         Ok(Program(Arc::new(Installed { server, version_line, library, _directory: group })))
     }
 
@@ -72,6 +80,7 @@ fn probe(
     }
     let arguments = ["--version".to_owned()];
     let mut process = Process::spawn(program, &arguments, library, directory, Time::ZERO)?;
+    process.limit_file_size(MAX_FILE_SIZE);
     let is_preloaded = process.handshake()?;
     if !is_preloaded || runs_to_exit(&mut process)? {
         process.exit_status()?;
