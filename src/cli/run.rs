@@ -1,22 +1,25 @@
 //! `sim run`: runs a scenario and prints its transcript.
 
-use std::io;
+use std::io::{self, Write as _};
 
 use crate::cli::args::{RunArgs, RunFormat};
-use crate::cli::error::{CliResult, ExitStatus, print_failure, time};
+use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure, time};
+use crate::cli::input::note;
 use crate::cli::load::load_to_run;
 use crate::cli::nodes::named;
 use crate::cli::progress::{Progress, ProgressSink, Stopwatch};
-use crate::cli::servers::RealServers;
+use crate::cli::servers::{RealServers, run_error};
 use crate::cli::terminal::width;
 use sim_runner::report::invariants::ViolationReport;
 use sim_runner::report::json::JsonLines;
 use sim_runner::report::stats::{RealStatsTable, StatsTable};
 use sim_runner::report::transcript::Transcript;
-use sim_runner::runner::record::{Silence, Sink};
+use sim_runner::runner::record::{Ending, Silence, Sink};
 use sim_runner::runner::{self, Finished, LiveLogs, Options};
 use sim_scenario::plan::Plan;
-use sim_tools::real_runner::RealFinished;
+use sim_scenario::units::human;
+use sim_store::time::Span;
+use sim_tools::real_runner::{DebuggerStop, RealFinished, Repetition, run_with_stop};
 
 pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     if let Some(real) = args.servers.probe()? {
@@ -57,9 +60,11 @@ fn run_real(
 ) -> CliResult {
     let plan = real.load(&args.scenario)?;
     let options = options(args, &plan)?;
+    let stop = args.gdb.as_ref().map(|value| debugger_stop(value, &plan)).transpose()?;
     let stopwatch = Stopwatch::start();
-    let RealFinished { summary, crashed, .. } =
-        execute(args, &plan, &options, out, |sink| real.run(&plan, &options, sink))??;
+    let run = |sink: &mut dyn Sink| run_with_stop(&plan, real.servers(), &options, stop, sink);
+    let RealFinished { summary, crashed, recording, .. } =
+        execute(args, &plan, &options, out, run)?.map_err(|error| run_error(&plan, error))?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;
     if let Some(failure) = &summary.failure {
@@ -73,7 +78,47 @@ fn run_real(
     if args.stats {
         let _ = write!(err, "{}", RealStatsTable(StatsTable { summary: &summary, wall_time }));
     }
+    if recording.missed_stop() {
+        note("`--gdb` had no effect, because the node did not run at or after that time");
+    }
+    // A failure is only useful if its seed replays it. A debugger may have changed the run.
+    let has_failed = matches!(summary.ending, Ending::Unexpected | Ending::InVain);
+    if args.twice && summary.ending != Ending::Unheard || has_failed && stop.is_none() {
+        let repetition = recording.repeat(&plan, real.servers(), &options);
+        match repetition.map_err(|error| run_error(&plan, error))? {
+            Repetition::Identical if args.twice => note("a second run was identical"),
+            Repetition::Identical => {}
+            Repetition::Differs(node, at) => {
+                let (name, at) = (plan.name(node), human(Span(at.0)));
+                let message = format!(
+                    "the server is not deterministic: in a second run with the same seed, node \
+                     {name} first behaves differently at +{at}"
+                );
+                if args.twice {
+                    let hint = "it may read the CPU's time stamp counter, make system calls \
+                        without libc or use uninitialised memory; see `sim help lockstep`";
+                    return Err(CliError::usage(message, hint));
+                }
+                note(&message);
+            }
+        }
+    }
     Ok(summary.ending.into())
+}
+
+/// Parses the value of `--gdb`.
+fn debugger_stop(value: &str, plan: &Plan) -> CliResult<DebuggerStop> {
+    let Some((node, at)) = value.rsplit_once('@') else {
+        let hint = "give a node and a virtual time, as in `--gdb 7001@12.5s`";
+        return Err(CliError::usage(format!("`--gdb {value}`: expected NODE@TIME"), hint));
+    };
+    let announce = |pid| {
+        // Without the message, the user can still interrupt the run.
+        let _ = writeln!(io::stderr(), "Waiting for a debugger. In another terminal: gdb -p {pid}");
+    };
+    let node = named("--gdb", &[node.to_owned()], plan)?[0];
+    let at = time("--gdb", Some(&at.to_owned()), plan)?.unwrap_or_default();
+    Ok(DebuggerStop { node, at, announce })
 }
 
 fn options(args: &RunArgs, plan: &Plan) -> CliResult<Options> {

@@ -39,6 +39,15 @@ pub(in crate::cli) struct RunArgs {
     /// Print the run's statistics and fingerprint to stderr.
     #[arg(long)]
     pub(in crate::cli) stats: bool,
+
+    /// With `--server`: wait at this virtual time until a debugger attaches to the node, for
+    /// example `7001@12.5s`.
+    #[arg(long, value_name = "NODE@TIME", requires = "server")]
+    pub(in crate::cli) gdb: Option<String>,
+
+    /// With `--server`: run a second time, and fail if the servers behave differently.
+    #[arg(long, requires = "server", conflicts_with = "gdb")]
+    pub(in crate::cli) twice: bool,
 }
 
 #[derive(Debug, clap::Args)]

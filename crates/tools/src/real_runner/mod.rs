@@ -11,6 +11,7 @@
 
 #[cfg(all(feature = "servers", unix))]
 pub(crate) mod allowed;
+mod debugging;
 mod finished;
 #[cfg(all(feature = "servers", unix))]
 pub(crate) mod initial_files;
@@ -29,14 +30,19 @@ mod unavailable;
 #[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
 pub(crate) mod view;
 
+pub use debugging::{DebuggerStop, Repetition};
 pub use finished::{RealFinished, RunError};
 pub use snapshot::NodeSnapshot;
 pub use sweep::{SweepError, sweep, unobservable};
 pub use trace::{Trace, TraceEvent};
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
-pub use unavailable::{Servers, preflight, run};
+pub use unavailable::{Recording, Servers, preflight, run, run_with_stop};
 #[cfg(all(feature = "servers", target_os = "linux"))]
-pub use {preflight::preflight, run::run, servers::Servers};
+pub use {
+    preflight::preflight,
+    run::{Recording, run, run_with_stop},
+    servers::Servers,
+};
 
 use sim_engine::workload::Figure;
 

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::real_runner::{RealFinished, RunError};
+use crate::real_runner::{DebuggerStop, RealFinished, Repetition, RunError};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Sink;
 use sim_scenario::diagnostic::Diagnostic;
@@ -50,4 +50,28 @@ pub fn run(
     _: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
     match *servers {}
+}
+
+pub fn run_with_stop(
+    _: &Plan,
+    servers: &Servers,
+    _: &Options,
+    _: Option<DebuggerStop>,
+    _: &mut dyn Sink,
+) -> Result<RealFinished, RunError> {
+    match *servers {}
+}
+
+/// The turns of a finished run. No value of this type exists on this platform.
+#[derive(Debug)]
+pub enum Recording {}
+
+impl Recording {
+    pub fn missed_stop(&self) -> bool {
+        match *self {}
+    }
+
+    pub fn repeat(&self, _: &Plan, _: &Servers, _: &Options) -> Result<Repetition, RunError> {
+        match *self {}
+    }
 }

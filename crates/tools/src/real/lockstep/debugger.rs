@@ -15,8 +15,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 pub struct Breakpoint {
     pub node: NodeNo,
     pub at: Time,
-    /// Called with the server's real process ID and the current time when the wait begins.
-    pub announce: fn(u32, Time),
+    /// Called with the server's real process ID when the wait begins.
+    pub announce: fn(u32),
 }
 
 impl Cluster {
@@ -37,7 +37,7 @@ impl Cluster {
         let is_due = |it: &mut Breakpoint| it.node == node && it.at <= self.now;
         let Some(breakpoint) = self.breakpoint.take_if(is_due) else { return Ok(()) };
         running.process.allow_debugger()?;
-        (breakpoint.announce)(running.process.pid(), self.now);
+        (breakpoint.announce)(running.process.pid());
         while is_waiting(running.process.pid()) {
             thread::sleep(POLL_INTERVAL);
         }

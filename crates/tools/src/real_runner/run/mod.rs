@@ -7,12 +7,15 @@ mod logs;
 mod machines;
 mod nodes;
 mod polling;
+mod recording;
 mod startup;
 mod workloads;
 
-use crate::real::lockstep::LockstepError;
+pub use recording::Recording;
+
+use crate::real::lockstep::{Breakpoint, LockstepError};
 use crate::real_runner::allowed::refusal_at;
-use crate::real_runner::{RealFinished, RunError, Servers, preflight};
+use crate::real_runner::{DebuggerStop, RealFinished, RunError, Servers, preflight};
 use connections::Connections;
 use logs::ShownLogs;
 use machines::MachineActions;
@@ -40,14 +43,33 @@ pub fn run(
     options: &Options,
     sink: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
+    run_with_stop(plan, servers, options, None, sink)
+}
+
+/// Like [`run`], but can wait for a debugger.
+///
+/// # Errors
+/// See [`run`].
+pub fn run_with_stop(
+    plan: &Plan,
+    servers: &Servers,
+    options: &Options,
+    stop: Option<DebuggerStop>,
+    sink: &mut dyn Sink,
+) -> Result<RealFinished, RunError> {
     preflight(plan, servers).map_err(RunError::Refused)?;
     let seed = options.seed.unwrap_or(plan.header.seed);
+    let mut nodes = startup::prepare(plan, servers, seed)?;
+    if let Some(DebuggerStop { node, at, announce }) = stop {
+        let at = Time(at.0.saturating_add(nodes.warm_up.0));
+        nodes.cluster().set_breakpoint(Breakpoint { node, at, announce });
+    }
     let run = VirtualRun {
         plan,
         servers,
         sink,
         script: ScriptState::new(plan, seed, options.until),
-        net: Connections::new(startup::prepare(plan, servers, seed)?),
+        net: Connections::new(nodes),
         tools: Tools::new(seed),
         terminals: Terminals::default(),
         workloads: Workloads::new(plan, seed),
@@ -111,7 +133,17 @@ impl<'a> VirtualRun<'a> {
         let mut nodes = Box::new(self.net.nodes);
         let trace = std::mem::take(&mut nodes.trace);
         let crashed = nodes.crashes.iter().map(|exit| exit.node).collect();
-        Ok(RealFinished { summary, began: self.began, ended, trace, crashed, script_ending, nodes })
+        let recording = Recording::of(&nodes);
+        Ok(RealFinished {
+            summary,
+            began: self.began,
+            ended,
+            trace,
+            crashed,
+            script_ending,
+            recording,
+            nodes,
+        })
     }
 
     fn run_script(&mut self) -> RunResult {

@@ -7,7 +7,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::real::lockstep::{Cluster, Exit, LockstepError, Status, Stepped};
-use crate::real::server::LOG;
 use crate::real_runner::initial_files::InitialFiles;
 use crate::real_runner::run::crashes::Requested;
 use crate::real_runner::run::polling::Polling;
@@ -254,7 +253,7 @@ impl NodeSource for RealNodes {
             // Hide the stub nodes.conf that only exists to set the node's ID.
             NodeFile::Nodes if files.has_id_only && !has_started => None,
             NodeFile::Nodes => self.text_of(node, "nodes.conf"),
-            NodeFile::Log => self.text_of(node, LOG),
+            NodeFile::Log => Some(self.with(|cluster| cluster.log(node))),
         }
     }
 

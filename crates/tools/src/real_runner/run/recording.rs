@@ -1,0 +1,46 @@
+//! Checks that a run is deterministic, by running it again and comparing the turns.
+
+use crate::real::lockstep::History;
+use crate::real_runner::run::nodes::RealNodes;
+use crate::real_runner::{Repetition, RunError, Servers, run};
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_scenario::plan::Plan;
+use sim_store::time::{Span, Time};
+
+/// The turns of a finished run.
+#[derive(Debug)]
+pub struct Recording {
+    history: History,
+    warm_up: Span,
+    missed_stop: bool,
+}
+
+impl Recording {
+    pub(super) fn of(nodes: &RealNodes) -> Recording {
+        let (history, missed_stop) = nodes.with(|it| (it.history().clone(), it.has_breakpoint()));
+        Recording { history, warm_up: nodes.warm_up, missed_stop }
+    }
+
+    /// Returns true if the run ended before its [`DebuggerStop`](crate::real_runner::DebuggerStop).
+    #[must_use]
+    pub fn missed_stop(&self) -> bool {
+        self.missed_stop
+    }
+
+    /// Repeats the run, whose arguments must be passed again.
+    ///
+    /// # Errors
+    /// See [`run`].
+    pub fn repeat(
+        &self,
+        plan: &Plan,
+        servers: &Servers,
+        options: &Options,
+    ) -> Result<Repetition, RunError> {
+        let second = run(plan, servers, options, &mut Silence)?.recording;
+        Ok(self.history.divergence(&second.history).map_or(Repetition::Identical, |it| {
+            Repetition::Differs(it.node, Time(it.at.0.saturating_sub(self.warm_up.0)))
+        }))
+    }
+}
