@@ -6,6 +6,7 @@ const IDLE_CAPTION = [
   [
     "Each master serves some of the slots. A replica copies its master and can replace it.",
     HOST.moved && MEMBERS.length <= 12 ? "A ring fills up while a node waits for a peer, and resets on the next ping or pong." : "All nodes ping each other.",
+    ...(RUN.real ? [`This run used ${RUN.servers}. Pings, failure reports and causes are not available for real servers.`] : []),
   ].join(" "),
 ];
 
@@ -19,6 +20,9 @@ const GONE = {
 
 const timeout = (node) => seconds(RUN.nodes[node].timeout);
 const capitalise = (text) => `${text[0].toUpperCase()}${text.slice(1)}`;
+
+// Removes the process ID, time and level from a log line.
+const logMessage = (line) => line.replace(/^\d+:[A-Z] \d+ \w+ \d+ [\d:.]+ [-.*#] /, "");
 
 // Formats a list of nodes followed by a singular or plural verb, such as "7001 votes" or "7001 and
 // 7002 vote".
@@ -104,6 +108,11 @@ function quorumCaption(events, state) {
   ];
 }
 
+// Returns the caption for a real server that marks its peers as FAIL without a FAIL message.
+function realFailCaption(what, { node, needed }) {
+  return [`${what}.`, needed ? `${nameOf(node)} logs that the failure reports have reached the quorum.` : "The reason was not logged."];
+}
+
 // Returns the headline for nodes that clear a failure flag. In a large cluster, it also says when
 // the last node did so.
 function flagCleared({ events, nodes, at }, flag) {
@@ -170,7 +179,7 @@ const CAPTIONS = {
     const why = SILENCE[events[0].broken] ?? "";
     if (unique(nodes).length > 1) return [what, `${quorumDetail(state, nodes)}${why}`];
     const [count, needed] = [state.reportersOf(node, about[0]).length, state.needed(node)];
-    if (count >= needed) {
+    if (count >= needed && !RUN.real) {
       return [
         what,
         `${count} masters agree, which is a quorum. The node checks the quorum when the next failure report arrives.${why}`,
@@ -222,23 +231,25 @@ const CAPTIONS = {
     const [{ by, reporters }] = events;
     if (reporters.length) return quorumCaption(events, state);
     const what = `${withVerb(nodes, "marks", "mark")} ${list(named(events, "about"))} as FAIL`;
+    if (by === null && RUN.real) return realFailCaption(what, events[0]);
     if (by === null) return [`${what}.`, "The peer already had the flag when this node learned about it."];
     const refuse = refusing(events);
     const then = refuse.length
-      ? ` ${withVerb(refuse, "refuses", "refuse")} clients because some slots have no master.`
+      ? ` ${withVerb(refuse, "refuses", "refuse")} clients${RUN.real ? "" : " because some slots have no master"}.`
       : "";
     const who = named(events, "by");
     return [`${what} after a broadcast from ${list(who)}.`, `A FAIL message is accepted without checking the quorum.${late(events)}${then}`];
   },
   "cleared": (step) => [flagCleared(step, "FAIL"), `${plural(named(step.events, "about").length, "The failed node is", "The failed nodes are")} reachable again.`],
 
-  "state"({ events: [{ ok, reaches }], nodes }, state) {
+  "state"({ events: [{ ok, reaches, unexplained }], nodes }, state) {
     if (ok) {
       const again = nodes.every((node) => state.nodes[node].timesOk > 1) ? " again" : "";
       const what = `${withVerb(nodes, "serves", "serve")} clients${again}.`;
       return [what, "Every required slot is covered by a master that is not marked as FAIL."];
     }
     const what = `${withVerb(nodes, "refuses", "refuse")} clients.`;
+    if (unexplained) return [what, "Its CLUSTER NODES output does not show why."];
     if (!reaches) return [what, "Some slots have no master."];
     if (!reaches[1]) return [what, plural(unique(nodes).length, "It knows of no master that owns slots.", "They know of no master that owns slots.")];
     const reach = plural(unique(nodes).length, "It reaches", "They reach");
@@ -257,6 +268,7 @@ const CAPTIONS = {
 
   "candidate"({ events: [{ node, delay, rank }] }, state) {
     const what = `${nameOf(node)} schedules an election to replace ${nameOf(state.own(node).master ?? node)}.`;
+    if (!delay && RUN.real) return [what, "It starts without a delay."];
     if (!delay)
       return [
         what,
@@ -298,15 +310,18 @@ const CAPTIONS = {
     `${nameOf(node)} loses the election: it timed out with ${votes} of ${needed} votes.`,
     "It will retry later in a new epoch.",
   ],
-  "promoted": ({ events: [{ node, over, epoch, voters }] }, state) => {
+  "promoted": ({ events: [{ node, over, epoch, voters, unexplained }] }, state) => {
     // The slot change is only reported once nodes.conf is saved, so include the old master's slots.
     const { slots } = state.nodes[node];
     const all = new SlotMap().with([...slots.of(node), ...slots.of(over)], node);
     const what = `${nameOf(node)} is the new master of ${slotsText(all.of(node))}.`;
+    if (unexplained) return [what, `Its config epoch is ${epoch}. No votes were logged.`];
+    if (RUN.real && voters.length) return [what, `It won the election in epoch ${epoch}. ${list(voters)} voted for it.`];
     return voters.length
       ? [what, `It won the election in epoch ${epoch} with votes from ${list(voters)}.`]
       : [what, `It took over without an election, using config epoch ${epoch}.`];
   },
+  "observed": ({ events: [{ text, log }] }) => [`${capitalise(text)}.`, log.map(logMessage).join(" · ")],
   "yields": ({ events: [{ node, to }] }) => [
     `${nameOf(node)} pauses writes until ${nameOf(to)} has caught up.`,
     "In a manual failover, this lets the replica take over without losing any writes.",

@@ -5,6 +5,13 @@
 const ARROWS = svgElement("svg", { "class": "arrows", "aria-hidden": "true" });
 if (!IS_DENSE) STAGE.append(ARROWS);
 
+// Returns the receivers of a vote request or a vote that are cut off from the sender. Deliveries are
+// not recorded for real servers, but the state of the network is.
+function cutReceivers({ is, events: [{ node, to }] }, state) {
+  const receivers = is === "election" ? state.voters(node) : is === "vote" ? [to] : [];
+  return receivers.filter((receiver) => state.isCut(node, receiver));
+}
+
 // Returns the arrow for a step as `{ from, to, missed, text, kind }`, or null if it has none.
 // `missed` lists the nodes that do not receive the message in time.
 function messageOf(step, state) {
@@ -15,7 +22,7 @@ function messageOf(step, state) {
     .sort((a, b) => a - b)
     .map(nameOf)
     .join(" ");
-  const missed = all("missed");
+  const missed = RUN.real ? cutReceivers(step, state) : all("missed");
   const wasHeld = event.sent === undefined ? "" : ` · ${duration(event.at - event.sent)} late`;
   switch (step.is) {
     case "suspect": {

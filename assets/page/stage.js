@@ -116,7 +116,8 @@ function peerBadge(state, node, about) {
     const fraction = Math.min(1, (state.time - since) / (RUN.nodes[node].timeout * 1000));
     chip.style.setProperty("--share", `${Math.round(100 * fraction)}%`);
   }
-  const isCounted = health === "suspect" || (health === "fail" && by === null);
+  // Real servers do not expose their failure reports.
+  const isCounted = !RUN.real && (health === "suspect" || (health === "fail" && by === null));
   const counted = isCounted ? quorumBoxes("report", state.needed(node), state.reportersOf(node, about)) : [];
   return element("span", { class: "peer-status" }, chip, ...counted);
 }

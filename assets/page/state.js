@@ -251,6 +251,9 @@ const CHANGES = {
   "vote": (state, { node, to }) => state.nodes[to].election?.given.add(node),
   "voted": (state, { node, by }) => state.nodes[node].election?.got.add(by),
   "expired": (state, { node }) => (state.nodes[node].election = null),
+  "observed"(state, { node, kind }) {
+    if (kind === "gives-up") state.nodes[node].election = null;
+  },
   "promoted"(state, { node }) {
     const { election } = state.nodes[node];
     if (election) election.phase = "won";

@@ -246,7 +246,7 @@ const MILESTONES = (() => {
       case "suspect":
         return once("suspect") && milestone(step, index, "first PFAIL");
       case "fail":
-        return event.reporters.length > 0 && once("fail") && milestone(step, index, "marked FAIL");
+        return (RUN.real ? event.by === null : event.reporters.length > 0) && once("fail") && milestone(step, index, "marked FAIL");
       case "election":
         return milestone(step, index, "election");
       case "promoted":

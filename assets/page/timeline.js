@@ -161,6 +161,8 @@ function messagesOf(event) {
     case "fail":
       return by === null ? lost : [{ from: by, to: node }];
     case "vote":
+      // The delivery of a real server's vote is not recorded.
+      if (RUN.real) return [];
       return lost.length ? lost : [{ from: node, to }];
     case "slots":
       return event.from === null ? [] : [{ from: event.from, to: node }];

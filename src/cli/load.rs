@@ -74,7 +74,11 @@ pub(super) fn name(path: &Path) -> String {
 }
 
 /// Loads a scenario twice: unchanged, and with one extra override.
-pub(super) fn load_changed(args: &ScenarioArgs, change: &str) -> CliResult<[Plan; 2]> {
+pub(super) fn load_changed(
+    args: &ScenarioArgs,
+    change: &str,
+    load_text: impl Fn(&Path, &[u8], &[String]) -> CliResult<Plan>,
+) -> CliResult<[Plan; 2]> {
     let text = text(&args.file)?;
     let load = |overrides: &[String]| load_text(&args.file, &text, overrides);
     let overrides = args.overrides();

@@ -5,10 +5,12 @@ use std::path::Path;
 
 use crate::cli::args::PageArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
-use crate::cli::load::{load, load_changed, load_to_run, name};
+use crate::cli::load::{load_changed, load_text, name, text};
 use crate::cli::nodes::named;
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, ProgressSink};
+use crate::cli::servers::{RealServers, refuse_as};
+use crate::cli::timeline::record_real;
 use crate::page::{NODES_MAX, PageRun, RecordedRun, html};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::Silence;
@@ -27,9 +29,11 @@ struct LoadedRun {
 }
 
 pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
-    let runs = load_runs(args)?;
+    let real = args.servers.probe()?;
+    let runs = load_runs(args, real.as_ref())?;
     let output = OutputFile::at(&args.output, PAGES)?;
-    let played: Vec<RecordedRun<'_>> = runs.iter().map(play).collect();
+    let played = runs.iter().map(|run| play(run, real.as_ref()));
+    let played: Vec<RecordedRun<'_>> = played.collect::<CliResult<_>>()?;
     let pairs = runs.iter().zip(&played);
     let shown: Vec<PageRun<'_>> =
         pairs.clone().map(|(run, played)| played.shown(&run.name, &run.only)).collect();
@@ -45,27 +49,46 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
 }
 
 /// Loads the scenario and, with `--beside`, the one to compare it with.
-fn load_runs(args: &PageArgs) -> CliResult<Vec<LoadedRun>> {
+fn load_runs(args: &PageArgs, real: Option<&RealServers>) -> CliResult<Vec<LoadedRun>> {
+    let load_text = |path: &Path, text: &[u8], overrides: &[String]| match real {
+        Some(real) => real.load_text(path, text, overrides),
+        None => load_text(path, text, overrides),
+    };
+    let load = |path: &Path| load_text(path, &text(path)?, &args.scenario.overrides());
+    if real.is_some() {
+        refuse_model_versions(args)?;
+    }
     // Use only the file name, so that the page does not leak local paths.
     let file_name = |path: &Path| name(path.file_name().unwrap_or_default().as_ref());
     let first = file_name(&args.scenario.file);
     let plans = match args.beside.as_deref() {
-        None => vec![(first, load_to_run(&args.scenario)?)],
+        None => vec![(first, load(&args.scenario.file)?)],
         Some(change) if change.contains('=') && !Path::new(change).exists() => {
-            let [plan, changed] = load_changed(&args.scenario, change)?;
+            let [plan, changed] = load_changed(&args.scenario, change, load_text)?;
             let second = format!("{first} with {change}");
             vec![(first, plan), (second, changed)]
         }
         Some(file) => {
             let other = Path::new(file);
-            let second = load(other, &args.scenario.overrides())?;
-            vec![(first, load_to_run(&args.scenario)?), (file_name(other), second)]
+            let second = load(other)?;
+            vec![(first, load(&args.scenario.file)?), (file_name(other), second)]
         }
     };
     let page_run = |(name, plan): (String, Plan)| -> CliResult<LoadedRun> {
         Ok(LoadedRun { name, only: selected_nodes(&args.nodes, &plan)?, plan })
     };
     plans.into_iter().map(page_run).collect()
+}
+
+/// Refuses the options that select a version of the model, which `--server` would ignore.
+fn refuse_model_versions(args: &PageArgs) -> CliResult<()> {
+    refuse_as(&args.scenario)?;
+    let key = args.beside.as_deref().and_then(|change| change.split_once('='));
+    if key.is_some_and(|(key, _)| key.trim() == "cluster.version") {
+        let message = "`--beside cluster.version=…` cannot be used with `--server`";
+        return Err(CliError::usage(message, "to compare two servers, write a page for each"));
+    }
+    Ok(())
 }
 
 /// Resolves `--nodes`.
@@ -80,7 +103,13 @@ fn selected_nodes(names: &[String], plan: &Plan) -> CliResult<Vec<NodeNo>> {
     Err(CliError::Usage(message, hint))
 }
 
-fn play(run: &LoadedRun) -> RecordedRun<'_> {
+fn play<'a>(run: &'a LoadedRun, real: Option<&RealServers>) -> CliResult<RecordedRun<'a>> {
     let progress = &Progress::of_run(&run.plan, None);
-    RecordedRun::of(&run.plan, &mut ProgressSink { sink: Silence, progress })
+    let sink = &mut ProgressSink { sink: Silence, progress };
+    match real {
+        Some(real) => {
+            RecordedRun::record(sink, |options, sink| record_real(real, &run.plan, options, sink))
+        }
+        None => Ok(RecordedRun::of(&run.plan, sink)),
+    }
 }

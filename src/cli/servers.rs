@@ -85,10 +85,7 @@ impl RealServers {
 
     /// Loads a scenario with the overrides given on the command line.
     pub(super) fn load(&self, args: &ScenarioArgs) -> CliResult<Plan> {
-        if args.version.is_some() {
-            let hint = "`--as` selects a version of the model; a real server has its own version";
-            return Err(CliError::usage("`--as` cannot be used with `--server`", hint));
-        }
+        refuse_as(args)?;
         self.load_text(&args.file, &text(&args.file)?, &args.overrides())
     }
 
@@ -175,6 +172,15 @@ pub(super) fn replay_command(path: &Path, servers: &str, seed: Seed, set: &[Stri
     let path = shell_word(&path.to_string_lossy());
     let set: String = set.iter().map(|pair| format!(" --set {}", shell_word(pair))).collect();
     sanitised(&format!("sim run {path}{servers} --seed {}{set}", seed.0))
+}
+
+/// Fails if `--as` is given together with `--server`.
+pub(super) fn refuse_as(args: &ScenarioArgs) -> CliResult<()> {
+    if args.version.is_some() {
+        let hint = "`--as` selects a version of the model; a real server has its own version";
+        return Err(CliError::usage("`--as` cannot be used with `--server`", hint));
+    }
+    Ok(())
 }
 
 /// Converts an error of a run of `plan`. All of these errors exit with code 2.

@@ -6,30 +6,42 @@ use crate::cli::args::{TimelineArgs, TimelineFormat};
 use crate::cli::error::{CliError, CliResult, print_failure, time};
 use crate::cli::load::load_to_run;
 use crate::cli::progress::{Progress, ProgressSink};
+use crate::cli::servers::RealServers;
 use crate::cli::terminal::width;
 use sim_runner::report::timeline::{SVG_NODES_MAX, TimelineReport};
 use sim_runner::runner::Options;
-use sim_runner::runner::record::Silence;
+use sim_runner::runner::record::{Silence, Sink};
+use sim_runner::story::observed::{ObservedStory, ScriptLog};
 use sim_runner::story::{RecordingOptions, Story, Timeline};
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time};
+use sim_tools::real_runner::RealFinished;
+use sim_tools::real_story;
 
 pub(super) fn run(
     args: &TimelineArgs,
     out: &mut dyn io::Write,
     err: &mut dyn io::Write,
 ) -> CliResult {
-    let plan = load_to_run(&args.scenario)?;
+    let real = args.servers.probe()?;
+    let plan = match &real {
+        Some(real) => real.load(&args.scenario)?,
+        None => load_to_run(&args.scenario)?,
+    };
     // Validate the times before running the scenario.
     time("--since", args.since.as_ref(), &plan)?;
     time("--until", args.until.as_ref(), &plan)?;
     let options = Options { without_logs: true, ..Options::default() };
-    let story = match args.format {
-        TimelineFormat::Svg if plan.nodes.len() > SVG_NODES_MAX => {
+    let story = match (args.format, &real) {
+        (TimelineFormat::Svg, _) if plan.nodes.len() > SVG_NODES_MAX => {
             let message = format!("`--format svg` draws at most {SVG_NODES_MAX} nodes");
             return Err(CliError::usage(message, "`sim page` shows larger clusters"));
         }
-        TimelineFormat::Svg => with_deliveries(&plan),
+        (_, Some(real)) => {
+            let progress = &Progress::of_run(&plan, None);
+            record_real(real, &plan, &options, &mut ProgressSink { sink: Silence, progress })?
+        }
+        (TimelineFormat::Svg, None) => with_deliveries(&plan),
         _ => record(&plan, &options, &RecordingOptions::default()),
     };
     let timeline = Timeline::of(&story);
@@ -59,6 +71,20 @@ pub(super) fn record<'a>(
 ) -> Story<'a> {
     let progress = &Progress::of_run(plan, options.until);
     Story::with_options(plan, options, attention, &mut ProgressSink { sink: Silence, progress })
+}
+
+/// Runs a plan on real servers and derives its events from the trace.
+pub(super) fn record_real<'a>(
+    real: &RealServers,
+    plan: &'a Plan,
+    options: &Options,
+    sink: &mut dyn Sink,
+) -> CliResult<Story<'a>> {
+    let mut script = ScriptLog::new(sink);
+    let RealFinished { summary, began, ended, trace, .. } = real.run(plan, options, &mut script)?;
+    let mut story = ObservedStory::new(plan, script.into_records());
+    real_story::read(plan, &trace, &mut story);
+    Ok(story.finish(real.servers().builds(plan), summary, began, ended))
 }
 
 /// Runs a plan and also records whether each message was delivered, which diagrams need.

@@ -22,6 +22,9 @@ pub(crate) struct Data<'a> {
     /// Serialised as a string because JavaScript numbers lose precision above 2^53.
     seed: String,
     servers: String,
+    /// True for a run on real servers, which has no failure reports or message deliveries.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    real: bool,
     fingerprint: String,
     /// The simulated date and time at which the run started, in UTC.
     start: String,
@@ -106,7 +109,8 @@ impl<'a> Data<'a> {
             title: &plan.header.title,
             scenario: name,
             seed: plan.header.seed.0.to_string(),
-            servers: plan.servers(),
+            servers: story.servers(),
+            real: story.is_real(),
             fingerprint: fingerprint(story.summary.fingerprint),
             start: clock(plan.header.start + Span::ZERO),
             zero: timeline.zero.0,

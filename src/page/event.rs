@@ -118,6 +118,9 @@ pub(super) enum PageEventKind {
         /// down because it is in a minority partition.
         #[serde(skip_serializing_if = "Option::is_none")]
         reaches: Option<(u32, u32)>,
+        /// True if a real server's view of the cluster does not account for the `fail` state.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        unexplained: bool,
     },
     /// A replica scheduled an election to start in `delay` milliseconds.
     Candidate {
@@ -173,6 +176,9 @@ pub(super) enum PageEventKind {
         over: u32,
         epoch: u64,
         voters: Vec<u32>,
+        /// True if a real server logged neither votes nor a takeover.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        unexplained: bool,
     },
     Yields {
         node: u32,
@@ -215,6 +221,13 @@ pub(super) enum PageEventKind {
         runs: Vec<(u16, u16)>,
         from: Option<u32>,
         to: Option<u32>,
+    },
+    /// A real server logged an event, or exited abnormally.
+    Observed {
+        node: u32,
+        kind: &'static str,
+        text: String,
+        log: Vec<String>,
     },
     /// The value of a key on this node, or `None` if the key does not exist.
     Key {
@@ -274,6 +287,7 @@ impl PageEventKind {
             | PageEventKind::Yields { node, .. }
             | PageEventKind::Migrated { node, .. }
             | PageEventKind::MovesAtOnce { node, .. }
+            | PageEventKind::Observed { node, .. }
             | PageEventKind::Key { node, .. }
             | PageEventKind::Slots { node, .. } => has(node),
         }

@@ -82,6 +82,12 @@ impl StoryReader<'_> {
                 Some(PageEventKind::Fault { text: self.line(number, |_| true)?.to_owned() })
             }
             Act::Notice(node, notice) => self.notice(turn, node.0, notice),
+            Act::Observed(node, ref observation) => Some(PageEventKind::Observed {
+                node: node.0,
+                kind: observation.kind(),
+                text: observation.sentence(self.timeline.names.of_node(node)),
+                log: observation.log().to_vec(),
+            }),
         }
     }
 
@@ -116,6 +122,7 @@ impl StoryReader<'_> {
         let index_of = |name: NodeIx| self.story.node(name).map(|node| node.0);
         let all =
             |group: GroupIx| self.story.named(group).iter().copied().filter_map(index_of).collect();
+        let is_real = self.story.is_real();
         Some(match notice {
             Notice::Pfail { about, why } => {
                 let silent = match why {
@@ -155,7 +162,8 @@ impl StoryReader<'_> {
                     Coverage::Minority { reachable, masters } => Some((reachable, masters)),
                     _ => None,
                 };
-                PageEventKind::State { node, ok, reaches }
+                let unexplained = is_real && !ok && matches!(why, Coverage::Served { .. });
+                PageEventKind::State { node, ok, reaches, unexplained }
             }
             Notice::Candidate { delay, rank, .. } => {
                 PageEventKind::Candidate { node, delay: delay.0, rank }
@@ -187,11 +195,13 @@ impl StoryReader<'_> {
                 PageEventKind::Voted { node, by: index_of(from)?, votes, needed }
             }
             Notice::Promoted { over, epoch, by } => {
-                let voters = match by {
+                let voters: Vec<u32> = match by {
                     PromotionBasis::Votes { from, .. } => all(from),
                     PromotionBasis::Nobody => Vec::new(),
                 };
-                PageEventKind::Promoted { node, over: index_of(over)?, epoch: epoch.0, voters }
+                let unexplained = is_real && voters.is_empty() && by != PromotionBasis::Nobody;
+                let (over, epoch) = (index_of(over)?, epoch.0);
+                PageEventKind::Promoted { node, over, epoch, voters, unexplained }
             }
             Notice::Yields(to) => PageEventKind::Yields { node, to: index_of(to)? },
             Notice::Migrated { from, to } => {

@@ -1,5 +1,6 @@
 //! Runs a scenario and records the events, timeline and logs that a page needs.
 
+use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use crate::page::{Logged, PageRun};
@@ -41,11 +42,23 @@ impl Sink for Logs<'_> {
 impl<'a> RecordedRun<'a> {
     /// Runs a plan. `sink` receives every record except log lines.
     pub fn of(plan: &'a Plan, sink: &mut dyn Sink) -> RecordedRun<'a> {
+        let model = |options: &Options, sink: &mut dyn Sink| {
+            Ok::<_, Infallible>(Story::with_deliveries(plan, options, sink))
+        };
+        let Ok(run) = RecordedRun::record(sink, model);
+        run
+    }
+
+    /// Like [`RecordedRun::of`], but calls `run` to execute the plan.
+    pub(crate) fn record<E>(
+        sink: &mut dyn Sink,
+        run: impl FnOnce(&Options, &mut dyn Sink) -> Result<Story<'a>, E>,
+    ) -> Result<RecordedRun<'a>, E> {
         let options = Options { live_logs: LiveLogs::All, ..Options::default() };
         let mut logs = Logs { kept: Vec::new(), sink };
-        let story = Story::with_deliveries(plan, &options, &mut logs);
+        let story = run(&options, &mut logs)?;
         let timeline = Timeline::of(&story);
-        RecordedRun { story, timeline, logs: logs.kept }
+        Ok(RecordedRun { story, timeline, logs: logs.kept })
     }
 
     /// Returns the inputs for rendering this run under `name`. If `only` is not empty, the page is

@@ -46,6 +46,8 @@ mod page;
 mod pasted;
 mod real_nodes;
 mod real_redis;
+#[cfg(unix)]
+mod real_story;
 mod reckless;
 mod recorded_faults;
 mod redis_conf;

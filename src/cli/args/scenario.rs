@@ -104,6 +104,9 @@ pub(in crate::cli) struct TimelineArgs {
     /// The output format.
     #[arg(long, value_enum, default_value_t = TimelineFormat::Text)]
     pub(in crate::cli) format: TimelineFormat,
+
+    #[command(flatten)]
+    pub(in crate::cli) servers: ServerArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -178,6 +181,9 @@ pub(in crate::cli) struct PageArgs {
     /// than 200 nodes, the default is to show only shards with events.
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(in crate::cli) nodes: Vec<String>,
+
+    #[command(flatten)]
+    pub(in crate::cli) servers: ServerArgs,
 }
 
 #[derive(Debug, clap::Args)]

@@ -1,5 +1,6 @@
 //! Owned copies of a run's events, which remain available after the run ends.
 
+use crate::story::Observation;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, RecordPayload, View, served};
 use sim_node::config::Mode;
@@ -47,6 +48,8 @@ pub enum Act {
     },
     /// A node made a decision or updated its view.
     Notice(NodeNo, Notice),
+    /// A real server logged an event, or exited abnormally.
+    Observed(NodeNo, Observation),
 }
 
 impl StoryEvent {
@@ -94,13 +97,32 @@ impl Act {
             | Act::Ended(node, _)
             | Act::Refused(node, ..)
             | Act::Astray { node, .. }
-            | Act::Notice(node, _) => Some(node),
+            | Act::Notice(node, _)
+            | Act::Observed(node, _) => Some(node),
         }
     }
 
     /// Returns true if the event may change the set of served slots.
     pub(crate) fn may_change_service(&self) -> bool {
-        self.what().is_some_and(|what| served::may_change(&what))
+        self.ends_pause().is_some() || self.what().is_some_and(|what| served::may_change(&what))
+    }
+
+    /// Returns the master that resumes writes because its manual failover timed out, if any.
+    pub(super) fn ends_pause(&self) -> Option<NodeNo> {
+        match self {
+            Act::Observed(node, observation) if observation.ends_pause() => Some(*node),
+            _ => None,
+        }
+    }
+
+    /// Returns true if a redis-cli command can be the direct cause of the event.
+    pub(super) fn may_be_ordered(&self) -> bool {
+        matches!(
+            self,
+            Act::Notice(_, Notice::Ordered(_) | Notice::Asleep(_))
+                | Act::Crashed(_)
+                | Act::Ended(_, Some(Exit::Shutdown))
+        )
     }
 
     /// Applies the event to a view.
@@ -115,7 +137,9 @@ impl Act {
     fn what(&self) -> Option<RecordPayload<'_>> {
         let (pid, incarnation) = (0, 0);
         Some(match *self {
-            Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } => return None,
+            Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => {
+                return None;
+            }
             Act::Fault(ref fault) => RecordPayload::Fault(fault),
             Act::Started(node, mode) => RecordPayload::Started { node, mode, pid, incarnation },
             Act::Crashed(node) => RecordPayload::Crashed { node },

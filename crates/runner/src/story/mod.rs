@@ -15,6 +15,8 @@ pub mod deliveries;
 mod event;
 mod moments;
 pub mod narration;
+mod observation;
+pub mod observed;
 pub mod playback;
 mod recorder;
 mod stale_addresses;
@@ -28,6 +30,7 @@ use std::rc::Rc;
 pub use crate::story::causes::Causes;
 pub use crate::story::event::{Act, StoryEvent};
 pub use crate::story::moments::{Moment, moments};
+pub use crate::story::observation::{AbortStatus, Observation};
 pub use crate::story::timeline::Timeline;
 
 use crate::runner::record::{Sink, Summary};
@@ -76,6 +79,7 @@ pub struct Story<'a> {
     ids: BTreeMap<NodeNo, NodeId>,
     /// Lists of nodes that notices refer to.
     groups: BTreeMap<GroupIx, Vec<NodeIx>>,
+    real_servers: Option<String>,
 }
 
 /// Extra information to record in addition to the nodes' notices.
@@ -150,24 +154,51 @@ impl<'a> Story<'a> {
         let finished = runner::run_watched(plan, options, &mut script, Some(observer));
         let changes = script.changes;
         let contents = script.keys.map_or_else(Vec::new, |keys| keys.contents);
-        let recorder = recorder.take();
-        let report = finished.report;
+        let (report, ended) = (finished.report, finished.world.now());
         Story {
-            plan,
-            began: finished.began,
-            ended: finished.world.now(),
-            summary: finished.summary,
-            turns: recorder.events,
-            workloads: recorder.workloads,
             changes,
             breaches: report.map_or_else(Vec::new, |report| report.violations().cloned().collect()),
-            deliveries: Deliveries::default(),
             contents,
+            ..Story::recorded(plan, recorder.take(), finished.summary, finished.began, ended)
+        }
+    }
+
+    fn recorded(
+        plan: &'a Plan,
+        recorder: Recorder,
+        summary: Summary,
+        began: Time,
+        ended: Time,
+    ) -> Story<'a> {
+        Story {
+            plan,
+            began,
+            ended,
+            summary,
+            turns: recorder.events,
+            workloads: recorder.workloads,
+            changes: Vec::new(),
+            breaches: Vec::new(),
+            deliveries: Deliveries::default(),
+            contents: Vec::new(),
             initial_view: recorder.initial_view,
             names: recorder.names,
             ids: recorder.ids,
             groups: recorder.groups,
+            real_servers: None,
         }
+    }
+
+    /// Returns true if the run was [observed] on real servers.
+    #[must_use]
+    pub fn is_real(&self) -> bool {
+        self.real_servers.is_some()
+    }
+
+    /// Returns the programs or the simulated versions that the nodes ran.
+    #[must_use]
+    pub fn servers(&self) -> String {
+        self.real_servers.clone().unwrap_or_else(|| self.plan.servers())
     }
 
     /// Returns the node that has or had this ID, if any.

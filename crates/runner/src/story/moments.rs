@@ -61,7 +61,7 @@ struct OpenMoment {
 pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     let hindsight = Hindsight::of(story);
     let names = Names::of(&story.plan.roster);
-    let formatter = RowFormatter { names: &names, roster: &story.plan.roster };
+    let formatter = RowFormatter::new(&names, story);
     let is_large = story.plan.roster.members().count() > SMALL_CLUSTER_MAX;
     let together = if is_large { LARGE_CLUSTER_MERGE_WINDOW } else { MERGE_WINDOW };
     let mut builder = TimelineBuilder::new(story, &hindsight, None);
@@ -99,6 +99,10 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     let mut moments: Vec<Moment> = found.into_iter().map(|open| open.moment).collect();
     only_first_suspicions(&mut moments);
     moments.extend(losses(story, &names, hindsight.zero(story)));
+    if story.is_real() {
+        // The causes were inferred from incomplete evidence.
+        moments.iter_mut().for_each(|moment| moment.because = None);
+    }
     moments.sort_by_key(|moment| moment.at);
     moments
 }
@@ -121,7 +125,7 @@ fn name(content: &RowContent) -> Option<&'static str> {
         RowContent::Typed(_) => "command",
         RowContent::Gone(how, _) => match how {
             StopCause::Killed => "kill",
-            StopCause::Crashed => "crash",
+            StopCause::Crashed | StopCause::Aborted => "crash",
             StopCause::PowerLost => "power failure",
             StopCause::ShutDown => "shutdown",
             StopCause::Failed => "end",

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::story::timeline::Shard;
 use crate::story::timeline::annotations::slots_of;
 use crate::story::timeline::cuts::Cuts;
-use crate::story::{Act, Story};
+use crate::story::{Act, Observation, Story};
 use sim_engine::network::NodeNo;
 use sim_engine::world::served::PausedMasters;
 use sim_engine::world::view::NodeView;
@@ -133,7 +133,11 @@ impl<'s> Playback<'s> {
                 self.holding.remove(&node);
             }
             Act::Notice(node, notice) => self.apply_notice(node, notice, at),
-            Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } => {}
+            Act::Observed(node, Observation::ElectionExpired) => {
+                drop(self.candidates.remove(&node))
+            }
+            Act::Observed(node, ref it) if it.ends_pause() => drop(self.holding.remove(&node)),
+            Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => {}
         }
     }
 

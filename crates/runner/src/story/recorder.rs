@@ -94,6 +94,43 @@ impl Recorder {
         });
     }
 
+    /// Records an event that was observed on a real server.
+    pub(super) fn observed(
+        &mut self,
+        at: Time,
+        event: EventId,
+        act: Act,
+        is_found: bool,
+        ids: &Ids,
+    ) {
+        if let Act::Notice(node, notice) = act {
+            self.learn(node, notice, ids);
+        }
+        // A real server can crash on any command, so show the one that was running.
+        let is_crash = matches!(act, Act::Ended(_, Some(Exit::Crash)));
+        let typed = self.typed.filter(|_| is_crash || act.may_be_ordered());
+        let cause = EventId::OUTSIDE;
+        self.keep(StoryEvent { at, event, cause, heard_from: None, is_found, typed, act });
+    }
+
+    /// Records the commands and workload results of the script.
+    pub(super) fn script(&mut self, record: &record::Record) {
+        match &record.what {
+            record::RecordEvent::Command(text) => self.typed(record.at, text),
+            // A redis-cli command that is delayed with `after` arrives as a `Step` record, not a
+            // `Command` record.
+            record::RecordEvent::Step(text, _) if text.starts_with("redis-cli") => {
+                self.typed(record.at, text);
+            }
+            record::RecordEvent::Typed(text) => self.typed_into_session(record.at, text),
+            record::RecordEvent::Exited(..) | record::RecordEvent::Aborted { .. } => {
+                self.typed = None;
+            }
+            record::RecordEvent::Workload(outcome) => self.workloads.push(outcome.summary.clone()),
+            _ => {}
+        }
+    }
+
     /// Records a command. Only redis-cli commands can affect the nodes, so other commands are never
     /// treated as the cause of later events.
     fn typed(&mut self, at: Time, text: &str) {
@@ -173,12 +210,6 @@ impl Observer for Recorder {
             return;
         };
         self.watch.note(&act);
-        let is_ordered = matches!(
-            act,
-            Act::Notice(_, Notice::Ordered(_) | Notice::Asleep(_))
-                | Act::Crashed(_)
-                | Act::Ended(_, Some(Exit::Shutdown))
-        );
         let received = self.message.filter(|&(event, _)| event == record.event);
         self.keep(StoryEvent {
             at: record.at,
@@ -186,7 +217,7 @@ impl Observer for Recorder {
             cause: record.cause,
             heard_from: received.map(|(_, from)| from),
             is_found,
-            typed: self.typed.filter(|_| is_ordered),
+            typed: self.typed.filter(|_| act.may_be_ordered()),
             act,
         });
     }
@@ -216,24 +247,7 @@ impl Sink for ScriptRecorder<'_> {
         {
             keys.typed(text);
         }
-        let mut recorder = self.recorder.borrow_mut();
-        match &record.what {
-            record::RecordEvent::Command(text) => recorder.typed(record.at, text),
-            // A redis-cli command that is delayed with `after` arrives as a `Step` record, not a
-            // `Command` record.
-            record::RecordEvent::Step(text, _) if text.starts_with("redis-cli") => {
-                recorder.typed(record.at, text);
-            }
-            record::RecordEvent::Typed(text) => recorder.typed_into_session(record.at, text),
-            record::RecordEvent::Exited(..) | record::RecordEvent::Aborted { .. } => {
-                recorder.typed = None
-            }
-            record::RecordEvent::Workload(outcome) => {
-                recorder.workloads.push(outcome.summary.clone())
-            }
-            _ => {}
-        }
-        drop(recorder);
+        self.recorder.borrow_mut().script(record);
         self.sink.record(record)
     }
 

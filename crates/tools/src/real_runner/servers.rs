@@ -64,18 +64,39 @@ impl Servers {
         titles.join(" and ")
     }
 
+    /// Identifies the programs that a plan uses, such as `Valkey 9.1.2 (build 1536df31c0395150)`.
+    /// The build ID tells two builds of one version apart without revealing a local path.
+    #[must_use]
+    pub fn builds(&self, plan: &Plan) -> String {
+        let mut builds: Vec<String> = Vec::new();
+        for program in self.used(plan) {
+            let id =
+                program.version_line().split_whitespace().find_map(|it| it.strip_prefix("build="));
+            let id = id.map(|id| format!(" (build {id})")).unwrap_or_default();
+            let build = format!("{}{id}", program.server());
+            if !builds.contains(&build) {
+                builds.push(build);
+            }
+        }
+        builds.join(" and ")
+    }
+
     /// Returns the labels of the programs that no node or `upgrade` step selects.
     #[must_use]
     pub fn unused_labels(&self, plan: &Plan) -> Vec<&str> {
+        let used = self.used(plan);
+        let is_used = |program| used.iter().any(|other| std::ptr::eq(*other, program));
+        let unused = self.labelled.iter().filter(|(_, program)| !is_used(program));
+        unused.map(|(label, _)| label.as_str()).collect()
+    }
+
+    /// Returns the program of each node and of each `upgrade` step.
+    fn used(&self, plan: &Plan) -> Vec<&Program> {
         let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
             Step::Upgrade(_, version) => self.of_version(version),
             _ => None,
         });
-        let used: Vec<&Program> =
-            plan.nodes.iter().map(|node| self.of_node(node)).chain(upgrades).collect();
-        let is_used = |program| used.iter().any(|other| std::ptr::eq(*other, program));
-        let unused = self.labelled.iter().filter(|(_, program)| !is_used(program));
-        unused.map(|(label, _)| label.as_str()).collect()
+        plan.nodes.iter().map(|node| self.of_node(node)).chain(upgrades).collect()
     }
 
     /// Returns a node's initial program. Preflight has rejected choices that match no program.

@@ -34,6 +34,10 @@ impl Servers {
         match *self {}
     }
 
+    pub fn builds(&self, _: &Plan) -> String {
+        match *self {}
+    }
+
     pub fn unused_labels(&self, _: &Plan) -> Vec<&str> {
         match *self {}
     }

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use crate::report::json::VERSION;
+use crate::report::stats::fingerprint;
 use crate::report::timeline::TimelineReport;
 use crate::report::write_json_line;
 use crate::story::Causes;
@@ -20,6 +21,11 @@ enum Object<'a> {
         seed: u64,
         /// The seed as a string, because some JSON parsers round large numbers.
         seed_text: String,
+        /// The real servers. This and the fingerprint are absent for the model.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        servers: Option<String>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        fingerprint: Option<String>,
         zero_us: u64,
         zero_clock: String,
         nodes: Vec<String>,
@@ -33,8 +39,10 @@ enum Object<'a> {
         what: &'static str,
         text: &'a str,
         /// The zero-based indices of the rows that directly caused this one. Rows outside the time
-        /// range are omitted.
-        because: Vec<usize>,
+        /// range are omitted. Null for real servers, which do not expose causes.
+        because: Option<Vec<usize>>,
+        #[serde(skip_serializing_if = "<[String]>::is_empty")]
+        log: &'a [String],
         does: BTreeMap<String, String>,
         believes: BTreeMap<String, &'static str>,
         slots_served: u16,
@@ -68,11 +76,14 @@ impl TimelineReport<'_> {
             for_us: outage.time.as_micros(),
             lasts: outage.lasts,
         });
+        let is_real = self.story.is_real();
         let first = Object::Timeline {
             v: VERSION,
             title: &plan.header.title,
             seed: plan.header.seed.0,
             seed_text: plan.header.seed.0.to_string(),
+            servers: is_real.then(|| self.story.servers()),
+            fingerprint: is_real.then(|| fingerprint(self.story.summary.fingerprint)),
             zero_us: timeline.zero.0,
             zero_clock: crate::report::json::clock(
                 plan.header.start + sim_store::time::Span(timeline.zero.0),
@@ -83,8 +94,9 @@ impl TimelineReport<'_> {
         write_json_line(out, &first)?;
         let lines = self.lines();
         let row_events: Vec<&[usize]> = lines.iter().map(|line| line.told.as_slice()).collect();
-        let links = Causes::of(self.story).links(&row_events);
-        for (line, because) in lines.into_iter().zip(links) {
+        let links = (!is_real).then(|| Causes::of(self.story).links(&row_events));
+        let mut links = links.into_iter().flatten();
+        for line in lines {
             let (mut does, mut believes) = (BTreeMap::new(), BTreeMap::new());
             for (node, cell) in plan.roster.all().zip(&line.cells) {
                 match *cell {
@@ -98,7 +110,8 @@ impl TimelineReport<'_> {
                 until_us: line.until.0,
                 what: line.plot.kind(),
                 text: &line.text,
-                because,
+                because: links.next(),
+                log: line.plot.log(),
                 does,
                 believes,
                 slots_served: line.served,

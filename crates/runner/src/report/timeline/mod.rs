@@ -8,6 +8,7 @@ pub use svg::SVG_NODES_MAX;
 
 use std::io::{self, Write};
 
+use crate::report::stats::fingerprint;
 use crate::report::timeline::columns::{TimelineColumn, columns, total_width};
 use crate::report::width::Width;
 use crate::story::Story;
@@ -95,6 +96,14 @@ impl TimelineReport<'_> {
             self.availability_summary(),
             self.timeout()
         );
+        if self.story.is_real() {
+            heading += &format!(
+                "\nRun on {}, fingerprint {}. Events come from the logs and from polling \
+                 CLUSTER NODES. Failure reports and causes are not available.",
+                Visible(&self.story.servers()),
+                fingerprint(self.story.summary.fingerprint),
+            );
+        }
         if !names.shared.is_empty() {
             heading += &format!("\nAll addresses start with {}", names.shared);
         }
@@ -175,7 +184,8 @@ impl TimelineReport<'_> {
             let share = if first { share(line.served) } else { String::new() };
             writeln!(out, "{share:>4}  {part}")?;
         }
-        Ok(())
+        // Log lines are not wrapped, so that they can be searched for.
+        line.plot.log().iter().try_for_each(|text| writeln!(out, "{:TIME$}| {}", "", Visible(text)))
     }
 }
 

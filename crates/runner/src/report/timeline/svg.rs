@@ -122,7 +122,7 @@ impl TimelineReport<'_> {
         let mut body = Vec::new();
         let header = &self.story.plan.header;
         text(&mut body, MARGIN, 28, "title", &header.title)?;
-        let servers = self.story.plan.servers();
+        let servers = self.story.servers();
         let subtitle = format!("{servers}, seed {}{}", header.seed.0, self.timeout());
         text(&mut body, MARGIN, 47, "faint", &subtitle)?;
         let top = 96;

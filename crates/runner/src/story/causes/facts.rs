@@ -111,7 +111,7 @@ impl LatestFacts {
 
 fn facts(story: &Story<'_>, view: &View, event: &StoryEvent) -> Vec<Fact> {
     match event.act {
-        Act::Typed(_) | Act::Refused(..) => Vec::new(),
+        Act::Typed(_) | Act::Refused(..) | Act::Observed(..) => Vec::new(),
         Act::Fault(ref fault) => of_fault(fault),
         Act::Started(node, _) => vec![Fact::Back(node)],
         Act::Astray { node, ref about, .. } => {

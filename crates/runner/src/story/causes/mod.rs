@@ -105,7 +105,7 @@ impl StoryEvent {
         match self.act {
             Act::Typed(_) | Act::Fault(_) | Act::Started(..) | Act::Crashed(_) => true,
             Act::Ended(_, exit) => exit != Some(Exit::Fatal),
-            Act::Refused(..) | Act::Astray { .. } => false,
+            Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => false,
             Act::Notice(_, notice) => {
                 matches!(notice, Notice::Ordered(_) | Notice::Settings(_) | Notice::Asleep(_))
             }
@@ -133,7 +133,7 @@ impl Tracer<'_> {
             return vec![typed];
         }
         match event.act {
-            Act::Typed(_) | Act::Fault(_) | Act::Started(..) => Vec::new(),
+            Act::Typed(_) | Act::Fault(_) | Act::Started(..) | Act::Observed(..) => Vec::new(),
             Act::Refused(node, ..) => {
                 self.facts.latest_of([Fact::State(node), Fact::Back(node), Fact::Own(node)])
             }

@@ -86,7 +86,7 @@ impl Hindsight {
         let is_action = |at: &usize| match story.turns[*at].act {
             Act::Typed(_) => self.commands.contains(at),
             Act::Fault(_) | Act::Started(..) | Act::Crashed(_) | Act::Ended(..) => true,
-            Act::Refused(..) | Act::Astray { .. } => false,
+            Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => false,
             Act::Notice(_, notice) => matches!(notice, Notice::Ordered(_)),
         };
         (begun..story.turns.len()).find(is_action).unwrap_or(story.turns.len())

@@ -111,6 +111,9 @@ impl<'s> TimelineBuilder<'s> {
         {
             self.holding.remove(&node);
         }
+        if let Some(node) = event.act.ends_pause() {
+            self.holding.remove(&node);
+        }
         event.act.apply_to(&mut self.view);
     }
 
@@ -178,6 +181,7 @@ impl<'s> TimelineBuilder<'s> {
                 let pairs = about.iter().map(|&about| (node, about)).collect();
                 Some(RowContent::Astray { pairs, finds })
             }
+            Act::Observed(node, ref it) => Some(RowContent::Observed(node, it.clone())),
             Act::Notice(_, _) if event.is_found => None,
             Act::Notice(node, notice) => self.notice(at, event, node, notice),
         }
@@ -215,6 +219,7 @@ impl<'s> TimelineBuilder<'s> {
         });
         let how = match exit {
             Some(Exit::Shutdown) => StopCause::ShutDown,
+            Some(Exit::Crash) if self.story.is_real() => StopCause::Aborted,
             Some(Exit::Fatal | Exit::Crash) => StopCause::Failed,
             None if faults.any(|fault| matches!(fault, Fault::PowerOff(_))) => StopCause::PowerLost,
             None => StopCause::Killed,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::story::Observation;
 use crate::story::timeline::row::{RowContent, StartKind, StopCause};
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
@@ -198,5 +199,8 @@ pub(super) fn words(content: &RowContent) -> Vec<(NodeNo, Activity)> {
         RowContent::Forgets(pairs) => firsts(pairs, Activity::Forgets),
         RowContent::Rejects(node, ..) => vec![(*node, Activity::No)],
         RowContent::Flushes(nodes) => all(nodes, Activity::Flush),
+        RowContent::Observed(node, Observation::DataTooOld) => vec![(*node, Activity::No)],
+        RowContent::Observed(node, Observation::ElectionExpired) => vec![(*node, Activity::Lost)],
+        RowContent::Observed(..) => Vec::new(),
     }
 }

@@ -74,6 +74,12 @@ impl TimelineBuilder<'_> {
             || self.failures.contains(&about);
         let peer = self.story.node(about).filter(|_| is_shown)?;
         self.failures.insert(about);
+        // A real server need not log why it set the flag. The first node must not "also" mark it.
+        if self.story.is_real() && !self.is_marked_failed_anywhere(about) {
+            let tally = MasterCount { count: 0, needed: 0, with_itself: false };
+            let (about, again, refuses) = (vec![peer], false, false);
+            return Some(RowContent::Decides { node, by: None, about, tally, again, refuses });
+        }
         let about = vec![peer];
         let FailEvidence::Majority { reporters, needed } = by else {
             return Some(RowContent::Hears { nodes: vec![node], about, refusing: Vec::new() });

@@ -21,6 +21,7 @@ impl RowFormatter<'_> {
         let what = match how {
             StopCause::Killed => verb(one, "is killed", "are killed"),
             StopCause::Crashed => verb(one, "crashes with SIGSEGV", "crash with SIGSEGV"),
+            StopCause::Aborted => verb(one, "crashes", "crash"),
             StopCause::PowerLost => verb(one, "loses power", "lose power"),
             StopCause::ShutDown => verb(one, "shuts down", "shut down"),
             StopCause::Failed => verb(one, "exits with an error", "exit with an error"),

@@ -1,5 +1,6 @@
 //! Merges rows in which several nodes take the same action.
 
+use crate::story::Observation;
 use crate::story::timeline::row::RowContent;
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::Coverage;
@@ -141,6 +142,10 @@ impl RowContent {
                         | RowContent::Follows(..)
                         | RowContent::Relieved { .. }
                         | RowContent::Hears { .. }
+                        | RowContent::Observed(
+                            _,
+                            Observation::FullResync | Observation::PartialResync
+                        )
                 )
             }
             RowContent::Moves { .. } => matches!(between, RowContent::Moves { .. }),

@@ -97,13 +97,13 @@ impl Timeline {
                 opening = Some(builder.view.clone());
                 outages = SlotOutages::new(event.at);
             }
+            expire_pauses(&mut builder, &mut outages, event.at);
             builder.push(at, event);
             if at >= hindsight.first && event.act.may_change_service() {
-                let now = served(&builder.view, &builder.holding, event.at);
-                let unheld = served_by(&builder.view);
-                outages.change(event.at, &now, unheld.len() > now.len());
+                update_outages(&builder, &mut outages, event.at);
             }
         }
+        expire_pauses(&mut builder, &mut outages, story.ended);
         let opening = opening.unwrap_or_else(|| builder.view.clone());
         let zero = hindsight.zero(story);
         let (outages, only_held) = outages.end(story.ended);
@@ -114,6 +114,24 @@ impl Timeline {
     }
 }
 
+fn update_outages(builder: &TimelineBuilder<'_>, outages: &mut SlotOutages, at: Time) {
+    let now = served(&builder.view, &builder.holding, at);
+    outages.change(at, &now, served_by(&builder.view).len() > now.len());
+}
+
+/// Ends the write pauses that have expired by `now`. No event marks the end of such a pause.
+fn expire_pauses(builder: &mut TimelineBuilder<'_>, outages: &mut SlotOutages, now: Time) {
+    loop {
+        let end = |(&node, &since): (&NodeNo, &Time)| {
+            (since + builder.view.node(node).timing().failover_pause().span(), node)
+        };
+        let first = builder.holding.iter().map(end).min();
+        let Some((at, node)) = first.filter(|&(at, _)| at <= now) else { return };
+        builder.holding.remove(&node);
+        update_outages(builder, outages, at);
+    }
+}
+
 /// Describes each row and computes the cluster's state after it.
 fn lines(
     story: &Story<'_>,
@@ -121,7 +139,7 @@ fn lines(
     mut view: View,
     builder: &TimelineBuilder<'_>,
 ) -> Vec<Line> {
-    let formatter = RowFormatter { names, roster: &story.plan.roster };
+    let formatter = RowFormatter::new(names, story);
     let mut holding = PausedMasters::new();
     let line = |draft: &builder::Draft| {
         match draft.content {
@@ -129,6 +147,7 @@ fn lines(
                 holding.insert(node, draft.at);
             }
             RowContent::Wins { .. } => holding.clear(),
+            RowContent::Observed(node, ref it) if it.ends_pause() => drop(holding.remove(&node)),
             _ => {}
         }
         let (described, meanwhile): (Vec<usize>, Vec<usize>) =

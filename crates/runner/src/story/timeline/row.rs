@@ -1,5 +1,6 @@
 //! The structured content of a timeline row, before it is turned into text.
 
+use crate::story::Observation;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_node::effect::notice::{AdminCommand, Coverage, Denial};
@@ -163,6 +164,8 @@ pub enum RowContent {
         /// The current occupant of the stale address.
         finds: Occupant,
     },
+    /// A real server logs an event, or exits abnormally.
+    Observed(NodeNo, Observation),
 }
 
 /// The current occupant of a peer's old address.
@@ -200,6 +203,8 @@ pub enum StopCause {
     Failed,
     /// Paused by SIGSTOP.
     Paused,
+    /// A real server crashed with a signal other than SIGSEGV.
+    Aborted,
 }
 
 /// How a process was started.
@@ -249,6 +254,16 @@ impl RowContent {
             RowContent::Rejects(..) => "rejects",
             RowContent::Flushes(_) => "flushes",
             RowContent::Astray { .. } => "looks-at-old-address",
+            RowContent::Observed(_, observation) => observation.kind(),
+        }
+    }
+
+    /// Returns the log lines to show with the row.
+    #[must_use]
+    pub fn log(&self) -> &[String] {
+        match self {
+            RowContent::Observed(_, observation) => observation.log(),
+            _ => &[],
         }
     }
 }

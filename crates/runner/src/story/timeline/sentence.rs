@@ -1,5 +1,6 @@
 //! Turns the content of a timeline row into a sentence.
 
+use crate::story::Story;
 use crate::story::narration::{Names, count, millis, slots, the_slots, verb};
 use crate::story::timeline::row::{MasterCount, RowContent, StartKind};
 use sim_engine::network::NodeNo;
@@ -12,6 +13,14 @@ use sim_store::time::Millis;
 pub(in crate::story) struct RowFormatter<'a> {
     pub(in crate::story) names: &'a Names,
     pub(in crate::story) roster: &'a Roster,
+    /// True for a run on real servers, where only the observed state can serve as a reason.
+    is_real: bool,
+}
+
+impl<'a> RowFormatter<'a> {
+    pub(in crate::story) fn new(names: &'a Names, story: &'a Story<'_>) -> RowFormatter<'a> {
+        RowFormatter { names, roster: &story.plan.roster, is_real: story.is_real() }
+    }
 }
 
 impl RowFormatter<'_> {
@@ -71,6 +80,9 @@ impl RowFormatter<'_> {
             RowContent::Hears { nodes, about, refusing } => self.recovered(nodes, about, refusing),
             RowContent::Refuses(nodes, why) => {
                 let refuse = verb(nodes.len(), "refuses", "refuse");
+                if self.is_real && matches!(why, Coverage::Served { .. }) {
+                    return format!("{} {refuse} clients", list(nodes));
+                }
                 format!("{} {refuse} clients: {}", list(nodes), self.reason(*why, nodes.len()))
             }
             RowContent::Begins(nodes) => {
@@ -174,6 +186,7 @@ impl RowFormatter<'_> {
                 format!("{} {delete}", list(nodes))
             }
             RowContent::Astray { pairs, finds } => self.stale_addresses(pairs, *finds),
+            RowContent::Observed(node, observation) => observation.sentence(self.name(*node)),
         }
     }
 

@@ -68,8 +68,7 @@ impl<'i, 's> Chain<'i, 's> {
     }
 
     fn text(&self, draft: &Draft) -> String {
-        let (names, roster) = (&self.explainer.names, &self.explainer.story.plan.roster);
-        RowFormatter { names, roster }.sentence(&draft.content)
+        RowFormatter::new(&self.explainer.names, self.explainer.story).sentence(&draft.content)
     }
 
     pub(super) fn reasons(&self) -> Vec<Reason> {

@@ -1,0 +1,92 @@
+//! Builds a [`Story`] from events that were observed on real servers, outside the simulator.
+//!
+//! Such a story has no failure reports, message deliveries or causal links, because a real server
+//! does not expose them.
+
+use std::collections::VecDeque;
+use std::ops::ControlFlow;
+
+use crate::runner::record::{Record, RecordEvent, Sink, Summary};
+use crate::story::recorder::Recorder;
+use crate::story::{Act, Story};
+use sim_scenario::plan::Plan;
+use sim_store::id::Ids;
+use sim_store::time::{EventId, Time};
+
+/// A sink that keeps the script's commands and workload results, and forwards every record.
+pub struct ScriptLog<'s> {
+    records: Vec<Record>,
+    sink: &'s mut dyn Sink,
+}
+
+impl<'s> ScriptLog<'s> {
+    pub fn new(sink: &'s mut dyn Sink) -> ScriptLog<'s> {
+        ScriptLog { records: Vec::new(), sink }
+    }
+
+    #[must_use]
+    pub fn into_records(self) -> Vec<Record> {
+        self.records
+    }
+}
+
+impl Sink for ScriptLog<'_> {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if !matches!(record.what, RecordEvent::Output(..) | RecordEvent::Log { .. }) {
+            self.records.push(record.clone());
+        }
+        self.sink.record(record)
+    }
+
+    fn progress(&mut self, now: Time) {
+        self.sink.progress(now);
+    }
+}
+
+/// Merges observed events with the records of the script, in time order.
+pub struct ObservedStory<'a> {
+    plan: &'a Plan,
+    recorder: Recorder,
+    script: VecDeque<Record>,
+    at: Time,
+    event: EventId,
+}
+
+impl<'a> ObservedStory<'a> {
+    /// Starts a story. `script` holds the records that a [`ScriptLog`] has kept.
+    #[must_use]
+    pub fn new(plan: &'a Plan, script: Vec<Record>) -> ObservedStory<'a> {
+        let recorder = Recorder::new(plan, false);
+        ObservedStory { plan, recorder, script: script.into(), at: Time::ZERO, event: EventId(0) }
+    }
+
+    /// Begins a group of acts that happened together. If the script sent a command at `at`, its
+    /// records of that instant come first. Otherwise they come last, because a command that follows
+    /// a fault is entered at the time of the fault.
+    pub fn begin_event(&mut self, at: Time, is_command: bool) {
+        let is_due = |record: &Record| record.at < at || is_command && record.at == at;
+        while self.script.front().is_some_and(is_due) {
+            self.script.pop_front().iter().for_each(|record| self.recorder.script(record));
+        }
+        (self.at, self.event) = (at, EventId(self.event.0 + 1));
+    }
+
+    /// Adds an act to the current event. `is_found` marks state that a node had when it started.
+    pub fn push(&mut self, act: Act, is_found: bool, ids: &Ids) {
+        self.recorder.observed(self.at, self.event, act, is_found, ids);
+    }
+
+    /// Completes the story of a run on `servers` whose script started at `began`.
+    #[must_use]
+    pub fn finish(
+        mut self,
+        servers: String,
+        summary: Summary,
+        began: Time,
+        ended: Time,
+    ) -> Story<'a> {
+        self.script.iter().for_each(|record| self.recorder.script(record));
+        let story = Story::recorded(self.plan, self.recorder, summary, began, ended);
+        Story { real_servers: Some(servers), ..story }
+    }
+}
