@@ -184,7 +184,16 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (Rule::ReplicasFollowMasters, [1, 2], MISSED_FAILOVER),
-    (Rule::ReplicasFollowAtOnce, [1, 2], MISSED_FAILOVER),
+    (
+        Rule::ReplicasFollowAtOnce,
+        [1, 2],
+        &[
+            "cut 7001 -> 7002",
+            "redis-cli -p 7001 cluster failover",
+            "wait 2s",
+            "expect 7002 info master_port = 7001",
+        ],
+    ),
     (
         Rule::ReplicasLoadNoEpoch,
         [1, 1],

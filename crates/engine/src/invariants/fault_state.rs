@@ -48,6 +48,10 @@ pub(crate) struct FaultState {
     /// The longest node timeout that any node had, and the version of the node that had it. Of several it is the one whose
     /// elections take longest.
     node_timeout: Millis,
+    /// The longest `cluster-manual-failover-timeout` of any node.
+    manual_failover: Millis,
+    /// The longest `cluster-blacklist-ttl` of any node.
+    blacklist: Millis,
     version: Version,
     /// How far the clock of each node is ahead, in microseconds, if it was ever set.
     clocks: BTreeMap<NodeNo, i64>,
@@ -117,6 +121,8 @@ impl FaultState {
             degraded: BTreeSet::new(),
             starting: BTreeSet::new(),
             node_timeout: Millis(0),
+            manual_failover: Millis(0),
+            blacklist: Millis(0),
             version: Version::default(),
             clocks: BTreeMap::new(),
             set_back: Span::ZERO,
@@ -158,7 +164,9 @@ impl FaultState {
                 return Some(DisturbanceSource::Internal);
             }
             RecordPayload::Notice { notice: Notice::Settings(settings), .. } => {
-                let Settings { node_timeout, version, .. } = settings;
+                let Settings { node_timeout, version, timing, .. } = settings;
+                self.manual_failover = self.manual_failover.max(timing.manual_failover());
+                self.blacklist = self.blacklist.max(timing.blacklist());
                 let delay = |version| {
                     let timing = Timing::new(version, node_timeout);
                     timing.election_delay()
@@ -283,7 +291,10 @@ impl FaultState {
 
     /// How long things take by the protocol, at the longest.
     pub(crate) fn timing(&self) -> Timing {
-        Timing::new(self.version, self.node_timeout)
+        let timing = Timing::new(self.version, self.node_timeout);
+        timing
+            .with_manual_failover(self.manual_failover.max(timing.manual_failover()))
+            .with_blacklist(self.blacklist.max(timing.blacklist()))
     }
 
     /// Whether nothing is broken that lets a message come late: processes may be down, and paths cut for good.

@@ -399,10 +399,10 @@ impl NodeView {
         self.settings().node_timeout
     }
 
-    /// Returns the protocol timeouts derived from the node's version and node timeout.
+    /// Returns the protocol timeouts derived from the node's configuration.
     #[must_use]
     pub fn timing(&self) -> Timing {
-        Timing::new(self.settings().version, self.node_timeout())
+        self.settings().timing
     }
 
     /// Returns the node's cluster settings.

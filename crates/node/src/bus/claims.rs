@@ -2,10 +2,17 @@
 //! §5.11).
 //!
 //! Every PING, PONG and MEET carries the sender's slots and config epoch. The receiver adopts a
-//! newer claim (`clusterUpdateSlotsConfigWith`) and answers a stale one with an UPDATE message.
+//! newer claim and answers a stale one with an UPDATE message.
+//!
+//! `update_slots` corresponds to `clusterUpdateSlotsConfigWith` and has three steps:
+//!
+//! 1. `rebind` assigns the slots that the claimer wins.
+//! 2. The `open_slots` module adjusts migrating and importing slots (Valkey only).
+//! 3. `outcome` decides whether this node follows the claimer or deletes the keys that it lost.
 
 use std::sync::Arc;
 
+use crate::bus::roles::SwitchCause;
 use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::end::Bug;
 use crate::table::PeerIx;
@@ -29,12 +36,28 @@ struct Rebound {
     from_my_shard: u16,
     /// The slots that this node lost.
     lost: SlotSet,
-
+    /// All slots that were assigned to the claimer.
+    taken: SlotSet,
     /// True if this node kept a slot that it recently imported from the claimer.
     defended: bool,
     /// The slot ranges that moved between shards, each with its previous owner. They are collected
     /// only if the simulated release logs them.
     moved: Vec<(Slot, Slot, PeerIx)>,
+}
+
+/// The effect of a slot claim on this node's role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    /// The role is unchanged.
+    Stay,
+    /// This master has lost its last slot to another shard, and remains a master.
+    StayEmpty,
+    /// This node becomes a replica of the claimer.
+    FollowClaimer,
+    /// This node is a sub-replica, and switches to the given top-level master.
+    FollowGrandmaster(PeerIx),
+    /// This replica does not know its master, and the server dereferences that null pointer.
+    Crash,
 }
 
 impl Bus {
@@ -97,10 +120,21 @@ impl Bus {
     /// Records the slots that a node owns but no longer claims (since Redis 7.0).
     fn note_unclaimed(&mut self, claimer: PeerIx, claimed: &SlotSet) {
         if self.rules.version.has(Rule::UnclaimedSlotsAreFree) {
-            self.claimed_again(|slot| claimed.contains(slot));
-            let left = self.table.peer(claimer).slots.without(claimed);
-            self.unclaimed.extend(left.iter());
+            let owned = Arc::clone(&self.table.peer(claimer).slots);
+            self.claimed_again(|slot| owned.contains(slot));
+            self.unclaimed.extend(owned.without(claimed).iter());
         }
+    }
+
+    /// Records the slots that this node has granted to the targets of its atomic migrations.
+    pub(crate) fn set_granted_slots(&mut self, slots: SlotSet) {
+        let applies = self.rules.version.has(Rule::GrantedSlotsIgnoreEpochs) && !slots.is_empty();
+        self.granted = applies.then(|| Box::new(slots));
+    }
+
+    /// Returns true if any claim to `slot` wins, regardless of config epochs.
+    fn is_released(&self, slot: Slot) -> bool {
+        self.unclaimed.contains(&slot) || self.granted.as_ref().is_some_and(|it| it.contains(slot))
     }
 
     /// Assigns each claimed slot to the claimer, unless the current owner has an equal or higher
@@ -110,19 +144,20 @@ impl Bus {
         let epochs_count = !self.rules.defects.has(Defect::ClaimsIgnoreEpochs);
         let keeps = |owner| epochs_count && self.table.peer(owner).config_epoch >= epoch;
         let mut rebound = Rebound::default();
-        let mut taken = SlotSet::default();
         let wanted = claimed.without(&self.table.peer(claimer).slots);
         let imports_stay = !self.rules.version.has(Rule::ImportsFollowFailovers);
         let logs_moves = LOGS_MOVED_SLOTS.is_in(self.rules.version.release());
+        let has_released = !self.unclaimed.is_empty() || self.granted.is_some();
         for ((first, last), owner) in wanted.runs().flat_map(|run| self.slots.parts(run)) {
             let is_kept = owner.is_some_and(keeps);
-            if let Some(owner) = owner.filter(|_| logs_moves && !is_kept)
+            if let Some(owner) = owner.filter(|_| logs_moves)
+                && (!is_kept || self.is_released(first))
                 && !self.same_shard(owner, claimer)
                 && !self.unclaimed.contains(&first)
             {
                 rebound.moved.push((first, last, owner));
             }
-            if is_kept && self.unclaimed.is_empty() {
+            if is_kept && !has_released {
                 continue;
             }
             let is_mine = owner == Some(self.myself);
@@ -132,7 +167,7 @@ impl Bus {
             if !is_kept && can_move_range {
                 let slots = first.up_to(last).len() as u16;
                 rebound.from_my_shard += if from_my_shard { slots } else { 0 };
-                taken.insert_run(first, last);
+                rebound.taken.insert_run(first, last);
                 if is_mine {
                     rebound.lost.insert_run(first, last);
                 }
@@ -140,7 +175,7 @@ impl Bus {
             }
             for slot in first.up_to(last) {
                 let is_imported = imports_stay && self.slots.importing.contains_key(&slot);
-                if is_imported || is_kept && !self.unclaimed.contains(&slot) {
+                if is_imported || is_kept && !self.is_released(slot) {
                     continue;
                 }
                 if is_mine && self.imported.get(&slot).is_some_and(|(from, _)| *from == claimer) {
@@ -151,34 +186,40 @@ impl Bus {
                     rebound.lost.insert(slot);
                 }
                 rebound.from_my_shard += u16::from(from_my_shard);
-                taken.insert(slot);
+                rebound.taken.insert(slot);
             }
         }
-        if !taken.is_empty() {
-            self.take_slots(&taken, claimer);
+        if !rebound.taken.is_empty() {
+            self.take_slots(&rebound.taken, claimer);
             self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
         }
         rebound
     }
 
-    /// Compares the sender's slots with the local view: adopts newer claims and corrects stale ones (§5.6.5-§5.6.8).
-    pub(super) fn compare_claim(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
+    /// Compares the sender's slots with the local view: adopts newer claims and corrects stale ones
+    /// (§5.6.5-§5.6.8). `was_replica` is the sender's role before this packet.
+    pub(super) fn compare_claim(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        sender: PeerIx,
+        was_replica: bool,
+        packet: &Packet,
+    ) {
         let is_master = self.table.flags(sender).is_master();
         if !is_master && self.rules.version.has(Rule::ReplicasClaimNothing) {
             return;
         }
         let epoch = packet.config_epoch;
-        if self.claim_differs(sender, &packet.slots) {
+        // A promotion in a shard without slots does not show in the slot bitmap.
+        let is_promoted =
+            was_replica && is_master && self.rules.version.has(Rule::EmptyMastersFollow);
+        if self.claim_differs(sender, &packet.slots) || is_promoted {
             let (by, shard) = self.id_and_shard(ctx.ids, sender);
             self.log(ctx, BusLine::OtherSlots { by, shard });
-            let may_claim = is_master || self.rules.defects.has(Defect::ReplicasClaimSlots);
-            if may_claim {
+            if is_master || self.rules.defects.has(Defect::ReplicasClaimSlots) {
                 self.update_slots(ctx, sender, epoch, &packet.slots);
             }
             self.then_with(ctx, packet, move |bus, ctx, packet| {
-                if may_claim {
-                    bus.note_unclaimed(sender, &packet.slots);
-                }
                 bus.correct_claim(ctx, sender, packet);
             });
         }
@@ -205,59 +246,92 @@ impl Bus {
         self.send_update(ctx, sender, owner);
     }
 
-    /// Applies a slot claim. If this node's shard loses its last slot as a result, this node
-    /// becomes a replica of the claimer (`clusterUpdateSlotsConfigWith`, §5.8).
+    /// Applies a slot claim and its consequences for this node's role and keys
+    /// (`clusterUpdateSlotsConfigWith`, §5.8).
     fn update_slots(&mut self, ctx: &mut BusCtx<'_>, by: PeerIx, epoch: Epoch, claimed: &SlotSet) {
         if by == self.myself {
             return self.log(ctx, BusLine::UpdateAboutMe);
         }
-        let my_shard = self.master_of(self.myself);
         self.imported.retain(|_, (_, until)| ctx.now.millis() < *until);
         let rebound = self.rebind(by, epoch, claimed);
+        self.note_unclaimed(by, claimed);
         if rebound.defended {
             self.bump_epoch_without_consensus(ctx);
         }
+        self.update_open_slots(ctx, by, epoch, claimed, &rebound.taken);
         self.log_moved_slots(ctx, by, &rebound.moved);
-        let loses = rebound.from_my_shard > 0;
-        // Redis dereferences a null master pointer in this case.
-        let crashes = loses && my_shard.is_none();
-        let follows = loses
-            && my_shard.is_some_and(|ix| self.table.peer(ix).slot_count == 0)
-            && (ctx.config.allow_replica_migration || claimed.len() == rebound.from_my_shard)
-            && !(self.is_master() && self.rules.defects.has(Defect::OldMastersStayMasters));
-        let grandmaster = self.grandmaster(Rule::ReplicasFollowMasters);
+        let outcome = self.outcome(ctx, by, epoch, claimed, rebound.from_my_shard);
+        if outcome == Outcome::StayEmpty {
+            let (to, shard) = self.id_and_shard(ctx.ids, by);
+            self.log(ctx, BusLine::NowEmptyMaster { to, shard });
+        }
         if !rebound.lost.is_empty() {
-            let keeps_keys = crashes || follows || grandmaster.is_some();
+            let keeps_keys = !matches!(outcome, Outcome::Stay | Outcome::StayEmpty);
             ctx.decide(Decision::ReleaseSlots { slots: Box::new(rebound.lost), keeps_keys });
         }
-        self.then(ctx, move |bus, ctx| {
-            if crashes {
-                ctx.decide(Decision::Crash(Bug::Segfault(OFFSET_OF_NUMSLOTS)));
-            } else if follows {
+        self.then(ctx, move |bus, ctx| match outcome {
+            Outcome::Stay | Outcome::StayEmpty => {}
+            Outcome::FollowClaimer => {
                 let was_master = bus.is_master();
-                bus.follow_new_owner(ctx, by);
+                let (of, shard) = bus.id_and_shard(ctx.ids, by);
+                bus.log(ctx, BusLine::NowReplica { of, shard });
+                bus.switch_master(ctx, by, SwitchCause::Claim);
+                bus.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
                 if was_master {
                     ctx.decide(Decision::KeepData);
                 }
-            } else if let Some(top) = grandmaster {
-                bus.follow_grandmaster(ctx, top);
             }
+            Outcome::FollowGrandmaster(top) => bus.follow_grandmaster(ctx, top),
+            Outcome::Crash => ctx.decide(Decision::Crash(Bug::Segfault(OFFSET_OF_NUMSLOTS))),
         });
     }
 
-    /// Logs slots that moved to another shard and clears their migrating state.
-    fn log_moved_slots(
-        &mut self,
-        ctx: &mut BusCtx<'_>,
-        to: PeerIx,
-        moved: &[(Slot, Slot, PeerIx)],
-    ) {
+    /// Decides this node's role after a claim has taken `from_my_shard` slots from its shard
+    /// (§5.8.5).
+    fn outcome(
+        &self,
+        ctx: &BusCtx<'_>,
+        claimer: PeerIx,
+        epoch: Epoch,
+        claimed: &SlotSet,
+        from_my_shard: u16,
+    ) -> Outcome {
+        let (me, version) = (self.myself, self.rules.version);
+        let is_in_my_shard = self.same_shard(claimer, me);
+        let replaces_empty_master = version.has(Rule::EmptyMastersFollow)
+            && is_in_my_shard
+            && claimed.is_empty()
+            && self.my_master() != Some(claimer)
+            && self.table.peer(me).slot_count == 0
+            && self.shard_epoch(me) < epoch;
+        if from_my_shard > 0 || replaces_empty_master {
+            let Some(master) = self.master_of(me) else { return Outcome::Crash };
+            let respects_shards = version.has(Rule::ClaimsRespectShards);
+            // Redis infers a failover from a claim that consists of exactly this shard's slots.
+            let is_failover = match respects_shards || replaces_empty_master {
+                true => is_in_my_shard,
+                false => claimed.len() == from_my_shard,
+            };
+            let is_empty = self.table.peer(master).slot_count == 0;
+            let refuses = self.is_master() && self.rules.defects.has(Defect::OldMastersStayMasters);
+            if is_empty && (is_failover || ctx.config.allow_replica_migration) && !refuses {
+                return Outcome::FollowClaimer;
+            }
+            if is_empty && respects_shards && self.is_master() {
+                return Outcome::StayEmpty;
+            }
+        }
+        // Valkey checks for a chain of replicas when a role changes, and not here.
+        let top = self.grandmaster(Rule::ReplicasFollowMasters);
+        top.filter(|_| !version.has(Rule::ReplicasFollowAtOnce))
+            .map_or(Outcome::Stay, Outcome::FollowGrandmaster)
+    }
+
+    /// Logs slots that moved to another shard.
+    fn log_moved_slots(&self, ctx: &mut BusCtx<'_>, to: PeerIx, moved: &[(Slot, Slot, PeerIx)]) {
         let in_ranges = LOGS_SLOT_RANGES.is_in(self.rules.version.release());
         let (id, shard) = self.id_and_shard(ctx.ids, to);
         for &(first, last, owner) in moved {
-            if !self.same_shard(to, self.myself) {
-                self.end_migrations(ctx, first, last);
-            }
             let (from, from_shard) = self.id_and_shard(ctx.ids, owner);
             let mut log_range = |first, last| {
                 let line = BusLine::SlotsMoved { first, last, from, from_shard, to: id, shard };
@@ -267,16 +341,6 @@ impl Bus {
                 true => log_range(first, last),
                 false => first.up_to(last).for_each(|slot| log_range(slot, slot)),
             }
-        }
-    }
-
-    fn end_migrations(&mut self, ctx: &mut BusCtx<'_>, first: Slot, last: Slot) {
-        let ended: Vec<(Slot, PeerIx)> =
-            self.slots.migrating.range(first..=last).map(|(slot, to)| (*slot, *to)).collect();
-        for (slot, to) in ended {
-            self.slots.migrating.remove(&slot);
-            let (to, shard) = self.id_and_shard(ctx.ids, to);
-            self.log(ctx, BusLine::MigrationEnds { slot, to, shard });
         }
     }
 

@@ -38,6 +38,8 @@ pub(crate) enum Decision {
     /// Release slots that another node has taken over. If this node is becoming a replica, it keeps
     /// the keys in those slots until it resyncs.
     ReleaseSlots { slots: Box<SlotSet>, keeps_keys: bool },
+    /// Check the keys against the slot assignments, as at startup.
+    VerifyKeys,
     /// Cancel the running atomic slot migration with the given reason.
     CancelMigration(&'static str),
     /// Clean up the atomic slot migrations that the replaced master left unfinished.

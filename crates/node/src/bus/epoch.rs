@@ -18,6 +18,12 @@ impl Bus {
         greatest.unwrap_or_default().max(self.current_epoch)
     }
 
+    /// Returns the config epoch that a node advertises, which for a replica is its master's
+    /// (`nodeEpoch`, §2.8.3).
+    pub(super) fn shard_epoch(&self, ix: PeerIx) -> Epoch {
+        self.table.peer(self.table.peer(ix).replica_of().unwrap_or(ix)).config_epoch
+    }
+
     /// Returns the new `currentEpoch` after a node's config epoch is set to `assigned` (§9.16).
     pub(super) fn epoch_after(&self, assigned: Epoch) -> Epoch {
         if self.rules.defects.has(Defect::AssignedEpochsAreForgotten) {

@@ -311,7 +311,8 @@ impl Bus {
         };
         self.log(ctx, line);
         self.table.clear_flags(ix, Flags::FAIL);
-        if self.my_master() == Some(ix) {
+        // Valkey 9.1.2 clears this flag on the master's entry by mistake, so its own stays set.
+        if self.my_master() == Some(ix) && self.rules.version.has(Rule::FailureMarksEnd) {
             self.siblings.my_master_failed = false;
         }
         self.todo.add(Todo::UPDATE | Todo::SAVE);

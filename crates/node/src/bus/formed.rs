@@ -167,6 +167,7 @@ impl Bus {
             let answered = now - Millis(silence.as_millis() as i64 / 2);
             self.table.init_steady_state(PeerIx::nth(at), link, answered);
         }
+        self.introductions.assume_all(now);
         self.cron_iteration = cron_runs;
         self.first_state_check = now - ctx.config.timing().writable_delay();
         self.update_state(ctx);

@@ -9,20 +9,33 @@ use crate::table::{GossipScratch, PeerIx, Quota, Table};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
 use crate::wire::section::{Gossip, GossipSection};
-use sim_store::rules::{Defect, Rule};
+use sim_store::rules::{Defect, Rule, Since};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
 /// How far a gossiped pong time may be ahead of the cached clock (§5.9.2).
 const PONG_TOLERANCE: Millis = Millis(500);
 
+/// The releases in which gossip does not advance the pong time of a failing node, so that the node
+/// is pinged sooner.
+const FAILING_NODES_KEEP_PONG_TIME: Since = Since::valkey(9, 0);
+
 /// With this many gossip entries or more, it is faster to sample in a single pass over all nodes.
 const BULK_SAMPLE_THRESHOLD: usize = 20;
 
 impl Bus {
     /// Fills the gossip section with a random sample of nodes, followed by the PFAIL nodes (§4.4).
-    pub(super) fn select_gossip(&mut self, drawn: &mut GossipScratch, section: &mut GossipSection) {
-        self.draw_gossip(drawn, section);
+    pub(super) fn select_gossip(
+        &mut self,
+        drawn: &mut GossipScratch,
+        receiver: Option<PeerIx>,
+        section: &mut GossipSection,
+    ) {
+        let skipped = receiver.filter(|_| self.rules.version.has(Rule::GossipSkipsReceiver));
+        match self.rules.version.has(Rule::GossipIsOneSample) {
+            true => self.take_neighbours(skipped, section),
+            false => self.draw_gossip(drawn, skipped, section),
+        }
         if self.pfail_nodes > 0 {
             self.append_pfail(&mut drawn.failing);
             drawn.failing.iter().for_each(|&ix| section.push(self.table.gossip_entry(ix)));
@@ -44,15 +57,43 @@ impl Bus {
         }
     }
 
-    /// Samples a tenth of the known nodes, but at least three, like `clusterSendPing` (§4.4).
-    fn draw_gossip(&mut self, scratch: &mut GossipScratch, section: &mut GossipSection) {
+    /// Returns the size of a gossip sample: a tenth of the known nodes, but at least three (§4.4).
+    fn max_gossip_entries(&self) -> usize {
         let known = self.table.len();
-        let mut fresh_nodes = known.saturating_sub(2);
-        let max_entries = (known / 10).max(3).min(fresh_nodes);
+        (known / 10).max(3).min(known.saturating_sub(2))
+    }
+
+    /// Samples consecutive entries of the node table from a random bucket onwards, like
+    /// `dictGetSomeKeys`. Two spare candidates make up for the sender and the receiver.
+    fn take_neighbours(&mut self, skipped: Option<PeerIx>, section: &mut GossipSection) {
+        let wanted = self.max_gossip_entries();
+        section.reserve(wanted);
+        self.table.open_section(section, wanted);
+        let table = &self.table;
+        let (before, after) =
+            table.order().split_at(table.random_bucket_rank(&mut self.gossip_draws));
+        let candidates = after.iter().chain(before).copied().take(wanted + 2);
+        let usable = candidates.filter(|&ix| table.is_eligible(ix) && Some(ix) != skipped);
+        usable.take(wanted).for_each(|ix| table.add_to_gossip(ix, section));
+    }
+
+    /// Samples nodes with independent random picks, like `clusterSendPing` (§4.4).
+    /// The `skipped` node is left out, except by the fast path for large clusters, where one entry
+    /// makes no difference.
+    fn draw_gossip(
+        &mut self,
+        scratch: &mut GossipScratch,
+        skipped: Option<PeerIx>,
+        section: &mut GossipSection,
+    ) {
+        let mut fresh_nodes = self.table.len().saturating_sub(2);
+        let max_entries = self.max_gossip_entries();
         let mut quota = Quota { draws: 3 * max_entries, wanted: max_entries };
         section.reserve(max_entries);
         let brief = self.table.open_section(section, max_entries);
-        if let Some(few) = self.table.sample_small(&mut self.gossip_draws, quota, fresh_nodes) {
+        if let Some(few) =
+            self.table.sample_small(&mut self.gossip_draws, quota, fresh_nodes, skipped)
+        {
             few.drawn().iter().for_each(|&ix| self.table.add_to_gossip(ix, section));
             return;
         }
@@ -75,7 +116,7 @@ impl Bus {
                     fresh_nodes = fresh_nodes.saturating_sub(1);
                     quota.wanted = max_entries.min(fresh_nodes).saturating_sub(section.len());
                 }
-                Suitability::Usable if scratch.seen.insert(ix) => {
+                Suitability::Usable if Some(ix) != skipped && scratch.seen.insert(ix) => {
                     section.push(self.table.gossip_entry(ix));
                     quota.wanted = quota.wanted.saturating_sub(1);
                 }
@@ -188,7 +229,9 @@ impl Bus {
         if gossip.flags.is_failing() {
             return;
         }
-        let idle = self.table.ping_sent(ix).is_never();
+        let keeps_time = self.table.flags(ix).is_failing()
+            && FAILING_NODES_KEEP_PONG_TIME.is_in(self.rules.version.release());
+        let idle = self.table.ping_sent(ix).is_never() && !keeps_time;
         if idle && self.failure_report_count(ctx, ix) == 0 && gossip.pong_received <= limit {
             self.table.advance_pong(ix, gossip.pong_received);
         }
@@ -249,7 +292,7 @@ mod tests {
 
     fn chosen(lab: &mut Lab, at: usize) -> Vec<PeerIx> {
         let mut gossip = GossipSection::default();
-        lab.act(at, |node, ctx| node.bus.select_gossip(&mut ctx.out.drawn, &mut gossip));
+        lab.act(at, |node, ctx| node.bus.select_gossip(&mut ctx.out.drawn, None, &mut gossip));
         let table = &lab.node(at).bus.table;
         gossip.iter().filter_map(|entry| table.find(entry.node)).collect()
     }

@@ -1,7 +1,8 @@
 //! The node handshake and the sender ID check on outbound links (§3.8, §5.5).
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
-use crate::effect::{Ctx, LinkEnd, Notice};
+use crate::config::Config;
+use crate::effect::{Ctx, LinkEnd, LinkId, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
@@ -11,6 +12,10 @@ use sim_store::time::Millis;
 
 /// The minimum handshake timeout, which applies if the node timeout is shorter (§1.1).
 const MIN_HANDSHAKE_TIMEOUT: Millis = Millis(1_000);
+
+pub(super) fn handshake_timeout(config: &Config) -> Millis {
+    config.node_timeout.max(MIN_HANDSHAKE_TIMEOUT)
+}
 
 impl Bus {
     /// Starts a handshake with the node at `to`. Returns false if one is already in progress for
@@ -37,10 +42,19 @@ impl Bus {
         }
     }
 
-    /// Starts the reverse handshake after a MEET from an unknown node (§5.3.2).
-    pub(super) fn meet_back(&mut self, ctx: &mut Ctx<'_>, at: Endpoint) -> PeerIx {
+    /// Starts the reverse handshake after a MEET from an unknown node (§5.3.2). Valkey binds the
+    /// inbound link to the new entry, so another MEET on that link starts no second handshake.
+    pub(super) fn meet_back(&mut self, ctx: &mut Ctx<'_>, link: LinkId, at: Endpoint) -> PeerIx {
+        let binds_link = self.rules.version.has(Rule::MeetingsAreRepeated) && !link.is_opener();
+        if binds_link && let Some(peer) = self.introductions.peer_of(link) {
+            return peer;
+        }
         self.todo.add(Todo::SAVE);
-        self.add_handshake_node(ctx, Flags::HANDSHAKE, at)
+        let peer = self.add_handshake_node(ctx, Flags::HANDSHAKE, at);
+        if binds_link {
+            self.introductions.bind(peer, link);
+        }
+        peer
     }
 
     /// Adds a node under a random temporary ID, which is replaced when the handshake completes.
@@ -67,8 +81,11 @@ impl Bus {
 
     /// Completes a pending `CLUSTER MEET` once its target sends a packet under its real ID.
     pub(super) fn complete_meet(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx) {
-        if let Some(index) = self.meet_targets.iter().position(|&met| met == sender) {
-            self.meet_targets.remove(index);
+        self.meet_targets.retain(|&met| met != sender);
+        if self.rules.version.has(Rule::MeetingsAreRepeated)
+            && self.table.flags(sender).any(Flags::MEET)
+        {
+            self.table.clear_flags(sender, Flags::MEET);
             let node = self.id_of(ctx.ids, sender);
             self.log(ctx, BusLine::MeetingEnds { node });
         }
@@ -79,7 +96,7 @@ impl Bus {
         if self.table.counts().handshakes == 0 {
             return;
         }
-        let timeout = ctx.config.node_timeout.max(MIN_HANDSHAKE_TIMEOUT);
+        let timeout = handshake_timeout(ctx.config);
         let now = ctx.now.millis();
         let expired = |&ix: &PeerIx| {
             let table = &self.table;

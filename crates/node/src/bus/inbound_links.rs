@@ -9,20 +9,17 @@
 //! forgotten node rejoins immediately. The other nodes then keep removing it until the blacklist
 //! entry expires (§2.9).
 
+use crate::bus::handshake::handshake_timeout;
 use crate::bus::{Bus, BusCtx, BusLine};
-use crate::effect::{Effect, LinkEnd, LinkId};
+use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
-/// The minimum time to wait for an inbound link before resending MEET, even if the node timeout is
-/// shorter.
-const MIN_MEET_RETRY_DELAY: Millis = Millis(1_000);
-
 /// The state of one peer's inbound link.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, Default)]
 struct Inbound {
     /// The most recent inbound link, if it is still open.
     link: Option<LinkId>,
@@ -31,94 +28,133 @@ struct Inbound {
 }
 
 /// The inbound link of every peer.
+///
+/// A link is bound to its peer by the first packet on it. The links of a pre-formed cluster may not
+/// have carried one yet, so they are assumed to exist until an unbound link is lost.
 #[derive(Debug, Clone, Default)]
 pub struct InboundLinks {
     /// Indexed by `PeerIx`.
     all: Vec<Inbound>,
-    /// The time at which tracking started. Missing links are timed from this point at the earliest.
-    begun: Option<Millis>,
+    /// While the assumption holds, the time at which the pre-formed cluster started.
+    assumed_at: Option<Millis>,
+    /// The time at which the assumption ended.
+    assumed_until: Millis,
 }
 
 impl InboundLinks {
     fn of(&mut self, ix: PeerIx) -> &mut Inbound {
-        let index = usize::from(ix.0);
-        if self.all.len() <= index {
-            self.all.resize(index + 1, Inbound { link: None, missing_since: Millis::NEVER });
+        if self.all.len() <= ix.index() {
+            self.all.resize(ix.index() + 1, Inbound::default());
         }
-        &mut self.all[index]
+        &mut self.all[ix.index()]
     }
 
-    /// Resets the entry of a removed node, because its index may be reused.
-    pub(crate) fn forget(&mut self, ix: PeerIx) {
-        if let Some(inbound) = self.all.get_mut(usize::from(ix.0)) {
-            *inbound = Inbound { link: None, missing_since: Millis::NEVER };
-        }
+    /// Assumes that every peer known at `now` has an inbound link.
+    pub(super) fn assume_all(&mut self, now: Millis) {
+        self.assumed_at = Some(now);
+    }
+
+    /// Binds a link to a peer, and returns the peer's previous link.
+    pub(super) fn bind(&mut self, ix: PeerIx, link: LinkId) -> Option<LinkId> {
+        self.of(ix).link.replace(link)
+    }
+
+    /// Returns the peer that a link is bound to.
+    pub(super) fn peer_of(&self, link: LinkId) -> Option<PeerIx> {
+        self.all.iter().position(|inbound| inbound.link == Some(link)).map(PeerIx::nth)
     }
 
     /// Records the loss of an inbound link.
     pub(super) fn lost(&mut self, link: LinkId, now: Millis) {
+        if self.peer_of(link).is_none() && self.assumed_at.take().is_some() {
+            self.assumed_until = now;
+        }
         for inbound in self.all.iter_mut().filter(|inbound| inbound.link == Some(link)) {
             *inbound = Inbound { link: None, missing_since: now };
         }
     }
+
+    /// Returns the time since which a peer has had no inbound link, or `None` if it has one.
+    /// `added` is the time at which the peer was added to the node table.
+    fn missing_since(&self, ix: PeerIx, added: Millis) -> Option<Millis> {
+        let inbound = self.all.get(ix.index()).copied().unwrap_or_default();
+        if inbound.link.is_some() {
+            return None;
+        }
+        if !inbound.missing_since.is_never() {
+            return Some(inbound.missing_since);
+        }
+        self.assumed_at.is_none_or(|at| added > at).then_some(added.max(self.assumed_until))
+    }
 }
 
 impl Bus {
-    /// Records the inbound link on which a known node sent a PING or MEET. If a MEET arrives while
-    /// a ping is pending, the outbound link is assumed to be broken and is closed.
-    pub(super) fn note_ping(
-        &mut self,
-        ctx: &mut BusCtx<'_>,
-        end: &LinkEnd,
-        sender: PeerIx,
-        kind: MessageType,
-    ) {
+    /// Binds an inbound link to the known node that sent a packet on it, and closes that node's
+    /// previous inbound link (`setClusterNodeToInboundClusterLink`).
+    #[inline]
+    pub(super) fn note_inbound_link(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, sender: PeerIx) {
         let version = self.rules.version;
-        if !version.has(Rule::OldConnectionsEnd) && !version.has(Rule::MeetingsAreRepeated) {
-            return;
-        }
-        // During a manual failover, the master sends a PING over the replica's outbound link. Do
-        // not record that link as inbound.
-        if end.peer.is_none() {
-            let before = self.introductions.of(sender).link.replace(end.id);
-            if let Some(old) = before.filter(|&old| old != end.id)
-                && version.has(Rule::OldConnectionsEnd)
-            {
-                ctx.out.effects.push(Effect::Close(old));
+        let closes_old = version.has(Rule::OldConnectionsEnd);
+        if (closes_old || version.has(Rule::MeetingsAreRepeated)) && end.peer.is_none() {
+            let before = self.introductions.bind(sender, end.id);
+            if let Some(old) = before.filter(|&old| closes_old && old != end.id) {
+                self.close_inbound_link(ctx, old);
             }
         }
-        let ping_pending = !self.table.ping_sent(sender).is_never();
-        if kind == MessageType::Meet && ping_pending && version.has(Rule::MeetingsAreRepeated) {
+    }
+
+    /// Resets the entry of a removed node, because its index may be reused. Since Redis 7.0, the
+    /// node's inbound link is closed as well.
+    pub(super) fn forget_inbound_link(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
+        let inbound = self.introductions.all.get_mut(ix.index()).map(std::mem::take);
+        let link = inbound.and_then(|inbound| inbound.link);
+        if let Some(link) = link.filter(|_| self.rules.version.has(Rule::OldConnectionsEnd)) {
+            self.close_inbound_link(ctx, link);
+        }
+    }
+
+    fn close_inbound_link(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
+        // During a handshake, a link can be bound to both the temporary and the real ID.
+        if self.introductions.peer_of(link).is_some() {
+            self.introductions.lost(link, ctx.now.millis());
+        }
+        ctx.out.effects.push(Effect::Close(link));
+    }
+
+    /// Handles a MEET from a known node. Unless the node was added only recently, it sent the MEET
+    /// because it has no inbound link, so the outbound link is closed and later reopened.
+    pub(super) fn receive_repeated_meet(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx) {
+        let age = ctx.now.millis() - self.table.history(sender).ctime;
+        if self.rules.version.has(Rule::MeetingsAreRepeated)
+            && self.table.link(sender).is_some()
+            && age > handshake_timeout(ctx.config)
+        {
             let node = self.id_of(ctx.ids, sender);
             self.log(ctx, BusLine::LinkIsOld { node });
             self.close_link(ctx, sender);
         }
     }
 
-    /// Resends MEET to connected peers that have had no inbound link for too long.
+    /// Resends MEET to healthy, connected peers that have had no inbound link for too long.
     pub(super) fn resend_meets(&mut self, ctx: &mut BusCtx<'_>) {
         if !self.rules.version.has(Rule::MeetingsAreRepeated) {
             return;
         }
-        let now = ctx.now.millis();
-        let timeout = ctx.config.node_timeout.max(MIN_MEET_RETRY_DELAY);
-        let begun = *self.introductions.begun.get_or_insert(now);
+        let (now, timeout) = (ctx.now.millis(), handshake_timeout(ctx.config));
+        let skipped = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::MEET;
         for index in 0..self.table.order().len() {
             let ix = self.table.order()[index];
             let Some(link) = self.table.link(ix) else { continue };
-            let skipped = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE;
-            if self.table.flags(ix).any(skipped) {
+            let flags = self.table.flags(ix);
+            if flags.any(skipped) || flags.is_failing() {
                 continue;
             }
-            let reached = self.table.peer(ix).link_ctime.max(begun);
-            let inbound = self.introductions.of(ix);
-            if inbound.link.is_none() && now - inbound.missing_since.max(reached) > timeout {
-                inbound.missing_since = now;
+            let missing = self.introductions.missing_since(ix, self.table.history(ix).ctime);
+            if missing.is_some_and(|since| now - since > timeout) {
+                self.introductions.of(ix).missing_since = now;
+                self.table.set_flags(ix, Flags::MEET);
                 let node = self.id_of(ctx.ids, ix);
                 self.log(ctx, BusLine::MeetingRepeated { node });
-                if !self.meet_targets.contains(&ix) {
-                    self.meet_targets.push(ix);
-                }
                 self.send_heartbeat(ctx, link, Some(ix), MessageType::Meet);
             }
         }

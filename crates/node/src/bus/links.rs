@@ -64,7 +64,10 @@ impl Bus {
         if before != Millis::NEVER {
             self.table.set_ping_sent(peer, before);
         }
-        self.table.clear_flags(peer, Flags::MEET);
+        // Valkey keeps the flag until the peer has answered, so a lost MEET is repeated.
+        if !self.rules.version.has(Rule::MeetingsAreRepeated) {
+            self.table.clear_flags(peer, Flags::MEET);
+        }
         let (node, to) = self.name_and_address(ctx, peer);
         self.log(ctx, BusLine::Connecting { node, to });
     }

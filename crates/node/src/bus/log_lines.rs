@@ -200,6 +200,20 @@ lines! {
                   shard {shard}.");
     MigrationEnds { slot: Slot, to: NodeId, shard: ShardId } only VALKEY
         = Notice("Slot {slot} is no longer being migrated to node {to} in shard {shard}.");
+    ImportEnds { slot: Slot, from: NodeId, shard: ShardId } only VALKEY
+        = Notice("Slot {slot} is no longer being imported from node {from} in shard {shard}.");
+    ImportReleased { slot: Slot, from: NodeId, shard: ShardId } only VALKEY
+        = Notice("Slot {slot} is no longer being imported from node {from} in shard {shard}; Clear my importing \
+                  source for the slot.");
+    LastSlotGiven { of: NodeId, shard: ShardId }
+        = Warning("Configuration change detected. Reconfiguring myself as a replica of {of}"),
+        in VALKEY
+        = Notice("Lost my last slot during slot migration. Reconfiguring myself as a replica of {of} in shard {shard}");
+    NowEmptyMaster { to: NodeId, shard: ShardId } only VALKEY
+        = Notice("My last slot was migrated to node {to} in shard {shard}. I am now an empty primary.");
+    SuccessorPromoted { by: NodeId, to: NodeId, shard: ShardId, epoch: Epoch } only VALKEY
+        = Notice("A failover occurred in shard {shard}; node {by} failed over to node {to} with a config epoch of \
+                  {epoch}");
     Migrating { to: NodeId } = Warning("Migrating to orphaned master {to}");
     EpochTaken { epoch: Epoch } = Warning("New configEpoch set to {epoch}");
     EpochCollision { with: NodeId, epoch: Epoch }
@@ -240,6 +254,9 @@ lines! {
     ElectionGivenUp { epoch: Epoch, by: NodeId, newer: Epoch }
         = Warning("Failover election in progress for epoch {epoch}, but received a claim from node {by} with an \
                    equal or higher epoch {newer}. Resetting the election since we cannot win an election in the past.");
+    ElectionDiscarded { epoch: Epoch }
+        = Warning("Failover election in progress for epoch {epoch}, but received a new manual failover. Resetting \
+                   the election.");
     ElectionStarts { epoch: Epoch, own: Epoch }
         = Warning("Starting a failover election for epoch {epoch}."),
         in VALKEY
@@ -328,6 +345,7 @@ impl BusLine<'_> {
                 | BusLine::DownUncovered
                 | BusLine::DownMinority
                 | BusLine::ElectionGivenUp { .. }
+                | BusLine::ElectionDiscarded { .. }
                 | BusLine::OldRequest { .. }
                 | BusLine::AlreadyVoted { .. }
                 | BusLine::RequesterIsMaster { .. }

@@ -29,7 +29,7 @@ impl Bus {
         }
         self.set_shard(ix, None);
         self.meet_targets.retain(|met| *met != ix);
-        self.introductions.forget(ix);
+        self.forget_inbound_link(ctx, ix);
         self.forget_sibling(ix);
         self.close_link(ctx, ix);
         // The index may be reused for another node.
@@ -76,7 +76,7 @@ impl Bus {
 
     /// Returns true if an ID is blacklisted (§2.9). `cached_now` is the cached Unix time in seconds
     /// (§0.3.2).
-    pub(super) fn blacklisted(&mut self, node: NodeIx, cached_now: i64) -> bool {
+    pub(crate) fn blacklisted(&mut self, node: NodeIx, cached_now: i64) -> bool {
         if self.blacklist.is_empty() {
             return false;
         }

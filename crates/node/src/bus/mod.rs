@@ -22,7 +22,7 @@
 //! # Other modules
 //!
 //! - Membership: `handshake`, `membership`, `address`, `links`, `reset`.
-//! - Roles: `roles`, `shards`, `manual_failover`, `migration` (replica migration).
+//! - Roles: `roles`, `role_changes`, `shards`, `manual_failover`, `migration` (replica migration).
 //! - Slots and epochs: `slots`, `slot_commands`, `open_slots`, `epoch`.
 //! - Cluster state (`ok` or `fail`): `state`.
 //! - Output: `send` (packets), `lines` (log), `describe` (replies), `persist` and [`nodes_conf`].
@@ -57,6 +57,7 @@ mod open_slots;
 mod persist;
 mod receive;
 mod reset;
+mod role_changes;
 mod roles;
 mod send;
 mod shards;
@@ -85,7 +86,7 @@ use crate::wire::packet::{COUNTERS, Epoch};
 use sim_store::id::NodeIx;
 use sim_store::rng::Stream;
 use sim_store::rules::Rules;
-use sim_store::slot::Slot;
+use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Millis;
 
 pub use crate::table::GossipScratch;
@@ -184,6 +185,8 @@ pub struct Bus {
     imported: BTreeMap<Slot, (PeerIx, Millis)>,
     /// Slots that their owner no longer claims (`owner_not_claiming_slot` in Redis).
     unclaimed: BTreeSet<Slot>,
+    /// Slots that this node has granted to the target of an atomic migration, if there are any.
+    granted: Option<Box<SlotSet>>,
     /// Announced hostnames and human-readable node names.
     host_names: HostNames,
     /// Byte counters for `CLUSTER INFO`.
@@ -248,6 +251,7 @@ impl Bus {
             host_names: HostNames::default(),
             bytes: BusBytes::default(),
             unclaimed: BTreeSet::new(),
+            granted: None,
             told: None,
             #[cfg(test)]
             naive: false,

@@ -33,6 +33,8 @@ pub struct NodesConfEntry {
     pub endpoint: Endpoint,
     pub flags: Flags,
     pub master: Option<NodeId>,
+    /// The `shard-id` auxiliary field, which Redis 7.2 added.
+    pub shard_id: Option<NodeId>,
     /// True if a ping was pending when the file was saved.
     pub ping_pending: bool,
     /// True if a PONG had been received from the node when the file was saved.
@@ -72,6 +74,7 @@ impl NodesConfEntry {
             endpoint,
             flags: if master.is_some() { Flags::REPLICA } else { Flags::MASTER },
             master,
+            shard_id: None,
             ping_pending: false,
             answered: true,
             config_epoch,
@@ -117,9 +120,12 @@ impl NodesConfEntry {
         else {
             return Err(NodesConfError::Corrupted);
         };
-        let endpoint = parse_endpoint(endpoint)?;
+        let mut fields = endpoint.split(',');
+        let endpoint = parse_endpoint(fields.next().unwrap_or_default())?;
         let mut entry =
             NodesConfEntry::member(parse_word(id)?, endpoint, None, Epoch(0), Arc::default());
+        let shard_id = fields.find_map(|field| field.strip_prefix("shard-id="));
+        entry.shard_id = shard_id.map(parse_word).transpose()?;
         entry.flags = parse_flags(flags, seen_myself)?;
         entry.master = (!master.starts_with('-')).then(|| parse_word(master)).transpose()?;
         entry.ping_pending = leading_number(pinged) != 0;

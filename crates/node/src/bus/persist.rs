@@ -95,8 +95,15 @@ impl Bus {
     fn load_entry(&mut self, ids: &mut Ids, entry: &NodesConfEntry, now: Millis) -> PeerIx {
         let ix = self.known_or_new(ids, entry.id, now);
         self.table.set_flags(ix, entry.flags);
-        if entry.flags.any(Flags::FAIL) {
+        if entry.flags.any(Flags::NOADDR) && self.rules.version.has(Rule::OtherIdMeansFail) {
+            self.table.set_flags(ix, Flags::FAIL);
+        }
+        if self.table.flags(ix).any(Flags::FAIL) {
             self.table.history_mut(ix).fail_time = now;
+        }
+        if let Some(shard) = entry.shard_id.filter(|_| self.rules.version.has_shards()) {
+            // `to_shard_id` is its own inverse, so this recovers the ID that identifies the shard.
+            self.set_shard(ix, Some(ids.intern(shard.to_shard_id())));
         }
         let endpoint = ids.intern_endpoint(entry.endpoint);
         self.table.set_endpoint(ix, endpoint);

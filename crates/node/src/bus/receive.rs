@@ -51,11 +51,12 @@ impl Bus {
             self.bytes.received.add(packet);
         }
         self.log(ctx, BusLine::Processing { packet });
-        let sender = self.table.find(packet.sender);
+        let sender = self.sender_of(end, packet);
         if let Some(sender) = sender {
             if self.is_outdated(sender, packet) {
                 return None;
             }
+            self.note_inbound_link(ctx, end, sender);
             self.note_header(ctx, sender, packet);
         }
         match (packet.kind, sender, &packet.body) {
@@ -77,6 +78,16 @@ impl Bus {
             _ => {}
         }
         None
+    }
+
+    /// Returns the node that a packet is attributed to (`getNodeFromLinkAndMsg`). On an outbound
+    /// link, the ID in the packet is only checked later, after the header has been applied.
+    #[inline]
+    fn sender_of(&self, end: &LinkEnd, packet: &Packet) -> Option<PeerIx> {
+        let trusts_link = self.rules.version.has(Rule::LinksIdentifySenders);
+        let dialled =
+            end.peer.filter(|&ix| trusts_link && !self.table.flags(ix).any(Flags::HANDSHAKE));
+        dialled.or_else(|| self.table.find(packet.sender))
     }
 
     /// Processes the common header of a packet from a known sender (§5.1.4, §5.1.5).
@@ -117,15 +128,17 @@ impl Bus {
         self.log(ctx, BusLine::PingBegins { by: end.peer });
         self.learn_my_address(ctx, &end, packet.kind);
         if let Some(sender) = sender {
-            self.note_ping(ctx, &end, sender, packet.kind);
+            if packet.kind == MessageType::Meet {
+                self.receive_repeated_meet(ctx, sender);
+            }
         } else if self.starts_handshake(packet.kind) {
             let at = Bus::sender_endpoint(ctx.ids, &end, packet);
-            let peer = self.meet_back(ctx, at);
+            let peer = self.meet_back(ctx, end.id, at);
             let is_trusted = self.rules.version.has(Rule::MeetingsIntroduceOthers);
             self.merge_gossip(ctx, is_trusted.then_some(peer), packet);
         }
         self.then_with(ctx, packet, move |bus, ctx, packet| {
-            bus.send_heartbeat(ctx, end.id, end.peer, MessageType::Pong);
+            bus.send_heartbeat_to(ctx, end.id, end.peer, sender, MessageType::Pong);
             bus.receive_heartbeat(ctx, &end, sender, packet);
         });
     }
@@ -174,10 +187,13 @@ impl Bus {
 
     /// Applies a known sender's role, slots, gossip and extensions (§5.6).
     fn merge_view(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
+        let was_replica = self.table.flags(sender).is_replica();
         if !self.change_role(ctx, sender, packet) {
             return;
         }
-        self.then_with(ctx, packet, move |bus, ctx, packet| bus.compare_claim(ctx, sender, packet));
+        self.then_with(ctx, packet, move |bus, ctx, packet| {
+            bus.compare_claim(ctx, sender, was_replica, packet)
+        });
         self.then_with(ctx, packet, move |bus, ctx, packet| {
             bus.merge_gossip(ctx, Some(sender), packet)
         });

@@ -5,9 +5,9 @@ use crate::effect::Notice;
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
 use sim_store::id::NodeId;
-use sim_store::rules::Since;
+use sim_store::rules::{Rule, Since};
 
-const SOFT_RESET_LEAVES_SHARD: Since = Since::VALKEY;
+const SOFT_RESET_LEAVES_SHARD: Since = Since::valkey(9, 0);
 
 impl Bus {
     /// Forgets all other nodes and slot assignments (`clusterReset`, §9.21).
@@ -30,6 +30,9 @@ impl Bus {
             }
             for ix in known.into_iter().filter(|&ix| ix != me) {
                 bus.remove_node(ctx, ix);
+            }
+            if version.has(Rule::ForgetTravels) {
+                bus.blacklist.clear();
             }
             if hard {
                 bus.take_new_identity(ctx);
@@ -55,6 +58,7 @@ impl Bus {
     pub(crate) fn leave_master(&mut self, ctx: &mut BusCtx<'_>, client: &str) {
         self.log(ctx, BusLine::LeavesMaster { client });
         self.become_empty_master(ctx);
+        self.slots.close_all();
         self.reset_manual_failover(ctx);
         self.then(ctx, Bus::move_to_new_shard);
         self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC | Todo::TELL_ALL);

@@ -5,8 +5,19 @@ use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
 use crate::effect::end::Bug;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
+
+/// The reason why this node switches to another master. In Valkey, it determines whether the node
+/// keeps its open slots and its replication history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SwitchCause {
+    /// The new master has claimed this shard's slots. Within a shard, both are kept.
+    Claim,
+    /// This node's master has become a replica. Within a shard, the history is kept.
+    SubReplica,
+    /// A command or replica migration has reassigned this node. Neither is kept.
+    Reassigned,
+}
 
 impl Bus {
     /// Appends a replica to a master's list unless it is already there (§2.4).
@@ -58,28 +69,6 @@ impl Bus {
         self.todo.add(Todo::SAVE | Todo::UPDATE);
     }
 
-    /// Updates the sender's role and master from a packet header (§5.6.4).
-    pub(super) fn update_role(&mut self, sender: PeerIx, packet: &Packet) {
-        let Some(named) = packet.replica_of else {
-            self.set_as_master(sender);
-            return;
-        };
-        if self.table.flags(sender).is_master() {
-            self.del_node_slots(sender);
-            self.demote(sender);
-        }
-        let old = self.table.peer(sender).replica_of();
-        let Some(master) = self.table.find(named) else { return };
-        if old != Some(master) {
-            if let Some(old) = old {
-                self.remove_replica(old, sender);
-            }
-            self.add_replica(master, sender);
-            self.table.peer_mut(sender).set_replica_of(Some(master));
-            self.todo.add(Todo::SAVE);
-        }
-    }
-
     /// Marks a node as a master. Some releases also log the role change (§5.7).
     pub(super) fn make_master(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
         if !self.table.flags(ix).is_master() {
@@ -89,11 +78,21 @@ impl Bus {
         self.set_as_master(ix);
     }
 
+    /// Reassigns this node to `master`, as a command or replica migration does.
+    pub(crate) fn set_my_master(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
+        self.switch_master(ctx, master, SwitchCause::Reassigned);
+    }
+
     /// Makes this node a replica of `master` (`clusterSetMaster`, §5.12).
     ///
     /// As in Redis, the node crashes with a failed assertion if it owns slots. Even a replica can
     /// own slots after `CLUSTER ADDSLOTS`.
-    pub(crate) fn set_my_master(&mut self, ctx: &mut BusCtx<'_>, master: PeerIx) {
+    pub(super) fn switch_master(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        master: PeerIx,
+        cause: SwitchCause,
+    ) {
         let me = self.myself;
         if master == me {
             return ctx.decide(Decision::Crash(Bug::Assertion("n != myself", "cluster.c:4113")));
@@ -112,13 +111,15 @@ impl Bus {
         self.table.peer_mut(me).set_replica_of(Some(master));
         self.add_replica(master, me);
         let is_other_shard = self.rules.version.has_shards() && !self.same_shard(master, me);
-        // In versions that replicate open slots, a node keeps its open slots unless it changes
-        // shards.
-        if is_other_shard || !self.rules.version.has(Rule::ReplicasKnowOpenSlots) && was_master {
+        let closes_slots = match self.rules.version.has(Rule::ReplicasKnowOpenSlots) {
+            true => is_other_shard || cause != SwitchCause::Claim,
+            false => was_master,
+        };
+        if closes_slots {
             self.slots.close_all();
         }
         if is_other_shard {
-            self.set_shard(me, self.shard(master));
+            self.update_shard(me, self.shard_founder(master));
             ctx.decide(Decision::InvalidateData);
         }
         if self.rules.version.has(Rule::FollowersTellAll) {
@@ -128,8 +129,8 @@ impl Bus {
             ctx.decide(Decision::CancelMigration("switching to replica"));
         }
         let master = ctx.ids.endpoint(self.table.endpoint(master));
-        let keeps_history =
-            !(is_other_shard && self.rules.version.has(Rule::OtherShardsStartEmpty));
+        let is_unrelated = is_other_shard || cause == SwitchCause::Reassigned;
+        let keeps_history = !(is_unrelated && self.rules.version.has(Rule::OtherShardsStartEmpty));
         ctx.decide(Decision::SwitchMaster { master, keeps_history });
         self.reset_manual_failover(ctx);
         self.reset_election();
@@ -142,18 +143,10 @@ impl Bus {
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }
 
-    /// Becomes a replica of the node that took this shard's last slot.
-    pub(super) fn follow_new_owner(&mut self, ctx: &mut BusCtx<'_>, owner: PeerIx) {
-        let (of, shard) = self.id_and_shard(ctx.ids, owner);
-        self.log(ctx, BusLine::NowReplica { of, shard });
-        self.set_my_master(ctx, owner);
-        self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
-    }
-
     /// Replicates the top-level master directly, because this node has become a sub-replica.
     pub(super) fn follow_grandmaster(&mut self, ctx: &mut BusCtx<'_>, top: PeerIx) {
         self.log(ctx, BusLine::SubReplica { of: self.id_of(ctx.ids, top) });
-        self.set_my_master(ctx, top);
+        self.switch_master(ctx, top, SwitchCause::SubReplica);
         self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
     }
 }

@@ -80,11 +80,23 @@ impl Bus {
         to: Option<PeerIx>,
         kind: MessageType,
     ) {
+        self.send_heartbeat_to(ctx, link, to, to, kind);
+    }
+
+    /// Like `send_heartbeat`, but also takes the `receiver`, which may be known on an inbound link.
+    pub(super) fn send_heartbeat_to(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        link: LinkId,
+        to: Option<PeerIx>,
+        receiver: Option<PeerIx>,
+        kind: MessageType,
+    ) {
         if let (Some(peer), MessageType::Ping) = (to, kind) {
             self.table.set_ping_sent(peer, ctx.now.millis());
         }
         let mut packet = self.message(ctx, kind);
-        self.select_gossip(&mut ctx.out.drawn, &mut packet.gossip);
+        self.select_gossip(&mut ctx.out.drawn, receiver, &mut packet.gossip);
         if self.was_recently_isolated(ctx, Rule::MinoritiesDecideNothing) {
             packet.gossip.remove_pfail_entries();
         }

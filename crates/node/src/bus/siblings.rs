@@ -2,7 +2,7 @@
 //!
 //! A replica that has marked its master as FAIL sets a flag in its packets. Once every replica has
 //! set it, there is no need to wait for the FAIL message to spread. Valkey 9.1.2 does not clear the
-//! flag when the replica switches to another master.
+//! flag when the master recovers or when the replica switches to another master.
 
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::table::PeerIx;

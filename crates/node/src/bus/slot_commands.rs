@@ -72,7 +72,9 @@ impl Bus {
 
     fn assign_slot(&mut self, ctx: &mut BusCtx<'_>, slot: Slot, to: PeerIx, has_keys: bool) {
         let (me, version) = (self.myself, self.rules.version);
-        let was_mine = self.slots.owner(slot) == Some(me);
+        // A Valkey replica executes the command too, and then follows the last slot of its shard.
+        let master = self.top_master(me);
+        let was_mine = self.slots.owner(slot) == Some(master);
         let (id, shard) = self.id_and_shard(ctx.ids, to);
         self.log(ctx, BusLine::SlotAssigned { slot, to: id, shard });
         if !has_keys {
@@ -87,12 +89,14 @@ impl Bus {
             self.slots.importing.remove(&slot);
         }
         if to != me {
-            let was_last = was_mine && self.table.peer(me).slot_count == 0;
-            if was_last
-                && ctx.config.allow_replica_migration
-                && version.has(Rule::LastSlotMakesAReplica)
-            {
-                self.follow_new_owner(ctx, to);
+            let was_last = was_mine && self.table.peer(master).slot_count == 0;
+            let may_follow = ctx.config.allow_replica_migration;
+            if was_last && may_follow && version.has(Rule::LastSlotMakesAReplica) {
+                self.log(ctx, BusLine::LastSlotGiven { of: id, shard });
+                self.set_my_master(ctx, to);
+                self.todo.add(Todo::FSYNC);
+            } else if was_last && !may_follow && self.is_master() {
+                self.log(ctx, BusLine::NowEmptyMaster { to: id, shard });
             }
         } else if self.slots.importing.contains_key(&slot) {
             self.close_import(ctx, slot);
@@ -126,7 +130,7 @@ impl Bus {
             && self.slots.owner(slot) == Some(self.myself)
     }
 
-    /// Logs the deletion of a slot's keys after an atomic migration.
+    /// Logs the deletion of a slot's keys after another node has taken the slot.
     pub(crate) fn log_dirty_slot(&self, ctx: &mut BusCtx<'_>, slot: Slot) {
         let (me, shard) = self.id_and_shard(ctx.ids, self.myself);
         self.log(ctx, BusLine::DirtySlot { slot, me, shard });

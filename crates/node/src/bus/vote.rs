@@ -5,8 +5,8 @@
 //! `may_vote` then checks the following conditions in order, and refuses the vote if any of them
 //! holds:
 //!
-//! 1. The request's epoch is lower than the voter's `currentEpoch`, so the election is stale.
-//! 2. The voter has just restarted and its cluster state is not `ok` yet (Valkey 9.1).
+//! 1. The voter has just restarted and its cluster state is not `ok` yet (Valkey 9.1).
+//! 2. The request's epoch is lower than the voter's `currentEpoch`, so the election is stale.
 //! 3. The voter has already voted in this epoch. One vote per epoch means that at most one replica
 //!    can reach a majority.
 //! 4. The requester is a master, or the voter does not know its master.
@@ -87,14 +87,14 @@ impl Bus {
     /// run in the same order as in Redis, because only the first failure is logged (§8.4).
     fn may_vote(&self, ctx: &BusCtx<'_>, from: PeerIx, request: &Packet) -> Result<PeerIx, Denial> {
         let table = &self.table;
-        if request.current_epoch < self.current_epoch {
-            return Err(Denial::OldRequest(request.current_epoch));
-        }
         if self.rules.version.has(Rule::RestartedMastersDoNotVote)
             && !self.state_ok
             && ctx.now.millis() - self.first_state_check < ctx.config.timing().writable_delay()
         {
             return Err(Denial::JustStarted);
+        }
+        if request.current_epoch < self.current_epoch {
+            return Err(Denial::OldRequest(request.current_epoch));
         }
         let limits_votes = !self.rules.defects.has(Defect::TwoVotesInAnEpoch);
         if limits_votes && self.last_vote_epoch == self.current_epoch {

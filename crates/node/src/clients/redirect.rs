@@ -6,7 +6,9 @@
 
 use crate::Node;
 use crate::clients::client::ClientFlags;
-use crate::clients::command::{CommandFlags, Spec, is_about_shard_channels, transaction};
+use crate::clients::command::{
+    CommandFlags, Spec, is_about_shard_channels, script_declares_writes, transaction,
+};
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
@@ -37,6 +39,8 @@ pub enum Redirect {
 /// A summary of a command's keys, used to decide on a redirect.
 #[derive(Debug, Default)]
 struct KeySummary<'a> {
+    /// True if the client has sent READONLY.
+    readonly: bool,
     first: &'a [u8],
     /// The first key's slot and the node that owns that slot.
     target: Option<(Slot, PeerIx)>,
@@ -86,8 +90,8 @@ pub(crate) fn check(
     if !node.in_cluster_mode() {
         return Ok(None);
     }
-    let queue;
-    let mut keys = KeySummary::default();
+    let mut queue = Vec::new();
+    let mut keys = KeySummary { readonly: flags.readonly, ..KeySummary::default() };
     if spec.name == "exec" {
         queue = transaction::queue(node, client);
         for (queued, args) in &queue {
@@ -97,7 +101,12 @@ pub(crate) fn check(
         collect_keys(node, spec, args, &mut keys, ctx)?;
     }
     let Some(target) = keys.target else { return Ok(None) };
-    decide(node, client, flags, spec, &keys, target)?;
+    let node = &*node;
+    let writes = |spec: &Spec, args: &[Vec<u8>]| {
+        spec.flags.any(CommandFlags::WRITE) || script_declares_writes(node, spec, args)
+    };
+    let any_writes = || queue.iter().any(|(queued, args)| writes(queued, args));
+    decide(node, flags, spec, &keys, target, (|| writes(spec, args), any_writes))?;
     Ok(Some(target.0))
 }
 
@@ -136,11 +145,15 @@ fn collect_keys<'a>(
                 let owner = node.bus.slots.owner(slot).ok_or(Redirect::NotServed)?;
                 keys.target = Some((slot, owner));
                 keys.first = key.bytes;
-                if owner == node.bus.myself {
-                    keys.migrating = node.bus.slots.migrating.get(&slot).copied();
+                // Only Valkey replicas have open slots. They apply them to READONLY clients.
+                let bus = &node.bus;
+                if keys.readonly || bus.is_master() {
+                    if owner == bus.myself || Some(owner) == bus.my_master() {
+                        keys.migrating = bus.slots.migrating.get(&slot).copied();
+                    }
+                    keys.importing =
+                        keys.migrating.is_none() && bus.slots.importing.contains_key(&slot);
                 }
-                keys.importing =
-                    keys.migrating.is_none() && node.bus.slots.importing.contains_key(&slot);
             }
             Some((first, _)) if first != slot => return Err(Redirect::CrossSlot),
             // Repeating the first key does not count as a multi-key request.
@@ -155,14 +168,15 @@ fn collect_keys<'a>(
     Ok(())
 }
 
-/// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8).
+/// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8). The closures
+/// return true if the command itself writes, and if a command in its transaction does.
 fn decide(
     node: &Node,
-    client: LinkId,
     flags: ClientFlags,
     spec: &Spec,
     keys: &KeySummary<'_>,
     (slot, owner): (Slot, PeerIx),
+    (writes, transaction_writes): (impl Fn() -> bool, impl Fn() -> bool),
 ) -> Result<(), Redirect> {
     let is_channel = is_about_shard_channels(spec);
     let setting = || node.config.get("cluster-allow-pubsubshard-when-down");
@@ -174,11 +188,14 @@ fn decide(
         if !node.config.allow_reads_when_down {
             return Err(Redirect::Down);
         }
-        if spec.flags.any(CommandFlags::WRITE) {
+        if writes() {
             return Err(Redirect::DownForWrites);
         }
     }
-    if (keys.migrating.is_some() || keys.importing) && spec.name == "migrate" {
+    if (keys.migrating.is_some() || keys.importing)
+        && spec.name == "migrate"
+        && node.bus.is_master()
+    {
         return Ok(());
     }
     if let Some(target) = keys.migrating
@@ -196,7 +213,8 @@ fn decide(
     }
     if (flags.readonly || is_channel)
         && node.bus.my_master() == Some(owner)
-        && !transaction::traits(node, client, spec).any(CommandFlags::WRITE)
+        && !writes()
+        && !transaction_writes()
     {
         return Ok(());
     }

@@ -24,7 +24,7 @@ impl Config {
     /// Returns how long a Valkey migration source pauses writes while waiting for the target to
     /// request the slots.
     pub(crate) fn slot_export_pause(&self) -> Millis {
-        Millis(2 * self.later_number("cluster-manual-failover-timeout"))
+        self.timing().failover_pause()
     }
 
     /// Returns how long a Redis source pauses writes while it waits for the destination to take

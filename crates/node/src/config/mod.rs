@@ -226,8 +226,17 @@ impl Config {
 
     /// Returns the protocol delays and timeouts derived from this configuration.
     #[must_use]
-    pub const fn timing(&self) -> Timing {
-        Timing::new(self.version, self.node_timeout)
+    pub fn timing(&self) -> Timing {
+        // The upper bound keeps deadlines from overflowing, and is longer than any run.
+        let number = |name| Some(self.kept.get(name)?.parse::<u64>().ok()?.min(1 << 32) as i64);
+        let mut timing = Timing::new(self.version, self.node_timeout);
+        if let Some(millis) = number("cluster-manual-failover-timeout") {
+            timing = timing.with_manual_failover(Millis(millis));
+        }
+        if let Some(seconds) = number("cluster-blacklist-ttl") {
+            timing = timing.with_blacklist(Millis(seconds * 1_000));
+        }
+        timing
     }
 
     /// Returns the version rules and injected defects.

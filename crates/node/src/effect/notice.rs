@@ -12,7 +12,7 @@
 use crate::config::Config;
 use crate::wire::packet::Epoch;
 use sim_store::id::{GroupIx, NodeId, NodeIx};
-use sim_store::rules::Version;
+use sim_store::rules::{Timing, Version};
 use sim_store::slot::Slot;
 use sim_store::text::number;
 use sim_store::time::{Millis, Span};
@@ -281,6 +281,7 @@ pub struct Settings {
     pub migration_barrier: u32,
     pub allow_replica_migration: bool,
     pub require_full_coverage: bool,
+    pub timing: Timing,
 }
 
 impl From<&Config> for Settings {
@@ -293,6 +294,7 @@ impl From<&Config> for Settings {
             migration_barrier: config.migration_barrier,
             allow_replica_migration: config.allow_replica_migration,
             require_full_coverage: config.require_full_coverage,
+            timing: config.timing(),
         }
     }
 }

@@ -323,7 +323,7 @@ impl Node {
             let with_keys: Vec<_> =
                 self.keys.slots().filter(|&slot| self.keys.count_in_slot(slot) > 0).collect();
             for slot in self.with_bus(ctx, |bus, ctx| bus.verify_slots(ctx, &with_keys)) {
-                self.keys.delete_slot(slot);
+                self.delete_lost_keys(ctx, slot);
             }
         }
     }

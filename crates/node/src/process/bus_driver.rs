@@ -6,6 +6,7 @@ use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
 use crate::effect::{Ctx, Effect, LinkEnd};
 use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
+use sim_store::slot::Slot;
 
 impl Node {
     /// Runs `action` on the bus, then applies any `Decision`s that the bus made.
@@ -73,6 +74,14 @@ impl Node {
         }
     }
 
+    /// Deletes the keys of a slot that another node owns (`delKeysInSlot`).
+    pub(crate) fn delete_lost_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
+        match self.bus.rules.version.has(Rule::LostKeysLeaveReplicas) {
+            true => self.delete_keys_of(ctx, slot),
+            false => _ = self.keys.delete_slot(slot),
+        }
+    }
+
     fn apply_decision(&mut self, ctx: &mut Ctx<'_>, decision: Decision) {
         let version = self.bus.rules.version;
         match decision {
@@ -91,15 +100,15 @@ impl Node {
             }
             Decision::FlushKeys => _ = self.empty_keys(),
             Decision::ReleaseSlots { slots, keeps_keys } => {
-                let is_migrated = self.slots_lost(ctx, &slots);
-                for slot in slots.iter().filter(|_| !keeps_keys) {
-                    match self.keys.count_in_slot(slot) {
-                        0 => {}
-                        _ if is_migrated => self.drop_migrated_keys(ctx, slot),
-                        _ => _ = self.keys.delete_slot(slot),
+                let is_trimmed_later = self.slots_lost(ctx, &slots);
+                for slot in slots.iter().filter(|_| !keeps_keys && !is_trimmed_later) {
+                    if self.keys.count_in_slot(slot) > 0 {
+                        self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
+                        self.delete_lost_keys(ctx, slot);
                     }
                 }
             }
+            Decision::VerifyKeys => self.verify_keys(ctx),
             Decision::CancelMigration(why) => self.cancel_migration(ctx, why),
             Decision::AbortInheritedMigrations => self.end_master_task(ctx),
             Decision::PauseWrites(until) => self.pause_writes(until),

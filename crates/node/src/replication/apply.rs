@@ -2,13 +2,16 @@
 
 use crate::Node;
 use crate::clients::client::{Client, Pause};
-use crate::clients::command::Spec;
+use crate::clients::command::{Spec, redirect_blocked_clients};
 use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
 use crate::replication::upstream::loss_text;
 use crate::wire::replication::Position;
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
+
+const REDIRECTS_BLOCKED_CLIENTS: Since = Since::valkey(9, 0);
 
 impl Node {
     /// Dispatches an input that concerns a replication link or a child process.
@@ -90,8 +93,13 @@ impl Node {
     }
 
     /// Disconnects blocked clients with an `UNBLOCKED` error, except those that are only waiting
-    /// for a pause to end (§11.13).
+    /// for a pause to end (§11.13). In cluster mode, Valkey 9 redirects them instead.
     pub(crate) fn disconnect_blocked_clients(&mut self, ctx: &mut Ctx<'_>) {
+        if self.in_cluster_mode() && REDIRECTS_BLOCKED_CLIENTS.is_in(self.config.version.release())
+        {
+            let clients = self.clients.iter().map(|(link, _)| link).collect();
+            return redirect_blocked_clients(self, ctx, clients);
+        }
         for client in self.clients.waiting.clone() {
             let waits = |client: &Client| client.block.as_ref().is_some_and(|it| !it.is_pause());
             if !self.clients.get(client).is_some_and(waits) {

@@ -199,11 +199,9 @@ impl Node {
         if loading {
             return self.send_replica_error(ctx, link, LOADING);
         }
-        let is_authenticated = self.clients.acl.is_open()
-            || self.replication.callers.get(&link).is_none_or(|caller| caller.has_logged_in);
         let needs_auth =
             !matches!(message, ReplMessage::Login(..) | ReplMessage::Ack(_) | ReplMessage::Newline);
-        if needs_auth && !is_authenticated {
+        if needs_auth && !self.is_link_authenticated(link) {
             return self.send_replica_error(ctx, link, NOT_AUTHENTICATED);
         }
         let answer = match message {

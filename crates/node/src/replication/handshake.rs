@@ -201,19 +201,22 @@ impl Node {
         }
     }
 
-    /// Sends the AUTH and REPLCONF commands. Returns true if AUTH was sent.
-    fn send_replconf(&self, ctx: &mut Ctx<'_>, link: LinkId) -> bool {
-        let (port, address) = self.config.announced_as_replica();
-        let mut send = |message| ctx.out.effects.push(Effect::ReplSend(link, message));
+    /// Returns the AUTH command for `masteruser` and `masterauth`, if a password is configured.
+    pub(crate) fn master_login(&self) -> Option<ReplMessage> {
         let secret = |name| {
             let text = self.config.get(name).filter(|text| !text.is_empty());
             text.map(|text| Arc::<str>::from(text.as_str()))
         };
-        let password = secret("masterauth");
-        let has_password = password.is_some();
-        if let Some(password) = password {
-            send(ReplMessage::Login(secret("masteruser"), password));
-        }
+        Some(ReplMessage::Login(secret("masteruser"), secret("masterauth")?))
+    }
+
+    /// Sends the AUTH and REPLCONF commands. Returns true if AUTH was sent.
+    fn send_replconf(&self, ctx: &mut Ctx<'_>, link: LinkId) -> bool {
+        let (port, address) = self.config.announced_as_replica();
+        let mut send = |message| ctx.out.effects.push(Effect::ReplSend(link, message));
+        let login = self.master_login();
+        let has_password = login.is_some();
+        login.into_iter().for_each(&mut send);
         send(ReplMessage::ListeningPort(port));
         if let Some(address) = address {
             send(ReplMessage::Address(address));

@@ -49,6 +49,12 @@ impl Replication {
 }
 
 impl Node {
+    /// Returns true if the server on this inbound link has logged in, or does not need to.
+    pub(crate) fn is_link_authenticated(&self, link: LinkId) -> bool {
+        self.clients.acl.is_open()
+            || self.replication.callers.get(&link).is_none_or(|caller| caller.has_logged_in)
+    }
+
     /// Handles a message from a connected or pending replica.
     pub(crate) fn replica_message(
         &mut self,

@@ -157,7 +157,9 @@ impl Node {
         }
         self.disconnect_blocked_clients(ctx);
         self.replication.master = Some(master);
-        self.drop_replicas(ctx);
+        if !self.config.version.release().keeps_history_while_syncing() {
+            self.drop_replicas(ctx);
+        }
         // Abort any handshake or transfer in progress.
         self.close_upstream(ctx);
         if was_master && keeps_history {

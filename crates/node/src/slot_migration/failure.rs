@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use crate::Node;
 use crate::effect::{Ctx, Effect};
+use crate::slot_migration::job::JobSide;
 use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::id::NodeIx;
-use sim_store::slot::{Slot, SlotSet};
+use sim_store::slot::Slot;
 
 /// The number of finished tasks to keep for `CLUSTER MIGRATION STATUS`.
 const MAX_FINISHED_TASKS: usize = 32;
@@ -76,6 +77,17 @@ impl Node {
         1
     }
 
+    /// Returns the error for `CLUSTER SETSLOT` while a Valkey job is running. A job blocks the
+    /// command for every slot, not only for its own.
+    pub(crate) fn setslot_job_conflict(&self) -> Option<&'static str> {
+        let jobs = &self.slot_migration.jobs;
+        let is_running = |side| jobs.iter().any(|job| job.side == side && !job.state.is_over());
+        if is_running(JobSide::Import) {
+            return Some("Slot import in progress.");
+        }
+        is_running(JobSide::Export).then_some("Slot export in progress.")
+    }
+
     /// Returns the error for `CLUSTER SETSLOT` if the slot is being migrated or trimmed.
     pub(crate) fn setslot_conflict(&self, slot: Slot) -> Option<String> {
         if self.slot_migration.task.as_ref().is_some_and(|task| task.slots.contains(slot)) {
@@ -84,13 +96,6 @@ impl Node {
                  used at this time. To perform a legacy slot migration instead, first cancel the ongoing \
                  task with CLUSTER MIGRATION CANCEL"
             ));
-        }
-        let only = SlotSet::from_iter([slot]);
-        if self.slot_migration.exported_slot(&only).is_some() {
-            return Some("Slot export in progress.".to_owned());
-        }
-        if self.slot_migration.imports_any(&only) {
-            return Some("Slot import in progress.".to_owned());
         }
         self.slot_migration.is_trimming(slot).then(|| {
             format!(

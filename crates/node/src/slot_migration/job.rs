@@ -27,6 +27,8 @@ named_states! {
     JobState:
     /// The source is connecting to the target.
     Connecting = "connecting",
+    /// The source is waiting for the reply to `AUTH`.
+    Authenticating = "reading-auth-response",
     /// The source is sending `ESTABLISH`.
     Establishing = "sending-establish-command",
     /// The source is waiting for the reply to `ESTABLISH`.

@@ -3,7 +3,6 @@
 use crate::Node;
 use crate::effect::{Ctx, Effect};
 use crate::persistence::child::ChildTask;
-use crate::slot_migration::MIGRATES_WITH_JOBS;
 use crate::slot_migration::job::{JobSide, JobState};
 use crate::wire::migration::SlotSignal;
 use sim_store::resp::args;
@@ -36,6 +35,7 @@ impl Node {
         self.clients.paused_for_migration &=
             self.slot_migration.jobs.iter().any(|job| job.pause_end.is_some());
         self.set_job_state(ctx, at, if cleans { JobState::CleaningUp } else { end });
+        self.bus.set_granted_slots(self.slot_migration.granted_slots());
         if let Some(link) = link {
             ctx.out.effects.push(Effect::ReplClose(link));
             self.replication.callers.remove(&link);
@@ -145,35 +145,24 @@ impl Node {
         }
     }
 
-    /// Completes an export job if its target now owns the slots. Returns true if a job was
-    /// completed.
-    pub(super) fn end_job_by_owner(&mut self, ctx: &mut Ctx<'_>) -> bool {
-        let jobs = self.slot_migration.jobs.iter();
-        let mut exports = jobs
-            .enumerate()
-            .filter(|(_, job)| job.side == JobSide::Export && job.state.is_in_progress());
-        let done = exports.find(|(_, job)| {
+    /// Completes each export job whose target now owns the slots.
+    pub(super) fn end_jobs_by_owner(&mut self, ctx: &mut Ctx<'_>) {
+        for at in 0..self.slot_migration.jobs.len() {
+            let job = &self.slot_migration.jobs[at];
             let target = job.ends.and_then(|(_, target)| self.bus.table.find(target));
-            job.slots.iter().all(|slot| self.bus.slots.owner(slot) == target)
-        });
-        let Some(at) = done.map(|(at, _)| at) else { return false };
-        let after = " slots are now owned by target node.";
-        self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
-        self.finish_job(ctx, at, JobState::Success, "");
-        true
-    }
-
-    /// Deletes the keys of a slot that a Valkey job has exported. Redis instead trims them later,
-    /// after writes have resumed.
-    pub(crate) fn drop_migrated_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
-        if MIGRATES_WITH_JOBS.is_in(self.config.version.release()) {
-            self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
-            self.delete_keys_of(ctx, slot);
+            if job.side == JobSide::Export
+                && job.state.is_in_progress()
+                && job.slots.iter().all(|slot| self.bus.slots.owner(slot) == target)
+            {
+                let after = " slots are now owned by target node.";
+                self.log_job(ctx, at, Level::Notice, ("Slot migration", after));
+                self.finish_job(ctx, at, JobState::Success, "");
+            }
         }
     }
 
     /// Deletes the keys of a slot and propagates the deletions.
-    fn delete_keys_of(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
+    pub(crate) fn delete_keys_of(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
         let keys: Vec<Vec<u8>> = self.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
         self.keys.delete_slot(slot);
         for key in keys {
@@ -236,6 +225,7 @@ impl Node {
                 JobState::Snapshotting
                     | JobState::WaitingForAck
                     | JobState::Connecting
+                    | JobState::Authenticating
                     | JobState::Establishing
                     | JobState::Established
             );

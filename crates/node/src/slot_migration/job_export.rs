@@ -9,7 +9,7 @@ use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::report_milestone;
 use crate::table::PeerIx;
 use crate::wire::migration::{MigrationId, SlotMessage, SlotSignal};
-use crate::wire::replication::Write;
+use crate::wire::replication::{ReplMessage, Write};
 use sim_store::id::Endpoint;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::text::log::Level;
@@ -54,10 +54,36 @@ impl Node {
         ctx.out.effects.push(Effect::ReplConnect { link, to });
     }
 
-    /// Sends `ESTABLISH` once the connection to the target is up.
+    /// Sends `AUTH` or `ESTABLISH` once the connection to the target is up.
     pub(super) fn reached_target(&mut self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Some(at) = self.slot_migration.job_of(link) else { return };
         self.log_job(ctx, at, Level::Notice, ("Slot migration", " connection established."));
+        match self.master_login() {
+            Some(login) => {
+                ctx.out.effects.push(Effect::ReplSend(link, login));
+                self.set_job_state(ctx, at, JobState::Authenticating);
+            }
+            None => self.send_establish(ctx, at, link),
+        }
+    }
+
+    /// Handles the target's reply to `AUTH`.
+    pub(super) fn handle_auth_reply(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        reply: &ReplMessage,
+    ) {
+        let Some(at) = self.slot_migration.job_of(link) else { return };
+        if let ReplMessage::Refused(error) = reply {
+            let why = format!("Failed to AUTH to target node: -{error}");
+            return self.finish_job(ctx, at, JobState::Failed, &why);
+        }
+        self.log_job(ctx, at, Level::Notice, ("Successfully authenticated slot migration", ""));
+        self.send_establish(ctx, at, link);
+    }
+
+    fn send_establish(&mut self, ctx: &mut Ctx<'_>, at: usize, link: LinkId) {
         self.set_job_state(ctx, at, JobState::Establishing);
         let job = &self.slot_migration.jobs[at];
         let Some((from, _)) = job.ends else { return };
@@ -143,6 +169,7 @@ impl Node {
         job.pause_end = Some(end.max(now + TAKEOVER_TIME));
         self.signal_slots(ctx, link, SlotSignal::Granted);
         self.set_job_state(ctx, at, JobState::FailoverGranted);
+        self.bus.set_granted_slots(self.slot_migration.granted_slots());
     }
 
     /// Forwards a write to each job that is exporting its slot. If a job is still sending its

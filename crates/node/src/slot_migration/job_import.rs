@@ -4,6 +4,7 @@
 
 use crate::Node;
 use crate::bus::{Bus, Todo};
+use crate::clients::command::NOT_AUTHENTICATED;
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::slot_migration::job::{JobSide, JobState, SlotJob};
 use crate::slot_migration::report_milestone;
@@ -24,6 +25,9 @@ impl Node {
         slots: &SlotSet,
     ) {
         let answer = match self.import_precondition_error(slots, from) {
+            _ if !self.is_link_authenticated(link) => {
+                SlotMessage::Refused(NOT_AUTHENTICATED.to_owned())
+            }
             Some(why) => SlotMessage::Refused(format!("ERR {why}")),
             None => SlotMessage::Fine("OK"),
         };

@@ -61,7 +61,9 @@ impl Milestone {
         };
         let tasks =
             TaskState::ALL.iter().filter(|state| !has_none(state)).map(|state| state.name());
-        let jobs = JobState::ALL.iter().filter(|state| **state != JobState::OnPrimary);
+        let jobs = JobState::ALL
+            .iter()
+            .filter(|state| !matches!(state, JobState::OnPrimary | JobState::Authenticating));
         let mut all: Vec<Milestone> = tasks.map(Milestone).collect();
         for milestone in jobs.map(|state| Milestone(state.name())) {
             if !all.contains(&milestone) {
@@ -152,6 +154,22 @@ impl SlotMigrations {
         taken.next()
     }
 
+    /// Returns the slots of the export jobs that have allowed their target to take over.
+    fn granted_slots(&self) -> SlotSet {
+        let mut granted = SlotSet::default();
+        for job in &self.jobs {
+            if (job.side, job.state) == (JobSide::Export, JobState::FailoverGranted) {
+                granted.union_with(&job.slots);
+            }
+        }
+        granted
+    }
+
+    /// Returns true if an export job is waiting for the reply to `AUTH` on this link.
+    fn is_authenticating(&self, link: LinkId) -> bool {
+        self.job_of(link).is_some_and(|at| self.jobs[at].state == JobState::Authenticating)
+    }
+
     /// Returns the index of the job that owns a connection.
     fn job_of(&self, link: LinkId) -> Option<usize> {
         self.jobs.iter().position(|job| job.link == Some(link))
@@ -202,6 +220,10 @@ impl Node {
         match input {
             Input::ReplMessage(end, ReplMessage::Slots(message)) => {
                 self.slot_message(ctx, end.id, *message);
+                None
+            }
+            Input::ReplMessage(end, reply) if self.slot_migration.is_authenticating(end.id) => {
+                self.handle_auth_reply(ctx, end.id, &reply);
                 None
             }
             Input::ReplUp(end) if self.slot_migration.has_link(end.id) => {

@@ -30,9 +30,12 @@ impl Node {
     }
 
     /// Handles the loss of slots to another node. Returns true if the slots were part of a
-    /// migration, in which case the migration is responsible for deleting their keys.
+    /// Redis migration task, in which case the task is responsible for deleting their keys.
     pub(crate) fn slots_lost(&mut self, ctx: &mut Ctx<'_>, lost: &SlotSet) -> bool {
-        let Some(task) = &self.slot_migration.task else { return self.end_job_by_owner(ctx) };
+        let Some(task) = &self.slot_migration.task else {
+            self.end_jobs_by_owner(ctx);
+            return false;
+        };
         if task.slots != *lost {
             if lost.iter().any(|slot| task.slots.contains(slot)) {
                 self.cancel_migration(ctx, "slots configuration updated");

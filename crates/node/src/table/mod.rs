@@ -323,9 +323,17 @@ impl Table {
         stream: &mut Stream,
         quota: Quota,
         fresh_nodes: usize,
+        skipped: Option<PeerIx>,
     ) -> Option<SmallSample> {
         let is_small = self.capacity() <= small_sample::MAX_CAPACITY;
-        is_small.then(|| SmallSample::draw(&self.vitals, stream.burst(), quota, fresh_nodes))
+        is_small
+            .then(|| SmallSample::draw(&self.vitals, stream.burst(), quota, fresh_nodes, skipped))
+    }
+
+    /// Picks a random bucket, and returns the position in the table order of the first node at or
+    /// after it.
+    pub(crate) fn random_bucket_rank(&self, stream: &mut Stream) -> usize {
+        self.order.first_from(stream.burst().bits() as usize).map_or(0, |ix| self.rank(ix))
     }
 
     /// Adds a node to a gossip section, as a compact entry if possible.

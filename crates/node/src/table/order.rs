@@ -53,6 +53,13 @@ impl BucketOrder {
         usize::from(hash) & (self.heads.len() - 1)
     }
 
+    /// Returns the first node in the given bucket or a later one. The bucket number is reduced
+    /// modulo the number of buckets.
+    pub(super) fn first_from(&self, bucket: usize) -> Option<PeerIx> {
+        let heads = &self.heads[bucket & (self.heads.len() - 1)..];
+        heads.iter().find(|&&head| head != END).map(|&head| PeerIx(head))
+    }
+
     /// Inserts a node. Returns true if the table grew.
     pub(super) fn insert(&mut self, ix: PeerIx, id: NodeId) -> bool {
         let grows = self.len >= self.heads.len();

@@ -24,18 +24,19 @@ pub(crate) struct SmallSample {
 }
 
 impl SmallSample {
-    /// Samples peers until the quota is met or no candidates are left.
+    /// Samples peers until the quota is met or no candidates are left. `skipped` is never chosen.
     #[inline]
     pub(super) fn draw(
         vitals: &HotState,
         mut burst: SmallStream,
         quota: Quota,
         mut fresh_nodes: usize,
+        skipped: Option<PeerIx>,
     ) -> SmallSample {
         let (traits, _) = vitals.sampling_arrays();
         let flags = &vitals.all_flags()[..traits.len()];
         let mut few = SmallSample { drawn: [PeerIx(0); MAX_ENTRIES], count: 0 };
-        let (mut draws, mut selected) = (quota.draws, 0);
+        let (mut draws, mut selected) = (quota.draws, skipped.map_or(0, |ix| 1 << ix.index()));
         let mut open = quota.wanted.min(fresh_nodes) > 0;
         while open {
             let word = burst.bits();
@@ -106,7 +107,7 @@ mod tests {
             let mut fresh_nodes = kinds.len().saturating_sub(2);
             let wanted = (kinds.len() / 10).max(3).min(fresh_nodes);
             let quota = Quota { draws: 3 * wanted, wanted };
-            let few = SmallSample::draw(&vitals, burst.clone(), quota, fresh_nodes);
+            let few = SmallSample::draw(&vitals, burst.clone(), quota, fresh_nodes, None);
             let (mut lottery, mut all) = (Sampler::new(&vitals, burst), Vec::new());
             for _ in 0..quota.draws {
                 if all.len() >= wanted.min(fresh_nodes) {

@@ -15,12 +15,32 @@ pub fn majority<N: From<u8> + Div<Output = N> + Add<Output = N>>(masters: N) -> 
 pub struct Timing {
     version: Version,
     node_timeout: Millis,
+    manual_failover: Millis,
+    blacklist: Millis,
+}
+
+impl Default for Timing {
+    fn default() -> Timing {
+        Timing::new(Version::default(), Millis::default())
+    }
 }
 
 impl Timing {
     #[must_use]
     pub const fn new(version: Version, node_timeout: Millis) -> Timing {
-        Timing { version, node_timeout }
+        Timing { version, node_timeout, manual_failover: Millis(5_000), blacklist: Millis(60_000) }
+    }
+
+    /// Applies `cluster-manual-failover-timeout`.
+    #[must_use]
+    pub const fn with_manual_failover(self, manual_failover: Millis) -> Timing {
+        Timing { manual_failover, ..self }
+    }
+
+    /// Applies `cluster-blacklist-ttl`.
+    #[must_use]
+    pub const fn with_blacklist(self, blacklist: Millis) -> Timing {
+        Timing { blacklist, ..self }
     }
 
     /// Returns how long a failure report remains valid (§6.4).
@@ -51,20 +71,20 @@ impl Timing {
     /// Returns how long a forgotten node stays on the blacklist (§2.9).
     #[must_use]
     pub const fn blacklist(self) -> Millis {
-        Millis(60_000)
+        self.blacklist
     }
 
     /// Returns the timeout of a manual failover (§8.5.1).
     #[must_use]
     pub const fn manual_failover(self) -> Millis {
-        Millis(5_000)
+        self.manual_failover
     }
 
     /// Returns how long a master pauses writes for a manual failover. Redis 6.2.3 never lifts the
     /// pause early (§8.5.4).
     #[must_use]
     pub const fn failover_pause(self) -> Millis {
-        Millis(10_000)
+        self.manual_failover.times(2)
     }
 
     /// Returns the minimum time between two votes for replicas of the same master, or `None` if

@@ -106,7 +106,15 @@ rules! {
     ReportsInSeconds = "reports-in-seconds", Valkey(9.., ..),
         "failure report timestamps are rounded up to the next second";
     OtherIdMeansFail = "other-id-means-fail", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a node is marked as FAIL when a node with a different ID answers at its address";
+        "a node is marked as FAIL when a node with a different ID answers at its address, or \
+            when nodes.conf lists it as `noaddr`";
+    GossipSkipsReceiver = "gossip-skips-receiver", Redis(7, 4.., _) | Redis(8.., ..) | Valkey(8.., ..),
+        "a heartbeat does not spend a gossip entry on its receiver";
+    GossipIsOneSample = "gossip-is-one-sample", Valkey(9, 1.., _),
+        "the gossip entries of a heartbeat are neighbours in the node table instead of \
+            independent random picks";
+    BusUsesNodelay = "bus-uses-nodelay", Valkey(8, 1.., _) | Valkey(9.., ..),
+        "outbound bus links set TCP_NODELAY, so Nagle's algorithm never delays a message";
     LostPingsAreGivenUp = "lost-pings-are-given-up", NO_RELEASE,
         "a bus link is reconnected when a ping goes unanswered for the node timeout, even if \
             the peer's own pings still arrive";
@@ -136,7 +144,7 @@ rules! {
         "if every replica reports the master as failed, the best-ranked one also gets votes \
             from masters that have not marked it as FAIL";
     FailureMarksEnd = "failure-marks-end", NO_RELEASE,
-        "a replica stops reporting its master as failed once it switches to another master";
+        "a replica stops reporting its master as failed once the master recovers or is replaced";
     ElectionsRestart = "elections-restart", Valkey(8, 1.., _) | Valkey(9.., ..),
         "a replica resets an election that it has won or can no longer win, so a new one can \
             start immediately";
@@ -188,6 +196,9 @@ rules! {
     WinnersTellLater = "winners-tell-later", Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
         "the winner of a manual failover resets the failover state before broadcasting, so its \
             message does not carry the PAUSED flag";
+    ManualFailoversStartAfresh = "manual-failovers-start-afresh", Valkey(8, 1.., _) | Valkey(9.., ..),
+        "a manual failover discards any earlier election, and FORCE requests votes without \
+            waiting for the next cron tick";
     FailoverPauseEnds = "failover-pause-ends", Redis(7.., ..) | Valkey(..),
         "the write pause ends as soon as a manual failover finishes, instead of after ten seconds";
     FullSyncsWait = "full-syncs-wait", Redis(7.., ..) | Valkey(..),
@@ -213,6 +224,11 @@ rules! {
     SlotsWaitForTheirOwner = "slots-wait-for-their-owner", Valkey(8, ..),
         "when a master announces that it is now a replica within the same shard, it keeps its \
             slots until its new master claims them";
+    ClaimsRespectShards = "claims-respect-shards", Valkey(8.., ..),
+        "with `cluster-allow-replica-migration no`, a node whose shard loses its last slot \
+            follows the new owner only if that node is in the same shard";
+    EmptyMastersFollow = "empty-masters-follow", Valkey(8.., ..),
+        "in a shard without slots, the nodes follow a newly promoted master with a higher config epoch";
     LeftSlotsWait = "left-slots-wait", NO_RELEASE,
         "when a master announces that it is now a replica in another shard, it keeps its slots \
             until another node claims them";
@@ -223,6 +239,9 @@ rules! {
     OldConnectionsEnd = "old-connections-end", Redis(7.., ..) | Valkey(..),
         "when a peer reconnects, its previous inbound link is closed and any messages in \
             flight on it are dropped";
+    LinksIdentifySenders = "links-identify-senders", Redis(7.., ..) | Valkey(..),
+        "a reply on an outbound link is attributed to the node that was dialled, so the epochs \
+            of a different node at that address are adopted";
     UnsentMessagesAreLost = "unsent-messages-are-lost", NO_RELEASE,
         "closing a bus link discards undelivered data, so it cannot arrive after a partition heals";
     OldMessagesAreDropped = "old-messages-are-dropped", NO_RELEASE,
@@ -251,7 +270,7 @@ rules! {
         "at startup, a replica does not load its master's config epoch from nodes.conf as its own";
     ReplicasKnowOpenSlots = "replicas-know-open-slots", Valkey(8.., ..),
         "SETSLOT is replicated and blocks while writes are paused, so migrating and importing \
-            states survive a failover and are included in a full resync";
+            states survive a failover and are included in a full resync, and replicas reply ASK";
     SetslotWaitsForReplicas = "setslot-waits-for-replicas", Valkey(8.., ..),
         "with `replicas-know-open-slots`, a master executes SETSLOT only after its replicas \
             acknowledge it, and replies NOREPLICAS after 2 s";
@@ -259,6 +278,14 @@ rules! {
         "a multi-key command gets TRYAGAIN instead of ASK if only some of its keys have been migrated";
     ImportsFollowFailovers = "imports-follow-failovers", Valkey(8.., ..),
         "a node that is importing a slot accepts a new owner for it, so a migration survives a failover";
+    ImportersTakeReleasedSlots = "importers-take-released-slots", Valkey(8.., ..),
+        "a master takes a slot that it is importing, with a new config epoch, once the source \
+            stops claiming it";
+    GrantedSlotsIgnoreEpochs = "granted-slots-ignore-epochs", Valkey(9.., ..),
+        "once the source of an atomic migration has granted the slots, it accepts a claim to \
+            them regardless of config epochs";
+    LostKeysLeaveReplicas = "lost-keys-leave-replicas", Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
+        "when a master deletes the keys of a slot that it has lost, the deletions are replicated";
     MovedSlotsAreSynced = "moved-slots-are-synced", NO_RELEASE,
         "SETSLOT replies only after the new slot owner has been fsynced to nodes.conf, and a \
             node fsyncs that file at startup";
@@ -281,8 +308,8 @@ rules! {
     MeetingsIntroduceOthers = "meetings-introduce-others", Valkey(8, 1.., _) | Valkey(9.., ..),
         "a node that receives a MEET immediately adds the nodes in its gossip section, including failed ones";
     MeetingsAreRepeated = "meetings-are-repeated", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "a node resends MEET to a reachable peer that does not ping it, and the peer \
-            reconnects; as a result, a forgotten node that is still running flaps for a minute \
+        "a node repeats MEET until it is answered, and resends it to a reachable peer that has \
+            no link to it; as a result, a forgotten node that is still running flaps for a minute \
             and then rejoins";
     OwnMessagesAreDropped = "own-messages-are-dropped", NO_RELEASE,
         "a node ignores its own messages when another node's address leads back to itself";
@@ -291,7 +318,8 @@ rules! {
     MovedMastersAreFollowed = "moved-masters-are-followed", Valkey(8, 1.., _) | Valkey(9.., ..),
         "a replica follows its master to a new address learned through gossip";
     ForgetTravels = "forget-travels", Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
-        "CLUSTER FORGET propagates through gossip, so it only has to be sent to one node";
+        "CLUSTER FORGET propagates through gossip, so it only has to be sent to one node; \
+            repeating it is not an error, and CLUSTER RESET clears the blacklist";
     OwnersAreNotForgotten = "owners-are-not-forgotten", NO_RELEASE,
         "CLUSTER FORGET is refused for a node that owns slots and while a majority of masters \
             is unreachable; a gossiped FORGET is ignored for slot owners and for a replica that \
@@ -309,6 +337,9 @@ rules! {
         "a node that starts with no known peers does not claim slots just because it has keys in them";
     ForeignKeysAreDeleted = "foreign-keys-are-deleted", Redis(8, 4.., _) | Valkey(8, 1.., _) | Valkey(9.., ..),
         "at startup, a master deletes keys in slots that another node owns";
+    PromotionVerifiesKeys = "promotion-verifies-keys", Valkey(9.., ..),
+        "a promoted replica checks its keys as it would at startup: it deletes those in slots \
+            that another node owns, and claims unassigned slots that have keys";
 }
 
 impl Rule {
@@ -330,6 +361,9 @@ impl Rule {
         matches!(
             self,
             Rule::ReportsInSeconds
+                | Rule::GossipSkipsReceiver
+                | Rule::GossipIsOneSample
+                | Rule::BusUsesNodelay
                 | Rule::FailureActsAtOnce
                 | Rule::DelaysAreShort
                 | Rule::ShardsTakeTurns
@@ -459,6 +493,9 @@ impl Version {
             | Rule::SlotsWaitForTheirOwner.bit()
             | Rule::OldRolesAreDropped.bit()
             | Rule::ShardsTakeTurns.bit()
+            | Rule::ClaimsRespectShards.bit()
+            | Rule::EmptyMastersFollow.bit()
+            | Rule::ImportsFollowFailovers.bit()
             | Rule::OtherShardsStartEmpty.bit();
         self.rules & SHARD_RULES != 0
     }

@@ -262,7 +262,7 @@ impl Bus {
             return 0;
         }
         let valid = ctx.config.node_timeout.times(ctx.config.replica_validity_factor);
-        let id = |ix| self.shard(ix).map(|shard| ctx.ids.id(shard));
+        let id = |ix| self.shard_id(ctx.ids, ix).id();
         let my_shard = id(self.myself);
         let goes_first = |&&ix: &&PeerIx| {
             let age = ctx.now.millis() - self.table.history(ix).fail_time;
@@ -486,6 +486,9 @@ impl Bus {
             }
             bus.reset_manual_failover(ctx);
             bus.reset_election();
+            if bus.rules.version.has(Rule::PromotionVerifiesKeys) {
+                ctx.decide(Decision::VerifyKeys);
+            }
         });
     }
 

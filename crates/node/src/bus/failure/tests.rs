@@ -145,6 +145,7 @@ fn replica_report_triggers_quorum_check_since_valkey_9() {
         lab.set_version(Version::named(version).unwrap());
         lab.run(300);
         let peer = suspect(&mut lab, 3, 1);
+        suspect(&mut lab, 0, 1);
         let from_master = pfail_gossip(&mut lab, 0, 1);
         lab.deliver(3, 0, &from_master);
         assert!(!lab.node(3).bus.table.flags(peer).any(Flags::FAIL), "a replica has no vote");

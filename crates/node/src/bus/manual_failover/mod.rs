@@ -139,7 +139,24 @@ impl Bus {
                 let request = self.message(ctx, MessageType::MfStart);
                 self.queue(ctx, link, request);
             }
-            FailoverStart::Force => self.manual_failover.can_start = true,
+            FailoverStart::Force => {
+                self.allow_election(ctx);
+                if self.rules.version.has(Rule::ManualFailoversStartAfresh) {
+                    self.todo.add(Todo::MANUAL_FAILOVER);
+                }
+            }
+        }
+    }
+
+    /// Lets the election of a manual failover start (`manualFailoverCanStart`). Without
+    /// `manual-failovers-start-afresh`, a recent election delays it until the next retry is due.
+    fn allow_election(&mut self, ctx: &mut BusCtx<'_>) {
+        self.manual_failover.can_start = true;
+        if self.rules.version.has(Rule::ManualFailoversStartAfresh)
+            && !self.election.time.is_never()
+        {
+            self.election.time = Millis::NEVER;
+            self.log(ctx, BusLine::ElectionDiscarded { epoch: self.election.epoch });
         }
     }
 
@@ -202,7 +219,7 @@ impl Bus {
             self.todo.add(Todo::MANUAL_FAILOVER);
             return;
         }
-        self.manual_failover.can_start = true;
+        self.allow_election(ctx);
         self.todo.add(Todo::FAILOVER);
         self.log(ctx, BusLine::StreamProcessed);
     }

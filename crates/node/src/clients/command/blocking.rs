@@ -73,7 +73,13 @@ pub(super) fn redirect(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.any_blocked_on_keys() {
         return;
     }
-    for client in next_cron_batch(node) {
+    let batch = next_cron_batch(node);
+    redirect_clients(node, ctx, batch);
+}
+
+/// Redirects those of `clients` that are blocked on a key that this node no longer serves.
+pub(crate) fn redirect_clients(node: &mut Node, ctx: &mut Ctx<'_>, clients: Vec<LinkId>) {
+    for client in clients {
         let Some(state) = node.clients.get(client) else { continue };
         let Some(block) = &state.block else { continue };
         let Some(key) = block.keys().first() else { continue };

@@ -42,6 +42,7 @@ mod unknown;
 mod wait;
 
 pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER};
+pub(crate) use blocking::redirect_clients as redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
 pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
@@ -49,7 +50,7 @@ pub(crate) use lookup::{baseline, known};
 pub use lookup::{is_later_and_not_modelled, is_modelled, is_query, later, names, spec_of};
 pub use migrate::call_done;
 pub(crate) use outcome::{CommandOutcome, ControlResult};
-pub(crate) use script::ScriptCache;
+pub(crate) use script::{ScriptCache, declares_writes as script_declares_writes};
 pub(crate) use shard_channels::is_shard_channel_command as is_about_shard_channels;
 pub(crate) use spec::{CommandFlags, Spec};
 

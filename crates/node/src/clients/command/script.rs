@@ -22,6 +22,7 @@ use host::{functions_of, run};
 #[cfg(not(feature = "scripts"))]
 use missing::{check, functions_of, is_name, run};
 
+use crate::Node;
 use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, Spec};
 #[cfg(feature = "scripts")]
@@ -140,6 +141,24 @@ fn run_eval(
     }
     flags.no_writes |= call.spec.name.ends_with("_ro");
     run(call, &ScriptRequest { text, digest, is_function: false, flags, keys })
+}
+
+/// Returns true if the command runs a script whose declared flags allow writes. Such a command is
+/// redirected like any other write (`getCommandFlags`).
+pub(crate) fn declares_writes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
+    let Some(argument) = args.get(1) else { return false };
+    let of_text = |text: &[u8]| shebang::read(text, node.config.version.release()).ok();
+    let name = || String::from_utf8_lossy(argument);
+    let flags = match spec.name.trim_end_matches("_ro") {
+        "eval" => of_text(argument),
+        "evalsha" => {
+            let texts = &node.clients.scripts.texts;
+            texts.get(&name().to_ascii_lowercase()).and_then(|text| of_text(text))
+        }
+        "fcall" => node.keys.libraries.find(&name()).map(|(_, it)| shebang::of_function(it)),
+        _ => None,
+    };
+    flags.is_some_and(|flags| flags.are_declared && !flags.no_writes)
 }
 
 fn unknown(release: Release) -> CommandError {

@@ -36,7 +36,7 @@ pub use terminals::{TerminalHost, Terminals};
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
 
-use crate::runner::record::{Ending, RecordEvent, StepDuration};
+use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration};
 use crate::runner::{Halt, RunResult};
 use listeners::Subscriber;
 use sim_engine::network::NodeNo;
@@ -59,7 +59,7 @@ pub struct ScriptState {
     pub seed: Seed,
     /// The byte range of the current step in the scenario file.
     pub span: ByteSpan,
-    /// The output of the last command.
+    /// The output of the last command, followed by that of any later `log` steps.
     pub output: String,
     /// The latest time at which the run can end.
     pub horizon: Time,
@@ -76,6 +76,11 @@ pub struct ScriptState {
 }
 
 impl ScriptState {
+    /// Makes the lines that a `log` step prints visible to `expect output`.
+    pub fn add_log_output(&mut self, lines: &[LogLine]) {
+        self.output.extend(lines.iter().map(|line| format!("{line}\n")));
+    }
+
     /// Creates the initial state. The run stops at `until` or at the plan's limit, whichever is
     /// earlier.
     #[must_use]

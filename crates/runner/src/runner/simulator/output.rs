@@ -11,6 +11,7 @@ impl Runner<'_> {
         let together = nodes.len() > 1 || self.options.live_logs != LiveLogs::None;
         for &node in nodes {
             let lines = self.logs.borrow_mut().take_new(node);
+            self.script.add_log_output(&lines);
             // With live logging, these lines have already been shown.
             if !self.options.live_logs.includes(node) {
                 self.show_lines(lines, together)?;

@@ -35,8 +35,10 @@ impl VirtualRun<'_> {
         for &node in nodes {
             let end = self.net.nodes.trace.events.len();
             let from = std::mem::replace(&mut self.logs.positions[node.index()], end);
+            let lines = self.lines(from, |other| other == node);
+            self.script.add_log_output(&lines);
             if !self.logs.live.includes(node) {
-                self.show(self.lines(from, |other| other == node), is_interleaved)?;
+                self.show(lines, is_interleaved)?;
             }
         }
         Ok(())

@@ -9,12 +9,13 @@ use crate::clients::command::cluster::{find, find_or_error};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::wire::packet::Epoch;
-use sim_store::id::Endpoint;
+use sim_store::id::{Endpoint, NodeId};
 use sim_store::resp3::Reply;
 use sim_store::rules::{Rule, Since};
 use sim_store::text::number;
 
 const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
+const REPLICATE_IS_IDEMPOTENT: Since = Since::valkey(8, 0);
 
 /// Implements `CLUSTER MEET ip port [bus-port]` (§9.2).
 pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -64,6 +65,9 @@ pub(super) fn save_config(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER FORGET id` (§9.17).
 pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if find(call, 2).is_none() && is_already_forgotten(call) {
+        return Ok(Reply::ok());
+    }
     let node = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if node == bus.myself {
@@ -89,6 +93,15 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
+/// Returns true if the ID is blacklisted in a version that gossips FORGET. The gossip may arrive
+/// before a script that sends the command to every node, so those versions reply OK.
+fn is_already_forgotten(call: &mut CommandCall<'_, '_>) -> bool {
+    let (id, now) = (NodeId::from_argument(call.arg(2)), call.node.unix_now());
+    let (bus, ids) = (&mut call.node.bus, &call.ctx.ids);
+    let node = bus.blacklist.keys().copied().find(|&node| Some(ids.id(node)) == id);
+    bus.rules.version.has(Rule::ForgetTravels) && node.is_some_and(|it| bus.blacklisted(it, now))
+}
+
 /// Implements `CLUSTER REPLICATE id` (§9.18).
 pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let master = find_or_error(call, 2)?;
@@ -104,6 +117,9 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::fixed(
             "ERR To set a master the node must be empty and without assigned slots.",
         ));
+    }
+    if bus.my_master() == Some(master) && REPLICATE_IS_IDEMPOTENT.is_in(call.release()) {
+        return Ok(Reply::ok());
     }
     call.node.with_bus(call.ctx, |bus, ctx| bus.replicate(ctx, master));
     Ok(Reply::ok())

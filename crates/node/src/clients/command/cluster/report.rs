@@ -12,6 +12,7 @@ use sim_store::rules::Since;
 
 const HIDES_EMPTY_REPLICAS: Since = Since::redis(7, 0);
 const SLOTS_HAVE_METADATA: Since = Since::redis(7, 0);
+const SORTS_REPLICAS: Since = Since::valkey(8, 0);
 const COUNTS_EMPTY_QUEUE: Since = Since::redis(7, 2);
 
 impl Node {
@@ -29,13 +30,23 @@ pub(super) fn id(call: &CommandCall<'_, '_>, node: PeerIx) -> String {
 /// Implements `CLUSTER SLOTS` (§10.3).
 pub(super) fn slots(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let described = call.node.bus.slots.runs().map(|(first, last, owner)| {
-        let replicas = call.node.bus.table.replicas(owner).iter().copied();
+        let replicas = listed_replicas(call, owner).into_iter();
         let usable = replicas.filter(|&replica| is_usable(call, replica));
         let nodes = std::iter::once(owner).chain(usable).map(|node| address(call, node));
         let bounds = [first, last].map(|slot| Reply::Int(slot.number().into()));
         Reply::Array(bounds.into_iter().chain(nodes).collect())
     });
     Ok(Reply::Array(described.collect()))
+}
+
+/// Returns a master's replicas in the order that replies use. Valkey sorts them by ID, so that all
+/// nodes give the same reply.
+fn listed_replicas(call: &CommandCall<'_, '_>, master: PeerIx) -> Vec<PeerIx> {
+    let mut replicas = call.node.bus.table.replicas(master).to_vec();
+    if SORTS_REPLICAS.is_in(call.release()) {
+        replicas.sort_by_key(|&replica| call.node.bus.id_of(call.ctx.ids, replica));
+    }
+    replicas
 }
 
 /// Returns true if CLUSTER SLOTS should list a replica. Failed replicas are hidden, and since Redis
@@ -105,8 +116,8 @@ pub(super) fn replicas(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if bus.table.flags(master).is_replica() {
         return Err(CommandError::fixed("ERR The specified node is not a master"));
     }
-    let replicas = bus.table.replicas(master).iter();
-    let lines = replicas.map(|&replica| Reply::bulk(bus.node_line(call.ctx.ids, replica)));
+    let replicas = listed_replicas(call, master).into_iter();
+    let lines = replicas.map(|replica| Reply::bulk(bus.node_line(call.ctx.ids, replica)));
     Ok(Reply::Array(lines.collect()))
 }
 

@@ -19,6 +19,7 @@ use sim_store::slot::Slot;
 use sim_store::time::Millis;
 
 const TAKES_TIMEOUT: Since = Since::VALKEY;
+const REFUSES_ITSELF_AS_PEER: Since = Since::valkey(9, 0);
 
 /// The source line of the assertion that fails if SETSLOT blocks inside MULTI.
 const BLOCKED_IN_EXEC: ByRelease<&str> = ByRelease(
@@ -93,6 +94,9 @@ fn check(call: &CommandCall<'_, '_>) -> Result<SetSlot, CommandError> {
     if !bus.is_master() && call.node.replication.upstream.link() != Some(call.client) {
         return Err(CommandError::fixed("ERR Please use SETSLOT only with masters."));
     }
+    if let Some(obstacle) = call.node.setslot_job_conflict() {
+        return Err(CommandError::err(obstacle));
+    }
     let slot = slots::parse(call.arg(2))?;
     if let Some(obstacle) = call.node.setslot_conflict(slot).filter(|_| bus.is_master()) {
         return Err(CommandError::err(format_args!("{obstacle}")));
@@ -141,6 +145,9 @@ fn other_side(call: &CommandCall<'_, '_>) -> Result<PeerIx, CommandError> {
     let other = find(call, 4).ok_or_else(|| {
         CommandError::err(format_args!("I don't know about node {}", text(call.arg(4))))
     })?;
+    if other == call.node.bus.myself && REFUSES_ITSELF_AS_PEER.is_in(call.release()) {
+        return Err(CommandError::fixed("ERR Target node is myself"));
+    }
     must_be_master(call, other)
 }
 

@@ -10,6 +10,8 @@ use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 
 const SHOWS_SHARD_ID: Since = Since::valkey(9, 0);
+const SLOTS_OF_FIRST_OWNER: Since = Since::valkey(8, 0);
+const SKIPS_FAILED_MEMBERS: Since = Since::redis_only(8, 0);
 
 pub(super) fn shards(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let shards = members(call);
@@ -32,7 +34,7 @@ fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
         };
         return masters.map(with_replicas).collect();
     }
-    let founder = |node: PeerIx| bus.shard(node).unwrap_or(table.node(node));
+    let founder = |node: PeerIx| bus.shard_founder(node);
     let mut shards: Vec<Vec<PeerIx>> = Vec::new();
     for &node in table.order() {
         if table.flags(node).any(Flags::HANDSHAKE) {
@@ -47,16 +49,28 @@ fn members(call: &CommandCall<'_, '_>) -> Vec<Vec<PeerIx>> {
     shards
 }
 
-fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Reply {
+/// Returns the node whose slots are shown for a shard. After a failover, Redis 7.2 picks the failed
+/// master if it is listed first, and so shows no slots.
+fn slot_holder(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Option<PeerIx> {
     let bus = &call.node.bus;
-    let master = bus.master_of(nodes[0]).unwrap_or(nodes[0]);
-    let runs = bus.slots.runs().filter(|(.., owner)| *owner == master);
+    let mut nodes = nodes.iter().copied();
+    if SLOTS_OF_FIRST_OWNER.is_in(call.release()) {
+        return nodes.find(|&node| bus.table.peer(node).slot_count > 0);
+    }
+    let skips_failed = SKIPS_FAILED_MEMBERS.is_in(call.release());
+    let first = nodes.find(|&node| !(skips_failed && bus.table.flags(node).any(Flags::FAIL)));
+    first.map(|node| bus.top_master(node))
+}
+
+fn shard(call: &CommandCall<'_, '_>, nodes: &[PeerIx]) -> Reply {
+    let (holder, first) = (slot_holder(call, nodes), nodes[0]);
+    let runs = call.node.bus.slots.runs().filter(|(.., owner)| Some(*owner) == holder);
     let bounds = runs.flat_map(|(first, last, _)| [first, last]);
     let slots = bounds.map(|slot| Reply::Int(slot.number().into())).collect();
     let nodes = nodes.iter().map(|&node| member(call, node)).collect();
     let mut fields = vec![("slots", Reply::Array(slots)), ("nodes", Reply::Array(nodes))];
     if SHOWS_SHARD_ID.is_in(call.release()) {
-        fields.push(("id", Reply::bulk(shard_id(call, master))));
+        fields.push(("id", Reply::bulk(shard_id(call, first))));
     }
     Reply::map(fields)
 }
