@@ -64,9 +64,18 @@ pub(super) fn was_read(path: &Path) -> bool {
 
 /// Prints a note on stderr, unless it has been printed before. Many commands load a scenario more than once.
 pub(super) fn note(text: &str) {
+    print_once("note", text);
+}
+
+/// Prints a warning on stderr, unless it has been printed before.
+pub(super) fn warn(text: &str) {
+    print_once("warning", text);
+}
+
+fn print_once(label: &str, text: &str) {
     if PRINTED_NOTES.lock().unwrap_or_else(PoisonError::into_inner).insert(text.to_owned()) {
         // A note that cannot be written does not affect the result.
-        let _ = writeln!(io::stderr(), "note: {}", Visible(text));
+        let _ = writeln!(io::stderr(), "{label}: {}", Visible(text));
     }
 }
 

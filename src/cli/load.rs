@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::cli::args::ScenarioArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::examples;
-use crate::cli::input::{ScenarioFiles, is_stdin, note, read};
+use crate::cli::input::{ScenarioFiles, is_stdin, note, read, warn};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::listing::Origin;
 use sim_scenario::plan::{Plan, ServerChoice};
@@ -24,7 +24,7 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> CliResult<Plan> {
 /// Loads the text of the scenario at `path`, and prints its notes.
 pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
     let plan = load_quietly(path, text, overrides)?;
-    print_notes(&plan.notes);
+    print_diagnostics(&plan);
     let mut choices = plan.nodes.iter().filter_map(|node| node.server.as_ref());
     if choices.any(|choice| matches!(choice.value, ServerChoice::Label(_))) {
         note(
@@ -38,6 +38,12 @@ pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliRe
 pub(super) fn load_quietly(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
     sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path))
         .map_err(CliError::Rejected)
+}
+
+/// Prints the notes and warnings of a scenario that runs on the model, on stderr.
+pub(super) fn print_diagnostics(plan: &Plan) {
+    print_notes(&plan.notes);
+    plan.ignored_directives().iter().for_each(|text| warn(text));
 }
 
 /// Returns the version to simulate for an existing cluster. Detects it from the CLUSTER NODES

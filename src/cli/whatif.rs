@@ -7,7 +7,7 @@ use crate::cli::args::{WhatifArgs, WhatifFormat, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus, print_failure};
 use crate::cli::input::ScenarioFiles;
 use crate::cli::jobs;
-use crate::cli::load::{listing, name, print_notes, version_of};
+use crate::cli::load::{listing, name, print_diagnostics, print_notes, version_of};
 use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
 use crate::cli::vary::{varied, without_each};
@@ -73,7 +73,7 @@ pub(super) fn run(
         question.runs = RUNS_PER_CASE;
     }
     match question.settings(&files) {
-        Ok(plan) => print_notes(&plan.notes),
+        Ok(plan) => print_diagnostics(&plan),
         // Report this error now, because later error messages could quote the contents of a file
         // outside the scenario's directory.
         Err(rejected) if files.has_read_outside() => return Err(CliError::Rejected(rejected)),

@@ -23,6 +23,7 @@ mod counterfactual;
 mod detection_times;
 mod determinism;
 mod differential;
+mod directives;
 mod docs;
 mod failover;
 mod failover_recorded;

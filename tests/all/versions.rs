@@ -350,11 +350,19 @@ fn each_proposed_fix_prevents_its_violation() {
 #[test]
 fn nodes_of_one_cluster_can_be_of_different_versions() {
     let text = common::three_masters(2_000, "")
-        + "version = \"redis-8.10\"\n[[node]]\nport = 7003\nmember = true\nversion = \"valkey-9.1\"\n\
+        + "version = \"redis-7.2\"\n[[node]]\nport = 7003\nmember = true\nversion = \"valkey-9.1\"\n\
            [script]\nsteps = [\"kill 7000\", \"wait 20s\", \"expect 7003 info role = master\"]\n";
     let plan = scenario::load("mixed.toml", text.as_bytes(), &[]).unwrap();
-    assert_eq!(plan.servers(), "Redis 8.10.2 and Valkey 9.1.2");
+    assert_eq!(plan.servers(), "Redis 7.2.6 and Valkey 9.1.2");
+    assert_eq!(plan.notes, [""; 0]);
     common::run(&plan);
+
+    let newer = ["cluster.version=redis-8.10".to_owned()];
+    let plan = scenario::load("mixed.toml", text.as_bytes(), &newer).unwrap();
+    assert!(
+        plan.notes[0].starts_with("7003 (Valkey 9.1.2) cannot load the RDB of its master 7000")
+    );
+    assert_eq!(common::try_run(&plan).1.ending, Ending::Unexpected, "7003 has never synced");
 }
 
 /// Returns a step that prints the node's own line of CLUSTER NODES.

@@ -44,6 +44,7 @@ use std::mem::ManuallyDrop;
 pub use self::slot_migration::Milestone;
 use crate::bus::Bus;
 use crate::clients::client::Clients;
+use crate::clients::command::ShutdownState;
 use crate::clients::{command, info};
 use crate::config::{Config, Mode};
 use crate::effect::{Ctx, Effect, Input, Notice};
@@ -193,8 +194,7 @@ impl Node {
             }
             Input::ClientGone(client) => command::client_disconnected(self, client, ctx),
             Input::CallDone(result) => command::call_done(self, result, ctx),
-            Input::Terminate if self.is_loading() => self.terminate_while_loading(ctx),
-            Input::Terminate => self.process.terminating = true,
+            Input::Terminate => self.handle_sigterm(ctx),
         }
     }
 
@@ -235,8 +235,7 @@ impl Node {
             ctx.out.view_notice(|| Notice::Stalled(stall));
         }
         self.process.cached_time = ctx.now.millis();
-        if self.process.terminating {
-            command::shutdown(self, ctx);
+        if self.is_shutting_down() && self.shutdown_cron(ctx) == ShutdownState::Done {
             return;
         }
         if self.logs(ctx, Level::Verbose) && self.run_with_period(REPORT_PERIOD) {

@@ -12,6 +12,7 @@ use crate::located::Located;
 use crate::redis_conf;
 use crate::source::{ByteSpan, Source};
 use crate::text;
+use sim_store::rules::Version;
 
 /// The maximum number of files and directories that a scenario may read. Without a limit, a few
 /// nested `include` lines could expand exponentially.
@@ -97,7 +98,11 @@ impl<'a> Imports<'a> {
             value.contains('\n') || value.contains(' ') && self.files.read(value).is_err();
         match self.text_of(conf, is_text, source) {
             Ok(text) => {
-                let mut settings = redis_conf::read(&text, source, self, errors);
+                // An unknown version is reported when the nodes are built.
+                let name = file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
+                let resolved = name.and_then(|name| Version::resolve(&name.value).ok());
+                let version = resolved.map(|resolved| resolved.version).unwrap_or_default();
+                let mut settings = redis_conf::read(&text, version, source, self, errors);
                 settings.directives.append(&mut file.config.0);
                 file.config.0 = settings.directives;
                 settings.notes

@@ -16,7 +16,8 @@ use crate::located::Located;
 use crate::redis_conf::others::{CREDENTIALS, NODE_SPECIFIC};
 use crate::source::{ByteSpan, Source};
 use sim_engine::codec::split_args;
-use sim_node::config::{self, Config, ConfigError};
+use sim_node::config::{self, Config, ConfigError, Support};
+use sim_store::rules::Version;
 
 /// The maximum `include` depth. Exceeding it is treated as a cycle.
 const DEPTH_MAX: usize = 16;
@@ -29,14 +30,16 @@ pub(super) struct ConfSettings {
     pub(super) notes: Vec<String>,
 }
 
-/// Parses a redis.conf and all files that it includes.
+/// Parses a redis.conf and all files that it includes, for nodes of the given version.
 pub(super) fn read(
     text: &Located<String>,
+    version: Version,
     source: &mut Source,
     imports: &mut Imports<'_>,
     errors: &mut Vec<Diagnostic>,
 ) -> ConfSettings {
     let mut reader = ConfReader {
+        version,
         source,
         imports,
         errors,
@@ -57,6 +60,7 @@ pub(super) fn read(
 }
 
 struct ConfReader<'a, 'f> {
+    version: Version,
     source: &'a mut Source,
     imports: &'a mut Imports<'f>,
     errors: &'a mut Vec<Diagnostic>,
@@ -109,7 +113,8 @@ impl ConfReader<'_, '_> {
         if NODE_SPECIFIC.contains(&directive.name.value.as_str()) {
             return;
         }
-        let error = Config::default().set(&directive.name.value, &directive.value.value).err();
+        let error =
+            Config::of(self.version).set(&directive.name.value, &directive.value.value).err();
         match error {
             None if directive.is("save") => {
                 self.save(directive, !*has_saved);
@@ -140,7 +145,7 @@ impl ConfReader<'_, '_> {
         points.push_str(&line.value.value);
     }
 
-    /// Handles a directive that Redis 6.2 would reject.
+    /// Handles a directive that the simulated version would reject.
     fn refused(&mut self, directive: Directive, error: &ConfigError) {
         let (name, value) = (&directive.name, &directive.value.value);
         match error {
@@ -167,7 +172,11 @@ impl ConfReader<'_, '_> {
             }
             ConfigError::Value { .. } => {
                 let known = config::find(&name.value);
-                match known.is_some_and(|known| others::is_of_later_version(known, value)) {
+                // The valid values of a newer directive are only known exactly if it is modelled.
+                let is_unchecked =
+                    config::later(&name.value).is_some_and(|it| it.support != Support::Modelled);
+                match is_unchecked || known.is_some_and(|it| others::is_of_later_version(it, value))
+                {
                     true => self.ignore(&format!("{} {value}", name.value), &name.span),
                     // Keep the directive, so that the error is reported when the nodes are built.
                     false => self.directives.push(directive),

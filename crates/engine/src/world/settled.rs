@@ -78,9 +78,13 @@ impl<P: Program> World<P> {
 
     /// Connects a replica to its master as if the initial sync had already completed.
     fn attach(&mut self, replica: NodeNo, master: NodeNo) {
+        let replica_config = self.machines[replica.index()].setup.config.clone();
+        if !replica_config.can_sync_from(&self.machines[master.index()].setup.config) {
+            // The replica connects by itself, and its attempts to sync fail.
+            return;
+        }
         let link = self.open_connection(replica, master, Kind::Replication);
         let end = self.network.link_end(link.other());
-        let replica_config = self.machines[replica.index()].setup.config.clone();
         let sent = self.call_and_execute(master, |program, ctx| {
             program.settle_replica(&end, &replica_config, ctx)
         });

@@ -36,6 +36,8 @@ pub struct Clients {
     pub(crate) pause: Option<Pause>,
     /// True while writes are paused for the final step of an atomic slot migration.
     pub(crate) paused_for_migration: bool,
+    /// True while writes are paused because a shutdown is waiting for replicas.
+    pub(crate) paused_for_shutdown: bool,
     /// The end time of the latest pause. Before Redis 6.2.8, unpausing does not reset it, so a new,
     /// shorter pause inherits the old deadline.
     pause_end: Millis,
@@ -188,6 +190,8 @@ pub enum Block {
     },
     /// CLUSTER SETSLOT is waiting for replica acknowledgements before it executes.
     SetSlot(Acknowledgements, Arc<Args>),
+    /// SHUTDOWN is waiting for replicas.
+    Shutdown,
     /// The client's script is still running.
     Script,
     /// A blocking list command, such as BLPOP.
@@ -226,7 +230,11 @@ impl Block {
             Block::List(popping) => &popping.keys,
             Block::SortedSet(popping) => &popping.keys,
             Block::Stream(reading) => &reading.keys,
-            Block::Paused(_) | Block::Wait { .. } | Block::SetSlot(..) | Block::Script => &[],
+            Block::Paused(_)
+            | Block::Wait { .. }
+            | Block::SetSlot(..)
+            | Block::Shutdown
+            | Block::Script => &[],
         }
     }
 
@@ -402,9 +410,10 @@ impl Clients {
         self.effective_pause().is_none() && self.waiting.is_empty() && !self.any_blocked_on_keys()
     }
 
-    /// Returns the pause in effect, including one caused by a slot migration.
+    /// Returns the pause in effect, including one caused by a slot migration or a shutdown.
     pub(crate) fn effective_pause(&self) -> Option<Pause> {
-        self.pause.max(self.paused_for_migration.then_some(Pause::Writes))
+        self.pause
+            .max((self.paused_for_migration || self.paused_for_shutdown).then_some(Pause::Writes))
     }
 
     /// Ends the pause early and resets its deadline.

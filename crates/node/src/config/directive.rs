@@ -1,7 +1,7 @@
 //! Directive metadata: names, valid values and storage.
 
-use crate::config::Config;
 use crate::config::setting::{Setting, SettingKind};
+use crate::config::{Config, Support};
 
 /// A `redis.conf` directive.
 #[derive(Debug)]
@@ -14,6 +14,7 @@ pub struct Directive {
     pub fixed: bool,
     /// True if `CONFIG GET` omits the directive.
     pub hidden: bool,
+    pub support: Support,
     pub(super) storage: ValuePlace,
 }
 
@@ -47,7 +48,7 @@ impl Directive {
     /// Returns true if the directive affects the simulation.
     #[must_use]
     pub const fn is_modelled(&self) -> bool {
-        matches!(self.storage, ValuePlace::Field { .. })
+        matches!(self.support, Support::Modelled)
     }
 
     pub(super) fn get(&self, config: &Config) -> String {

@@ -1,12 +1,14 @@
 //! Accessors for the slot migration and slot statistics directives added after Redis 6.2.
 
-use crate::config::Config;
+use crate::config::{Config, later};
 use sim_store::time::Millis;
 
 impl Config {
-    /// Returns the numeric value of a post-6.2 directive, or 0 if it has none.
-    fn later_number(&self, name: &str) -> i64 {
-        self.get(name).and_then(|text| text.parse().ok()).unwrap_or_default()
+    /// Returns the numeric value of a post-6.2 directive. A version that lacks the directive gets
+    /// its default, which matters if a version rule was added.
+    pub(super) fn later_number(&self, name: &str) -> i64 {
+        let text = later(name).map(|later| self.text_of(later));
+        text.and_then(|text| text.parse().ok()).unwrap_or_default()
     }
 
     /// Returns true if per-slot statistics are enabled.

@@ -3,15 +3,18 @@
 //! This module defines the directives, their valid values and the output of `CONFIG REWRITE`. It
 //! knows nothing about their effects.
 //!
-//! Directives that affect the simulation are typed fields of [`Config`]. All others that Redis 6.2
-//! accepts are stored as text in [`Config::kept`], and unknown ones are an error. Scenario files
-//! and `CONFIG SET` both go through [`Config::set`].
+//! Most directives that affect the simulation are typed fields of [`Config`]. All others are stored
+//! as text in [`Config::kept`], and unknown ones are an error. Each directive has a [`Support`],
+//! from which the warnings about ignored directives are derived. Scenario files and `CONFIG SET`
+//! both go through [`Config::set`].
 
 mod directive;
 mod migration;
 mod newer_directives;
+mod persistence;
 pub mod rewrite;
 pub mod setting;
+mod support;
 mod table;
 
 use std::collections::BTreeMap;
@@ -20,7 +23,9 @@ use std::sync::LazyLock;
 
 pub use crate::config::directive::Directive;
 pub use crate::config::newer_directives::{LaterDirective, later};
+pub(crate) use crate::config::persistence::ShutdownFlags;
 use crate::config::setting::{AppendFsync, Mismatch, SavePoint};
+pub use crate::config::support::Support;
 use sim_store::rules::{ByRelease, Defects, Rule, Rules, Since, Timing, Version};
 use sim_store::text::glob;
 use sim_store::text::log::Level;
@@ -253,6 +258,9 @@ impl Config {
         let refused =
             |name, mismatch| ConfigError::Value { name, value: value.to_owned(), mismatch };
         if let Some(later) = self.later(name) {
+            if let Some(old_name) = later.old_name() {
+                return self.set(old_name, value);
+            }
             let kind = later.kind(self.version.release());
             let setting = kind.parse(value).map_err(|wrong| refused(later.name, wrong))?;
             self.kept.insert(later.name, setting.to_string());
@@ -285,7 +293,8 @@ impl Config {
     }
 
     fn text_of(&self, later: &LaterDirective) -> String {
-        self.kept.get(later.name).map_or(later.default, String::as_str).to_owned()
+        let name = later.old_name().unwrap_or(later.name);
+        self.kept.get(name).map_or(later.default, String::as_str).to_owned()
     }
 
     /// Returns the names and values of the directives that match a glob pattern, in `CONFIG GET`
@@ -294,8 +303,11 @@ impl Config {
     pub fn matching(&self, pattern: &[u8]) -> Vec<(&'static str, String)> {
         let is_match = |name: &str| glob::matches_ignoring_case(pattern, name.as_bytes());
         let shows_file = SHOWS_CLUSTER_CONFIG_FILE.is_in(self.version.release());
-        let later =
-            newer_directives::known_to(self.version.release()).filter(|later| is_match(later.name));
+        let hidden = newer_directives::hidden_in(self.version.release())
+            .filter(|later| later.name.as_bytes().eq_ignore_ascii_case(pattern));
+        let later = newer_directives::known_to(self.version.release())
+            .filter(|later| is_match(later.name))
+            .chain(hidden);
         directives()
             .filter(|directive| {
                 !directive.hidden || shows_file && directive.name == "cluster-config-file"

@@ -1,7 +1,13 @@
 //! Directives added after Redis 6.2, with the defaults that `CONFIG GET` shows on real servers.
-//! Their values are stored as text, and only a few affect the simulation.
+//! Their values are stored as text. Each row ends with the [`Support`] of the directive.
 
+use crate::config::persistence::SHUTDOWN_WORDS;
 use crate::config::setting::SettingKind;
+use crate::config::support::Support::{self, Irrelevant, Modelled};
+use crate::config::support::{
+    ANNOUNCEMENTS, AOF_TAIL, BUFFERS, BUS_PORT, BUS_PROTECTION, CONFIG_SAVES, DATABASES, EVICTION,
+    EXPIRY, HEARTBEATS, LOADING, MIGRATION_LIMITS, REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
+};
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
@@ -14,14 +20,52 @@ pub struct LaterDirective {
     pub default: &'static str,
     /// The first Redis and Valkey releases that have this directive.
     pub since: Since,
+    pub support: Support,
 }
 
 impl LaterDirective {
-    /// Infers the kind of value from the directive's default.
+    /// Returns the kind of value. For most directives, it is inferred from the default.
     pub(super) fn kind(&self, release: Release) -> SettingKind {
-        if self.name == "cluster-slot-stats-enabled" && SELECTS_SLOT_STATS.is_in(release) {
-            return SettingKind::Choice(&["no", "yes", "cpu", "net", "cpu net", "net cpu"]);
+        const INT_MAX: i64 = i32::MAX as i64;
+        match self.name {
+            "cluster-slot-stats-enabled" if SELECTS_SLOT_STATS.is_in(release) => {
+                SettingKind::Choice(&["no", "yes", "cpu", "net", "cpu net", "net cpu"])
+            }
+            "shutdown-on-sigint" | "shutdown-on-sigterm" => {
+                SettingKind::ShutdownOptions(SHUTDOWN_WORDS.get(release))
+            }
+            "shutdown-timeout" | "repl-diskless-sync-max-replicas" => {
+                SettingKind::Integer(0, INT_MAX)
+            }
+            "cluster-manual-failover-timeout" => SettingKind::Integer(1, INT_MAX),
+            "cluster-blacklist-ttl" => SettingKind::Integer(0, i64::MAX),
+            "rdb-version-check" => SettingKind::Choice(&["strict", "relaxed"]),
+            "enable-debug-command" | "enable-module-command" | "enable-protected-configs" => {
+                SettingKind::Choice(&["no", "yes", "local"])
+            }
+            "aof-load-corrupt-tail-max-size"
+            | "cluster-link-sendbuf-limit"
+            | "hash-max-listpack-value"
+            | "replica-full-sync-buffer-limit"
+            | "set-max-listpack-value"
+            | "zset-max-listpack-value" => SettingKind::Bytes(0, i64::MAX),
+            // This is a size or a percentage.
+            "maxmemory-clients" => SettingKind::Text,
+            _ => self.inferred_kind(),
         }
+    }
+
+    /// Returns the Redis 6.2 directive of which this directive is a newer name.
+    pub(super) fn old_name(&self) -> Option<&'static str> {
+        match self.name {
+            "busy-reply-threshold" => Some("lua-time-limit"),
+            "primaryauth" => Some("masterauth"),
+            "primaryuser" => Some("masteruser"),
+            _ => None,
+        }
+    }
+
+    fn inferred_kind(&self) -> SettingKind {
         match self.default {
             "ip" => SettingKind::Choice(&["ip", "hostname", "unknown-endpoint"]),
             "yes" | "no" => SettingKind::YesNo,
@@ -35,139 +79,177 @@ impl LaterDirective {
 }
 
 macro_rules! later {
-    ($($since:expr => { $($name:literal = $default:literal,)+ })+) => {
-        const ALL: &[LaterDirective] = &[$($(
-            LaterDirective { name: $name, default: $default, since: $since },
-        )+)+];
+    ($($since:expr => { $($name:literal = $default:literal => $support:ident,)+ })+) => {
+        &[$($(
+            LaterDirective { name: $name, default: $default, since: $since, support: $support },
+        )+)+]
     };
 }
 
-later! {
+const LISTED: &[LaterDirective] = later! {
     Since::redis(7, 0) => {
-        "aof-timestamp-enabled" = "no",
-        "appenddirname" = "appendonlydir",
-        "bind-source-addr" = "",
-        "busy-reply-threshold" = "5000",
-        "cluster-allow-pubsubshard-when-down" = "yes",
-        "cluster-announce-hostname" = "",
-        "cluster-link-sendbuf-limit" = "0",
-        "cluster-port" = "0",
-        "cluster-preferred-endpoint-type" = "ip",
-        "enable-debug-command" = "no",
-        "enable-module-command" = "no",
-        "enable-protected-configs" = "no",
-        "hash-max-listpack-entries" = "512",
-        "hash-max-listpack-value" = "64",
-        "latency-tracking" = "yes",
-        "latency-tracking-info-percentiles" = "50 99 99.9",
-        "list-max-listpack-size" = "-2",
-        "maxmemory-clients" = "0",
-        "propagation-error-behavior" = "ignore",
-        "repl-diskless-sync-max-replicas" = "0",
-        "replica-ignore-disk-write-errors" = "no",
-        "shutdown-on-sigint" = "default",
-        "shutdown-on-sigterm" = "default",
-        "shutdown-timeout" = "10",
-        "socket-mark-id" = "0",
-        "zset-max-listpack-entries" = "128",
-        "zset-max-listpack-value" = "64",
+        "aof-timestamp-enabled" = "no" => Irrelevant,
+        "appenddirname" = "appendonlydir" => Irrelevant,
+        "bind-source-addr" = "" => TCP_OPTIONS,
+        "busy-reply-threshold" = "5000" => Modelled,
+        "cluster-allow-pubsubshard-when-down" = "yes" => Modelled,
+        "cluster-announce-hostname" = "" => Modelled,
+        "cluster-link-sendbuf-limit" = "0" => BUFFERS,
+        "cluster-port" = "0" => BUS_PORT,
+        "cluster-preferred-endpoint-type" = "ip" => Modelled,
+        "enable-debug-command" = "no" => Irrelevant,
+        "enable-module-command" = "no" => Irrelevant,
+        "enable-protected-configs" = "no" => Irrelevant,
+        "hash-max-listpack-entries" = "512" => Irrelevant,
+        "hash-max-listpack-value" = "64" => Irrelevant,
+        "latency-tracking" = "yes" => Irrelevant,
+        "latency-tracking-info-percentiles" = "50 99 99.9" => Irrelevant,
+        "list-max-listpack-size" = "-2" => Irrelevant,
+        "maxmemory-clients" = "0" => EVICTION,
+        "propagation-error-behavior" = "ignore" => REPLICA_ERRORS,
+        "repl-diskless-sync-max-replicas" = "0" => Modelled,
+        "replica-ignore-disk-write-errors" = "no" => Irrelevant,
+        "shutdown-on-sigint" = "default" => Irrelevant,
+        "shutdown-on-sigterm" = "default" => Modelled,
+        "shutdown-timeout" = "10" => Modelled,
+        "socket-mark-id" = "0" => Irrelevant,
+        "zset-max-listpack-entries" = "128" => Irrelevant,
+        "zset-max-listpack-value" = "64" => Irrelevant,
     }
     Since::redis(7, 2) => {
-        "cluster-announce-human-nodename" = "",
-        "locale-collate" = "",
-        "set-max-listpack-entries" = "128",
-        "set-max-listpack-value" = "64",
+        "cluster-announce-human-nodename" = "" => Modelled,
+        "locale-collate" = "" => Irrelevant,
+        "set-max-listpack-entries" = "128" => Irrelevant,
+        "set-max-listpack-value" = "64" => Irrelevant,
     }
     Since::redis(7, 4).and_valkey(8, 1) => {
-        "aof-rewrite-cpulist" = "",
-        "bgsave-cpulist" = "",
-        "bio-cpulist" = "",
-        "hide-user-data-from-log" = "yes",
-        "max-new-connections-per-cycle" = "10",
-        "max-new-tls-connections-per-cycle" = "1",
-        "server-cpulist" = "",
+        "aof-rewrite-cpulist" = "" => Irrelevant,
+        "bgsave-cpulist" = "" => Irrelevant,
+        "bio-cpulist" = "" => Irrelevant,
+        "hide-user-data-from-log" = "yes" => Irrelevant,
+        "max-new-connections-per-cycle" = "10" => Irrelevant,
+        "max-new-tls-connections-per-cycle" = "1" => Irrelevant,
+        "server-cpulist" = "" => Irrelevant,
     }
     Since::redis(8, 2).and_valkey(8, 1) => {
-        "cluster-slot-stats-enabled" = "no",
+        "cluster-slot-stats-enabled" = "no" => Modelled,
+        "prefetch-batch-max-size" = "16" => Irrelevant,
     }
     Since::redis(8, 2) => {
-        "cluster-compatibility-sample-ratio" = "0",
-        "replica-full-sync-buffer-limit" = "0",
-        "vset-force-single-threaded-execution" = "no",
+        "cluster-compatibility-sample-ratio" = "0" => Irrelevant,
+        "replica-full-sync-buffer-limit" = "0" => BUFFERS,
+        "vset-force-single-threaded-execution" = "no" => Irrelevant,
     }
     Since::redis(8, 10) => {
-        "aof-load-corrupt-tail-max-size" = "0",
-        "array-slice-size" = "4096",
-        "array-sparse-kmax" = "10",
-        "array-sparse-kmin" = "5",
-        "backup-sealed-ttl" = "0",
-        "backupdirname" = "backupdir",
-        "cluster-bus-port-protected-mode" = "no",
-        "cluster-slot-migration-handoff-max-lag-bytes" = "1048576",
-        "cluster-slot-migration-write-pause-timeout" = "10000",
-        "hash-max-template-entries" = "0",
-        "hash-min-template-entries" = "0",
-        "hash-rdb-load-max-template-entries" = "0",
-        "hash-rdb-load-min-template-entries" = "0",
-        "hash-rdb-load-template-disassembly-threshold" = "0",
-        "key-memory-histograms" = "no",
-        "lookahead" = "16",
-        "preload-file" = "",
-        "slowlog-entry-max-argc" = "32",
-        "slowlog-entry-max-string-len" = "128",
-        "stream-idmp-duration" = "100",
-        "stream-idmp-maxsize" = "100",
+        "aof-load-corrupt-tail-max-size" = "0" => AOF_TAIL,
+        "array-slice-size" = "4096" => Irrelevant,
+        "array-sparse-kmax" = "10" => Irrelevant,
+        "array-sparse-kmin" = "5" => Irrelevant,
+        "backup-sealed-ttl" = "0" => Irrelevant,
+        "backupdirname" = "backupdir" => Irrelevant,
+        "cluster-bus-port-protected-mode" = "no" => BUS_PROTECTION,
+        "cluster-slot-migration-handoff-max-lag-bytes" = "1048576" => Modelled,
+        "cluster-slot-migration-write-pause-timeout" = "10000" => Modelled,
+        "hash-max-template-entries" = "0" => Irrelevant,
+        "hash-min-template-entries" = "0" => Irrelevant,
+        "hash-rdb-load-max-template-entries" = "0" => Irrelevant,
+        "hash-rdb-load-min-template-entries" = "0" => Irrelevant,
+        "hash-rdb-load-template-disassembly-threshold" = "0" => Irrelevant,
+        "key-memory-histograms" = "no" => Irrelevant,
+        "lookahead" = "16" => Irrelevant,
+        "preload-file" = "" => LOADING,
+        "slowlog-entry-max-argc" = "32" => Irrelevant,
+        "slowlog-entry-max-string-len" = "128" => Irrelevant,
+        "stream-idmp-duration" = "100" => Irrelevant,
+        "stream-idmp-maxsize" = "100" => Irrelevant,
     }
     Since::valkey(8, 1) => {
-        "active-defrag-cycle-us" = "500",
-        "availability-zone" = "",
-        "cluster-announce-client-ipv4" = "",
-        "cluster-announce-client-ipv6" = "",
-        "cluster-blacklist-ttl" = "60",
-        "cluster-manual-failover-timeout" = "5000",
-        "commandlog-execution-slower-than" = "10000",
-        "commandlog-large-reply-max-len" = "128",
-        "commandlog-large-request-max-len" = "128",
-        "commandlog-reply-larger-than" = "1048576",
-        "commandlog-request-larger-than" = "1048576",
-        "commandlog-slow-execution-max-len" = "128",
-        "dual-channel-replication-enabled" = "no",
-        "extended-redis-compatibility" = "no",
-        "import-mode" = "no",
-        "log-format" = "legacy",
-        "log-timestamp-format" = "legacy",
-        "prefetch-batch-max-size" = "16",
-        "primaryauth" = "",
-        "primaryuser" = "",
-        "rdb-version-check" = "strict",
-        "rdma-bind" = "",
-        "rdma-completion-vector" = "-1",
-        "rdma-port" = "0",
-        "rdma-rx-size" = "1048576",
-        "unixsocketgroup" = "",
+        "active-defrag-cycle-us" = "500" => Irrelevant,
+        "availability-zone" = "" => ANNOUNCEMENTS,
+        "cluster-announce-client-ipv4" = "" => ANNOUNCEMENTS,
+        "cluster-announce-client-ipv6" = "" => ANNOUNCEMENTS,
+        "cluster-blacklist-ttl" = "60" => Modelled,
+        "cluster-manual-failover-timeout" = "5000" => Modelled,
+        "commandlog-execution-slower-than" = "10000" => Irrelevant,
+        "commandlog-large-reply-max-len" = "128" => Irrelevant,
+        "commandlog-large-request-max-len" = "128" => Irrelevant,
+        "commandlog-reply-larger-than" = "1048576" => Irrelevant,
+        "commandlog-request-larger-than" = "1048576" => Irrelevant,
+        "commandlog-slow-execution-max-len" = "128" => Irrelevant,
+        "dual-channel-replication-enabled" = "no" => SYNC_CHANNELS,
+        "extended-redis-compatibility" = "no" => Irrelevant,
+        "import-mode" = "no" => EXPIRY,
+        "log-format" = "legacy" => Irrelevant,
+        "log-timestamp-format" = "legacy" => Irrelevant,
+        "primaryauth" = "" => Modelled,
+        "primaryuser" = "" => Modelled,
+        "rdb-version-check" = "strict" => Modelled,
+        "rdma-bind" = "" => Irrelevant,
+        "rdma-completion-vector" = "-1" => Irrelevant,
+        "rdma-port" = "0" => TCP_OPTIONS,
+        "rdma-rx-size" = "1048576" => Irrelevant,
+        "unixsocketgroup" = "" => Irrelevant,
     }
     Since::valkey(9, 1) => {
-        "cluster-announce-client-port" = "0",
-        "cluster-announce-client-tls-port" = "0",
-        "cluster-config-save-behavior" = "sync",
-        "cluster-databases" = "1",
-        "cluster-slot-migration-log-max-len" = "1000",
-        "hash-seed" = "",
-        "mptcp" = "no",
-        "repl-mptcp" = "no",
-        "slot-migration-max-failover-repl-bytes" = "0",
+        "cluster-announce-client-port" = "0" => ANNOUNCEMENTS,
+        "cluster-announce-client-tls-port" = "0" => ANNOUNCEMENTS,
+        "cluster-config-save-behavior" = "sync" => CONFIG_SAVES,
+        "cluster-databases" = "1" => DATABASES,
+        "cluster-slot-migration-log-max-len" = "1000" => Irrelevant,
+        "hash-seed" = "" => Irrelevant,
+        "mptcp" = "no" => TCP_OPTIONS,
+        "repl-mptcp" = "no" => TCP_OPTIONS,
+        "slot-migration-max-failover-repl-bytes" = "0" => MIGRATION_LIMITS,
     }
-}
+};
+
+/// The directives that `CONFIG GET` shows only when it is given their exact name.
+const HIDDEN: &[LaterDirective] = later! {
+    Since::redis(7, 0) => {
+        "aof-disable-auto-gc" = "no" => Irrelevant,
+        "loading-process-events-interval-bytes" = "2097152" => Irrelevant,
+        "lua-enable-deprecated-api" = "no" => Irrelevant,
+    }
+    Since::redis(7, 2) => {
+        "cluster-ping-interval" = "0" => HEARTBEATS,
+    }
+    Since::redis(8, 2) => {
+        "lazyexpire-nested-arbitrary-keys" = "yes" => EXPIRY,
+        "repl-rdb-channel" = "yes" => SYNC_CHANNELS,
+    }
+    Since::redis(8, 10) => {
+        "cluster-slot-migration-max-archived-tasks" = "32" => Irrelevant,
+        "cluster-slot-migration-sync-buffer-drain-timeout" = "60000" => MIGRATION_LIMITS,
+    }
+    Since::valkey(8, 1) => {
+        "debug-context" = "" => Irrelevant,
+        "enable-debug-assert" = "no" => Irrelevant,
+        "events-per-io-thread" = "2" => Irrelevant,
+        "lua-enable-insecure-api" = "no" => Irrelevant,
+    }
+    Since::valkey(9, 1) => {
+        "cluster-message-gossip-perc" = "10" => HEARTBEATS,
+        "io-threads-always-active" = "no" => Irrelevant,
+        "min-io-threads-avoid-copy-reply" = "7" => Irrelevant,
+        "min-string-size-avoid-copy-reply" = "16384" => Irrelevant,
+        "min-string-size-avoid-copy-reply-threaded" = "65536" => Irrelevant,
+    }
+};
 
 /// Looks up a post-6.2 directive by name, ignoring case.
 #[must_use]
 pub fn later(name: &str) -> Option<&'static LaterDirective> {
-    ALL.iter().find(|later| later.name.eq_ignore_ascii_case(name))
+    LISTED.iter().chain(HIDDEN).find(|later| later.name.eq_ignore_ascii_case(name))
 }
 
-/// Iterates over the post-6.2 directives that `release` supports.
+/// Iterates over the post-6.2 directives that `release` supports, except for the hidden ones.
 pub(super) fn known_to(release: Release) -> impl Iterator<Item = &'static LaterDirective> {
-    ALL.iter().filter(move |later| later.since.is_in(release))
+    LISTED.iter().filter(move |later| later.since.is_in(release))
+}
+
+/// Iterates over the hidden post-6.2 directives that `release` supports.
+pub(super) fn hidden_in(release: Release) -> impl Iterator<Item = &'static LaterDirective> {
+    HIDDEN.iter().filter(move |later| later.since.is_in(release))
 }
 
 #[cfg(test)]
@@ -179,7 +261,7 @@ mod tests {
     #[test]
     fn later_directives_are_new_and_accept_their_defaults() {
         let newest = ["redis-8.10", "valkey-9.1"].map(|name| Version::named(name).unwrap());
-        for later in ALL {
+        for later in LISTED.iter().chain(HIDDEN) {
             assert!(find(later.name).is_none(), "{}", later.name);
             let knows = |version: &&Version| later.since.is_in(version.release());
             let mut config = Config::of(*newest.iter().find(knows).unwrap());

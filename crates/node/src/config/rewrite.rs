@@ -65,9 +65,11 @@ impl Config {
         for directive in first {
             file.rewrite_option(directive.name, self.directive_lines(directive));
         }
-        for later in newer_directives::known_to(self.version.release()) {
+        let release = self.version.release();
+        for later in newer_directives::known_to(release).chain(newer_directives::hidden_in(release))
+        {
             let value = self.text_of(later);
-            let must = value != later.default;
+            let must = value != later.default && later.old_name().is_none();
             let value = if value.is_empty() { quoted(value.as_bytes()) } else { value };
             file.rewrite_option(later.name, vec![(format!("{} {value}", later.name), must)]);
         }
@@ -84,7 +86,7 @@ impl Config {
     /// whether to append it if it is missing from the file.
     fn directive_lines(&self, directive: &Directive) -> Vec<(String, bool)> {
         let (name, value) = (directive.name, directive.get(self));
-        let default = directive.get(&Config::default());
+        let default = directive.get(&Config::of(self.version));
         let must = match name {
             // Redis defaults to `no`, so a cluster node's config file always contains this line.
             "cluster-enabled" => self.mode == Mode::Cluster,

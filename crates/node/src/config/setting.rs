@@ -28,6 +28,8 @@ pub enum SettingKind {
     SavePoints,
     /// One or more `<class> <hard limit> <soft limit> <seconds>` groups.
     OutputLimits,
+    /// One or more of these options of SHUTDOWN.
+    ShutdownOptions(&'static [&'static str]),
     /// Keyspace notification flags.
     Events,
     /// Accepts only the empty string, because `replicaof` is not allowed in cluster mode.
@@ -157,6 +159,7 @@ impl SettingKind {
             SettingKind::FileName if text.contains('/') => {
                 return Err(redis_error("dbfilename can't be a path, just a filename"));
             }
+            SettingKind::ShutdownOptions(known) => return check_shutdown_options(text, known),
             SettingKind::Address if !text.is_empty() && text.parse::<IpAddr>().is_err() => {
                 "argument must be an IP address or empty"
             }
@@ -201,6 +204,18 @@ fn save_points(text: &str) -> Result<Vec<SavePoint>, Mismatch> {
         })
         .collect::<Option<_>>()
         .ok_or(wrong)
+}
+
+fn check_shutdown_options(text: &str, known: &[&str]) -> Result<(), Mismatch> {
+    let text = text.to_ascii_lowercase();
+    let words: Vec<&str> = text.split(' ').collect();
+    if !words.iter().all(|word| known.contains(word)) {
+        Err(redis_error(format!("argument(s) must be one of the following: {}", known.join(", "))))
+    } else if words.contains(&"save") && words.contains(&"nosave") {
+        Err(redis_error("shutdown options SAVE and NOSAVE can't be used simultaneously"))
+    } else {
+        Ok(())
+    }
 }
 
 fn is_output_limits(text: &str) -> bool {

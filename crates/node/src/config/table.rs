@@ -1,13 +1,21 @@
 //! The Redis 6.2 directives, in the order in which `CONFIG GET` lists them.
 //!
-//! Names, defaults and ranges match Redis. Directives that affect the simulation are bound to
-//! fields of [`Config`]. The others are stored as text, so that real config files are accepted and
-//! `CONFIG GET` returns realistic values.
+//! Names, defaults and ranges match Redis. Most directives that affect the simulation are bound to
+//! fields of [`Config`]. The others are stored as text, and their rows end with a [`Support`].
 
 use crate::config::directive::{Directive, ValuePlace};
 use crate::config::setting::{AppendFsync, Setting, SettingKind, absolute, merge_limits, yes_no};
+use crate::config::support::Support::{self, Irrelevant, Modelled};
+use crate::config::support::{
+    ACL, ANNOUNCEMENTS, AOF_REWRITES, AOF_SYNC, AOF_TAIL, BUFFERS, EVICTION, EXPIRY,
+    IDLE_CONNECTIONS, NOTIFICATIONS, SCRIPT_EFFECTS, STREAM_NODES, TCP_OPTIONS,
+};
 use crate::config::{Config, DisklessLoad, Mode};
+use sim_store::rules::{ByRelease, Since};
 use sim_store::text::log::Level;
+
+const DEFAULT_CHANNELS: ByRelease<&str> =
+    ByRelease("allchannels", &[(Since::redis(7, 0), "resetchannels")]);
 
 const MAX: i64 = i64::MAX;
 const INT_MAX: i64 = i32::MAX as i64;
@@ -20,8 +28,10 @@ const fn kept(
     alias: Option<&'static str>,
     kind: SettingKind,
     default: &'static str,
+    support: Support,
 ) -> Directive {
-    Directive { name, alias, kind, fixed: false, hidden: false, storage: ValuePlace::Kept(default) }
+    let storage = ValuePlace::Kept(default);
+    Directive { name, alias, kind, fixed: false, hidden: false, support, storage }
 }
 
 /// Defines a directive that is stored as text and cannot be changed by `CONFIG SET`.
@@ -30,8 +40,9 @@ const fn fixed(
     alias: Option<&'static str>,
     kind: SettingKind,
     default: &'static str,
+    support: Support,
 ) -> Directive {
-    Directive { fixed: true, ..kept(name, alias, kind, default) }
+    Directive { fixed: true, ..kept(name, alias, kind, default, support) }
 }
 
 /// Defines a directive bound to a `bool` field.
@@ -80,6 +91,7 @@ const fn special(
         kind,
         fixed: false,
         hidden: false,
+        support: Modelled,
         storage: ValuePlace::Field { get, set },
     }
 }
@@ -171,17 +183,20 @@ const SAVE: Directive = special(
 
 /// The `client-output-buffer-limit` directive. Client classes that are missing from a new value
 /// keep their current limits.
-const OUTPUT_LIMITS: Directive = special(
-    "client-output-buffer-limit",
-    SettingKind::OutputLimits,
-    output_limits,
-    |config, setting| {
-        if let Setting::Text(text) = setting {
-            let merged = merge_limits(&output_limits(config), text);
-            config.kept.insert("client-output-buffer-limit", merged);
-        }
-    },
-);
+const OUTPUT_LIMITS: Directive = Directive {
+    support: BUFFERS,
+    ..special(
+        "client-output-buffer-limit",
+        SettingKind::OutputLimits,
+        output_limits,
+        |config, setting| {
+            if let Setting::Text(text) = setting {
+                let merged = merge_limits(&output_limits(config), text);
+                config.kept.insert("client-output-buffer-limit", merged);
+            }
+        },
+    )
+};
 
 fn output_limits(config: &Config) -> String {
     match config.kept.get("client-output-buffer-limit") {
@@ -203,6 +218,20 @@ fn directory(config: &Config) -> String {
     config.kept.get("dir").cloned().unwrap_or_else(|| "/data".to_owned())
 }
 
+/// The default of this directive changed in Redis 7.0.
+const ACL_PUBSUB_DEFAULT: Directive = Directive {
+    support: ACL,
+    ..special(
+        "acl-pubsub-default",
+        SettingKind::Choice(&["allchannels", "resetchannels"]),
+        |config| {
+            let default = DEFAULT_CHANNELS.get(config.version.release());
+            config.kept.get("acl-pubsub-default").map_or(default, String::as_str).to_owned()
+        },
+        |config, setting| _ = config.kept.insert("acl-pubsub-default", setting.to_string()),
+    )
+};
+
 const REPLICA_ANNOUNCE_IP: Directive = Directive {
     alias: Some("slave-announce-ip"),
     ..special(
@@ -219,18 +248,20 @@ const REPLICA_ANNOUNCE_IP: Directive = Directive {
 
 /// Defines a directive that is valid only in config files.
 const fn in_files(name: &'static str, default: &'static str) -> Directive {
-    Directive { hidden: true, ..fixed(name, None, SettingKind::Text, default) }
+    Directive { hidden: true, ..fixed(name, None, SettingKind::Text, default, Irrelevant) }
 }
 
 /// Directives that real servers accept but the simulator does not model: some file-only directives
 /// and all TLS options.
-pub(super) const NOT_MODELLED: [&str; 25] = [
+pub(super) const NOT_MODELLED: [&str; 28] = [
     "include",
     "loadmodule",
     "rename-command",
     "sentinel",
     "user",
     "tls-auth-clients",
+    "tls-auth-clients-user",
+    "tls-auto-reload-interval",
     "tls-ca-cert-dir",
     "tls-ca-cert-file",
     "tls-cert-file",
@@ -241,6 +272,7 @@ pub(super) const NOT_MODELLED: [&str; 25] = [
     "tls-client-key-file-pass",
     "tls-cluster",
     "tls-dh-params-file",
+    "tls-expected-peer-name",
     "tls-key-file",
     "tls-key-file-pass",
     "tls-port",
@@ -254,142 +286,142 @@ pub(super) const NOT_MODELLED: [&str; 25] = [
 
 #[rustfmt::skip]
 pub(super) static DIRECTIVES: &[Directive] = &[
-    fixed("rdbchecksum", None, SettingKind::YesNo, "yes"),
-    fixed("daemonize", None, SettingKind::YesNo, "no"),
-    fixed("io-threads-do-reads", None, SettingKind::YesNo, "no"),
-    kept("lua-replicate-commands", None, SettingKind::YesNo, "yes"),
-    fixed("always-show-logo", None, SettingKind::YesNo, "no"),
-    kept("protected-mode", None, SettingKind::YesNo, "yes"),
-    kept("rdbcompression", None, SettingKind::YesNo, "yes"),
-    kept("rdb-del-sync-files", None, SettingKind::YesNo, "no"),
-    kept("activerehashing", None, SettingKind::YesNo, "yes"),
-    kept("stop-writes-on-bgsave-error", None, SettingKind::YesNo, "yes"),
-    fixed("set-proc-title", None, SettingKind::YesNo, "yes"),
-    kept("dynamic-hz", None, SettingKind::YesNo, "yes"),
-    kept("lazyfree-lazy-eviction", None, SettingKind::YesNo, "no"),
-    kept("lazyfree-lazy-expire", None, SettingKind::YesNo, "no"),
-    kept("lazyfree-lazy-server-del", None, SettingKind::YesNo, "no"),
-    kept("lazyfree-lazy-user-del", None, SettingKind::YesNo, "no"),
-    kept("lazyfree-lazy-user-flush", None, SettingKind::YesNo, "no"),
-    kept("repl-disable-tcp-nodelay", None, SettingKind::YesNo, "no"),
+    fixed("rdbchecksum", None, SettingKind::YesNo, "yes", Irrelevant),
+    fixed("daemonize", None, SettingKind::YesNo, "no", Irrelevant),
+    fixed("io-threads-do-reads", None, SettingKind::YesNo, "no", Irrelevant),
+    kept("lua-replicate-commands", None, SettingKind::YesNo, "yes", SCRIPT_EFFECTS),
+    fixed("always-show-logo", None, SettingKind::YesNo, "no", Irrelevant),
+    kept("protected-mode", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("rdbcompression", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("rdb-del-sync-files", None, SettingKind::YesNo, "no", Modelled),
+    kept("activerehashing", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("stop-writes-on-bgsave-error", None, SettingKind::YesNo, "yes", Irrelevant),
+    fixed("set-proc-title", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("dynamic-hz", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("lazyfree-lazy-eviction", None, SettingKind::YesNo, "no", Irrelevant),
+    kept("lazyfree-lazy-expire", None, SettingKind::YesNo, "no", Irrelevant),
+    kept("lazyfree-lazy-server-del", None, SettingKind::YesNo, "no", Irrelevant),
+    kept("lazyfree-lazy-user-del", None, SettingKind::YesNo, "no", Irrelevant),
+    kept("lazyfree-lazy-user-flush", None, SettingKind::YesNo, "no", Irrelevant),
+    kept("repl-disable-tcp-nodelay", None, SettingKind::YesNo, "no", TCP_OPTIONS),
     flag!("repl-diskless-sync", None, repl_diskless_sync),
-    kept("gopher-enabled", None, SettingKind::YesNo, "no"),
-    kept("aof-rewrite-incremental-fsync", None, SettingKind::YesNo, "yes"),
-    kept("no-appendfsync-on-rewrite", None, SettingKind::YesNo, "no"),
+    kept("gopher-enabled", None, SettingKind::YesNo, "no", Irrelevant),
+    kept("aof-rewrite-incremental-fsync", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("no-appendfsync-on-rewrite", None, SettingKind::YesNo, "no", AOF_SYNC),
     flag!("cluster-require-full-coverage", None, require_full_coverage),
-    kept("rdb-save-incremental-fsync", None, SettingKind::YesNo, "yes"),
-    kept("aof-load-truncated", None, SettingKind::YesNo, "yes"),
-    kept("aof-use-rdb-preamble", None, SettingKind::YesNo, "yes"),
+    kept("rdb-save-incremental-fsync", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("aof-load-truncated", None, SettingKind::YesNo, "yes", AOF_TAIL),
+    kept("aof-use-rdb-preamble", None, SettingKind::YesNo, "yes", Modelled),
     flag!("cluster-replica-no-failover", Some("cluster-slave-no-failover"), replica_no_failover),
-    kept("replica-lazy-flush", Some("slave-lazy-flush"), SettingKind::YesNo, "no"),
+    kept("replica-lazy-flush", Some("slave-lazy-flush"), SettingKind::YesNo, "no", Irrelevant),
     flag!("replica-serve-stale-data", Some("slave-serve-stale-data"), replica_serve_stale_data),
     flag!("replica-read-only", Some("slave-read-only"), replica_read_only),
-    kept("replica-ignore-maxmemory", Some("slave-ignore-maxmemory"), SettingKind::YesNo, "yes"),
-    kept("jemalloc-bg-thread", None, SettingKind::YesNo, "yes"),
-    kept("activedefrag", None, SettingKind::No, "no"),
-    fixed("syslog-enabled", None, SettingKind::YesNo, "no"),
+    kept("replica-ignore-maxmemory", Some("slave-ignore-maxmemory"), SettingKind::YesNo, "yes", Irrelevant),
+    kept("jemalloc-bg-thread", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("activedefrag", None, SettingKind::No, "no", Irrelevant),
+    fixed("syslog-enabled", None, SettingKind::YesNo, "no", Irrelevant),
     CLUSTER_ENABLED,
     flag!("appendonly", None, appendonly),
     flag!("cluster-allow-reads-when-down", None, allow_reads_when_down),
-    kept("crash-log-enabled", None, SettingKind::YesNo, "yes"),
-    kept("crash-memcheck-enabled", None, SettingKind::YesNo, "yes"),
-    kept("use-exit-on-panic", None, SettingKind::YesNo, "no"),
-    kept("disable-thp", None, SettingKind::YesNo, "yes"),
+    kept("crash-log-enabled", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("crash-memcheck-enabled", None, SettingKind::YesNo, "yes", Irrelevant),
+    kept("use-exit-on-panic", None, SettingKind::YesNo, "no", Irrelevant),
+    kept("disable-thp", None, SettingKind::YesNo, "yes", Irrelevant),
     flag!("cluster-allow-replica-migration", None, allow_replica_migration),
-    kept("replica-announced", None, SettingKind::YesNo, "yes"),
-    fixed("aclfile", None, SettingKind::Text, ""),
-    fixed("unixsocket", None, SettingKind::Text, ""),
-    fixed("pidfile", None, SettingKind::Text, ""),
+    kept("replica-announced", None, SettingKind::YesNo, "yes", Modelled),
+    fixed("aclfile", None, SettingKind::Text, "", ACL),
+    fixed("unixsocket", None, SettingKind::Text, "", Irrelevant),
+    fixed("pidfile", None, SettingKind::Text, "", Irrelevant),
     REPLICA_ANNOUNCE_IP,
-    kept("masteruser", None, SettingKind::Text, ""),
+    kept("masteruser", None, SettingKind::Text, "", Modelled),
     ANNOUNCE_IP,
-    fixed("syslog-ident", None, SettingKind::Text, "redis"),
-    kept("dbfilename", None, SettingKind::FileName, "dump.rdb"),
-    fixed("appendfilename", None, SettingKind::FileName, "appendonly.aof"),
-    fixed("server_cpulist", None, SettingKind::Text, ""),
-    fixed("bio_cpulist", None, SettingKind::Text, ""),
-    fixed("aof_rewrite_cpulist", None, SettingKind::Text, ""),
-    fixed("bgsave_cpulist", None, SettingKind::Text, ""),
-    kept("ignore-warnings", None, SettingKind::Text, ""),
-    kept("proc-title-template", None, SettingKind::Text, "{title} {listen-addr} {server-mode}"),
-    kept("masterauth", None, SettingKind::Text, ""),
-    kept("requirepass", None, SettingKind::Text, ""),
-    fixed("supervised", None, SettingKind::Choice(&["upstart", "systemd", "auto", "no"]), "no"),
-    fixed("syslog-facility", None, SettingKind::Choice(&["user", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"]), "local0"),
+    fixed("syslog-ident", None, SettingKind::Text, "redis", Irrelevant),
+    kept("dbfilename", None, SettingKind::FileName, "dump.rdb", Irrelevant),
+    fixed("appendfilename", None, SettingKind::FileName, "appendonly.aof", Irrelevant),
+    fixed("server_cpulist", None, SettingKind::Text, "", Irrelevant),
+    fixed("bio_cpulist", None, SettingKind::Text, "", Irrelevant),
+    fixed("aof_rewrite_cpulist", None, SettingKind::Text, "", Irrelevant),
+    fixed("bgsave_cpulist", None, SettingKind::Text, "", Irrelevant),
+    kept("ignore-warnings", None, SettingKind::Text, "", Irrelevant),
+    kept("proc-title-template", None, SettingKind::Text, "{title} {listen-addr} {server-mode}", Irrelevant),
+    kept("masterauth", None, SettingKind::Text, "", Modelled),
+    kept("requirepass", None, SettingKind::Text, "", Modelled),
+    fixed("supervised", None, SettingKind::Choice(&["upstart", "systemd", "auto", "no"]), "no", Irrelevant),
+    fixed("syslog-facility", None, SettingKind::Choice(&["user", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"]), "local0", Irrelevant),
     DISKLESS_LOAD,
     LOG_LEVEL,
-    kept("maxmemory-policy", None, SettingKind::Choice(&["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"]), "noeviction"),
+    kept("maxmemory-policy", None, SettingKind::Choice(&["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"]), "noeviction", Irrelevant),
     APPEND_FSYNC,
-    kept("oom-score-adj", None, SettingKind::Choice(&["no", "yes", "relative", "absolute"]), "no"),
-    kept("acl-pubsub-default", None, SettingKind::Choice(&["allchannels", "resetchannels"]), "allchannels"),
-    kept("sanitize-dump-payload", None, SettingKind::Choice(&["no", "yes", "clients"]), "no"),
-    fixed("databases", None, SettingKind::Integer(1, INT_MAX), "16"),
+    kept("oom-score-adj", None, SettingKind::Choice(&["no", "yes", "relative", "absolute"]), "no", Irrelevant),
+    ACL_PUBSUB_DEFAULT,
+    kept("sanitize-dump-payload", None, SettingKind::Choice(&["no", "yes", "clients"]), "no", Irrelevant),
+    fixed("databases", None, SettingKind::Integer(1, INT_MAX), "16", Irrelevant),
     number!("port", None, SettingKind::Integer(0, 65535), port),
-    fixed("io-threads", None, SettingKind::Integer(1, 128), "1"),
-    kept("auto-aof-rewrite-percentage", None, SettingKind::Integer(0, INT_MAX), "100"),
+    fixed("io-threads", None, SettingKind::Integer(1, 128), "1", Irrelevant),
+    kept("auto-aof-rewrite-percentage", None, SettingKind::Integer(0, INT_MAX), "100", AOF_REWRITES),
     number!("cluster-replica-validity-factor", Some("cluster-slave-validity-factor"), SettingKind::Integer(0, INT_MAX), replica_validity_factor),
-    kept("list-max-ziplist-size", None, SettingKind::Integer(INT_MIN, INT_MAX), "-2"),
-    kept("tcp-keepalive", None, SettingKind::Integer(0, INT_MAX), "300"),
+    kept("list-max-ziplist-size", None, SettingKind::Integer(INT_MIN, INT_MAX), "-2", Irrelevant),
+    kept("tcp-keepalive", None, SettingKind::Integer(0, INT_MAX), "300", IDLE_CONNECTIONS),
     number!("cluster-migration-barrier", None, SettingKind::Integer(0, INT_MAX), migration_barrier),
-    kept("active-defrag-cycle-min", None, SettingKind::Integer(1, 99), "1"),
-    kept("active-defrag-cycle-max", None, SettingKind::Integer(1, 99), "25"),
-    kept("active-defrag-threshold-lower", None, SettingKind::Integer(0, 1000), "10"),
-    kept("active-defrag-threshold-upper", None, SettingKind::Integer(0, 1000), "100"),
-    kept("lfu-log-factor", None, SettingKind::Integer(0, INT_MAX), "10"),
-    kept("lfu-decay-time", None, SettingKind::Integer(0, INT_MAX), "1"),
+    kept("active-defrag-cycle-min", None, SettingKind::Integer(1, 99), "1", Irrelevant),
+    kept("active-defrag-cycle-max", None, SettingKind::Integer(1, 99), "25", Irrelevant),
+    kept("active-defrag-threshold-lower", None, SettingKind::Integer(0, 1000), "10", Irrelevant),
+    kept("active-defrag-threshold-upper", None, SettingKind::Integer(0, 1000), "100", Irrelevant),
+    kept("lfu-log-factor", None, SettingKind::Integer(0, INT_MAX), "10", Irrelevant),
+    kept("lfu-decay-time", None, SettingKind::Integer(0, INT_MAX), "1", Irrelevant),
     number!("replica-priority", Some("slave-priority"), SettingKind::Integer(0, INT_MAX), replica_priority),
     number!("repl-diskless-sync-delay", None, SettingKind::Integer(0, INT_MAX), repl_diskless_sync_delay),
-    kept("maxmemory-samples", None, SettingKind::Integer(1, INT_MAX), "5"),
-    kept("maxmemory-eviction-tenacity", None, SettingKind::Integer(0, 100), "10"),
-    kept("timeout", None, SettingKind::Integer(0, INT_MAX), "0"),
+    kept("maxmemory-samples", None, SettingKind::Integer(1, INT_MAX), "5", Irrelevant),
+    kept("maxmemory-eviction-tenacity", None, SettingKind::Integer(0, 100), "10", Irrelevant),
+    kept("timeout", None, SettingKind::Integer(0, INT_MAX), "0", IDLE_CONNECTIONS),
     number!("replica-announce-port", Some("slave-announce-port"), SettingKind::Integer(0, 65535), replica_announce_port),
-    fixed("tcp-backlog", None, SettingKind::Integer(0, INT_MAX), "511"),
+    fixed("tcp-backlog", None, SettingKind::Integer(0, INT_MAX), "511", Irrelevant),
     number!("cluster-announce-bus-port", None, SettingKind::Integer(0, 65535), announce_bus_port),
     number!("cluster-announce-port", None, SettingKind::Integer(0, 65535), announce_port),
-    kept("cluster-announce-tls-port", None, SettingKind::Integer(0, 65535), "0"),
+    kept("cluster-announce-tls-port", None, SettingKind::Integer(0, 65535), "0", ANNOUNCEMENTS),
     number!("repl-timeout", None, SettingKind::Integer(1, INT_MAX), repl_timeout),
     number!("repl-ping-replica-period", Some("repl-ping-slave-period"), SettingKind::Integer(1, INT_MAX), repl_ping_replica_period),
-    kept("list-compress-depth", None, SettingKind::Integer(0, INT_MAX), "0"),
+    kept("list-compress-depth", None, SettingKind::Integer(0, INT_MAX), "0", Irrelevant),
     number!("rdb-key-save-delay", None, SettingKind::Integer(INT_MIN, INT_MAX), rdb_key_save_delay),
     number!("key-load-delay", None, SettingKind::Integer(INT_MIN, INT_MAX), key_load_delay),
-    kept("active-expire-effort", None, SettingKind::Integer(1, 10), "1"),
+    kept("active-expire-effort", None, SettingKind::Integer(1, 10), "1", EXPIRY),
     HZ,
     number!("min-replicas-to-write", Some("min-slaves-to-write"), SettingKind::Integer(0, INT_MAX), min_replicas_to_write),
     number!("min-replicas-max-lag", Some("min-slaves-max-lag"), SettingKind::Integer(0, INT_MAX), min_replicas_max_lag),
     number!("maxclients", None, SettingKind::Integer(1, UINT_MAX), maxclients),
-    kept("active-defrag-max-scan-fields", None, SettingKind::Integer(1, MAX), "1000"),
+    kept("active-defrag-max-scan-fields", None, SettingKind::Integer(1, MAX), "1000", Irrelevant),
     number!("slowlog-max-len", None, SettingKind::Integer(0, MAX), slowlog_max_len),
-    kept("acllog-max-len", None, SettingKind::Integer(0, MAX), "128"),
-    kept("lua-time-limit", None, SettingKind::Integer(0, MAX), "5000"),
+    kept("acllog-max-len", None, SettingKind::Integer(0, MAX), "128", Irrelevant),
+    kept("lua-time-limit", None, SettingKind::Integer(0, MAX), "5000", Modelled),
     number!("cluster-node-timeout", None, SettingKind::Integer(0, MAX), node_timeout.0),
     number!("slowlog-log-slower-than", None, SettingKind::Integer(-1, MAX), slowlog_log_slower_than),
-    kept("latency-monitor-threshold", None, SettingKind::Integer(0, MAX), "0"),
-    kept("proto-max-bulk-len", None, SettingKind::Bytes(1 << 20, MAX), "536870912"),
-    kept("stream-node-max-entries", None, SettingKind::Integer(0, MAX), "100"),
+    kept("latency-monitor-threshold", None, SettingKind::Integer(0, MAX), "0", Irrelevant),
+    kept("proto-max-bulk-len", None, SettingKind::Bytes(1 << 20, MAX), "536870912", BUFFERS),
+    kept("stream-node-max-entries", None, SettingKind::Integer(0, MAX), "100", STREAM_NODES),
     number!("repl-backlog-size", None, SettingKind::Bytes(1, MAX), repl_backlog_size),
-    kept("maxmemory", None, SettingKind::Bytes(0, MAX), "0"),
-    kept("hash-max-ziplist-entries", None, SettingKind::Integer(0, MAX), "512"),
-    kept("set-max-intset-entries", None, SettingKind::Integer(0, MAX), "512"),
-    kept("zset-max-ziplist-entries", None, SettingKind::Integer(0, MAX), "128"),
-    kept("active-defrag-ignore-bytes", None, SettingKind::Bytes(1, MAX), "104857600"),
-    kept("hash-max-ziplist-value", None, SettingKind::Bytes(0, MAX), "64"),
-    kept("stream-node-max-bytes", None, SettingKind::Bytes(0, MAX), "4096"),
-    kept("zset-max-ziplist-value", None, SettingKind::Bytes(0, MAX), "64"),
-    kept("hll-sparse-max-bytes", None, SettingKind::Bytes(0, MAX), "3000"),
-    kept("tracking-table-max-keys", None, SettingKind::Integer(0, MAX), "1000000"),
-    kept("client-query-buffer-limit", None, SettingKind::Bytes(1 << 20, MAX), "1073741824"),
+    kept("maxmemory", None, SettingKind::Bytes(0, MAX), "0", EVICTION),
+    kept("hash-max-ziplist-entries", None, SettingKind::Integer(0, MAX), "512", Irrelevant),
+    kept("set-max-intset-entries", None, SettingKind::Integer(0, MAX), "512", Irrelevant),
+    kept("zset-max-ziplist-entries", None, SettingKind::Integer(0, MAX), "128", Irrelevant),
+    kept("active-defrag-ignore-bytes", None, SettingKind::Bytes(1, MAX), "104857600", Irrelevant),
+    kept("hash-max-ziplist-value", None, SettingKind::Bytes(0, MAX), "64", Irrelevant),
+    kept("stream-node-max-bytes", None, SettingKind::Bytes(0, MAX), "4096", STREAM_NODES),
+    kept("zset-max-ziplist-value", None, SettingKind::Bytes(0, MAX), "64", Irrelevant),
+    kept("hll-sparse-max-bytes", None, SettingKind::Bytes(0, MAX), "3000", Irrelevant),
+    kept("tracking-table-max-keys", None, SettingKind::Integer(0, MAX), "1000000", Irrelevant),
+    kept("client-query-buffer-limit", None, SettingKind::Bytes(1 << 20, MAX), "1073741824", BUFFERS),
     number!("repl-backlog-ttl", None, SettingKind::Integer(0, MAX), repl_backlog_ttl),
-    kept("auto-aof-rewrite-min-size", None, SettingKind::Bytes(0, MAX), "67108864"),
-    fixed("logfile", None, SettingKind::Text, ""),
-    kept("watchdog-period", None, SettingKind::Integer(0, INT_MAX), "0"),
+    kept("auto-aof-rewrite-min-size", None, SettingKind::Bytes(0, MAX), "67108864", AOF_REWRITES),
+    fixed("logfile", None, SettingKind::Text, "", Irrelevant),
+    kept("watchdog-period", None, SettingKind::Integer(0, INT_MAX), "0", Irrelevant),
     DIRECTORY,
     SAVE,
     OUTPUT_LIMITS,
-    fixed("unixsocketperm", None, SettingKind::Text, "0"),
-    fixed("replicaof", Some("slaveof"), SettingKind::NoMaster, ""),
-    kept("notify-keyspace-events", None, SettingKind::Events, ""),
-    kept("bind", None, SettingKind::Text, ""),
-    kept("oom-score-adj-values", None, SettingKind::Text, "0 200 800"),
+    fixed("unixsocketperm", None, SettingKind::Text, "0", Irrelevant),
+    fixed("replicaof", Some("slaveof"), SettingKind::NoMaster, "", Modelled),
+    kept("notify-keyspace-events", None, SettingKind::Events, "", NOTIFICATIONS),
+    kept("bind", None, SettingKind::Text, "", Modelled),
+    kept("oom-score-adj-values", None, SettingKind::Text, "0 200 800", Irrelevant),
     in_files("cluster-config-file", "nodes.conf"),
     // Redis has ignored these since 3.2.
     in_files("list-max-ziplist-entries", ""),

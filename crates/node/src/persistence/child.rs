@@ -11,6 +11,7 @@ use crate::effect::{Ctx, Effect};
 use crate::persistence::loading::key_delay;
 use crate::persistence::storage::dump_is_done;
 use sim_store::keys::dump::{self, Dump};
+use sim_store::keys::rdb::RdbFormat;
 use sim_store::rules::{ByRelease, Since};
 use sim_store::text::log::{Level, Role};
 use sim_store::time::Span;
@@ -134,11 +135,18 @@ impl Node {
         (pid, base)
     }
 
-    /// Forks a child that streams the dataset to replicas.
-    pub(crate) fn stream_in_background(&mut self, ctx: &mut Ctx<'_>) {
-        let pid = self.fork(ctx, ChildTask::Stream);
+    /// Forks a child that streams the dataset to replicas in the given format.
+    pub(crate) fn stream_in_background(&mut self, ctx: &mut Ctx<'_>, format: RdbFormat) {
+        let mut dump = self.dump(ctx);
+        dump.keys.format = Some(format);
+        let (pid, _) = self.fork_with(ctx, ChildTask::Stream, Arc::new(dump));
         let target = STREAM_TARGET.get(self.config.version.release());
         notice!(self, ctx, "Background RDB transfer started by pid {pid}{target}");
+        if format != self.config.rdb_format() && !format.can_store(&self.keys) {
+            let text = format!("Can't store key (db 0) in RDB version {}", format.version);
+            self.child_log(ctx, pid, &text);
+            self.kill_save();
+        }
     }
 
     /// Lets the streaming child exit once it has sent the whole dataset.
@@ -189,6 +197,19 @@ impl Node {
         Started::Now
     }
 
+    /// Starts the rewrite that creates the append-only file (`startAppendOnly`).
+    pub(crate) fn start_append_only(&mut self, ctx: &mut Ctx<'_>) {
+        self.server.storage.awaits_first_rewrite = true;
+        self.rewrite_append_only_file(ctx);
+    }
+
+    /// Cancels the work on an append-only file that has been disabled (`stopAppendOnly`).
+    pub(crate) fn stop_append_only(&mut self, ctx: &mut Ctx<'_>) {
+        self.server.storage.awaits_first_rewrite = false;
+        self.server.storage.rewrite_scheduled = false;
+        self.kill_rewrite(ctx);
+    }
+
     /// Handles a child's exit by committing its file and writing its final log lines.
     pub(crate) fn child_exit(&mut self, ctx: &mut Ctx<'_>, pid: u32) {
         let child = self.server.storage.child.as_mut();
@@ -205,6 +226,7 @@ impl Node {
             ChildTask::Stream | ChildTask::Slots => {}
             ChildTask::Rewrite => {
                 self.server.storage.rewritten_at = Some(child.started);
+                self.server.storage.aof_base = self.config.aof_base_format();
                 self.aof_rewrite_done(ctx.now);
                 notice!(self, ctx, "AOF rewrite child asks to stop sending diffs.");
                 for text in [
@@ -268,6 +290,7 @@ impl Node {
     fn rewrite_ended(&mut self, ctx: &mut Ctx<'_>, child: &Child) {
         self.server.storage.last_rewrite_duration = Some(ctx.now.secs() - child.started);
         self.server.storage.append_only_size.end_rewrite();
+        self.server.storage.awaits_first_rewrite = false;
         for line in [
             "Background AOF rewrite terminated with success",
             "Residual parent diff successfully flushed to the rewritten AOF (0.00 MB)",

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::config::DisklessLoad;
-use crate::effect::{Ctx, Effect, Exit, LinkEnd, LinkId, LinkLoss};
+use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::{self, Dump, DumpOffset, MEMORY_WHEN_CREATED, MIN_SCHEDULED_DURATION};
 use sim_store::keys::footprint::Footprint;
@@ -173,8 +173,7 @@ impl Node {
             Some(arrived) => LoadSource::Connection { arrived, cut: false, reading: false },
             None => LoadSource::File,
         };
-        let saved = dump.keys.saved_at.unwrap_or(ctx.now.secs());
-        self.log_rdb_metadata(ctx, saved);
+        self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
         self.begin_loading(ctx, dump, source, LoadPurpose::Synchronize { link, goal });
     }
 
@@ -397,12 +396,6 @@ impl Node {
             }
         }
     }
-
-    /// Handles SIGTERM during a load by exiting without saving (Appendix B.1).
-    pub(crate) fn terminate_while_loading(&mut self, ctx: &mut Ctx<'_>) {
-        warning!(self, ctx, "Received shutdown signal during loading, exiting now.");
-        ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
-    }
 }
 
 impl Loading {
@@ -416,6 +409,7 @@ impl Loading {
 mod tests {
     use super::*;
     use crate::config::Config;
+    use crate::effect::Exit;
     use crate::lab::Lab;
     use crate::process::{Death, Disk};
     use sim_store::keys::keyspace::Value;

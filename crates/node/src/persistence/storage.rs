@@ -12,19 +12,24 @@ use std::sync::Arc;
 use crate::Node;
 use crate::config::Config;
 use crate::effect::end::Death;
-use crate::effect::{Ctx, Effect, Exit};
+use crate::effect::{Ctx, Effect};
 use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
 use crate::persistence::loading::{Loading, key_delay};
 use sim_store::keys::dump::Dump;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::keys::position::ReplicationId;
-use sim_store::rules::{Rule, Since};
+use sim_store::keys::rdb::{LoadError, RdbFormat};
+use sim_store::resp::args;
+use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::time::{Millis, Span};
 
 const LOGS_CLEANING: Since = Since::valkey(9, 0);
-const SAVES_NODES_CONF_AT_EXIT: Since = Since::valkey(8, 0);
-const WAITS_FOR_REPLICAS_AT_EXIT: Since = Since::redis(7, 0);
+const AOF_IS_MULTI_PART: Since = Since::redis(7, 0);
+const FATAL_LOAD_ERROR: ByRelease<&str> = ByRelease(
+    "Fatal error loading the DB: Invalid argument. Exiting.",
+    &[(Since::redis(7, 2), "Fatal error loading the DB, check server logs. Exiting.")],
+);
 pub(crate) const LUA_IS_A_MODULE: Since = Since::valkey(9, 1);
 
 /// A node's persistence state.
@@ -45,22 +50,18 @@ pub struct Storage {
     pub(crate) rewrite_scheduled: bool,
     /// The Unix time of the last AOF rewrite, in seconds.
     pub(super) rewritten_at: Option<i64>,
+    /// The format of the RDB at the start of the append-only file, if it has one.
+    pub(super) aof_base: Option<RdbFormat>,
+    /// True until the first rewrite after the append-only file was enabled or reopened has
+    /// completed (`AOF_WAIT_REWRITE`).
+    pub(crate) awaits_first_rewrite: bool,
+    /// True if the RDB file was written for a full resync.
+    pub(crate) is_file_for_replicas: bool,
     pub(super) syncs: AofSyncState,
     pub(crate) append_only_size: append_only::AofSize,
     save_at_exit: bool,
     /// The `avg_ttl` for `INFO` as of the last cron run, in milliseconds.
     pub(crate) mean_ttl: i64,
-}
-
-/// The save option of `SHUTDOWN`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ShutdownSave {
-    /// Save only if save points are configured.
-    Configured,
-    /// `SHUTDOWN SAVE`.
-    Everything,
-    /// `SHUTDOWN NOSAVE`.
-    Nothing,
 }
 
 /// The line that Valkey 9 logs before loading a dataset.
@@ -94,19 +95,60 @@ impl Node {
     /// Takes an RDB snapshot of the keys.
     pub(crate) fn dump(&self, ctx: &Ctx<'_>) -> Dump {
         let mut keys = self.keys.without_journal();
-        keys.saved_at = Some(ctx.now.secs());
-        keys.position = self.replication.position_to_save();
-        keys.copied_in = Some(self.replication.history.id);
+        self.label_snapshot(ctx, &mut keys);
         let mut dump = Dump::new(keys);
         dump.open_slots = self.bus.open_slots_to_send();
         dump
+    }
+
+    /// Records the metadata of an RDB file in `keys`.
+    fn label_snapshot(&self, ctx: &Ctx<'_>, keys: &mut Keyspace) {
+        keys.saved_at = Some(ctx.now.secs());
+        keys.format = Some(self.config.rdb_format());
+        keys.position = self.replication.position_to_save();
+        keys.copied_in = Some(self.replication.history.id);
+    }
+
+    /// Records the metadata of the append-only file in `keys`.
+    fn label_append_only_file(&self, keys: &mut Keyspace, copied_in: Option<ReplicationId>) {
+        keys.saved_at = self.server.storage.rewritten_at;
+        keys.format = self.server.storage.aof_base;
+        keys.is_multi_part = AOF_IS_MULTI_PART.is_in(self.config.version.release());
+        keys.copied_in = copied_in;
+    }
+
+    /// Checks whether this server can load a file with these keys.
+    pub(crate) fn check_format(&self, keys: &Keyspace) -> Result<(), LoadError> {
+        keys.format.map_or(Ok(()), |format| self.config.rdb_loader().check_file(format, keys))
+    }
+
+    /// Exits at startup because the file on disk is unreadable. The file is left unchanged.
+    fn refuse_dataset(&mut self, ctx: &mut Ctx<'_>, found: Keyspace, error: LoadError) {
+        let line = match self.config.appendonly {
+            true => "Error reading the RDB base file of the AOF, AOF loading aborted",
+            false => FATAL_LOAD_ERROR.get(self.config.version.release()),
+        };
+        warning!(self, ctx, "{error}");
+        warning!(self, ctx, "{line}");
+        self.process.disk.keys = Some(found);
+        self.exit_at_startup(ctx);
     }
 
     /// Loads the keys found on disk, before the node serves any client (§13.3.11).
     pub(crate) fn load_dataset(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.secs();
         self.server.storage.last_save = now;
-        let Some(found) = self.process.disk.keys.take() else { return self.serve(ctx) };
+        let is_multi_part = AOF_IS_MULTI_PART.is_in(self.config.version.release());
+        // Older releases do not look into the directory that holds a multi-part file.
+        let found = self.process.disk.keys.take().filter(|it| is_multi_part || !it.is_multi_part);
+        let Some(found) = found else {
+            // A multi-part file starts with a base, even if there are no keys.
+            self.server.storage.aof_base = self.config.aof_base_format().filter(|_| is_multi_part);
+            return self.serve(ctx);
+        };
+        if let Err(error) = self.check_format(&found) {
+            return self.refuse_dataset(ctx, found, error);
+        }
         // The files do not record which shard a replica's data came from.
         let is_known = !self.config.version.has(Rule::EmptyReplicasWait)
             || !self.in_cluster_mode()
@@ -115,13 +157,14 @@ impl Node {
         let dump = Arc::new(Dump::new(found));
         if self.config.appendonly {
             self.server.storage.rewritten_at = dump.keys.saved_at;
+            self.server.storage.aof_base = dump.keys.format;
             self.server.storage.append_only_size = append_only::AofSize::found(&dump);
             self.begin_append_only_file(ctx);
         } else {
             if LOGS_CLEANING.is_in(self.config.version.release()) {
                 notice!(self, ctx, "{CLEANING}");
             }
-            self.log_rdb_metadata(ctx, dump.keys.saved_at.unwrap_or(now));
+            self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
             self.server.storage.file = Some(Arc::clone(&dump));
         }
         self.load_at_start(ctx, dump);
@@ -129,9 +172,12 @@ impl Node {
 
     /// Logs the RDB preamble of the append-only file, which is present only after a rewrite.
     pub(crate) fn begin_append_only_file(&self, ctx: &mut Ctx<'_>) {
-        let Some(rewritten) = self.server.storage.rewritten_at else { return };
+        let Storage { rewritten_at, aof_base, .. } = self.server.storage;
+        if rewritten_at.is_none() || aof_base.is_none() {
+            return;
+        }
         notice!(self, ctx, "Reading RDB preamble from AOF file...");
-        self.log_rdb_metadata(ctx, rewritten);
+        self.log_rdb_metadata(ctx, rewritten_at, aof_base);
         notice!(self, ctx, "RDB has an AOF tail");
         notice!(self, ctx, "Reading the remaining AOF tail...");
     }
@@ -142,20 +188,28 @@ impl Node {
         let (seconds, millis) = (took.as_millis() / 1_000, took.as_millis() % 1_000);
         notice!(self, ctx, "DB loaded from {from}: {seconds}.{millis:03} seconds");
         if !self.config.appendonly {
-            if let Some(position) = dump.keys.position.filter(|_| !self.is_master()) {
+            if let Some(position) = dump.keys.position {
                 self.resume_replication(ctx, position);
             }
             if self.is_master() {
-                self.drop_expired_keys(ctx.now.millis());
+                // Replicas that resync partially still have the keys that expired in the meantime.
+                for key in self.drop_expired_keys(ctx.now.millis()) {
+                    self.propagate_to_replicas(ctx, args([b"DEL".as_slice(), &key]));
+                }
             }
         }
         self.serve(ctx);
     }
 
     /// Logs the metadata of an RDB file that is being loaded.
-    pub(crate) fn log_rdb_metadata(&self, ctx: &mut Ctx<'_>, saved: i64) {
-        let age = (ctx.now.secs() - saved).max(0);
-        let version = self.config.version;
+    pub(crate) fn log_rdb_metadata(
+        &self,
+        ctx: &mut Ctx<'_>,
+        saved_at: Option<i64>,
+        format: Option<RdbFormat>,
+    ) {
+        let age = saved_at.map_or(0, |saved_at| (ctx.now.secs() - saved_at).max(0));
+        let version = format.map_or(self.config.version.release(), |format| format.release);
         notice!(self, ctx, "Loading RDB produced by version {version}");
         notice!(self, ctx, "RDB age {age} seconds");
         notice!(self, ctx, "RDB memory usage when created 2.58 Mb");
@@ -166,7 +220,7 @@ impl Node {
     pub(crate) fn load_file(&mut self, ctx: &mut Ctx<'_>) -> bool {
         self.empty_keys();
         let Some(file) = self.server.storage.file.clone() else { return false };
-        self.log_rdb_metadata(ctx, file.keys.saved_at.unwrap_or(ctx.now.secs()));
+        self.log_rdb_metadata(ctx, file.keys.saved_at, file.keys.format);
         self.keys = file.keys.loaded();
         self.keys.end_journal();
         if self.is_master() {
@@ -175,11 +229,13 @@ impl Node {
         true
     }
 
-    /// Removes expired keys, because a master skips them when it loads an RDB file.
-    fn drop_expired_keys(&mut self, now: Millis) {
-        for key in self.expired_keys(now) {
-            self.keys.remove(&key);
+    /// Removes and returns the expired keys, because a master skips them when it loads an RDB file.
+    fn drop_expired_keys(&mut self, now: Millis) -> Vec<Vec<u8>> {
+        let expired = self.expired_keys(now);
+        for key in &expired {
+            self.keys.remove(key);
         }
+        expired
     }
 
     fn expired_keys(&self, now: Millis) -> Vec<Vec<u8>> {
@@ -309,87 +365,42 @@ impl Node {
         self.server.storage.mean_ttl = mean;
     }
 
-    /// Saves the dataset and configuration before the process exits (`prepareForShutdown`, Appendix
-    /// B.1).
-    pub(crate) fn prepare_for_shutdown(&mut self, ctx: &mut Ctx<'_>, what: ShutdownSave) {
-        warning!(self, ctx, "User requested shutdown...");
-        self.count_replicas_in_sync(ctx);
-        if let Some(child) = self.server.storage.child.take() {
-            let line = match child.task {
-                ChildTask::Save | ChildTask::Stream | ChildTask::Slots => {
-                    "There is a child saving an .rdb. Killing it!"
-                }
-                ChildTask::Rewrite => "There is a child rewriting the AOF. Killing it!",
-            };
-            warning!(self, ctx, "{line}");
+    /// Writes the RDB file just before the process exits (Appendix B.1).
+    pub(crate) fn save_final_snapshot(&mut self, ctx: &mut Ctx<'_>) {
+        notice!(self, ctx, "Saving the final RDB snapshot before exiting.");
+        if LOGS_DUMP_SUMMARY.is_in(self.config.version.release()) {
+            let text = dump_is_done(&self.dump(ctx));
+            notice!(self, ctx, "{text}");
         }
-        if self.config.appendonly {
-            notice!(self, ctx, "Calling fsync() on the AOF file.");
-        }
-        let release = self.config.version.release();
-        let saves = match what {
-            // A partially loaded dataset is never saved.
-            _ if self.is_loading() => false,
-            ShutdownSave::Configured => !self.config.save.is_empty(),
-            ShutdownSave::Everything => true,
-            ShutdownSave::Nothing => false,
-        };
-        if saves {
-            notice!(self, ctx, "Saving the final RDB snapshot before exiting.");
-            if LOGS_DUMP_SUMMARY.is_in(release) {
-                let text = dump_is_done(&self.dump(ctx));
-                notice!(self, ctx, "{text}");
-            }
-            notice!(self, ctx, "DB saved on disk");
-            self.server.storage.save_at_exit = true;
-            self.keys.saved_at = Some(ctx.now.secs());
-            self.keys.position = self.replication.position_to_save();
-            self.keys.copied_in = Some(self.replication.history.id);
-        }
-        let kept = |name| self.config.get(name).unwrap_or_default();
-        if kept("daemonize") == "yes" || !kept("pidfile").is_empty() {
-            notice!(self, ctx, "Removing the pid file.");
-        }
-        self.request_shutdown_failover(ctx);
-        if self.in_cluster_mode() && SAVES_NODES_CONF_AT_EXIT.is_in(release) {
-            notice!(self, ctx, "Saving the cluster configuration file before exiting.");
-            self.bus.save_config(ctx, true);
-        }
-        if LUA_IS_A_MODULE.is_in(release) {
-            notice!(self, ctx, "Module lua unloaded");
-        }
-        warning!(self, ctx, "Redis is now ready to exit, bye bye...");
+        notice!(self, ctx, "DB saved on disk");
+        self.server.storage.save_at_exit = true;
+        // The keys no longer change, so they serve as the file without being copied.
+        let mut keys = std::mem::take(&mut self.keys);
+        self.label_snapshot(ctx, &mut keys);
+        self.keys = keys;
     }
 
-    /// Logs how many replicas are in sync. Since Redis 7.0 a shutdown waits for lagging replicas,
-    /// but that wait is not modelled here.
-    fn count_replicas_in_sync(&self, ctx: &mut Ctx<'_>) {
-        let replicas = self.replication.replicas.len();
-        if replicas > 0 && WAITS_FOR_REPLICAS_AT_EXIT.is_in(self.config.version.release()) {
-            let online = self.replication.online().count();
-            notice!(self, ctx, "{online} of {replicas} replicas are in sync when shutting down.");
+    /// Deletes the RDB file of a full resync if `rdb-del-sync-files` applies. `purpose` is the part
+    /// of the log line that describes the file.
+    pub(crate) fn delete_sync_file(&mut self, ctx: &mut Ctx<'_>, purpose: &str) {
+        if self.config.deletes_sync_files() && self.server.storage.file.take().is_some() {
+            notice!(self, ctx, "Removing the RDB file {purpose}");
         }
-    }
-
-    /// Shuts down after SIGTERM. Called from the next `serverCron` run (Appendix B.1).
-    pub(crate) fn terminate(&mut self, ctx: &mut Ctx<'_>) {
-        self.prepare_for_shutdown(ctx, ShutdownSave::Configured);
-        ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
 
     /// Returns the keys left on disk after the process terminates. The result depends on how it
     /// terminated.
     #[must_use]
-    pub fn surviving_keys(self, death: Death) -> Option<Keyspace> {
+    pub fn surviving_keys(mut self, death: Death) -> Option<Keyspace> {
         if self.process.disk.keys.is_some() {
             // The process died before it loaded the keys.
             return self.process.disk.keys;
         }
         if self.config.appendonly {
             let copied_in = self.written_in();
-            let written = match self.loading {
+            let written = match self.loading.take() {
                 Some(loading) => loading.into_surviving_keys(),
-                None => self.keys,
+                None => std::mem::take(&mut self.keys),
             };
             let mut keys = match death {
                 Death::PowerFailure(now) if !self.server.storage.syncs.is_written_back(now) => {
@@ -399,8 +410,7 @@ impl Node {
             };
             keys.end_journal();
             keys.position = None;
-            keys.copied_in = copied_in;
-            keys.saved_at = self.server.storage.rewritten_at;
+            self.label_append_only_file(&mut keys, copied_in);
             return Some(keys);
         }
         if death == Death::Shutdown && self.server.storage.save_at_exit {
@@ -420,8 +430,7 @@ impl Node {
             true => {
                 let written = self.loading.as_ref().map_or(&self.keys, Loading::keys_on_disk);
                 let mut keys = written.without_journal();
-                keys.saved_at = storage.rewritten_at;
-                keys.copied_in = self.written_in();
+                self.label_append_only_file(&mut keys, self.written_in());
                 Some(keys)
             }
             false => storage.file.as_ref().map(|file| file.keys.clone()),

@@ -346,6 +346,11 @@ impl Node {
                 return self.crash(ctx, fault.clone());
             }
         }
+        self.exit_at_startup(ctx);
+    }
+
+    /// Exits with an error status before the node has served any client.
+    pub(crate) fn exit_at_startup(&mut self, ctx: &mut Ctx<'_>) {
         self.process.stage = BootStage::Ended;
         ctx.out.effects.push(Effect::Exit(Exit::Fatal));
     }

@@ -121,7 +121,7 @@ impl Node {
         self.process.quiet.until = 0;
         if self.in_cluster_mode()
             && self.tick_period() == CLUSTER_CRON_PERIOD
-            && !self.process.terminating
+            && !self.is_shutting_down()
             && self.is_idle()
         {
             let loops = self.process.cron_loops;

@@ -7,7 +7,7 @@ mod idle_cron;
 mod listen;
 pub(crate) mod memory;
 pub mod server;
-pub(crate) mod shutdown_failover;
+pub(crate) mod shutdown;
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -114,7 +114,7 @@ pub struct Process {
     quiet: IdleCron,
     /// The number of children forked so far, which determines their PIDs.
     pub forks: u32,
-    /// True after SIGTERM. The next cron run shuts the process down (Appendix B.1).
+    /// True after SIGTERM. The next cron run starts the shutdown (Appendix B.1).
     pub terminating: bool,
     /// True if the ports were opened early, while the dataset was loading at startup.
     pub listens: bool,

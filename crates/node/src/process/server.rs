@@ -5,7 +5,7 @@ use crate::clients::stats::ServerCounters;
 use crate::config::Config;
 use crate::persistence::storage::Storage;
 use crate::process::Boot;
-use crate::process::shutdown_failover::FailoverShutdown;
+use crate::process::shutdown::PendingShutdown;
 use sim_store::id::NodeId;
 use sim_store::rng::{Purpose, Stream};
 
@@ -21,8 +21,8 @@ pub struct Server {
     pub run_id: String,
     /// If false, expired keys are deleted only when accessed (`DEBUG SET-ACTIVE-EXPIRE`).
     pub active_expire: bool,
-    /// The pending `SHUTDOWN FAILOVER`, if any.
-    pub(crate) failover_shutdown: Option<FailoverShutdown>,
+    /// The shutdown that is waiting for replicas, if any.
+    pub(crate) shutdown: Option<PendingShutdown>,
     /// The RNG for commands such as `RANDOMKEY`.
     pub draws: Stream,
 }
@@ -40,7 +40,7 @@ impl Server {
             config_file: boot.config.clone(),
             run_id,
             active_expire: true,
-            failover_shutdown: None,
+            shutdown: None,
             draws: rng,
         }
     }

@@ -7,7 +7,7 @@ use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
 use crate::replication::upstream::loss_text;
 use crate::wire::replication::Position;
 use sim_store::resp3::Reply;
-use sim_store::rules::Since;
+use sim_store::rules::{Rule, Since};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
@@ -86,10 +86,21 @@ impl Node {
     }
 
     /// Restores the replication position from an RDB file, so that a partial resync is possible
-    /// after a restart (§13.3.11).
+    /// after a restart (`loadDataFromDisk`, §13.3.11).
     pub(crate) fn resume_replication(&mut self, ctx: &mut Ctx<'_>, position: Position) {
-        self.replication.history.adopt(position);
-        self.cache_myself(ctx);
+        if !self.is_master() {
+            self.replication.history.adopt(position);
+            self.cache_myself(ctx);
+        } else if self.config.version.has(Rule::RestartedMastersKeepHistory) {
+            // The file may be older than the end of the previous stream, so the old ID is valid
+            // only up to the offset in the file.
+            let history = &mut self.replication.history;
+            let new = history.id;
+            history.adopt(position);
+            history.rename(new);
+            history.ensure_backlog(self.config.repl_backlog_size);
+            self.replication.alone_since = ctx.now.secs();
+        }
     }
 
     /// Disconnects blocked clients with an `UNBLOCKED` error, except those that are only waiting

@@ -31,6 +31,12 @@ impl Backlog {
         self.size
     }
 
+    /// Changes the capacity. Commands that no longer fit are freed by the next push.
+    pub(super) fn set_size(&mut self, size: u64) {
+        self.size = size;
+        self.held = self.held.min(size);
+    }
+
     /// Returns the number of bytes stored (`repl_backlog_histlen`).
     #[must_use]
     pub fn held(&self) -> u64 {

@@ -22,6 +22,7 @@ impl Node {
         self.drop_silent_replicas(ctx);
         self.free_idle_backlog(ctx);
         self.start_pending_save(ctx);
+        self.delete_file_of_finished_syncs(ctx);
         self.count_good_replicas();
         self.replication.cron_loops += 1;
     }
@@ -95,6 +96,18 @@ impl Node {
                 warning!(self, ctx, "Disconnecting timedout replica (streaming sync): {replica}");
             }
             self.drop_replica(ctx, link);
+        }
+    }
+
+    /// Applies `rdb-del-sync-files` once no replica needs the file (`removeRDBUsedToSyncReplicas`).
+    fn delete_file_of_finished_syncs(&mut self, ctx: &mut Ctx<'_>) {
+        let storage = &mut self.server.storage;
+        if storage.is_file_for_replicas
+            && storage.child.is_none()
+            && self.replication.replicas.iter().all(|replica| replica.stage.is_online())
+        {
+            storage.is_file_for_replicas = false;
+            self.delete_sync_file(ctx, "used to feed replicas in a persistence-less instance");
         }
     }
 

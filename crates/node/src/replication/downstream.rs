@@ -17,6 +17,7 @@ use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::{Position, ReplMessage, StreamCommand, Write};
 use sim_store::keys::dump::Dump;
 use sim_store::resp::Args;
+use sim_store::rules::version::Release;
 use sim_store::slot::Slot;
 
 /// The error for a sync request to a replica that is not connected to its own master.
@@ -37,6 +38,8 @@ pub struct Replica {
     pub announced: Option<Arc<str>>,
     /// The replica's listening port, or 0 if it did not send one.
     pub port: u16,
+    /// The release that the replica announced, if any.
+    pub release: Option<Release>,
     /// The connection's `CLIENT LIST` entry.
     pub registration: Registration,
     /// True for a client that sent `SYNC`, which receives only the RDB.
@@ -92,7 +95,7 @@ impl ReplicaStage {
 
 impl ReplicaStage {
     /// Returns true once the whole RDB has been sent.
-    pub(super) const fn is_online(self) -> bool {
+    pub(crate) const fn is_online(self) -> bool {
         matches!(self, ReplicaStage::Streamed | ReplicaStage::Online)
     }
 }
@@ -105,6 +108,7 @@ impl Replica {
             ip: caller.ip,
             announced: caller.announced,
             port: caller.port,
+            release: caller.release,
             registration: caller.registration,
             is_client: false,
             stage: ReplicaStage::WaitSave,
@@ -228,10 +232,19 @@ impl Node {
                 }
                 ReplMessage::Fine("OK")
             }
-            ReplMessage::CapabilitiesFor(node) if node != self.bus.table.node(self.bus.myself) => {
+            ReplMessage::CapabilitiesFor(node)
+            | ReplMessage::CapabilitiesAndVersion(_, Some(node))
+                if node != self.bus.table.node(self.bus.myself) =>
+            {
                 return self.send_replica_error(ctx, link, ANOTHER_NODE);
             }
             ReplMessage::Capabilities | ReplMessage::CapabilitiesFor(_) => ReplMessage::Fine("OK"),
+            ReplMessage::CapabilitiesAndVersion(release, _) => {
+                if let Some(caller) = self.replication.callers.get_mut(&link) {
+                    caller.release = Some(release);
+                }
+                ReplMessage::Fine("OK")
+            }
             ReplMessage::Psync(known) => return self.handle_psync(ctx, link, known),
             ReplMessage::Ack(offset) => return self.replica_acknowledged(ctx, link, offset),
             ReplMessage::Newline => return self.record_ack(link, 0),
@@ -428,8 +441,8 @@ impl Node {
         self.replication.online().filter(|one| one.acknowledged >= offset).count() as i64
     }
 
-    /// Sends `REPLCONF GETACK` on behalf of clients blocked in `WAIT`. The request is postponed
-    /// during a client pause, because the offset must not advance while clients are paused (§0.2).
+    /// Sends `REPLCONF GETACK` for a shutdown or for clients blocked in `WAIT`. The request is
+    /// postponed during a client pause, because the offset must not advance then (§0.2).
     pub(crate) fn ask_for_acks(&mut self, ctx: &mut Ctx<'_>) {
         if self.clients_paused() {
             return;

@@ -9,24 +9,29 @@ use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{DataSetTransfer, Replica, ReplicaStage};
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::{self, Dump, MIN_SCHEDULED_DURATION};
+use sim_store::keys::rdb::RdbFormat;
 
 impl Node {
     /// Starts a full resync, sharing the running background save if possible (A.9).
     pub(super) fn full_resync(&mut self, ctx: &mut Ctx<'_>, replica: Replica) {
+        let (is_client, format) = (replica.is_client, self.format_for(&replica));
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
         self.offer_rdb_channel(ctx);
         match self.server.storage.child.as_ref().map(|child| child.task) {
-            Some(ChildTask::Save) => self.attach_to_save(ctx),
+            Some(ChildTask::Save) => self.attach_to_save(ctx, format),
             Some(ChildTask::Stream | ChildTask::Slots) => notice!(
                 self,
                 ctx,
                 "Current BGSAVE has socket target. Waiting for next BGSAVE for SYNC"
             ),
-            _ if self.may_stream() && self.config.repl_diskless_sync_delay > 0 => {
+            _ if self.config.repl_diskless_sync
+                && self.config.repl_diskless_sync_delay > 0
+                && !is_client =>
+            {
                 notice!(self, ctx, "Delay next BGSAVE for diskless SYNC");
             }
-            None => self.save_for_replicas(ctx),
+            None => self.save_for_replicas(ctx, format),
             Some(ChildTask::Rewrite) => notice!(
                 self,
                 ctx,
@@ -78,7 +83,7 @@ impl Node {
     }
 
     /// Attaches the newest replica to another replica's running save, if there is one.
-    fn attach_to_save(&mut self, ctx: &mut Ctx<'_>) {
+    fn attach_to_save(&mut self, ctx: &mut Ctx<'_>, format: RdbFormat) {
         // A `SYNC` client can only share a save with other `SYNC` clients.
         let is_client = self.replication.replicas.last().is_some_and(|newest| newest.is_client);
         let earlier = self.replication.replicas.iter().find_map(|other| match other.stage {
@@ -87,7 +92,7 @@ impl Node {
             }
             _ => None,
         });
-        match earlier {
+        match earlier.filter(|_| format == self.config.rdb_format()) {
             Some((position, held_back)) => {
                 if let Some(replica) = self.replication.replicas.last_mut() {
                     replica.held_back = held_back;
@@ -105,30 +110,46 @@ impl Node {
         }
     }
 
-    /// Starts a save if replicas are waiting and no child is running. A diskless sync first waits
-    /// `repl-diskless-sync-delay` for more replicas.
-    pub(crate) fn start_pending_save(&mut self, ctx: &mut Ctx<'_>) {
-        let waits = |replica: &&Replica| replica.stage == ReplicaStage::WaitSave;
-        let request_times =
-            self.replication.replicas.iter().filter(waits).map(|replica| replica.requested_at);
-        let (Some(first), None) = (request_times.min(), &self.server.storage.child) else { return };
-        let delay = self.config.repl_diskless_sync_delay;
-        if !self.config.repl_diskless_sync || self.unix_now() - first >= delay {
-            self.save_for_replicas(ctx);
+    /// Returns the format in which a replica receives the RDB.
+    fn format_for(&self, replica: &Replica) -> RdbFormat {
+        match replica.is_client {
+            true => self.config.rdb_format(),
+            false => RdbFormat::for_replica(self.config.version.release(), replica.release),
         }
     }
 
-    /// Returns true if diskless sync is enabled and all waiting replicas support it. Clients that
-    /// sent `SYNC` do not support it.
-    fn may_stream(&self) -> bool {
-        let waits = |replica: &&Replica| replica.stage == ReplicaStage::WaitSave;
-        self.config.repl_diskless_sync
-            && !self.replication.replicas.iter().filter(waits).any(|replica| replica.is_client)
+    /// Returns true if a replica is waiting for a save in the given format to start.
+    fn awaits_save(&self, replica: &Replica, format: RdbFormat) -> bool {
+        replica.stage == ReplicaStage::WaitSave && self.format_for(replica) == format
     }
 
-    /// Starts a background save for all waiting replicas.
-    fn save_for_replicas(&mut self, ctx: &mut Ctx<'_>) {
-        let streams = self.may_stream();
+    fn awaiting_save(&self, format: RdbFormat) -> impl Iterator<Item = &Replica> {
+        self.replication.replicas.iter().filter(move |replica| self.awaits_save(replica, format))
+    }
+
+    /// Starts a save if replicas are waiting and no child is running
+    /// (`shouldStartChildReplication`). A diskless sync first waits for more replicas, until
+    /// `repl-diskless-sync-delay` or `repl-diskless-sync-max-replicas` is reached.
+    pub(crate) fn start_pending_save(&mut self, ctx: &mut Ctx<'_>) {
+        let mut replicas = self.replication.replicas.iter();
+        let first = replicas.find(|replica| replica.stage == ReplicaStage::WaitSave);
+        let (Some(first), None) = (first, &self.server.storage.child) else { return };
+        let format = self.format_for(first);
+        let limit = self.config.diskless_sync_max_replicas();
+        if !self.config.repl_diskless_sync
+            || limit.is_some_and(|limit| self.awaiting_save(format).count() >= limit)
+            || self.unix_now() - first.requested_at >= self.config.repl_diskless_sync_delay
+        {
+            self.save_for_replicas(ctx, format);
+        }
+    }
+
+    /// Starts a background save for the replicas that are waiting for an RDB in this format
+    /// (`startBgsaveForReplication`).
+    fn save_for_replicas(&mut self, ctx: &mut Ctx<'_>, format: RdbFormat) {
+        // An older format is never written to disk. Clients that sent `SYNC` need a file.
+        let streams = (self.config.repl_diskless_sync || format != self.config.rdb_format())
+            && !self.awaiting_save(format).any(|replica| replica.is_client);
         let has_channel = streams && self.config.version.release().has_rdb_channel();
         let target = match streams {
             true if has_channel => "replicas sockets (rdb-channel)",
@@ -137,8 +158,7 @@ impl Node {
         };
         notice!(self, ctx, "Starting BGSAVE for SYNC with target: {target}");
         if has_channel {
-            let waits = |replica: &&Replica| replica.stage == ReplicaStage::WaitSave;
-            for replica in self.replication.replicas.iter().filter(waits) {
+            for replica in self.awaiting_save(format) {
                 notice!(
                     self,
                     ctx,
@@ -147,13 +167,14 @@ impl Node {
             }
         }
         if streams {
-            self.stream_in_background(ctx);
+            self.stream_in_background(ctx, format);
         } else {
             self.save_in_background(ctx, false);
+            self.server.storage.is_file_for_replicas = true;
         }
         let position = self.replication.history.position();
         for at in 0..self.replication.replicas.len() {
-            if self.replication.replicas[at].stage == ReplicaStage::WaitSave {
+            if self.awaits_save(&self.replication.replicas[at], format) {
                 self.announce_dump(ctx, at, position);
             }
         }

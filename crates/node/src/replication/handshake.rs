@@ -11,10 +11,12 @@ use crate::replication::downstream::ANOTHER_NODE;
 use crate::replication::upstream::{HandshakeStep, Upstream, loss_text};
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::position::ReplicationId;
+use sim_store::rules::version::Release;
 use sim_store::rules::{Rule, Since};
 use sim_store::text::log::Level;
 
 const NOTICES_MISSING_REPLIES: Since = Since::redis(7, 0);
+const ANNOUNCES_VERSION: Since = Since::valkey(8, 0);
 const OMITS_HANDSHAKE_WARNING: Since = Since::valkey(9, 0);
 
 /// Returns true if the handshake can continue after this reply to PING. A `NOAUTH` error is
@@ -28,6 +30,11 @@ fn is_valid_ping_reply(answer: &ReplMessage) -> bool {
 }
 
 impl Config {
+    /// Returns the release that a replica announces to its master, if it announces one.
+    pub(super) fn announced_release(&self) -> Option<Release> {
+        Some(self.version.release()).filter(|&release| ANNOUNCES_VERSION.is_in(release))
+    }
+
     /// Returns the port and the optional address that a replica announces to its master.
     pub(super) fn announced_as_replica(&self) -> (u16, Option<Arc<str>>) {
         let port = match self.replica_announce_port {
@@ -224,9 +231,10 @@ impl Node {
         let names_master =
             self.in_cluster_mode() && self.config.version.has(Rule::ReplicasKnowTheirMaster);
         let master = if names_master { self.bus.my_master() } else { None };
-        send(match master {
-            Some(master) => ReplMessage::CapabilitiesFor(self.bus.table.node(master)),
-            None => ReplMessage::Capabilities,
+        send(match (self.config.announced_release(), master.map(|it| self.bus.table.node(it))) {
+            (Some(release), master) => ReplMessage::CapabilitiesAndVersion(release, master),
+            (None, Some(master)) => ReplMessage::CapabilitiesFor(master),
+            (None, None) => ReplMessage::Capabilities,
         });
         has_password
     }

@@ -105,6 +105,13 @@ impl History {
         }
     }
 
+    /// Resizes the backlog, keeping as much of its contents as fits.
+    pub(crate) fn set_backlog_size(&mut self, size: u64) {
+        if let Some(backlog) = &mut self.backlog {
+            backlog.set_size(size);
+        }
+    }
+
     /// Returns the offset of the first byte in the backlog.
     #[must_use]
     pub fn first_byte(&self) -> u64 {

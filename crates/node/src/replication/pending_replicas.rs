@@ -11,6 +11,7 @@ use crate::clients::command;
 use crate::effect::{Ctx, LinkEnd, LinkId};
 use crate::replication::Replication;
 use crate::wire::replication::ReplMessage;
+use sim_store::rules::version::Release;
 
 /// A connection from a replica that has not sent PSYNC yet.
 #[derive(Debug, Clone)]
@@ -20,6 +21,8 @@ pub struct PendingReplica {
     pub announced: Option<Arc<str>>,
     /// The port from `REPLCONF listening-port`, or 0 until it arrives.
     pub port: u16,
+    /// The release from `REPLCONF version`, which only Valkey sends.
+    pub release: Option<Release>,
     /// True after a successful `AUTH`.
     pub has_logged_in: bool,
     /// The connection's `CLIENT LIST` entry.
@@ -34,6 +37,7 @@ impl PendingReplica {
             ip,
             announced: None,
             port: 0,
+            release: None,
             has_logged_in: false,
             registration,
             held_back: VecDeque::new(),

@@ -5,13 +5,28 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::clients::client::Registration;
-use crate::config::Config;
+use crate::config::{Config, DisklessLoad};
 use crate::effect::{Ctx, LinkEnd, LinkId};
 use crate::replication::downstream::{Replica, ReplicaStage};
 use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::StreamCommand;
 use sim_store::keys::dump::Dump;
+use sim_store::keys::keyspace::Keyspace;
+use sim_store::keys::rdb::RdbFormat;
 use sim_store::rules::Rule;
+
+impl Config {
+    /// Returns the format in which a replica with this configuration receives the RDB of `master`.
+    fn sync_format(&self, master: &Config) -> RdbFormat {
+        RdbFormat::for_replica(master.version.release(), self.announced_release())
+    }
+
+    /// Returns true if a replica with this configuration accepts the RDB version of `master`.
+    #[must_use]
+    pub fn can_sync_from(&self, master: &Config) -> bool {
+        self.rdb_loader().check_file(self.sync_format(master), &Keyspace::default()).is_ok()
+    }
+}
 
 impl Node {
     /// Adds an already synced replica on the given link. Returns the RDB that the replica would
@@ -30,6 +45,7 @@ impl Node {
             Registration { last_command: "replconf", ..self.clients.register(unix_now) };
         let mut caller = PendingReplica::new(end.remote_ip, registration);
         (caller.port, caller.announced) = replica_config.announced_as_replica();
+        caller.release = replica_config.announced_release();
         let replica = Replica::new(end.id, caller, unix_now);
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
@@ -38,8 +54,14 @@ impl Node {
             // versions assume that a replica with offset 0 is empty.
             self.replication.history.feed(&StreamCommand::Ping);
         }
-        let dump = Arc::new(self.dump(ctx));
-        self.server.storage.file = Some(Arc::clone(&dump));
+        let format = replica_config.sync_format(&self.config);
+        let mut dump = self.dump(ctx);
+        dump.keys.format = Some(format);
+        let dump = Arc::new(dump);
+        let is_diskless = self.config.repl_diskless_sync || format != self.config.rdb_format();
+        if !is_diskless && !self.config.deletes_sync_files() {
+            self.server.storage.file = Some(Arc::clone(&dump));
+        }
         self.server.stats.sync_full += 1;
         let acknowledged = self.replication.history.offset;
         if let Some(replica) = self.replication.replicas.last_mut() {
@@ -56,7 +78,10 @@ impl Node {
         };
         self.replication.master = Some(ctx.ids.endpoint(self.bus.table.endpoint(master)));
         self.keys = dump.keys.loaded();
-        self.server.storage.file = Some(Arc::clone(dump));
+        let is_diskless = self.config.repl_diskless_load != DisklessLoad::Disabled;
+        if !is_diskless && !self.config.deletes_sync_files() {
+            self.server.storage.file = Some(Arc::clone(dump));
+        }
         self.follow_from(link, position);
     }
 }

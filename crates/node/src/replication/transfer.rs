@@ -9,13 +9,17 @@ use crate::persistence::storage::CLEANING;
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::Dump;
+use sim_store::keys::rdb::LoadError;
 use sim_store::rules::{ByRelease, Since};
 
 const WRITES_RDB_IN_A_THREAD: Since = Since::valkey(9, 1);
 
+const CHECKS_HEADER_BEFORE_FLUSH: Since = Since::valkey(9, 0);
+
 const FLUSHING: &str = "MASTER <-> REPLICA sync: Flushing old data";
 const LOADING: &str = "MASTER <-> REPLICA sync: Loading DB in memory";
 const CHECKED: &str = "RDB signature and version check passed. Flushing old data";
+const FROM_MASTER: &str = "obtained from the master. This replica has persistence disabled";
 const LOAD_LINES: ByRelease<&[&str]> = ByRelease(
     &[FLUSHING, LOADING],
     &[
@@ -77,8 +81,8 @@ impl Node {
     }
 
     /// Logs that the RDB is about to be loaded, and discards the state that depends on the old
-    /// dataset.
-    fn prepare_for_load(&mut self, ctx: &mut Ctx<'_>) {
+    /// dataset. `is_readable` is false if the load is going to fail.
+    fn prepare_for_load(&mut self, ctx: &mut Ctx<'_>, is_readable: bool) {
         let release = self.config.version.release();
         if self.has_writing_thread() {
             for text in [
@@ -89,15 +93,17 @@ impl Node {
                 notice!(self, ctx, "{text}");
             }
         }
-        if release.keeps_history_while_syncing() {
+        // With `swapdb`, the old dataset and its history stay valid if the load fails.
+        let swaps = self.config.repl_diskless_load == DisklessLoad::SwapDb;
+        if release.keeps_history_while_syncing() && (is_readable || !swaps) {
             self.discard_cached_master(ctx);
             self.void_history(ctx);
         }
         let (first, rest) = LOAD_LINES.get(release).split_at(1);
         notice!(self, ctx, "{}", first[0]);
-        self.kill_rewrite(ctx);
+        self.stop_append_only(ctx);
         self.slot_migration.forget_slot_jobs();
-        for text in rest {
+        for text in rest.iter().filter(|&&text| is_readable || text != CHECKED) {
             notice!(self, ctx, "{text}");
         }
     }
@@ -120,12 +126,38 @@ impl Node {
         dump: Arc<Dump>,
         arrived: Option<usize>,
     ) {
-        self.prepare_for_load(ctx);
+        let check = self.check_format(&dump.keys);
+        self.prepare_for_load(ctx, check.is_ok());
         if arrived.is_none() {
             self.kill_save_before_load(ctx);
             self.server.storage.file = Some(Arc::clone(&dump));
         }
-        self.load_for_master(ctx, target, dump, arrived);
+        match check {
+            Ok(()) => self.load_for_master(ctx, target, dump, arrived),
+            Err(error) => self.fail_load(ctx, error, arrived.is_some()),
+        }
+    }
+
+    /// Gives up on an RDB that this release cannot load, and requests another full resync. Most
+    /// releases have flushed their keys by then. The unreadable file stays on disk.
+    fn fail_load(&mut self, ctx: &mut Ctx<'_>, error: LoadError, is_diskless: bool) {
+        let source = if is_diskless { "socket" } else { "disk" };
+        warning!(self, ctx, "{error}");
+        warning!(
+            self,
+            ctx,
+            "Failed trying to load the MASTER synchronization DB from {source}, check server logs."
+        );
+        let keeps_keys = self.config.repl_diskless_load == DisklessLoad::SwapDb
+            || error.is_in_header()
+                && CHECKS_HEADER_BEFORE_FLUSH.is_in(self.config.version.release());
+        if !keeps_keys {
+            self.empty_keys();
+        }
+        if !is_diskless {
+            self.delete_sync_file(ctx, FROM_MASTER);
+        }
+        self.retry_upstream(ctx);
     }
 
     /// Marks the link as connected and starts applying the stream from position `known`.
@@ -146,6 +178,7 @@ impl Node {
     /// Completes a full resync once the RDB has been loaded.
     pub(crate) fn synchronized(&mut self, ctx: &mut Ctx<'_>, link: LinkId, goal: Position) {
         ctx.out.notice(Notice::Loaded);
+        self.delete_sync_file(ctx, FROM_MASTER);
         if self.replication.upstream.link() != Some(link) {
             // The node was reconfigured during the load.
             return;
@@ -169,7 +202,7 @@ impl Node {
             self.acknowledge(ctx, link);
         }
         if self.config.appendonly {
-            self.rewrite_append_only_file(ctx);
+            self.start_append_only(ctx);
         }
     }
 }

@@ -12,6 +12,7 @@ use sim_store::keys::dump::Dump;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::keys::position::ReplicationId;
 use sim_store::resp::Args;
+use sim_store::rules::version::Release;
 use sim_store::slot::Slot;
 
 pub use sim_store::keys::position::Position;
@@ -32,6 +33,9 @@ pub enum ReplMessage {
     /// Like `Capabilities`, but also names the master that the replica expects
     /// (`replicas-know-their-master`).
     CapabilitiesFor(NodeIx),
+    /// Like `Capabilities` or `CapabilitiesFor`, from a replica that also sends `REPLCONF version`.
+    /// Both commands are in the same pipeline, so they are modelled as one message.
+    CapabilitiesAndVersion(Release, Option<NodeIx>),
     /// The replica's `PSYNC`. `None` requests a full resync.
     Psync(Option<Position>),
     /// The replica's `REPLCONF ACK`, with its offset.
@@ -116,6 +120,7 @@ impl ReplMessage {
             | ReplMessage::Address(_)
             | ReplMessage::Capabilities
             | ReplMessage::CapabilitiesFor(_)
+            | ReplMessage::CapabilitiesAndVersion(..)
             | ReplMessage::Ack(_) => Some("replconf"),
             ReplMessage::Psync(_) => Some("psync"),
             _ => None,
@@ -137,8 +142,10 @@ impl ReplMessage {
             ReplMessage::Address(address) => {
                 command_bytes(["REPLCONF".len(), "ip-address".len(), address.len()])
             }
-            ReplMessage::Capabilities => command_bytes([8, 4, 3, 4, 6]),
-            ReplMessage::CapabilitiesFor(_) => {
+            ReplMessage::Capabilities | ReplMessage::CapabilitiesAndVersion(_, None) => {
+                command_bytes([8, 4, 3, 4, 6])
+            }
+            ReplMessage::CapabilitiesFor(_) | ReplMessage::CapabilitiesAndVersion(_, Some(_)) => {
                 command_bytes([8, 4, 3, 4, 6, "cluster-master".len(), 40])
             }
             ReplMessage::Psync(None) => command_bytes(["PSYNC".len(), "?".len(), "-1".len()]),

@@ -18,6 +18,7 @@ mod start;
 pub(crate) mod unformed;
 mod validate;
 pub mod versions;
+mod warnings;
 mod workloads;
 
 pub use builder::{ExtraStep, ScriptBuilder};
@@ -291,6 +292,7 @@ fn assemble(
     }
     let (about_commands, unmodelled) = newer_commands::commands(&plan);
     plan.notes.extend(about_commands);
+    plan.notes.extend(plan.incompatible_replicas());
     mistakes.extend(unmodelled);
     (plan, mistakes)
 }

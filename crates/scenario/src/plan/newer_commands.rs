@@ -52,7 +52,7 @@ pub(super) fn commands(plan: &Plan) -> (Vec<String>, Vec<Diagnostic>) {
 }
 
 /// Returns the commands that a step sends, as pairs of a target node and the command's arguments.
-fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
+pub(super) fn sent(step: &Step, roster: &Roster) -> Vec<(NodeNo, Vec<String>)> {
     match step {
         Step::Command(Command::RedisCli(cli)) => {
             let node = match cli.manner {

@@ -37,7 +37,8 @@ pub(super) const NODE_SPECIFIC: [&str; 24] = [
 ];
 
 /// Authentication directives, which are ignored because simulated clients do not authenticate.
-pub(super) const CREDENTIALS: [&str; 3] = ["masterauth", "masteruser", "requirepass"];
+pub(super) const CREDENTIALS: [&str; 5] =
+    ["masterauth", "masteruser", "primaryauth", "primaryuser", "requirepass"];
 
 /// Values of supported directives that are only valid in later versions.
 const LATER_VALUES: [(&str, &str); 3] = [

@@ -61,6 +61,14 @@ impl Release {
     }
 }
 
+/// Formats the version number without the product name.
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (major, minor, patch) = self.number();
+        write!(f, "{major}.{minor}.{patch}")
+    }
+}
+
 /// Placeholder release for proposed fixes that no real release implements.
 const NO_RELEASE: Release = Redis(0, 0, 0);
 
@@ -204,6 +212,11 @@ rules! {
     FullSyncsWait = "full-syncs-wait", Redis(7.., ..) | Valkey(..),
         "a full resync starts five seconds after the replica requests it, because \
             `repl-diskless-sync` defaults to `yes`";
+    RestartedMastersKeepHistory = "restarted-masters-keep-history", Redis(7.., ..) | Valkey(..),
+        "a master that restarts from its RDB file keeps the replication ID and offset in the file, \
+            so its replicas can resync partially";
+    ShutdownWaitsForReplicas = "shutdown-waits-for-replicas", Redis(7.., ..) | Valkey(..),
+        "a shutdown pauses writes and waits up to `shutdown-timeout` for lagging replicas";
 
     // Epochs, slots and roles (§2.8, §5.6 to §5.11, §9.9).
     ElectionsComeFirst = "elections-come-first", NO_RELEASE,
@@ -369,6 +382,7 @@ impl Rule {
                 | Rule::ShardsTakeTurns
                 | Rule::TiesGoById
                 | Rule::FullSyncsWait
+                | Rule::ShutdownWaitsForReplicas
                 | Rule::FollowersTellAll
                 | Rule::NodesHaveShards
                 | Rule::SetslotWaitsForReplicas
@@ -524,8 +538,7 @@ impl Default for Version {
 /// Formats the version number as INFO reports it.
 impl fmt::Display for Version {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (major, minor, patch) = self.release.number();
-        write!(f, "{major}.{minor}.{patch}")
+        self.release.fmt(f)
     }
 }
 

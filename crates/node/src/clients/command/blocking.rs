@@ -53,7 +53,11 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
         Block::List(popping) => list_pop::serve(&mut call.db(), key, popping),
         Block::SortedSet(popping) => Ok(sorted_set::serve(&mut call.db(), key, popping)),
         Block::Stream(reading) => Ok(stream::serve(&mut call.db(), key, reading)),
-        Block::Paused(_) | Block::Wait { .. } | Block::SetSlot(..) | Block::Script => return,
+        Block::Paused(_)
+        | Block::Wait { .. }
+        | Block::SetSlot(..)
+        | Block::Shutdown
+        | Block::Script => return,
     };
     let instead = call.rewritten;
     match served {

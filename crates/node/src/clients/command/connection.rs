@@ -291,7 +291,10 @@ fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let id = call.integer(2)?;
     let waiting = call.node.clients.iter().find(|(_, client)| {
         client.registration.id as i64 == id
-            && client.block.as_ref().is_some_and(|block| !block.is_pause())
+            && client
+                .block
+                .as_ref()
+                .is_some_and(|it| !matches!(it, Block::Paused(_) | Block::Shutdown))
     });
     let Some((link, client)) = waiting else { return Ok(Reply::Int(0)) };
     let reply = match &client.block {

@@ -7,18 +7,7 @@ use crate::clients::command::{CommandCall, CommandError, READONLY, script};
 use sim_store::keys::library::{Libraries, Library};
 use sim_store::keys::rdb;
 use sim_store::resp3::Reply;
-use sim_store::rules::{ByRelease, Since};
 use sim_store::text::glob;
-
-const RDB_VERSION: ByRelease<u16> = ByRelease(
-    10,
-    &[
-        (Since::redis(7, 2), 11),
-        (Since::redis(8, 0), 12),
-        (Since::redis(8, 4), 15),
-        (Since::valkey(9, 0), 80),
-    ],
-);
 
 pub(super) fn function(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = text(call.arg(1)).to_ascii_lowercase();
@@ -100,7 +89,10 @@ fn flush(call: &mut CommandCall<'_, '_>) -> Reply {
 
 fn dump(call: &CommandCall<'_, '_>) -> Vec<u8> {
     let libraries = call.node.keys.libraries.0.values();
-    rdb::dump_libraries(libraries.map(|library| &*library.code), RDB_VERSION.get(call.release()))
+    rdb::dump_libraries(
+        libraries.map(|library| &*library.code),
+        call.node.config.rdb_format().version,
+    )
 }
 
 /// Implements `FUNCTION RESTORE payload [FLUSH|APPEND|REPLACE]`.
@@ -114,8 +106,9 @@ fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         let text = "Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.";
         return Err(CommandError::err(text));
     }
-    let (payload, version) = (call.arg(2), RDB_VERSION.get(call.release()));
-    let codes = call.decode(|limit| rdb::restore_libraries_within(payload, version, limit))?;
+    let (payload, loader) = (call.arg(2), call.node.config.rdb_loader());
+    let accepts = |version| loader.accepts(version);
+    let codes = call.decode(|limit| rdb::restore_libraries_within(payload, accepts, limit))?;
     let codes = codes.map_err(|why| {
         CommandError::fixed(match why {
             rdb::RestoreError::Footer => "ERR DUMP payload version or checksum are wrong",

@@ -14,7 +14,8 @@ use sim_store::time::{Millis, Span};
 
 pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.arg(1);
-    Ok(call.db().read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump(value))))
+    let format = call.node.config.rdb_format();
+    Ok(call.db().read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump_in(value, format))))
 }
 
 #[derive(Debug, Default)]
@@ -63,8 +64,8 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if ttl < 0 {
         return Err(CommandError::fixed("ERR Invalid TTL value, must be >= 0"));
     }
-    let payload = call.arg(3);
-    let value = call.decode(|limit| rdb::restore_within(payload, limit))?;
+    let (payload, loader) = (call.arg(3), call.node.config.rdb_loader());
+    let value = call.decode(|limit| rdb::restore_within(payload, loader, limit))?;
     let value = value.map_err(|unreadable| match unreadable {
         RestoreError::Footer => {
             CommandError::fixed("ERR DUMP payload version or checksum are wrong")
@@ -193,7 +194,7 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
 fn restore_command(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Option<Args> {
     let entry = call.node.keys.get(key)?;
     let ttl = entry.expires.map_or(0, |deadline| (deadline - call.now()).0.max(1));
-    let dump = rdb::dump(&entry.value);
+    let dump = rdb::dump_in(&entry.value, call.node.config.rdb_format());
     let restore: &[u8] = if call.node.in_cluster_mode() { b"RESTORE-ASKING" } else { b"RESTORE" };
     let mut words = args([restore, key, ttl.to_string().as_bytes(), &dump]);
     if replace {

@@ -52,6 +52,7 @@ pub use migrate::call_done;
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::{ScriptCache, declares_writes as script_declares_writes};
 pub(crate) use shard_channels::is_shard_channel_command as is_about_shard_channels;
+pub(crate) use shutdown::{ShutdownState, fail_blocked as fail_blocked_shutdowns};
 pub(crate) use spec::{CommandFlags, Spec};
 
 use std::sync::Arc;
@@ -63,7 +64,6 @@ use crate::clients::command::spec::Action;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
-use crate::persistence::storage::ShutdownSave;
 use sim_store::commands::error;
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
@@ -187,6 +187,11 @@ fn check(
         return Err(reject(node, client, Some(spec), CommandError::arity(spec.name)));
     }
     if let Err(error) = acl::check(node, client, spec, args, ctx) {
+        return Err(reject(node, client, Some(spec), error));
+    }
+    if flags.in_transaction
+        && let Some(error) = shutdown::refusal_in_transaction(spec, release)
+    {
         return Err(reject(node, client, Some(spec), error));
     }
     if matches!(spec.action, Action::NotModelled) {
@@ -342,14 +347,9 @@ fn state<'n>(node: &'n mut Node, client: LinkId, ctx: &Ctx<'_>) -> &'n mut Clien
     node.clients.get_or_insert(client, ctx.now.secs())
 }
 
-/// Shuts the server down in response to SIGTERM (Appendix B.1).
+/// Starts the shutdown that follows SIGTERM (Appendix B.1).
 pub fn shutdown(node: &mut Node, ctx: &mut Ctx<'_>) {
-    if node.hands_over_at_sigterm() {
-        // The failover may take a while, and the server keeps running until it finishes.
-        node.process.terminating = false;
-        return node.hand_over_and_exit(ctx, ShutdownSave::Configured);
-    }
-    node.terminate(ctx);
+    node.shutdown_cron(ctx);
 }
 
 /// Runs the parts of `serverCron` that handle clients, key expiry and persistence (§0.1.4).
@@ -360,7 +360,6 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     node.active_expire(ctx);
     node.storage_cron(ctx);
     node.clients.is_paused(now);
-    node.exit_if_ready(ctx);
 }
 
 /// Runs the client part of `beforeSleep`: replies to unblocked clients and executes commands

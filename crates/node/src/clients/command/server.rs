@@ -1,11 +1,13 @@
 //! Server commands: INFO, CONFIG, COMMAND and the persistence commands (§11.15).
 
+use std::collections::BTreeSet;
+
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::spec::CommandFlags;
 use crate::clients::command::{CommandCall, CommandError, Spec, catalog, lookup};
 use crate::clients::info;
 use crate::clients::stats::ServerCounters;
-use crate::config::{self, ConfigError, setting::Mismatch};
+use crate::config::{self, Config, ConfigError, setting::Mismatch};
 use crate::persistence::child::Started;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
@@ -13,6 +15,8 @@ use sim_store::rules::version::Release;
 use sim_store::text::log::Level;
 
 const INFO_TAKES_SEVERAL_SECTIONS: Since = Since::redis(7, 0);
+const CONFIG_TAKES_SEVERAL_DIRECTIVES: Since = Since::redis(7, 0);
+const RESIZE_KEEPS_BACKLOG: Since = Since::redis(7, 0);
 const REWORDED_CONFIG_ERRORS: Since = Since::redis(7, 0);
 const GETKEYS_ACCEPTS_BARE_COMMAND: Since = Since::redis(7, 2);
 const SLOT_STATS_TRACK_MEMORY: Since = Since::redis(8, 4);
@@ -43,10 +47,14 @@ pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CONFIG GET|SET|RESETSTAT|REWRITE`.
 pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let takes_several = CONFIG_TAKES_SEVERAL_DIRECTIVES.is_in(call.release());
+    let takes = |count: usize, least: usize| count == least || count > least && takes_several;
     match call.args {
         [_, _] if call.is(1, "help") => Ok(call.help()),
-        [_, _, pattern] if call.is(1, "get") => Ok(config_get(call, pattern)),
-        [_, _, name, value] if call.is(1, "set") => config_set(call, &text(name), &text(value)),
+        [_, _, patterns @ ..] if call.is(1, "get") && takes(patterns.len(), 1) => {
+            Ok(config_get(call, patterns))
+        }
+        [_, _, pairs @ ..] if call.is(1, "set") && takes(pairs.len(), 2) => config_set(call, pairs),
         [_, _] if call.is(1, "resetstat") => {
             call.node.server.stats = ServerCounters::since(call.now());
             call.node.clients.slot_traffic.clear();
@@ -63,8 +71,10 @@ pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-fn config_get(call: &CommandCall<'_, '_>, pattern: &[u8]) -> Reply {
-    let pairs = call.node.config.matching(pattern);
+fn config_get(call: &CommandCall<'_, '_>, patterns: &[Vec<u8>]) -> Reply {
+    let mut seen = BTreeSet::new();
+    let matches = patterns.iter().flat_map(|pattern| call.node.config.matching(pattern));
+    let pairs: Vec<_> = matches.filter(|(name, _)| seen.insert(*name)).collect();
     let both = pairs.iter().any(|(name, _)| *name == "slaveof");
     let pairs = pairs.into_iter().filter(|(name, _)| !(both && *name == "replicaof"));
     let pairs = pairs.flat_map(|(name, value)| {
@@ -78,7 +88,48 @@ fn config_get(call: &CommandCall<'_, '_>, pattern: &[u8]) -> Reply {
     Reply::Map(pairs.collect())
 }
 
-fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> CommandResult {
+/// Implements CONFIG SET, which applies either all of its settings or none.
+fn config_set(call: &mut CommandCall<'_, '_>, words: &[Vec<u8>]) -> CommandResult {
+    let (pairs, []) = words.as_chunks::<2>() else { return Err(CommandError::SYNTAX) };
+    let (mut changed, mut seen) = (call.node.config.clone(), BTreeSet::new());
+    for [name, value] in pairs {
+        change_directive(call, &mut changed, &mut seen, &text(name), &text(value))?;
+    }
+    let (node, ctx) = (&mut *call.node, &mut *call.ctx);
+    if changed.repl_backlog_size != node.config.repl_backlog_size {
+        // Only CONFIG SET enforces the minimum; the config file may set a smaller size (§1.2).
+        changed.repl_backlog_size = changed.repl_backlog_size.max(SMALLEST_BACKLOG);
+    }
+    let old = std::mem::replace(&mut node.config, changed);
+    let size = node.config.repl_backlog_size;
+    if size != old.repl_backlog_size {
+        match RESIZE_KEEPS_BACKLOG.is_in(old.version.release()) {
+            true => node.replication.history.set_backlog_size(size),
+            false => node.replication.history.resize(size),
+        }
+    }
+    if seen.contains("requirepass") {
+        node.clients.acl.set_password(&node.config.get("requirepass").unwrap_or_default());
+    }
+    node.raise_open_files(ctx);
+    node.count_good_replicas();
+    match (old.appendonly, node.config.appendonly) {
+        (false, true) => node.start_append_only(ctx),
+        (true, false) => node.stop_append_only(ctx),
+        _ => {}
+    }
+    Ok(Reply::ok())
+}
+
+/// Validates one setting of CONFIG SET and stores it in `changed`. `seen` holds the directives that
+/// the command has already set.
+fn change_directive(
+    call: &CommandCall<'_, '_>,
+    changed: &mut Config,
+    seen: &mut BTreeSet<&'static str>,
+    name: &str,
+    value: &str,
+) -> Result<(), CommandError> {
     let release = call.node.config.version.release();
     let later = config::later(name).filter(|later| later.since.is_in(release)).map(|it| it.name);
     let known = config::find(name).filter(|it| !it.fixed).map(|it| it.name);
@@ -96,7 +147,9 @@ fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> Comman
             false => format!("Invalid argument '{value}' for CONFIG SET '{name}'{reason}"),
         })
     };
-    let mut changed = call.node.config.clone();
+    if !seen.insert(directive) {
+        return Err(invalid(" - duplicate parameter"));
+    }
     changed.set(directive, value).map_err(|error| match error {
         ConfigError::Value { mismatch: Mismatch::Said(reason), .. } => {
             invalid(&format!(" - {reason}"))
@@ -113,23 +166,7 @@ fn config_set(call: &mut CommandCall<'_, '_>, name: &str, value: &str) -> Comman
     if changed.port != call.node.config.port {
         return Err(invalid(" - Unable to listen on this port. Check server logs."));
     }
-    let appending = changed.appendonly && !call.node.config.appendonly;
-    if changed.repl_backlog_size != call.node.config.repl_backlog_size {
-        // Only CONFIG SET enforces the minimum; the config file may set a smaller size (§1.2).
-        changed.repl_backlog_size = changed.repl_backlog_size.max(SMALLEST_BACKLOG);
-    }
-    if changed.repl_backlog_size != call.node.config.repl_backlog_size {
-        call.node.replication.history.resize(changed.repl_backlog_size);
-    }
-    call.node.config = changed;
-    if directive == "requirepass" {
-        call.node.clients.acl.set_password(value);
-    }
-    call.node.raise_open_files(call.ctx);
-    if appending {
-        call.node.rewrite_append_only_file(call.ctx);
-    }
-    Ok(Reply::ok())
+    Ok(())
 }
 
 /// Implements `COMMAND [COUNT|INFO name …|GETKEYS command …]`.

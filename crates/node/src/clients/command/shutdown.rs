@@ -1,75 +1,74 @@
 //! SHUTDOWN (Appendix B.1).
 
-use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
-use crate::effect::{Effect, Exit};
-use crate::persistence::storage::ShutdownSave;
-use sim_store::rules::Since;
+use crate::Node;
+use crate::clients::client::Block;
+use crate::clients::command::{
+    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, wait,
+};
+use crate::config::ShutdownFlags;
+use crate::effect::Ctx;
+use sim_store::resp3::Reply;
+use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
 
-/// Since Redis 7.0, SHUTDOWN takes several options, including NOW, FORCE and ABORT.
-const WAITS_FOR_REPLICAS: Since = Since::redis(7, 0);
-const HAS_SAFE_AND_FAILOVER: Since = Since::valkey(9, 0);
+/// Since Redis 7.0, SHUTDOWN takes several options, including ABORT.
+const HAS_ABORT: Since = Since::redis(7, 0);
+const IN_TRANSACTION: ByRelease<Option<&str>> = ByRelease(
+    None,
+    &[
+        (Since::redis(7, 0), Some("ERR Command not allowed inside a transaction")),
+        (Since::valkey(9, 0), Some("ERR Command 'shutdown' not allowed inside a transaction")),
+    ],
+);
+const FAILED: &str = "ERR Errors trying to SHUTDOWN. Check logs.";
 
-/// The options of SHUTDOWN.
-#[derive(Default)]
-struct ShutdownOptions {
-    save: bool,
-    nosave: bool,
-    abort: bool,
-    /// Refuse to shut down a master that owns slots.
-    safe: bool,
-    /// Fail over to a replica before exiting.
-    failover: bool,
-    /// True if NOW or FORCE was given. Neither has any effect, because waiting for replicas is not
-    /// modelled.
-    others: bool,
+/// The state of a shutdown after one of its steps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ShutdownState {
+    /// The process exits.
+    Done,
+    /// The server is waiting for its replicas.
+    Waiting,
+    /// The shutdown failed, and the server continues to run.
+    Failed,
 }
 
-/// Implements SHUTDOWN. Redis 7.0 added NOW, FORCE and ABORT; Valkey 9.0 added SAFE and FAILOVER.
+/// Implements SHUTDOWN. The client gets a reply only if the shutdown fails or is aborted.
 pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let options = read(call).ok_or(CommandError::SYNTAX)?;
-    if options.abort {
-        return Err(CommandError::fixed("ERR No shutdown in progress."));
+    let (release, options) = (call.release(), &call.args[1..]);
+    let is_abort = |word: &Vec<u8>| word.eq_ignore_ascii_case(b"abort");
+    if !HAS_ABORT.is_in(release) && options.len() > 1 {
+        return Err(CommandError::SYNTAX);
     }
-    let bus = &call.node.bus;
-    if options.safe && bus.is_master() && bus.owns_slots(bus.myself) {
-        return Err(CommandError::fixed("ERR Errors trying to SHUTDOWN. Check logs."));
+    if HAS_ABORT.is_in(release) && !options.is_empty() && options.iter().all(is_abort) {
+        return match call.node.abort_shutdown(call.ctx) {
+            true => Ok(CommandOutcome::Reply(Reply::ok())),
+            false => Err(CommandError::fixed("ERR No shutdown in progress.")),
+        };
     }
-    let what = match options {
-        ShutdownOptions { nosave: true, .. } => ShutdownSave::Nothing,
-        ShutdownOptions { save: true, .. } => ShutdownSave::Everything,
-        _ => ShutdownSave::Configured,
-    };
-    if options.failover && call.node.in_cluster_mode() {
-        call.node.hand_over_and_exit(call.ctx, what);
-    } else {
-        call.node.prepare_for_shutdown(call.ctx, what);
-        call.ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
+    let flags = ShutdownFlags::parse(options, release).ok_or(CommandError::SYNTAX)?;
+    if flags.failover && !call.node.in_cluster_mode() {
+        return Err(CommandError::err("SHUTDOWN FAILOVER is only supported in cluster mode."));
     }
-    Ok(CommandOutcome::Replies(Vec::new()))
+    match call.node.prepare_for_shutdown(call.ctx, flags) {
+        ShutdownState::Done => Ok(CommandOutcome::Replies(Vec::new())),
+        ShutdownState::Waiting => Ok(CommandOutcome::Blocked(Block::Shutdown)),
+        ShutdownState::Failed => Err(CommandError::fixed(FAILED)),
+    }
 }
 
-/// Parses the options. Returns `None` if there are unknown or conflicting options.
-fn read(call: &CommandCall<'_, '_>) -> Option<ShutdownOptions> {
-    let has = |since: Since| since.is_in(call.release());
-    let mut options = ShutdownOptions::default();
-    for at in 1..call.args.len() {
-        let word = match () {
-            () if call.is(at, "nosave") => &mut options.nosave,
-            () if call.is(at, "save") => &mut options.save,
-            () if call.is(at, "abort") && has(WAITS_FOR_REPLICAS) => &mut options.abort,
-            () if (call.is(at, "now") || call.is(at, "force")) && has(WAITS_FOR_REPLICAS) => {
-                &mut options.others
-            }
-            () if call.is(at, "safe") && has(HAS_SAFE_AND_FAILOVER) => &mut options.safe,
-            () if call.is(at, "failover") && has(HAS_SAFE_AND_FAILOVER) => &mut options.failover,
-            () => return None,
-        };
-        *word = true;
+/// Returns the error for queuing SHUTDOWN in a transaction, in the releases in which it can block.
+pub(super) fn refusal_in_transaction(spec: &Spec, release: Release) -> Option<CommandError> {
+    (spec.name == "shutdown").then(|| IN_TRANSACTION.get(release))?.map(CommandError::fixed)
+}
+
+/// Sends an error to the clients that are waiting for a shutdown that has been cancelled.
+pub(crate) fn fail_blocked(node: &mut Node, ctx: &mut Ctx<'_>) {
+    for link in node.clients.waiting.clone() {
+        if node.clients.get(link).is_some_and(|it| matches!(it.block, Some(Block::Shutdown))) {
+            wait::end_wait(node, link, CommandError::fixed(FAILED).into(), ctx);
+        }
     }
-    let aborts_more = options.abort && call.args.len() > 2;
-    let is_old_and_long = call.args.len() > 2 && !has(WAITS_FOR_REPLICAS);
-    let is_wrong = aborts_more || is_old_and_long || (options.save && options.nosave);
-    (!is_wrong).then_some(options)
 }
 
 #[cfg(test)]
@@ -87,6 +86,7 @@ mod tests {
             ("redis-8.2", "ABORT NOW", SYNTAX),
             ("redis-8.2", "FAILOVER", SYNTAX),
             ("valkey-8.1", "SAFE", SYNTAX),
+            ("redis-8.2", "DEFAULT", SYNTAX),
             ("valkey-9.1", "SAFE", "ERR Errors trying to SHUTDOWN. Check logs."),
         ] {
             let mut lab = Lab::formed(1, 0, 3_000);

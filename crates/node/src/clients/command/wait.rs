@@ -40,8 +40,8 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
             // Already unblocked, for example by CLIENT UNBLOCK.
             None => true,
             Some(Block::Paused(_)) => node.clients.effective_pause().is_none(),
-            // Only SCRIPT KILL can unblock this client.
-            Some(Block::Script) => false,
+            // Only SCRIPT KILL or a cancelled shutdown can unblock this client.
+            Some(Block::Script | Block::Shutdown) => false,
             &Some(
                 Block::Wait { until, offset, replicas }
                 | Block::SetSlot(Acknowledgements { until, offset, replicas }, _),
@@ -70,7 +70,7 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
             Some(Block::List(_) | Block::SortedSet(_) | Block::Stream(_)) => {
                 end_wait(node, link, Reply::NilArray, ctx);
             }
-            Some(Block::Script) | None => {}
+            Some(Block::Script | Block::Shutdown) | None => {}
         }
         process_pending(node, link, ctx);
     }

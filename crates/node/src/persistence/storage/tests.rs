@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::config::Config;
-use crate::lab::Lab;
+use crate::effect::{Exit, Input};
+use crate::lab::{CLIENT, Lab};
 use crate::process::Disk;
 
 fn alone(settings: &[(&str, &str)], found: Option<Keyspace>) -> Lab {
@@ -45,7 +46,7 @@ fn a_shutdown_saves_if_there_are_save_points_b_1() {
     for (save, saved) in [("3600 1", vec!["k"]), ("", vec![])] {
         let mut lab = alone(&[("save", save)], None);
         lab.ask(0, "SET k v");
-        lab.act(0, |node, ctx| node.terminate(ctx));
+        lab.act(0, |node, ctx| _ = node.shutdown_cron(ctx));
         let line = "Saving the final RDB snapshot before exiting.";
         assert_eq!(lab.logged(0, line), !saved.is_empty());
         assert!(lab.logged(0, "Redis is now ready to exit, bye bye..."));
@@ -56,12 +57,10 @@ fn a_shutdown_saves_if_there_are_save_points_b_1() {
 
 #[test]
 fn shutdown_save_option_overrides_config_b_1() {
-    for (what, save, saved) in
-        [(ShutdownSave::Nothing, "3600 1", vec![]), (ShutdownSave::Everything, "", vec!["k"])]
-    {
+    for (what, save, saved) in [("nosave", "3600 1", vec![]), ("save", "", vec!["k"])] {
         let mut lab = alone(&[("save", save)], None);
         lab.ask(0, "SET k v");
-        lab.act(0, |node, ctx| node.prepare_for_shutdown(ctx, what));
+        lab.input(0, Input::Command(CLIENT, args(["shutdown", what]).into()));
         assert_eq!(after(lab, Death::Shutdown), saved);
     }
 }

@@ -19,6 +19,7 @@ use crate::keys::keyspace::slot_table::SlotKeyTable;
 use crate::keys::library::Libraries;
 use crate::keys::position::Position;
 use crate::keys::position::ReplicationId;
+use crate::keys::rdb::RdbFormat;
 use crate::rules::version::Release;
 use crate::slot::{Slot, SlotSet};
 use crate::time::Millis;
@@ -63,6 +64,11 @@ pub struct Keyspace {
     deadline_sum: i128,
     /// The snapshot's save time, in Unix seconds.
     pub saved_at: Option<i64>,
+    /// The format of the snapshot, or of the base of the append-only file. An append-only file that
+    /// consists only of commands has none.
+    pub format: Option<RdbFormat>,
+    /// True for an append-only file in the directory layout of Redis 7.0 and later.
+    pub is_multi_part: bool,
     /// The snapshot's replication ID and offset, if known.
     pub position: Option<Position>,
     /// The replication ID at the time of the snapshot. Unlike [`Keyspace::position`], this is
@@ -199,7 +205,13 @@ impl Keyspace {
     /// encodings.
     #[must_use]
     pub fn replayed(&self) -> Keyspace {
-        Keyspace { saved_at: None, position: None, ..self.clone() }
+        Keyspace {
+            saved_at: None,
+            format: None,
+            is_multi_part: false,
+            position: None,
+            ..self.clone()
+        }
     }
 
     /// Returns a copy that contains only the keys in `slots`.

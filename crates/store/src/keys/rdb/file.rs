@@ -1,11 +1,11 @@
 //! Serialisation of a complete RDB file.
 
 use super::library::write_libraries;
-use super::write::{length, string, value};
-use super::{CHECKSUM, VERSION};
+use super::write::{length, string, value_in};
+use super::{CHECKSUM, RdbFormat};
 use crate::keys::dump::MEMORY_WHEN_CREATED;
 use crate::keys::keyspace::Keyspace;
-use crate::rules::Version;
+use crate::rules::Since;
 
 /// RDB opcodes.
 mod opcode {
@@ -16,16 +16,18 @@ mod opcode {
     pub(super) const END: u8 = 0xff;
 }
 
-/// Serialises the keyspace as an RDB file.
+/// Serialises the keyspace as an RDB file, in the format in which it was saved.
 #[must_use]
 pub fn file(keys: &Keyspace) -> Vec<u8> {
-    let mut out = format!("REDIS{VERSION:04}").into_bytes();
+    let format = keys.format.unwrap_or(RdbFormat::BASELINE);
+    let mut out = format.signature().into_bytes();
     let mut aux = |name: &str, content: &str| {
         out.push(opcode::AUX);
         string(&mut out, name.as_bytes());
         string(&mut out, content.as_bytes());
     };
-    aux("redis-ver", &Version::default().to_string());
+    let product = if Since::VALKEY.is_in(format.release) { "valkey-ver" } else { "redis-ver" };
+    aux(product, &format.release.to_string());
     aux("redis-bits", "64");
     aux("ctime", &keys.saved_at.unwrap_or_default().to_string());
     aux("used-mem", &MEMORY_WHEN_CREATED.to_string());
@@ -46,7 +48,7 @@ pub fn file(keys: &Keyspace) -> Vec<u8> {
             out.push(opcode::EXPIRY);
             out.extend(deadline.0.to_le_bytes());
         }
-        let value = value(&entry.value);
+        let value = value_in(&entry.value, format);
         out.push(value[0]);
         string(&mut out, key);
         out.extend_from_slice(&value[1..]);

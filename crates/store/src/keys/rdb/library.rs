@@ -2,7 +2,7 @@
 //! sources.
 
 use super::write::string;
-use super::{CHECKSUM, RestoreError, decode};
+use super::{RestoreError, decode, with_footer};
 
 /// The opcode that precedes each library.
 const LIBRARY: u8 = 0xf5;
@@ -12,10 +12,7 @@ const LIBRARY: u8 = 0xf5;
 pub fn dump_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, version: u16) -> Vec<u8> {
     let mut bytes = Vec::new();
     write_libraries(codes, &mut bytes);
-    bytes.extend(version.to_le_bytes());
-    let checksum = CHECKSUM.checksum(&bytes);
-    bytes.extend(checksum.to_le_bytes());
-    bytes
+    with_footer(bytes, version)
 }
 
 /// Writes library sources in the format shared by payloads and RDB files.
@@ -32,16 +29,18 @@ pub(super) fn write_libraries<'a>(codes: impl Iterator<Item = &'a [u8]>, out: &m
 /// Fails if the payload is newer than `version`, is corrupt or contains anything other than
 /// libraries.
 pub fn restore_libraries(bytes: &[u8], version: u16) -> Result<Vec<Vec<u8>>, RestoreError> {
-    restore_libraries_within(bytes, version, u64::MAX).unwrap_or(Err(RestoreError::Value))
+    restore_libraries_within(bytes, |found| found <= version, u64::MAX)
+        .unwrap_or(Err(RestoreError::Value))
 }
 
-/// Like [`restore_libraries`], but returns `None` as soon as the sources exceed `limit` bytes.
+/// Like [`restore_libraries`], but with a predicate for the RDB version. Returns `None` as soon as
+/// the sources exceed `limit` bytes.
 pub fn restore_libraries_within(
     bytes: &[u8],
-    version: u16,
+    accepts: impl FnOnce(u16) -> bool,
     limit: u64,
 ) -> Option<Result<Vec<Vec<u8>>, RestoreError>> {
-    decode(bytes, version, limit, |reader| {
+    decode(bytes, accepts, limit, |reader, _| {
         let mut codes = Vec::new();
         while let Some([kind]) = reader.array() {
             (kind == LIBRARY).then_some(())?;

@@ -1,8 +1,15 @@
-//! The listpack encoding, used here for stream nodes.
+//! The listpack encoding, used for stream nodes and, since Redis 7.0, for small collections.
 
 /// The header holds the total size and the element count.
 const HEADER_BYTES: usize = 6;
 const END: u8 = 0xff;
+
+/// Encodes a sequence of strings as a listpack.
+pub(super) fn write(words: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
+    let mut out = ListpackWriter::default();
+    words.into_iter().for_each(|word| out.word(word.as_ref()));
+    out.finish()
+}
 
 /// An incremental listpack encoder.
 #[derive(Debug, Default)]

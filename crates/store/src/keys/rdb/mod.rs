@@ -1,9 +1,10 @@
-//! RDB version 9 serialisation, for DUMP, RESTORE and whole files.
+//! RDB serialisation, for DUMP, RESTORE and whole files.
 //!
-//! The output matches Redis 6.2 with `rdbcompression no`. The reader also accepts compressed input,
-//! but only supports the modelled types.
+//! The output matches that of each release with `rdbcompression no`. The reader also accepts
+//! compressed input, but only supports the modelled types.
 
 mod file;
+mod format;
 mod intset;
 mod library;
 mod listpack;
@@ -18,13 +19,12 @@ use crc::{CRC_64_REDIS, Crc};
 use crate::keys::keyspace::Value;
 
 pub use file::file;
+pub use format::{LoadError, RdbFormat, RdbLoader};
 pub use library::restore_libraries_within;
 pub use library::{dump_libraries, restore_libraries};
 pub(crate) use stream::{item_bytes, node_bytes};
 pub use write::{length_bytes, string_bytes, value as encode_value, value_bytes};
 
-/// The RDB version of Redis 6.2.
-const VERSION: u16 = 9;
 /// The size of the footer of a DUMP payload, which holds the version and the checksum.
 const FOOTER_BYTES: usize = 10;
 
@@ -44,8 +44,25 @@ mod kind {
     pub(super) const HASH_ZIPLIST: u8 = 13;
     pub(super) const LIST_QUICKLIST: u8 = 14;
     pub(super) const STREAM_LISTPACKS: u8 = 15;
-    /// Added in Redis 7.4.
+    pub(super) const HASH_LISTPACK: u8 = 16;
+    pub(super) const SORTED_SET_LISTPACK: u8 = 17;
+    pub(super) const LIST_QUICKLIST_2: u8 = 18;
+    pub(super) const STREAM_LISTPACKS_2: u8 = 19;
+    pub(super) const SET_LISTPACK: u8 = 20;
+    pub(super) const STREAM_LISTPACKS_3: u8 = 21;
+    /// The last type that has the same meaning in Redis and Valkey.
+    pub(super) const LAST_SHARED: u8 = STREAM_LISTPACKS_3;
+    /// Valkey's hash with field TTLs.
+    pub(super) const HASH_2: u8 = 22;
     pub(super) const HASH_WITH_DEADLINES: u8 = 24;
+    pub(super) const HASH_LISTPACK_WITH_DEADLINES: u8 = 25;
+    pub(super) const STREAM_LISTPACKS_4: u8 = 26;
+    pub(super) const STREAM_LISTPACKS_5: u8 = 27;
+
+    /// The container type of a quicklist node that holds one large element.
+    pub(super) const PLAIN_NODE: usize = 1;
+    /// The container type of a quicklist node that holds a listpack.
+    pub(super) const PACKED_NODE: usize = 2;
 }
 
 /// The reason a payload cannot be restored.
@@ -57,58 +74,71 @@ pub enum RestoreError {
     Value,
 }
 
-/// Serialises a value as a DUMP payload.
+/// Serialises a value as a DUMP payload of Redis 6.2.
 #[must_use]
 pub fn dump(value: &Value) -> Vec<u8> {
-    let mut bytes = encode_value(value);
-    bytes.extend(VERSION.to_le_bytes());
+    dump_in(value, RdbFormat::BASELINE)
+}
+
+/// Serialises a value as a DUMP payload in the given format.
+#[must_use]
+pub fn dump_in(value: &Value, format: RdbFormat) -> Vec<u8> {
+    with_footer(write::value_in(value, format), format.version)
+}
+
+fn with_footer(mut bytes: Vec<u8>, version: u16) -> Vec<u8> {
+    bytes.extend(version.to_le_bytes());
     let checksum = CHECKSUM.checksum(&bytes);
     bytes.extend(checksum.to_le_bytes());
     bytes
 }
 
-/// Deserialises a DUMP payload.
+/// Deserialises a DUMP payload as Redis 6.2 does.
 ///
 /// # Errors
 /// Fails if the version is too new, the checksum is wrong or the value is malformed.
 pub fn restore(bytes: &[u8]) -> Result<Value, RestoreError> {
-    restore_within(bytes, u64::MAX).unwrap_or(Err(RestoreError::Value))
+    let loader = RdbLoader { release: RdbFormat::BASELINE.release, is_relaxed: false };
+    restore_within(bytes, loader, u64::MAX).unwrap_or(Err(RestoreError::Value))
 }
 
-/// Like [`restore`], but stops and returns `None` as soon as the decoded value exceeds `limit`
-/// bytes.
-pub fn restore_within(bytes: &[u8], limit: u64) -> Option<Result<Value, RestoreError>> {
-    decode(bytes, VERSION, limit, read::value)
+/// Deserialises a DUMP payload as `loader` does. Stops and returns `None` as soon as the decoded
+/// value exceeds `limit` bytes.
+pub fn restore_within(
+    bytes: &[u8],
+    loader: RdbLoader,
+    limit: u64,
+) -> Option<Result<Value, RestoreError>> {
+    let accepts = |version| loader.accepts(version);
+    decode(bytes, accepts, limit, |reader, version| {
+        let [kind] = reader.array()?;
+        (kind <= kind::LAST_SHARED || loader.knows_all_types(version)).then_some(())?;
+        read::value(reader, kind, version)
+    })
 }
 
 /// Checks the footer of a payload and decodes its body. Returns `None` if decoding needs more than
 /// `limit` bytes of memory.
 fn decode<T>(
     bytes: &[u8],
-    newest: u16,
+    accepts: impl FnOnce(u16) -> bool,
     limit: u64,
-    read: impl FnOnce(&mut read::RdbReader<'_>) -> Option<T>,
+    read: impl FnOnce(&mut read::RdbReader<'_>, u16) -> Option<T>,
 ) -> Option<Result<T, RestoreError>> {
-    let mut reader = match split_footer(bytes, newest) {
-        Ok(body) => read::RdbReader::new(body, limit),
-        Err(unreadable) => return Some(Err(unreadable)),
+    let Some((body, version)) = split_footer(bytes).filter(|&(_, version)| accepts(version)) else {
+        return Some(Err(RestoreError::Footer));
     };
-    let decoded = read(&mut reader).ok_or(RestoreError::Value);
+    let mut reader = read::RdbReader::new(body, limit);
+    let decoded = read(&mut reader, version).ok_or(RestoreError::Value);
     (!reader.is_over_limit()).then_some(decoded)
 }
 
-/// Checks that the checksum is correct and that the version is at most `newest`. Returns the
-/// payload without its footer.
-fn split_footer(bytes: &[u8], newest: u16) -> Result<&[u8], RestoreError> {
-    let body = bytes.len().checked_sub(FOOTER_BYTES).ok_or(RestoreError::Footer)?;
-    let (body, footer) = bytes.split_at(body);
+/// Returns the body and the RDB version of a payload, or `None` if the checksum is wrong.
+fn split_footer(bytes: &[u8]) -> Option<(&[u8], u16)> {
+    let (body, footer) = bytes.split_at(bytes.len().checked_sub(FOOTER_BYTES)?);
     let (version, checksum) = footer.split_at(2);
-    let version = u16::from_le_bytes([version[0], version[1]]);
     let expected = CHECKSUM.checksum(&bytes[..body.len() + 2]).to_le_bytes();
-    if version > newest || checksum != expected {
-        return Err(RestoreError::Footer);
-    }
-    Ok(body)
+    (checksum == expected).then(|| (body, u16::from_le_bytes([version[0], version[1]])))
 }
 
 /// Decodes a little-endian signed integer of one to eight bytes.
@@ -126,6 +156,7 @@ mod tests {
     use crate::keys::stream::{Stream, StreamId};
     use crate::keys::stream_group::{PendingItem, StreamGroup};
     use crate::keys::value::{Hash, Set};
+    use crate::rules::Version;
     use crate::time::Millis;
     use proptest::prelude::*;
 
@@ -139,10 +170,31 @@ mod tests {
             payload.extend(length.to_be_bytes());
         }
         payload.extend(packed);
-        payload.extend(VERSION.to_le_bytes());
-        payload.extend(CHECKSUM.checksum(&payload).to_le_bytes());
-        assert_eq!(restore_within(&payload, 100_000), None);
-        assert_eq!(restore_within(&payload, 300_000), Some(Ok(Value::String(vec![b'x'; 264_001]))));
+        let payload = with_footer(payload, 9);
+        let restore = |limit| restore_within(&payload, loader(RdbFormat::BASELINE), limit);
+        assert_eq!(restore(100_000), None);
+        assert_eq!(restore(300_000), Some(Ok(Value::String(vec![b'x'; 264_001]))));
+    }
+
+    fn loader(format: RdbFormat) -> RdbLoader {
+        RdbLoader { release: format.release, is_relaxed: false }
+    }
+
+    /// Each line of the file has a version, a key name and the payload that the real server
+    /// returned for DUMP. The values cover all modelled types and encodings.
+    #[test]
+    fn real_payloads_are_restored_and_dumped_unchanged() {
+        for line in include_str!("../../../tests/data/dump_payloads.txt").lines() {
+            let [name, key, hex] = line.split(' ').collect::<Vec<_>>()[..] else {
+                panic!("{line}")
+            };
+            let byte = |at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap();
+            let payload: Vec<u8> = (0..hex.len()).step_by(2).map(byte).collect();
+            let format = RdbFormat::of(Version::named(name).unwrap().release());
+            let value = restore_within(&payload, loader(format), u64::MAX).unwrap();
+            let value = value.unwrap_or_else(|error| panic!("{name} {key}: {error:?}"));
+            assert_eq!(dump_in(&value, format), payload, "{name} {key}");
+        }
     }
 
     fn word() -> impl Strategy<Value = Vec<u8>> {
@@ -247,7 +299,11 @@ mod tests {
     proptest! {
         #[test]
         fn dump_round_trips(value in value()) {
-            prop_assert_eq!(restore(&dump(&value)), Ok(value));
+            for (_, version) in Version::ALL {
+                let format = RdbFormat::of(version.release());
+                let restored = restore_within(&dump_in(&value, format), loader(format), u64::MAX);
+                prop_assert_eq!(restored, Some(Ok(value.clone())));
+            }
         }
 
         #[test]
@@ -270,9 +326,12 @@ mod tests {
         }
 
         #[test]
-        fn reading_garbage_never_panics(body in prop::collection::vec(any::<u8>(), 0..60)) {
+        fn reading_garbage_never_panics(
+            kind in 0..30_u8,
+            body in prop::collection::vec(any::<u8>(), 0..60),
+        ) {
             // The result does not matter, as long as reading does not panic.
-            let _ = read::value(&mut read::RdbReader::new(&body, u64::MAX));
+            let _ = read::value(&mut read::RdbReader::new(&body, u64::MAX), kind, 80);
         }
     }
 }

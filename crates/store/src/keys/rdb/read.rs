@@ -2,15 +2,15 @@
 
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::keyspace::Value;
-use crate::keys::rdb::{intset, kind, lzf, stream, ziplist};
+use crate::keys::rdb::format::FIRST_OF_VALKEY;
+use crate::keys::rdb::{intset, kind, listpack, lzf, stream, ziplist};
 use crate::keys::sorted_set::SortedSet;
 use crate::keys::value::{Hash, Set};
-use crate::text::float;
+use crate::text::{float, number};
 use crate::time::Millis;
 
-/// Reads a type byte followed by a value.
-pub(super) fn value(reader: &mut RdbReader<'_>) -> Option<Value> {
-    let [kind] = reader.array()?;
+/// Reads a value of type `kind` from data of the given RDB version.
+pub(super) fn value(reader: &mut RdbReader<'_>, kind: u8, version: u16) -> Option<Value> {
     match kind {
         kind::STRING => reader.string().map(Value::String),
         kind::LIST => list(reader.strings(1)?),
@@ -22,7 +22,19 @@ pub(super) fn value(reader: &mut RdbReader<'_>) -> Option<Value> {
             }
             list(elements)
         }
+        kind::LIST_QUICKLIST_2 => {
+            let mut elements = Vec::new();
+            for _ in 0..reader.plain_length()? {
+                match reader.plain_length()? {
+                    kind::PLAIN_NODE => elements.push(reader.string()?),
+                    kind::PACKED_NODE => elements.append(&mut reader.listpack()?),
+                    _ => return None,
+                }
+            }
+            list(elements)
+        }
         kind::SET => set(reader.strings(1)?),
+        kind::SET_LISTPACK => set(reader.listpack()?),
         kind::SET_INTSET => {
             let integers = intset::read(&reader.packed()?)?;
             set(integers.iter().map(|integer| integer.to_string().into_bytes()).collect())
@@ -35,18 +47,44 @@ pub(super) fn value(reader: &mut RdbReader<'_>) -> Option<Value> {
             });
             sorted_set(members.collect::<Option<_>>()?)
         }
-        kind::SORTED_SET_ZIPLIST => {
-            let words = reader.ziplist()?;
-            let pairs = words.chunks(2).map(|pair| {
-                let [member, score] = pair else { return None };
-                Some((member.clone(), float::parse_lax(score)?))
-            });
-            sorted_set(pairs.collect::<Option<_>>()?)
-        }
+        kind::SORTED_SET_ZIPLIST => packed_sorted_set(&reader.ziplist()?),
+        kind::SORTED_SET_LISTPACK => packed_sorted_set(&reader.listpack()?),
         kind::HASH => hash(&reader.strings(2)?),
         kind::HASH_ZIPLIST => hash(&reader.ziplist()?),
-        kind::HASH_WITH_DEADLINES => hash_with_deadlines(reader),
-        kind::STREAM_LISTPACKS => stream::read(reader).map(Value::Stream),
+        kind::HASH_LISTPACK => hash(&reader.listpack()?),
+        kind::HASH_2 if version >= FIRST_OF_VALKEY => {
+            let fields = (0..reader.plain_length()?).map(|_| {
+                let (field, value) = (reader.string()?, reader.string()?);
+                let deadline = i64::from_le_bytes(reader.array()?);
+                Some((field, value, (deadline >= 0).then_some(deadline)))
+            });
+            hash_with_deadlines(fields)
+        }
+        kind::HASH_WITH_DEADLINES => {
+            let first = i64::from_le_bytes(reader.array()?);
+            let fields = (0..reader.plain_length()?).map(|_| {
+                let deadline = match i64::try_from(reader.plain_length()?).ok()? {
+                    0 => None,
+                    later => Some(first.checked_add(later - 1)?),
+                };
+                Some((reader.string()?, reader.string()?, deadline))
+            });
+            hash_with_deadlines(fields)
+        }
+        kind::HASH_LISTPACK_WITH_DEADLINES => {
+            // The earliest TTL comes first. It is repeated in the listpack.
+            reader.array::<8>()?;
+            hash_with_deadlines(reader.listpack()?.chunks(3).map(|entry| {
+                let [field, value, deadline] = entry else { return None };
+                let deadline = number::parse(deadline)?;
+                Some((field.clone(), value.clone(), (deadline > 0).then_some(deadline)))
+            }))
+        }
+        kind::STREAM_LISTPACKS
+        | kind::STREAM_LISTPACKS_2
+        | kind::STREAM_LISTPACKS_3
+        | kind::STREAM_LISTPACKS_4
+        | kind::STREAM_LISTPACKS_5 => stream::read(reader, kind).map(Value::Stream),
         _ => None,
     }
 }
@@ -76,18 +114,27 @@ fn sorted_set(members: Vec<(Vec<u8>, f64)>) -> Option<Value> {
     (are_good && !set.is_empty()).then_some(Value::SortedSet(set))
 }
 
-/// Reads a hash with field TTLs.
-fn hash_with_deadlines(reader: &mut RdbReader<'_>) -> Option<Value> {
-    let first = i64::from_le_bytes(reader.array()?);
+/// Builds a sorted set from alternating members and scores.
+fn packed_sorted_set(words: &[Vec<u8>]) -> Option<Value> {
+    let pairs = words.chunks(2).map(|pair| {
+        let [member, score] = pair else { return None };
+        Some((member.clone(), float::parse_lax(score)?))
+    });
+    sorted_set(pairs.collect::<Option<_>>()?)
+}
+
+/// Builds a hash from fields, values and optional TTLs. An item of `None` means malformed input.
+fn hash_with_deadlines(
+    fields: impl Iterator<Item = Option<(Vec<u8>, Vec<u8>, Option<i64>)>>,
+) -> Option<Value> {
     let mut hash = Hash::default();
-    for _ in 0..reader.plain_length()? {
-        let later = i64::try_from(reader.plain_length()?).ok()?;
-        let (field, value) = (reader.string()?, reader.string()?);
+    for entry in fields {
+        let (field, value, deadline) = entry?;
         if !hash.insert(&field, &value) {
             return None;
         }
-        if later > 0 {
-            hash.set_deadline(&field, Some(Millis(first.checked_add(later - 1)?)));
+        if let Some(deadline) = deadline {
+            hash.set_deadline(&field, Some(Millis(deadline)));
         }
     }
     (!hash.fields.is_empty()).then_some(Value::Hash(hash))
@@ -150,6 +197,11 @@ impl<'a> RdbReader<'a> {
         self.allocate(elements.footprint()).map(|()| elements)
     }
 
+    fn listpack(&mut self) -> Option<Vec<Vec<u8>>> {
+        let elements = listpack::read(&self.packed()?)?;
+        self.allocate(elements.footprint()).map(|()| elements)
+    }
+
     pub(super) fn take(&mut self, count: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.rest.split_at_checked(count)?;
         self.rest = rest;
@@ -180,6 +232,14 @@ impl<'a> RdbReader<'a> {
         match self.length()? {
             Length::Plain(length) => Some(length),
             Length::Special(_) => None,
+        }
+    }
+
+    /// Reads a number in the length encoding. Unlike a length, it may exceed `usize`.
+    pub(super) fn number(&mut self) -> Option<u64> {
+        match self.rest.first()? {
+            0x81 => self.take(1).and_then(|_| self.array()).map(u64::from_be_bytes),
+            _ => self.plain_length().map(|number| number as u64),
         }
     }
 

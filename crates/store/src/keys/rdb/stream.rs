@@ -2,9 +2,9 @@
 //! delta-encoded against the ID and field names of the master entry.
 
 use super::read::RdbReader;
-use super::write::{length, string};
+use super::write::{length, string, unsigned};
 use crate::keys::footprint::Footprint;
-use crate::keys::rdb::listpack;
+use crate::keys::rdb::{kind, listpack};
 use crate::keys::stream::{Stream, StreamEntry, StreamId, StreamNode};
 use crate::keys::stream_group::{PendingItem, StreamConsumer, StreamGroup};
 use crate::text::number;
@@ -12,6 +12,11 @@ use crate::time::Millis;
 
 const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
+/// The `entries-read` value of a group for which the counter is unknown.
+const UNKNOWN_READ: u64 = u64::MAX;
+/// The state of a stream that has never had an idempotent producer: the default
+/// `stream-idmp-duration` and `stream-idmp-maxsize`, no producers and two counters of zero.
+const NO_IDEMPOTENT_PRODUCERS: [u64; 5] = [100, 100, 0, 0, 0];
 
 fn fields(item: &StreamEntry) -> impl Iterator<Item = &Vec<u8>> {
     item.words.iter().step_by(2)
@@ -61,25 +66,39 @@ fn write_item(out: &mut listpack::ListpackWriter, master: &StreamEntry, item: &S
     }
 }
 
-/// Writes a stream, without the type byte.
-pub(super) fn write(out: &mut Vec<u8>, stream: &Stream) {
+/// Writes a stream, without the type byte. Each type adds fields to the previous one.
+pub(super) fn write(out: &mut Vec<u8>, stream: &Stream, kind: u8) {
     let nodes = stream.nodes();
     length(out, nodes.len());
     for (StreamNode { master, items: count, .. }, items) in nodes {
         string(out, &master.id.bytes());
         string(out, &written(master, items, *count).finish());
     }
-    let last = stream.last_id;
-    for number in [stream.len() as u64, last.ms, last.seq, stream.groups.len() as u64] {
-        length(out, number as usize);
+    length(out, stream.len());
+    write_id(out, stream.last_id);
+    if kind >= kind::STREAM_LISTPACKS_2 {
+        write_id(out, stream.iter().next().map(|first| first.id).unwrap_or_default());
+        write_id(out, stream.last_deleted);
+        unsigned(out, stream.added);
     }
-    stream.groups.iter().for_each(|(name, group)| write_group(out, name, group));
+    length(out, stream.groups.len());
+    stream.groups.iter().for_each(|(name, group)| write_group(out, name, group, kind));
+    if kind >= kind::STREAM_LISTPACKS_4 {
+        NO_IDEMPOTENT_PRODUCERS.iter().for_each(|&number| unsigned(out, number));
+    }
 }
 
-fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup) {
+fn write_id(out: &mut Vec<u8>, id: StreamId) {
+    unsigned(out, id.ms);
+    unsigned(out, id.seq);
+}
+
+fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup, kind: u8) {
     string(out, name);
-    length(out, group.last_id.ms as usize);
-    length(out, group.last_id.seq as usize);
+    write_id(out, group.last_id);
+    if kind >= kind::STREAM_LISTPACKS_2 {
+        unsigned(out, group.read.unwrap_or(UNKNOWN_READ));
+    }
     length(out, group.pending.len());
     for (id, item) in &group.pending {
         out.extend(id.bytes());
@@ -90,12 +109,19 @@ fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup) {
     for (name, consumer) in &group.consumers {
         string(out, name);
         out.extend(consumer.seen.0.to_le_bytes());
+        if kind >= kind::STREAM_LISTPACKS_3 {
+            out.extend(consumer.active.map_or(-1, |active| active.0).to_le_bytes());
+        }
         length(out, consumer.pending.len());
         consumer.pending.iter().for_each(|id| out.extend(id.bytes()));
     }
+    if kind >= kind::STREAM_LISTPACKS_5 {
+        // The number of pending entries without a consumer, which are not modelled.
+        length(out, 0);
+    }
 }
 
-pub(super) fn read(reader: &mut RdbReader<'_>) -> Option<Stream> {
+pub(super) fn read(reader: &mut RdbReader<'_>, kind: u8) -> Option<Stream> {
     let mut stream = Stream::default();
     for _ in 0..reader.plain_length()? {
         let (key, node) = (reader.string()?, reader.packed()?);
@@ -107,21 +133,32 @@ pub(super) fn read(reader: &mut RdbReader<'_>) -> Option<Stream> {
     let count = reader.plain_length()?;
     stream.last_id = read_id(reader)?;
     stream.added = count as u64;
+    if kind >= kind::STREAM_LISTPACKS_2 {
+        // The ID of the first entry is redundant.
+        read_id(reader)?;
+        stream.last_deleted = read_id(reader)?;
+        stream.added = reader.number().filter(|&added| (stream.added..1 << 63).contains(&added))?;
+    }
     let last = stream.iter().next_back();
     if stream.len() != count || last.is_some_and(|last| last.id > stream.last_id) {
         return None;
     }
     for _ in 0..reader.plain_length()? {
         let name = reader.string()?;
-        if stream.groups.insert(name, read_group(reader)?).is_some() {
+        if stream.groups.insert(name, read_group(reader, kind)?).is_some() {
             return None;
         }
+    }
+    if kind >= kind::STREAM_LISTPACKS_4 {
+        let [_duration, _size, producers] = [reader.number()?, reader.number()?, reader.number()?];
+        // Idempotent producers are not modelled.
+        (producers == 0).then_some(())?;
     }
     Some(stream)
 }
 
 fn read_id(reader: &mut RdbReader<'_>) -> Option<StreamId> {
-    Some(StreamId { ms: reader.plain_length()? as u64, seq: reader.plain_length()? as u64 })
+    Some(StreamId { ms: reader.number()?, seq: reader.number()? })
 }
 
 fn read_time(reader: &mut RdbReader<'_>) -> Option<Millis> {
@@ -129,8 +166,12 @@ fn read_time(reader: &mut RdbReader<'_>) -> Option<Millis> {
     (time.0 >= 0).then_some(time)
 }
 
-fn read_group(reader: &mut RdbReader<'_>) -> Option<StreamGroup> {
+fn read_group(reader: &mut RdbReader<'_>, kind: u8) -> Option<StreamGroup> {
     let mut group = StreamGroup { last_id: read_id(reader)?, ..StreamGroup::default() };
+    if kind >= kind::STREAM_LISTPACKS_2 {
+        // Redis stores the counter as a signed number, where -1 means unknown.
+        group.read = Some(reader.number()?).filter(|&read| read < 1 << 63);
+    }
     let mut times = Vec::new();
     for _ in 0..reader.plain_length()? {
         let id = StreamId::of_bytes(reader.take(16)?)?;
@@ -139,7 +180,12 @@ fn read_group(reader: &mut RdbReader<'_>) -> Option<StreamGroup> {
     }
     for _ in 0..reader.plain_length()? {
         let (name, seen) = (reader.string()?, read_time(reader)?);
-        let consumer = StreamConsumer { seen, active: Some(seen), ..StreamConsumer::default() };
+        let active = match kind {
+            kind::STREAM_LISTPACKS_3.. => Millis(i64::from_le_bytes(reader.array()?)),
+            _ => seen,
+        };
+        let active = (active.0 >= 0).then_some(active);
+        let consumer = StreamConsumer { seen, active, ..StreamConsumer::default() };
         group.consumers.insert(name.clone(), consumer);
         for _ in 0..reader.plain_length()? {
             let id = StreamId::of_bytes(reader.take(16)?)?;
@@ -148,6 +194,9 @@ fn read_group(reader: &mut RdbReader<'_>) -> Option<StreamGroup> {
             reader.allocate(name.footprint())?;
             group.deliver(id, PendingItem { consumer: name.clone(), delivered, deliveries });
         }
+    }
+    if kind >= kind::STREAM_LISTPACKS_5 && reader.number()? > 0 {
+        return None;
     }
     // Every pending entry must belong to a consumer.
     (group.pending.len() == times.len()).then_some(group)

@@ -1,7 +1,9 @@
 //! RDB value encoding and size computation.
 
 use crate::keys::keyspace::Value;
-use crate::keys::rdb::{intset, kind, stream, ziplist};
+use crate::keys::rdb::format::FIRST_OF_VALKEY;
+use crate::keys::rdb::listpack::{self, ListpackWriter};
+use crate::keys::rdb::{RdbFormat, intset, kind, stream, ziplist};
 use crate::keys::sorted_set::SortedSet;
 use crate::keys::value::{Hash, Set};
 use crate::text::{float, number};
@@ -9,90 +11,163 @@ use crate::text::{float, number};
 /// The maximum size of a quicklist node (`list-max-ziplist-size -2`).
 const QUICKLIST_NODE_BYTES: usize = 8_192;
 
-/// Encodes a value with its type byte, but without a DUMP footer.
+/// Encodes a value as Redis 6.2 does, with its type byte but without a DUMP footer.
 #[must_use]
 pub fn value(value: &Value) -> Vec<u8> {
-    let mut out = Vec::new();
+    value_in(value, RdbFormat::BASELINE)
+}
+
+/// Returns the type code under which `format` stores a value (`rdbSaveObjectType`).
+pub(super) fn kind_of(value: &Value, format: RdbFormat) -> u8 {
+    let has_deadlines = |hash: &Hash| hash.expiring_fields().next().is_some();
+    let is_listpack = || value.encoding_in(format.release) == "listpack";
+    match (value, format.version) {
+        (Value::String(_), _) => kind::STRING,
+        (Value::List(_), ..10) => kind::LIST_QUICKLIST,
+        (Value::List(_), _) => kind::LIST_QUICKLIST_2,
+        (Value::Set(Set::Integers(_)), _) => kind::SET_INTSET,
+        (Value::Set(_), 11..) if is_listpack() => kind::SET_LISTPACK,
+        (Value::Set(_), _) => kind::SET,
+        (Value::SortedSet(set), _) if set.is_large => kind::SORTED_SET,
+        (Value::SortedSet(_), ..10) => kind::SORTED_SET_ZIPLIST,
+        (Value::SortedSet(_), _) => kind::SORTED_SET_LISTPACK,
+        (Value::Hash(hash), version) if has_deadlines(hash) => match version {
+            FIRST_OF_VALKEY.. => kind::HASH_2,
+            12.. if !hash.table => kind::HASH_LISTPACK_WITH_DEADLINES,
+            _ => kind::HASH_WITH_DEADLINES,
+        },
+        (Value::Hash(hash), _) if hash.table => kind::HASH,
+        (Value::Hash(_), ..10) => kind::HASH_ZIPLIST,
+        (Value::Hash(_), _) => kind::HASH_LISTPACK,
+        (Value::Stream(_), ..10) => kind::STREAM_LISTPACKS,
+        (Value::Stream(_), 10) => kind::STREAM_LISTPACKS_2,
+        (Value::Stream(_), 11 | 12 | FIRST_OF_VALKEY..) => kind::STREAM_LISTPACKS_3,
+        (Value::Stream(_), _) => kind::STREAM_LISTPACKS_5,
+    }
+}
+
+/// Encodes a value in the given format, with its type byte but without a DUMP footer.
+pub(super) fn value_in(value: &Value, format: RdbFormat) -> Vec<u8> {
+    let kind = kind_of(value, format);
+    let mut out = vec![kind];
     match value {
-        Value::String(bytes) => {
-            out.push(kind::STRING);
-            string(&mut out, bytes);
-        }
-        Value::List(elements) => {
-            out.push(kind::LIST_QUICKLIST);
-            let nodes = quicklist(elements.iter());
-            length(&mut out, nodes.len());
-            for node in nodes {
-                string(&mut out, &node);
-            }
-        }
-        Value::Set(set) => write_set(&mut out, set),
-        Value::SortedSet(set) => write_sorted_set(&mut out, set),
-        Value::Hash(hash) => write_hash(&mut out, hash),
-        Value::Stream(stream) => {
-            out.push(kind::STREAM_LISTPACKS);
-            stream::write(&mut out, stream);
-        }
+        Value::String(bytes) => string(&mut out, bytes),
+        Value::List(elements) => write_list(&mut out, elements.iter(), kind),
+        Value::Set(set) => write_set(&mut out, set, kind),
+        Value::SortedSet(set) => write_sorted_set(&mut out, set, kind, format),
+        Value::Hash(hash) => write_hash(&mut out, hash, kind),
+        Value::Stream(stream) => stream::write(&mut out, stream, kind),
     }
     out
 }
 
-fn write_set(out: &mut Vec<u8>, set: &Set) {
+fn write_list<'a>(out: &mut Vec<u8>, elements: impl Iterator<Item = &'a Vec<u8>>, kind: u8) {
+    let has_listpacks = kind == kind::LIST_QUICKLIST_2;
+    let nodes = if has_listpacks { listpack_nodes(elements) } else { quicklist(elements) };
+    length(out, nodes.len());
+    for node in nodes {
+        if has_listpacks {
+            length(out, kind::PACKED_NODE);
+        }
+        string(out, &node);
+    }
+}
+
+fn write_set(out: &mut Vec<u8>, set: &Set, kind: u8) {
     match set {
-        Set::Integers(integers) => {
-            out.push(kind::SET_INTSET);
-            string(out, &intset::write(integers));
+        Set::Integers(integers) => string(out, &intset::write(integers)),
+        Set::Members(members) if kind == kind::SET_LISTPACK => {
+            string(out, &listpack::write(members));
         }
         Set::Members(members) => {
-            out.push(kind::SET);
             length(out, members.len());
-            for member in members {
-                string(out, member);
-            }
+            members.iter().for_each(|member| string(out, member));
         }
     }
 }
 
 /// Writes a sorted set. Like Redis, this writes a skiplist in reverse so that loading always
 /// inserts at the head.
-fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet) {
-    if set.is_large {
-        out.push(kind::SORTED_SET);
+fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet, kind: u8, format: RdbFormat) {
+    if kind == kind::SORTED_SET {
         length(out, set.len());
         for it in set.iter().rev() {
             string(out, &it.member);
             out.extend(it.score.to_le_bytes());
         }
-    } else {
-        out.push(kind::SORTED_SET_ZIPLIST);
-        let words =
-            set.iter().flat_map(|it| [it.member.to_vec(), float::general(it.score).into_bytes()]);
-        string(out, &ziplist::write(&words.collect::<Vec<_>>()));
+        return;
+    }
+    let score = if format.release.is_before_7_2() { float::general } else { float::shortest };
+    let words = set.iter().flat_map(|it| [it.member.to_vec(), score(it.score).into_bytes()]);
+    match kind {
+        kind::SORTED_SET_LISTPACK => string(out, &listpack::write(words)),
+        _ => string(out, &ziplist::write(&words.collect::<Vec<_>>())),
     }
 }
 
-fn write_hash(out: &mut Vec<u8>, hash: &Hash) {
+fn write_hash(out: &mut Vec<u8>, hash: &Hash, kind: u8) {
     let words = hash.fields.iter().flat_map(|(field, value)| [field, value]);
-    if let Some(first) = hash.expiring_fields().map(|(_, deadline)| deadline).min() {
-        out.push(kind::HASH_WITH_DEADLINES);
-        out.extend(first.0.to_le_bytes());
-        length(out, hash.fields.len());
-        for (field, value) in &hash.fields {
-            // Each TTL is stored as its offset from the earliest TTL, plus 1. Zero means that the
-            // field has no TTL.
-            let later = hash.deadline(field).map_or(0, |deadline| (deadline - first).0 + 1);
-            length(out, usize::try_from(later).unwrap_or_default());
-            string(out, field);
-            string(out, value);
+    let first = hash.expiring_fields().map(|(_, deadline)| deadline.0).min().unwrap_or_default();
+    let entries = hash.fields.iter().map(|(field, value)| {
+        let deadline = hash.deadline(field).map(|deadline| deadline.0);
+        (field, value, deadline)
+    });
+    match kind {
+        kind::HASH_ZIPLIST => string(out, &ziplist::write(words)),
+        kind::HASH_LISTPACK => string(out, &listpack::write(words)),
+        kind::HASH_2 => {
+            length(out, hash.fields.len());
+            for (field, value, deadline) in entries {
+                string(out, field);
+                string(out, value);
+                out.extend(deadline.unwrap_or(-1).to_le_bytes());
+            }
         }
-    } else if hash.table {
-        out.push(kind::HASH);
-        length(out, hash.fields.len());
-        words.for_each(|word| string(out, word));
-    } else {
-        out.push(kind::HASH_ZIPLIST);
-        string(out, &ziplist::write(words));
+        kind::HASH_WITH_DEADLINES => {
+            out.extend(first.to_le_bytes());
+            length(out, hash.fields.len());
+            for (field, value, deadline) in entries {
+                // Each TTL is stored as its offset from the earliest TTL, plus 1. Zero means that
+                // the field has no TTL.
+                let later = deadline.map_or(0, |deadline| deadline - first + 1);
+                length(out, usize::try_from(later).unwrap_or_default());
+                string(out, field);
+                string(out, value);
+            }
+        }
+        kind::HASH_LISTPACK_WITH_DEADLINES => {
+            out.extend(first.to_le_bytes());
+            // Redis relies on this order to expire fields: by TTL, then the fields without one.
+            let mut entries: Vec<_> = entries.collect();
+            entries.sort_by_key(|(.., deadline)| deadline.unwrap_or(i64::MAX));
+            let mut packed = ListpackWriter::default();
+            for (field, value, deadline) in entries {
+                packed.word(field);
+                packed.word(value);
+                packed.number(deadline.unwrap_or(0));
+            }
+            string(out, &packed.finish());
+        }
+        _ => {
+            length(out, hash.fields.len());
+            words.for_each(|word| string(out, word));
+        }
     }
+}
+
+/// Splits a list into listpack nodes, filling them from the head.
+fn listpack_nodes<'a>(elements: impl Iterator<Item = &'a Vec<u8>>) -> Vec<Vec<u8>> {
+    /// The overhead per element that Redis assumes when it checks whether an element fits.
+    const OVERHEAD: usize = 8;
+    let mut nodes: Vec<ListpackWriter> = Vec::new();
+    for element in elements {
+        let has_room =
+            |node: &ListpackWriter| node.bytes() + element.len() + OVERHEAD <= QUICKLIST_NODE_BYTES;
+        let mut node = nodes.pop_if(|node| has_room(node)).unwrap_or_default();
+        node.word(element);
+        nodes.push(node);
+    }
+    nodes.into_iter().map(ListpackWriter::finish).collect()
 }
 
 /// Splits a list into ziplist nodes, filling them from the head.
@@ -179,6 +254,11 @@ pub fn string_bytes(bytes: &[u8]) -> u64 {
 
 /// Writes a length prefix in its shortest form.
 pub(super) fn length(out: &mut Vec<u8>, length: usize) {
+    unsigned(out, length as u64);
+}
+
+/// Writes a number in the length encoding.
+pub(super) fn unsigned(out: &mut Vec<u8>, length: u64) {
     match length {
         0..0x40 => out.push(length as u8),
         0x40..0x4000 => out.extend((0x4000 | length as u16).to_be_bytes()),
@@ -188,7 +268,7 @@ pub(super) fn length(out: &mut Vec<u8>, length: usize) {
         }
         _ => {
             out.push(0x81);
-            out.extend((length as u64).to_be_bytes());
+            out.extend(length.to_be_bytes());
         }
     }
 }

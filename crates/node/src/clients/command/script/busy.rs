@@ -65,11 +65,8 @@ pub(super) fn begin(
 
 /// Returns the time in milliseconds after which other clients get BUSY errors.
 fn busy_threshold(node: &Node) -> i64 {
-    const DEFAULT_MS: i64 = 5_000;
-    let limit = |name| node.config.get(name)?.parse().ok();
-    // The two settings are aliases since Redis 7.0.
-    let limits = ["busy-reply-threshold", "lua-time-limit"].into_iter().filter_map(limit);
-    limits.into_iter().find(|limit| *limit != DEFAULT_MS).unwrap_or(DEFAULT_MS)
+    // `busy-reply-threshold` is a newer name for this directive.
+    node.config.get("lua-time-limit").and_then(|text| text.parse().ok()).unwrap_or_default()
 }
 
 /// Returns the BUSY error if a script is running and this command is not allowed in the meantime.
@@ -84,7 +81,7 @@ pub(in super::super) fn refusal(
     let is_allowed = match spec.name {
         "auth" | "discard" | "hello" | "multi" | "quit" | "replconf" | "reset" | "unwatch"
         | "watch" => true,
-        "shutdown" => has_subcommand("nosave"),
+        "shutdown" => args.iter().any(|word| word.eq_ignore_ascii_case(b"nosave")),
         "script" => busy.function.is_none() && has_subcommand("kill"),
         "function" => {
             busy.function.is_some() && (has_subcommand("kill") || has_subcommand("stats"))

@@ -1,0 +1,136 @@
+//! How the simulation treats each directive. Every row of the directive tables has a [`Support`].
+
+use crate::config::{Config, find};
+use Support::Ignored;
+
+/// The effect of a directive on the simulation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Support {
+    /// The directive takes effect.
+    Modelled,
+    /// The directive cannot change how a simulated cluster behaves. It concerns performance, memory
+    /// layout, diagnostics or the host, or an event that never occurs, such as a disk error or
+    /// SIGINT. Or it only tunes another directive that is ignored.
+    Irrelevant,
+    /// The directive can change how a real cluster behaves, but the simulation ignores it. The text
+    /// describes the simulated behaviour, for the warning.
+    Ignored(&'static str),
+}
+
+pub(super) const EVICTION: Support =
+    Ignored("memory use is not modelled, so nothing is evicted or rejected");
+pub(super) const BUFFERS: Support =
+    Ignored("buffers have no size limit, so no connection is closed for exceeding one");
+pub(super) const IDLE_CONNECTIONS: Support =
+    Ignored("a server never closes an idle connection or sends keepalive probes");
+pub(super) const TCP_OPTIONS: Support = Ignored("the options of server sockets are fixed");
+pub(super) const AOF_REWRITES: Support =
+    Ignored("the append-only file is never rewritten automatically");
+pub(super) const AOF_SYNC: Support = Ignored("the append-only file is synced during a rewrite too");
+pub(super) const AOF_TAIL: Support =
+    Ignored("the append-only file never ends in a partial command");
+pub(super) const NOTIFICATIONS: Support = Ignored("keyspace notifications are never sent");
+pub(super) const EXPIRY: Support = Ignored("each cron run deletes all expired keys");
+pub(super) const ACL: Support = Ignored(
+    "a server starts with only the default user, and new users get the default permissions",
+);
+pub(super) const SCRIPT_EFFECTS: Support =
+    Ignored("scripts are always replicated by their effects");
+pub(super) const STREAM_NODES: Support =
+    Ignored("stream nodes have the default size, which affects approximate trimming");
+pub(super) const BUS_PORT: Support = Ignored("the bus port is always the client port plus 10000");
+pub(super) const BUS_PROTECTION: Support = Ignored("the bus port accepts every connection");
+pub(super) const ANNOUNCEMENTS: Support =
+    Ignored("nodes do not announce this value to clients or peers");
+pub(super) const DATABASES: Support = Ignored("there is only database 0");
+pub(super) const HEARTBEATS: Support = Ignored("heartbeats have the default interval and contents");
+pub(super) const CONFIG_SAVES: Support = Ignored("nodes.conf is always saved synchronously");
+pub(super) const SYNC_CHANNELS: Support =
+    Ignored("a full resync always uses the default number of connections");
+pub(super) const REPLICA_ERRORS: Support =
+    Ignored("a replica always ignores a replicated command that fails");
+pub(super) const LOADING: Support = Ignored("a server always loads its own file");
+pub(super) const MIGRATION_LIMITS: Support =
+    Ignored("atomic slot migrations use the default of this limit");
+
+impl Config {
+    /// Returns how the simulation treats a directive, or `None` if this version lacks it.
+    #[must_use]
+    pub fn support(&self, name: &str) -> Option<Support> {
+        match self.later(name) {
+            Some(later) => Some(later.support),
+            None => find(name).filter(|it| !self.is_removed(it)).map(|it| it.support),
+        }
+    }
+
+    /// Returns a description of the simulated behaviour if setting a directive to `value` would be
+    /// ignored. Returns `None` for the default value, and for a setting that this version rejects.
+    #[must_use]
+    pub fn ignores(&self, name: &str, value: &str) -> Option<&'static str> {
+        let Ignored(behaviour) = self.support(name)? else { return None };
+        let mut config = Config::of(self.version);
+        let default = config.get(name);
+        config.set(name, value).ok()?;
+        (config.get(name) != default).then_some(behaviour)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::ConfigError;
+    use sim_store::rules::Version;
+
+    /// One line for each directive of the real servers, with the names of the versions that have it
+    /// and its default in each. The lists come from `CONFIG GET *`, plus the hidden directives.
+    const REAL: &str = include_str!("../../tests/data/directives.txt");
+
+    /// Returns the configuration, directive and default for each directive of each version.
+    fn real_directives() -> impl Iterator<Item = (Config, &'static str, &'static str)> {
+        REAL.lines().flat_map(|line| {
+            let [name, versions, default] = line.splitn(3, '|').collect::<Vec<_>>()[..] else {
+                panic!("{line}")
+            };
+            let config = |version| Config::of(Version::named(version).unwrap());
+            versions.split(' ').map(move |version| (config(version), name, default))
+        })
+    }
+
+    #[test]
+    fn every_directive_of_the_real_servers_is_classified_or_rejected_1_2() {
+        assert!(real_directives().count() > 1_200);
+        for (mut config, name, default) in real_directives() {
+            let is_rejected = matches!(config.set(name, default), Err(ConfigError::NotModelled(_)));
+            assert!(config.support(name).is_some() != is_rejected, "{name} in {}", config.version);
+        }
+    }
+
+    #[test]
+    fn the_real_defaults_are_accepted_without_a_warning() {
+        for (mut config, name, default) in real_directives() {
+            let version = config.version;
+            assert_eq!(config.ignores(name, default), None, "{name} in {version}");
+            if config.support(name).is_some() {
+                assert_eq!(config.set(name, default), Ok(()), "{name} in {version}");
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_changed_value_of_an_ignored_directive_is_reported() {
+        let config = Config::of(Version::named("valkey-9.1").unwrap());
+        for (name, value, is_reported) in [
+            ("maxmemory", "1gb", true),
+            ("MaxMemory", "0mb", false),
+            ("maxmemory", "much", false),
+            ("maxmemory-clients", "10%", true),
+            ("client-output-buffer-limit", "replica 256mb 64mb 60", false),
+            ("client-output-buffer-limit", "replica 1mb 0 0", true),
+            ("cluster-ping-interval", "100", true),
+            ("shutdown-timeout", "1", false),
+            ("io-threads", "4", false),
+        ] {
+            assert_eq!(config.ignores(name, value).is_some(), is_reported, "{name} {value}");
+        }
+    }
+}

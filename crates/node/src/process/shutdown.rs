@@ -1,0 +1,261 @@
+//! The shutdown sequence, started by `SHUTDOWN` or SIGTERM (Appendix B.1).
+//!
+//! Since Redis 7.0, a server with lagging replicas first pauses writes and keeps running until the
+//! replicas catch up or `shutdown-timeout` expires. A shutdown can also fail or be aborted, in
+//! which case the server continues to run.
+
+use crate::Node;
+use crate::clients::command::{self, ShutdownState};
+use crate::config::ShutdownFlags;
+use crate::effect::{Ctx, Effect, Exit};
+use crate::persistence::child::ChildTask;
+use crate::persistence::storage::LUA_IS_A_MODULE;
+use crate::replication::downstream::Replica;
+use crate::table::PeerIx;
+use crate::wire::replication::StreamCommand;
+use sim_store::resp::args;
+use sim_store::rules::{ByRelease, Rule, Since};
+use sim_store::text::log::Level;
+use sim_store::time::Millis;
+
+const SCHEDULES_SHUTDOWN_WHILE_LOADING: Since = Since::redis(7, 0);
+const CANCELS_SLOT_MIGRATION: Since = Since::redis(8, 4);
+const SAVES_NODES_CONF: Since = Since::valkey(8, 0);
+const ACCEPTS_SHUTDOWN_FAILOVER: Since = Since::valkey(9, 0);
+const LAGGING_REPLICA_LEVEL: ByRelease<Level> =
+    ByRelease(Level::Warning, &[(Since::redis(7, 2), Level::Notice)]);
+
+/// A shutdown that is waiting for replicas.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct PendingShutdown {
+    flags: ShutdownFlags,
+    /// The time at which the server stops waiting.
+    pub(crate) until: Millis,
+}
+
+impl Node {
+    /// Handles SIGTERM. The next cron run starts the shutdown, except during a load.
+    pub(crate) fn handle_sigterm(&mut self, ctx: &mut Ctx<'_>) {
+        self.process.terminating = true;
+        if !self.is_loading() {
+            return;
+        }
+        if SCHEDULES_SHUTDOWN_WHILE_LOADING.is_in(self.config.version.release()) {
+            warning!(self, ctx, "Received shutdown signal during loading, scheduling shutdown.");
+            self.prepare_for_shutdown(ctx, ShutdownFlags::default());
+        } else {
+            warning!(self, ctx, "Received shutdown signal during loading, exiting now.");
+            ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
+        }
+    }
+
+    /// Returns true if a shutdown has been requested and has not completed yet.
+    #[inline]
+    pub(crate) fn is_shutting_down(&self) -> bool {
+        self.process.terminating || self.server.shutdown.is_some()
+    }
+
+    /// Starts or continues a requested shutdown, at the start of `serverCron`.
+    pub(crate) fn shutdown_cron(&mut self, ctx: &mut Ctx<'_>) -> ShutdownState {
+        match self.server.shutdown {
+            None => self.prepare_for_shutdown(ctx, self.config.shutdown_on_sigterm()),
+            Some(PendingShutdown { flags, until })
+                if ctx.now.millis() >= until || self.is_ready_to_shut_down() =>
+            {
+                self.finish_shutdown(ctx, flags)
+            }
+            Some(_) => ShutdownState::Waiting,
+        }
+    }
+
+    /// Starts a shutdown (`prepareForShutdown`). A request during a pending shutdown has no effect.
+    pub(crate) fn prepare_for_shutdown(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        mut flags: ShutdownFlags,
+    ) -> ShutdownState {
+        if self.server.shutdown.is_some() {
+            return ShutdownState::Waiting;
+        }
+        if self.is_loading() {
+            // A partially loaded dataset is never saved.
+            (flags.save, flags.nosave) = (false, true);
+        }
+        warning!(self, ctx, "User requested shutdown...");
+        if CANCELS_SLOT_MIGRATION.is_in(self.config.version.release()) {
+            self.cancel_migration(ctx, "server shutdown");
+        }
+        let timeout = self.config.shutdown_timeout();
+        let may_wait = self.config.version.has(Rule::ShutdownWaitsForReplicas)
+            && !flags.now
+            && timeout > Millis(0);
+        if !may_wait || self.is_ready_to_shut_down() {
+            return self.finish_shutdown(ctx, flags);
+        }
+        self.server.shutdown = Some(PendingShutdown { flags, until: ctx.now.millis() + timeout });
+        self.ask_for_acks(ctx);
+        self.clients.paused_for_shutdown = true;
+        notice!(self, ctx, "Waiting for replicas before shutting down.");
+        ShutdownState::Waiting
+    }
+
+    /// Returns true if every replica has acknowledged the whole stream (`isReadyToShutdown`). A
+    /// replica that is still waiting for a full resync counts too.
+    fn is_ready_to_shut_down(&self) -> bool {
+        self.replication.replicas.iter().all(|replica| self.is_in_sync(replica))
+    }
+
+    fn is_in_sync(&self, replica: &Replica) -> bool {
+        replica.acknowledged == self.replication.history.offset
+    }
+
+    /// Cancels a requested shutdown (`abortShutdown`). Returns false if there is none.
+    pub(crate) fn abort_shutdown(&mut self, ctx: &mut Ctx<'_>) -> bool {
+        let is_requested = self.is_shutting_down();
+        if is_requested {
+            self.cancel_shutdown(ctx);
+            notice!(self, ctx, "Shutdown manually aborted.");
+        }
+        is_requested
+    }
+
+    fn cancel_shutdown(&mut self, ctx: &mut Ctx<'_>) {
+        self.process.terminating = false;
+        self.server.shutdown = None;
+        self.clients.paused_for_shutdown = false;
+        command::fail_blocked_shutdowns(self, ctx);
+    }
+
+    /// Saves the dataset and exits, unless that would be unsafe (`finishShutdown`).
+    fn finish_shutdown(&mut self, ctx: &mut Ctx<'_>, flags: ShutdownFlags) -> ShutdownState {
+        self.log_lagging_replicas(ctx);
+        if !self.may_exit(ctx, flags) {
+            let text =
+                "Errors trying to shut down the server. Check the logs for more information.";
+            warning!(self, ctx, "{text}");
+            self.cancel_shutdown(ctx);
+            return ShutdownState::Failed;
+        }
+        if let Some(child) = self.server.storage.child.take() {
+            let line = match child.task {
+                ChildTask::Save | ChildTask::Stream | ChildTask::Slots => {
+                    "There is a child saving an .rdb. Killing it!"
+                }
+                ChildTask::Rewrite => "There is a child rewriting the AOF. Killing it!",
+            };
+            warning!(self, ctx, "{line}");
+        }
+        if self.config.appendonly {
+            notice!(self, ctx, "Calling fsync() on the AOF file.");
+        }
+        let has_save_points = !self.config.save.is_empty();
+        if (flags.save || has_save_points && !flags.nosave) && !self.is_loading() {
+            self.save_final_snapshot(ctx);
+        }
+        let setting = |name| self.config.get(name).unwrap_or_default();
+        if setting("daemonize") == "yes" || !setting("pidfile").is_empty() {
+            notice!(self, ctx, "Removing the pid file.");
+        }
+        if flags.failover && self.cluster().is_some_and(|bus| bus.is_master()) {
+            self.request_shutdown_failover(ctx);
+        }
+        let release = self.config.version.release();
+        if self.in_cluster_mode() && SAVES_NODES_CONF.is_in(release) {
+            notice!(self, ctx, "Saving the cluster configuration file before exiting.");
+            self.bus.save_config(ctx, true);
+        }
+        if LUA_IS_A_MODULE.is_in(release) {
+            notice!(self, ctx, "Module lua unloaded");
+        }
+        warning!(self, ctx, "Redis is now ready to exit, bye bye...");
+        ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
+        ShutdownState::Done
+    }
+
+    /// Logs each reason not to exit. Returns true if there is none, or if FORCE overrides them.
+    fn may_exit(&self, ctx: &mut Ctx<'_>, flags: ShutdownFlags) -> bool {
+        let is_voting = |bus: &crate::bus::Bus| bus.is_master() && bus.owns_slots(bus.myself);
+        if flags.safe && self.cluster().is_some_and(is_voting) {
+            let risk = "This is a voting primary. Shutting down may cause the cluster to go down.";
+            if !flags.force {
+                warning!(self, ctx, "{risk} Can't exit.");
+                return false;
+            }
+            warning!(self, ctx, "{risk} Exit anyway.");
+        }
+        let storage = &self.server.storage;
+        if storage.awaits_first_rewrite && storage.running(ChildTask::Rewrite).is_some() {
+            if !flags.force {
+                warning!(self, ctx, "Writing initial AOF, can't exit.");
+                return false;
+            }
+            warning!(self, ctx, "Writing initial AOF. Exit anyway.");
+        }
+        true
+    }
+
+    fn log_lagging_replicas(&self, ctx: &mut Ctx<'_>) {
+        let replicas = &self.replication.replicas;
+        if replicas.is_empty() || !self.config.version.has(Rule::ShutdownWaitsForReplicas) {
+            return;
+        }
+        let level = LAGGING_REPLICA_LEVEL.get(self.config.version.release());
+        let mut in_sync = replicas.len();
+        for replica in replicas.iter().filter(|replica| !self.is_in_sync(replica)) {
+            in_sync -= 1;
+            let behind = self.replication.history.offset as i64 - replica.acknowledged as i64;
+            let lag =
+                if replica.stage.is_online() { self.unix_now() - replica.ack_time } else { 0 };
+            let state = replica.stage.name();
+            let text = format!(
+                "Lagging replica {replica} reported offset {behind} behind master, lag={lag}, \
+                 state={state}."
+            );
+            self.log(ctx, level, format_args!("{text}"));
+        }
+        notice!(
+            self,
+            ctx,
+            "{in_sync} of {} replicas are in sync when shutting down.",
+            replicas.len()
+        );
+    }
+
+    /// Orders the most recently connected replica that is in sync to take over
+    /// (`clusterAutoFailoverOnShutdown`).
+    fn request_shutdown_failover(&mut self, ctx: &mut Ctx<'_>) {
+        let replicas = &self.replication.replicas;
+        // The order travels in the replication stream, so every replica must understand it.
+        let is_legacy = |replica: &Replica| {
+            !replica.release.is_some_and(|it| ACCEPTS_SHUTDOWN_FAILOVER.is_in(it))
+        };
+        if replicas.iter().any(is_legacy) {
+            let why = "since there are legacy replicas";
+            return notice!(self, ctx, "Unable to perform auto failover on shutdown {why}.");
+        }
+        let successor = (replicas.iter().rev())
+            .filter(|replica| replica.stage.is_online() && self.is_in_sync(replica))
+            .find_map(|replica| self.cluster_node_of(ctx, replica));
+        let Some(successor) = successor else {
+            let text = "Unable to find a replica to perform the auto failover on shutdown.";
+            return notice!(self, ctx, "{text}");
+        };
+        let id = self.bus.id_of(ctx.ids, successor).to_string();
+        self.feed(
+            ctx,
+            StreamCommand::write(args(["CLUSTER", "FAILOVER", "FORCE", "REPLICAID", &id])),
+        );
+        notice!(self, ctx, "Perform auto failover to replica {id} on shutdown.");
+    }
+
+    /// Returns the cluster node at the address of a connected replica.
+    fn cluster_node_of(&self, ctx: &Ctx<'_>, replica: &Replica) -> Option<PeerIx> {
+        self.bus.table.replicas(self.bus.myself).iter().copied().find(|&peer| {
+            let endpoint = ctx.ids.endpoint(self.bus.table.endpoint(peer));
+            endpoint.ip == Some(replica.ip) && endpoint.port == replica.port
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

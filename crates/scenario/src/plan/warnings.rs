@@ -1,0 +1,102 @@
+//! Warnings about settings with which a simulated cluster may not do what the user expects.
+
+use crate::plan::Plan;
+use crate::plan::newer_commands::sent;
+use crate::source::ByteSpan;
+use crate::step::{Command, Step};
+use sim_node::config::Config;
+
+impl Plan {
+    /// Returns a warning for each place that sets a directive which the model ignores, although it
+    /// can affect a real cluster. The warnings do not apply to a run on real servers.
+    #[must_use]
+    pub fn ignored_directives(&self) -> Vec<String> {
+        let configs = self.distinct_versions();
+        let mut warnings = Vec::new();
+        let mut check = |name: &str, value: &str, span: &ByteSpan| {
+            let Some(behaviour) = configs.iter().find_map(|config| config.ignores(name, value))
+            else {
+                return;
+            };
+            let (place, name) = (self.source.location(span.start), name.to_ascii_lowercase());
+            let warning = format!(
+                "{}:{}: `{name}` has no effect in the simulation: {behaviour}",
+                place.name, place.line
+            );
+            // A step in a `repeat` block occurs many times.
+            if !warnings.contains(&warning) {
+                warnings.push(warning);
+            }
+        };
+        for directive in &self.directives {
+            // Any port will do, because it only has to make the value valid.
+            let value = directive.value.value.replace("{port}", "1");
+            check(&directive.name.value, &value, &directive.name.span);
+        }
+        for step in &self.steps {
+            let commands = sent(&step.step, &self.roster).into_iter().map(|(_, words)| words);
+            for words in commands.chain(called(&step.step)) {
+                for [name, value] in settings(&words) {
+                    check(name, value, &step.span);
+                }
+            }
+        }
+        warnings
+    }
+
+    /// Returns a configuration for each release that a node starts with or is upgraded to.
+    fn distinct_versions(&self) -> Vec<Config> {
+        let upgrades = self.steps.iter().filter_map(|step| match step.step {
+            Step::Upgrade(_, version) => Some(version),
+            _ => None,
+        });
+        let mut configs: Vec<Config> = Vec::new();
+        for version in self.nodes.iter().map(|node| node.config.version).chain(upgrades) {
+            if configs.iter().all(|config| config.version.release() != version.release()) {
+                configs.push(Config::of(version));
+            }
+        }
+        configs
+    }
+
+    /// Returns a note for each replica of the formed cluster that cannot load its master's RDB.
+    pub(super) fn incompatible_replicas(&self) -> Vec<String> {
+        let mut notes = Vec::new();
+        for master in &self.masters {
+            for &replica in &master.replicas {
+                let configs = [replica, master.node].map(|node| self.nodes.get(node.index()));
+                if let [Some(own), Some(other)] = configs
+                    && !own.config.can_sync_from(&other.config)
+                {
+                    notes.push(format!(
+                        "{} ({}) cannot load the RDB of its master {} ({}), so it will not sync",
+                        self.name(replica),
+                        own.config.version.title(),
+                        self.name(master.node),
+                        other.config.version.title(),
+                    ));
+                }
+            }
+        }
+        notes
+    }
+}
+
+/// Returns the command of `redis-cli --cluster call`, if it is a CONFIG command.
+fn called(step: &Step) -> Option<Vec<String>> {
+    let Step::Command(Command::RedisCli(cli)) = step else { return None };
+    let start = cli.words.iter().position(|word| word.eq_ignore_ascii_case("config"))?;
+    (cli.cluster_command() == Some("call")).then(|| cli.words[start..].to_vec())
+}
+
+/// Returns the names and values that a command sets, if it is CONFIG SET.
+fn settings(words: &[String]) -> &[[String; 2]] {
+    match words {
+        [config, set, pairs @ ..]
+            if config.eq_ignore_ascii_case("config") && set.eq_ignore_ascii_case("set") =>
+        {
+            pairs.as_chunks().0
+        }
+        _ => &[],
+    }
+}

@@ -1,0 +1,211 @@
+//! RDB format versions, and the versions that each release can load.
+//!
+//! Redis and Valkey share versions up to 11. Redis continued with 12. Valkey treats 12 to 79 as
+//! foreign and continued with 80, under a different file signature.
+
+use std::fmt;
+
+use crate::keys::keyspace::Keyspace;
+use crate::keys::rdb::{kind, write};
+use crate::rules::version::Release;
+use crate::rules::{ByRelease, Since};
+
+const VERSION: ByRelease<u16> = ByRelease(
+    9,
+    &[
+        (Since::redis(7, 0), 10),
+        (Since::redis(7, 2), LAST_SHARED),
+        (Since::redis(7, 4), 12),
+        (Since::redis(8, 10), 15),
+        (Since::valkey(9, 0), FIRST_OF_VALKEY),
+    ],
+);
+/// The last version that both Redis and Valkey write.
+const LAST_SHARED: u16 = 11;
+/// The first version with the signature `VALKEY`.
+pub(super) const FIRST_OF_VALKEY: u16 = 80;
+
+const KNOWS_VALKEY_SIGNATURE: Since = Since::valkey(8, 1);
+const RELAXED_CHECK_ACCEPTS_FOREIGN: Since = Since::valkey(9, 0);
+const WRITES_FOR_OLDER_REPLICAS: Since = Since::valkey(9, 1);
+
+/// The format of RDB data: the release that wrote it and its RDB version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RdbFormat {
+    pub release: Release,
+    pub version: u16,
+}
+
+impl RdbFormat {
+    /// The format of Redis 6.2.3.
+    pub const BASELINE: RdbFormat = RdbFormat { release: Release::Redis(6, 2, 3), version: 9 };
+
+    /// Returns the format in which `release` writes files and DUMP payloads.
+    #[must_use]
+    pub fn of(release: Release) -> RdbFormat {
+        RdbFormat { release, version: VERSION.get(release) }
+    }
+
+    /// Returns the format in which `master` sends its dataset to a replica (`replicaRdbVersion`).
+    /// `replica` is the release that the replica has announced, which only Valkey does.
+    #[must_use]
+    pub fn for_replica(master: Release, replica: Option<Release>) -> RdbFormat {
+        let own = RdbFormat::of(master);
+        if !WRITES_FOR_OLDER_REPLICAS.is_in(master) {
+            return own;
+        }
+        let known = replica.map_or(LAST_SHARED, |release| VERSION.get(release));
+        RdbFormat { version: own.version.min(known), ..own }
+    }
+
+    /// Returns true if this version can represent every value. Field TTLs are the only modelled
+    /// data that an older version lacks.
+    #[must_use]
+    pub fn can_store(self, keys: &Keyspace) -> bool {
+        self.version > LAST_SHARED || !self.needs_unshared_type(keys)
+    }
+
+    /// Returns true if a value has a type that was added after Redis and Valkey diverged.
+    fn needs_unshared_type(self, keys: &Keyspace) -> bool {
+        keys.iter().any(|(_, entry)| write::kind_of(&entry.value, self) > kind::LAST_SHARED)
+    }
+
+    /// Returns the first nine bytes of a file.
+    pub(super) fn signature(self) -> String {
+        match self.version {
+            version @ FIRST_OF_VALKEY.. => format!("VALKEY{version:03}"),
+            version => format!("REDIS{version:04}"),
+        }
+    }
+}
+
+/// The reason why a server cannot load an RDB file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LoadError {
+    /// The file starts with `VALKEY`, which the server does not know.
+    Signature,
+    /// The server does not accept this RDB version.
+    Version(u16),
+    /// A relaxed check accepted this RDB version, but the file contains an unknown type.
+    Type(u16),
+}
+
+impl LoadError {
+    /// Returns true if the error is detected in the header, before any key is loaded.
+    #[must_use]
+    pub const fn is_in_header(self) -> bool {
+        !matches!(self, LoadError::Type(_))
+    }
+}
+
+/// Formats the error as the server logs it.
+impl fmt::Display for LoadError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            LoadError::Signature => f.write_str("Wrong signature trying to load DB from file"),
+            LoadError::Version(version) => write!(f, "Can't handle RDB format version {version}"),
+            LoadError::Type(version) => {
+                write!(f, "Can't handle foreign type or opcode in RDB with version {version}")
+            }
+        }
+    }
+}
+
+/// The settings that determine which RDB data a server accepts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RdbLoader {
+    pub release: Release,
+    /// True with `rdb-version-check relaxed`, which only Valkey has.
+    pub is_relaxed: bool,
+}
+
+impl RdbLoader {
+    /// Returns true if the server accepts data of this version (`rdbIsVersionAccepted`).
+    #[must_use]
+    pub fn accepts(self, version: u16) -> bool {
+        if Since::VALKEY.is_in(self.release) && is_foreign_to_valkey(version) {
+            return self.is_relaxed && RELAXED_CHECK_ACCEPTS_FOREIGN.is_in(self.release);
+        }
+        self.is_relaxed || version <= VERSION.get(self.release)
+    }
+
+    /// Returns true if the server knows all types of an accepted version. Otherwise it only knows
+    /// the types that Redis and Valkey share.
+    pub(super) fn knows_all_types(self, version: u16) -> bool {
+        RdbLoader { is_relaxed: false, ..self }.accepts(version)
+    }
+
+    /// Checks whether the server can load a file with these keys.
+    ///
+    /// # Errors
+    /// Returns the first problem that the server would find.
+    pub fn check_file(self, format: RdbFormat, keys: &Keyspace) -> Result<(), LoadError> {
+        let version = format.version;
+        if version >= FIRST_OF_VALKEY && !KNOWS_VALKEY_SIGNATURE.is_in(self.release) {
+            Err(LoadError::Signature)
+        } else if !self.accepts(version) {
+            Err(LoadError::Version(version))
+        } else if !self.knows_all_types(version) && format.needs_unshared_type(keys) {
+            Err(LoadError::Type(version))
+        } else {
+            Ok(())
+        }
+    }
+}
+
+const fn is_foreign_to_valkey(version: u16) -> bool {
+    version > LAST_SHARED && version < FIRST_OF_VALKEY
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::keys::value::{Hash, Value};
+    use crate::rules::Version;
+    use crate::time::Millis;
+
+    fn release(name: &str) -> Release {
+        Version::named(name).unwrap().release()
+    }
+
+    /// The rows were measured by starting each real server on the file of each other server, except
+    /// for Redis 7.2, which follows its source.
+    #[test]
+    fn each_release_loads_the_same_files_as_the_real_server() {
+        for (name, is_relaxed, expected) in [
+            ("6.2.3", false, "x------"),
+            ("redis-7.0", false, "xx-----"),
+            ("redis-7.2", false, "xxx--x-"),
+            ("redis-8.2", false, "xxxx-x-"),
+            ("redis-8.10", false, "xxxxxx-"),
+            ("valkey-8.1", false, "xxx--x-"),
+            ("valkey-8.1", true, "xxx--xx"),
+            ("valkey-9.1", false, "xxx--xx"),
+            ("valkey-9.1", true, "xxxxxxx"),
+        ] {
+            let loader = RdbLoader { release: release(name), is_relaxed };
+            let loads = Version::ALL.map(|(_, writer)| {
+                let format = RdbFormat::of(writer.release());
+                let loads = loader.check_file(format, &Keyspace::default()).is_ok();
+                assert_eq!(loader.accepts(format.version), loads, "{name}: payloads match files");
+                if loads { 'x' } else { '-' }
+            });
+            assert_eq!(String::from_iter(loads), expected, "{name}, relaxed: {is_relaxed}");
+        }
+    }
+
+    #[test]
+    fn field_ttls_do_not_cross_between_formats() {
+        let mut hash = Hash::default();
+        hash.insert(b"field", b"value");
+        hash.set_deadline(b"field", Some(Millis(5)));
+        let mut keys = Keyspace::default();
+        keys.insert(b"hash", Value::Hash(hash));
+        let valkey = release("valkey-9.1");
+        let loader = RdbLoader { release: valkey, is_relaxed: true };
+        let of_redis = RdbFormat::of(release("redis-8.2"));
+        assert_eq!(loader.check_file(of_redis, &keys), Err(LoadError::Type(12)));
+        assert!(RdbFormat::for_replica(valkey, Some(valkey)).can_store(&keys));
+        assert!(!RdbFormat::for_replica(valkey, Some(release("valkey-8.1"))).can_store(&keys));
+    }
+}

@@ -1,0 +1,55 @@
+//! Tests that a directive either takes effect or produces a warning, wherever it is set.
+
+use crate::support::project::Project;
+
+const SCENARIO: &str = r#"redis-conf = "redis.conf"
+[config]
+timeout = 30
+tcp-keepalive = 300
+io-threads = 4
+[cluster]
+masters = 3
+formed = true
+version = "valkey-9.1"
+[[node]]
+port = 7001
+member = true
+config = { cluster-databases = 16 }
+[script]
+steps = [
+  "send on 7000 config set hz 20 notify-keyspace-events KEA",
+  "redis-cli --cluster call 127.0.0.1:7000 config set cluster-ping-interval 100",
+  "redis-cli -p 7000 config get shutdown-timeout hz",
+]
+"#;
+
+const CONF: &str = "shutdown-timeout 77\nmaxmemory 1gb\nlist-max-listpack-size 128\n";
+
+#[test]
+fn ignored_directives_are_reported_with_their_location() {
+    let project = Project::with(&[("a.toml", SCENARIO), ("redis.conf", CONF)]);
+    for command in ["check a.toml", "run a.toml"] {
+        let finished = project.sim(command);
+        let lines = finished.assert(0, &[]).stderr.lines();
+        let places: Vec<&str> =
+            lines.map(|it| it.split(" has no effect").next().unwrap()).collect();
+        assert_eq!(
+            places,
+            [
+                "warning: redis.conf:2: `maxmemory`",
+                "warning: a.toml:3: `timeout`",
+                "warning: a.toml:13: `cluster-databases`",
+                "warning: a.toml:16: `notify-keyspace-events`",
+                "warning: a.toml:17: `cluster-ping-interval`",
+            ],
+            "{command}"
+        );
+    }
+}
+
+#[test]
+fn an_override_is_reported_and_newer_directives_of_a_file_take_effect() {
+    let project = Project::with(&[("a.toml", SCENARIO), ("redis.conf", CONF)]);
+    let finished = project.sim("run a.toml --set config.import-mode=yes");
+    finished.assert(0, &["`import-mode` has no effect", "\"77\"", "\"20\""]);
+}
