@@ -50,13 +50,7 @@ impl Reproducer {
             .find_map(|difference| with_expectation(&case, difference, reference));
         let has_expectation = asserting.is_some();
         let file = asserting.unwrap_or_else(|| match &verdict {
-            // The commands that read the final state are kept, because they may be the trigger.
-            Verdict::Crash(seed, _) | Verdict::Error(seed, _) => {
-                let file = probes::instrument(&case).expect("the scenario has already run");
-                let mut steps = probes::lines(&file).split_off(1);
-                steps.retain(|step| !step.starts_with("note "));
-                with_seed(probes::runnable(&case, steps), *seed)
-            }
+            Verdict::Crash(seed, _) | Verdict::Error(seed, _) => aborting(&case, *seed, reference),
             _ => probes::runnable(&case, steps.clone()),
         });
         let mut reproducer = Reproducer { verdict, steps, text: String::new(), has_expectation };
@@ -107,6 +101,20 @@ fn step_end(steps: &[String], index: usize) -> usize {
 
 fn with_seed(file: ScenarioFile, seed: Seed) -> ScenarioFile {
     ScenarioFile { seed: Some(Located::new(seed.0)), ..file }
+}
+
+/// Returns `case` with a seed for which `sim run --server` crashes or fails. The commands that read
+/// the final state are only included if the script alone has no such seed.
+fn aborting(case: &ScenarioFile, seed: Seed, reference: Reference<'_>) -> ScenarioFile {
+    let probed = probes::instrument(case).expect("the scenario has already run");
+    let with_abort = |file: ScenarioFile| {
+        let sides = Sides::as_written(&file, reference).ok()?;
+        let mut seeds = std::iter::once(seed).chain((1..=SEEDS_MAX).map(Seed));
+        let seed = seeds.find(|&seed| sides.run_reference(seed, &mut Silence).is_err())?;
+        Some(with_seed(file, seed))
+    };
+    let plain = probes::runnable(case, probes::lines(case));
+    with_abort(plain).or_else(|| with_abort(probed.clone())).unwrap_or(with_seed(probed, seed))
 }
 
 /// Returns a smaller scenario with the same kind of verdict, and the verdict for that scenario.

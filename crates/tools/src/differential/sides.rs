@@ -43,6 +43,9 @@ pub(super) struct Sides<'a> {
     reference: Reference<'a>,
     model_plan: Plan,
     reference_plan: Plan,
+    /// Whether a run on a binary must be the one that `sim run --server` gives for its seed. Other
+    /// runs are cheaper, and equally good as samples.
+    is_replayable: bool,
 }
 
 impl<'a> Sides<'a> {
@@ -51,9 +54,11 @@ impl<'a> Sides<'a> {
         case: &ScenarioFile,
         reference: Reference<'a>,
     ) -> Result<Sides<'a>, Box<Rejected>> {
-        Sides::as_written(&probes::instrument(case)?, reference)
+        let sides = Sides::as_written(&probes::instrument(case)?, reference)?;
+        Ok(Sides { is_replayable: false, ..sides })
     }
 
+    /// Loads a scenario to run it exactly as `sim run` does.
     pub(super) fn as_written(
         file: &ScenarioFile,
         reference: Reference<'a>,
@@ -64,7 +69,7 @@ impl<'a> Sides<'a> {
             (cluster.rules, cluster.defects) = (None, None);
         }
         let (model_plan, reference_plan) = (trial::load(file)?, trial::load(&unmodified)?);
-        Ok(Sides { reference, model_plan, reference_plan })
+        Ok(Sides { reference, model_plan, reference_plan, is_replayable: true })
     }
 
     pub(super) fn model_title(&self) -> String {
@@ -108,8 +113,8 @@ impl<'a> Sides<'a> {
         let Reference::Binary(servers) = self.reference else {
             return Ok(runner::run(plan, &options(Seed(!seed.0)), sink).summary.ending);
         };
-        let finished = real_runner::run(plan, servers, &options(seed), sink);
-        let finished = finished.map_err(Abort::Error)?;
+        let run = if self.is_replayable { real_runner::run } else { real_runner::run_coarse };
+        let finished = run(plan, servers, &options(seed), sink).map_err(Abort::Error)?;
         match crash(plan, &finished.trace) {
             Some(crash) => Err(Abort::Crash(crash)),
             None => Ok(finished.summary.ending),

@@ -154,7 +154,9 @@ impl Script {
 
     /// Adds a fault that lasts between a quarter of the node timeout and four node timeouts.
     pub(super) fn fault(&mut self, fault: &str) -> Span {
-        let lasts = Span(self.timeout.0 / 4 * self.one_of(&[1, 3, 6, 12, 16]));
+        // Without the offset, a command would often be sent at the instant of a restart. Its reply
+        // would then depend on the startup time, which is zero for a real server on virtual time.
+        let lasts = Span(self.timeout.0 / 4 * self.one_of(&[1, 3, 6, 12, 16])) + Span::millis(130);
         self.steps.push(format!("{fault} for {lasts}"));
         self.unsettled = self.unsettled.max(lasts);
         lasts

@@ -19,6 +19,7 @@ use crate::real_runner::{DebuggerStop, RealFinished, RunError, Servers, prefligh
 use connections::Connections;
 use logs::ShownLogs;
 use machines::MachineActions;
+use nodes::RealNodes;
 use sim_engine::admin::tools::Tools;
 use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
@@ -57,13 +58,36 @@ pub fn run_with_stop(
     stop: Option<DebuggerStop>,
     sink: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
+    run_adjusted(plan, servers, options, sink, |nodes| {
+        if let Some(DebuggerStop { node, at, announce }) = stop {
+            let at = Time(at.0.saturating_add(nodes.warm_up.0));
+            nodes.cluster().set_breakpoint(Breakpoint { node, at, announce });
+        }
+    })
+}
+
+/// Like [`run`], but faster, because it rarely polls the nodes. The trace can miss changes that are
+/// not logged, and the same seed may give a different run than with [`run`].
+pub(crate) fn run_coarse(
+    plan: &Plan,
+    servers: &Servers,
+    options: &Options,
+    sink: &mut dyn Sink,
+) -> Result<RealFinished, RunError> {
+    run_adjusted(plan, servers, options, sink, RealNodes::poll_rarely)
+}
+
+fn run_adjusted(
+    plan: &Plan,
+    servers: &Servers,
+    options: &Options,
+    sink: &mut dyn Sink,
+    adjust: impl FnOnce(&mut RealNodes),
+) -> Result<RealFinished, RunError> {
     preflight(plan, servers).map_err(RunError::Refused)?;
     let seed = options.seed.unwrap_or(plan.header.seed);
     let mut nodes = startup::prepare(plan, servers, seed)?;
-    if let Some(DebuggerStop { node, at, announce }) = stop {
-        let at = Time(at.0.saturating_add(nodes.warm_up.0));
-        nodes.cluster().set_breakpoint(Breakpoint { node, at, announce });
-    }
+    adjust(&mut nodes);
     let run = VirtualRun {
         plan,
         servers,

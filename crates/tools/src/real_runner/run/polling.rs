@@ -68,6 +68,11 @@ impl RealNodes {
         self.polling.version
     }
 
+    /// Stops faults and changes from making the queries frequent.
+    pub(super) fn poll_rarely(&mut self) {
+        self.polling.aftermath = Span::ZERO;
+    }
+
     /// Keeps the queries frequent for the time being, because the script is waiting for a change.
     pub(super) fn watch_closely(&mut self) {
         self.stay_active(QUIET_INTERVAL);
