@@ -33,12 +33,12 @@ pub(crate) mod view;
 pub use debugging::{DebuggerStop, Repetition};
 pub use finished::{RealFinished, RunError};
 #[cfg(all(feature = "servers", target_os = "linux"))]
-pub(crate) use run::run_coarse;
+pub use run::run_coarse;
 pub use snapshot::NodeSnapshot;
 pub use sweep::{SweepError, sweep, unobservable};
 pub use trace::{Trace, TraceEvent};
-#[cfg(all(feature = "servers", unix, not(target_os = "linux")))]
-pub(crate) use unavailable::run_coarse;
+#[cfg(not(all(feature = "servers", target_os = "linux")))]
+pub use unavailable::run_coarse;
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
 pub use unavailable::{Recording, Servers, preflight, run, run_with_stop};
 #[cfg(all(feature = "servers", target_os = "linux"))]

@@ -56,8 +56,7 @@ pub fn run(
     match *servers {}
 }
 
-#[cfg(all(feature = "servers", unix))]
-pub(crate) use run as run_coarse;
+pub use run as run_coarse;
 
 pub fn run_with_stop(
     _: &Plan,

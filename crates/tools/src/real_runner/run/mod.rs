@@ -68,7 +68,10 @@ pub fn run_with_stop(
 
 /// Like [`run`], but faster, because it rarely polls the nodes. The trace can miss changes that are
 /// not logged, and the same seed may give a different run than with [`run`].
-pub(crate) fn run_coarse(
+///
+/// # Errors
+/// See [`run`].
+pub fn run_coarse(
     plan: &Plan,
     servers: &Servers,
     options: &Options,
