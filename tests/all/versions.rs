@@ -347,6 +347,26 @@ fn each_proposed_fix_prevents_its_violation() {
     }
 }
 
+/// This is not in `tests/data/upstream`, because real servers may not run scripts.
+#[test]
+fn a_replica_redirects_a_script_that_may_write() {
+    for version in ["redis-7.0", "valkey-9.1"] {
+        let steps = [
+            "redis-cli -p 7003",
+            "> readonly",
+            r##"> eval "#!lua\nreturn redis.call('set', KEYS[1], 1)" 1 hello"##,
+            r##"> eval "#!lua flags=no-writes\nreturn 6 * 7" 1 hello"##,
+            "expect output contains 'MOVED 866 127.0.0.1:7000'",
+            "expect output contains '(integer) 42'",
+        ];
+        let text = common::three_masters(2_000, "")
+            + &format!("version = \"{version}\"\n[script]\nsteps = {steps:?}\n");
+        let (text, summary) =
+            common::try_run(&scenario::load(version, text.as_bytes(), &[]).unwrap());
+        assert_eq!(summary.ending, Ending::Done, "{text}");
+    }
+}
+
 #[test]
 fn nodes_of_one_cluster_can_be_of_different_versions() {
     let text = common::three_masters(2_000, "")

@@ -14,7 +14,6 @@ use sim_node::table::PeerIx;
 use sim_node::wire::packet::Packet;
 use sim_store::id::Endpoint;
 use sim_store::resp3::Frame;
-use sim_store::rules::Rule;
 use sim_store::time::Span;
 
 /// The delay between opening the listening ports and the first cron tick (§0.1.3).
@@ -197,17 +196,9 @@ impl<P: Program> World<P> {
         let to_ip = to.ip.unwrap_or(IpAddr::from([0, 0, 0, 0]));
         let (kind, from) = (Kind::Bus(peer), Site::Node(node));
         self.dial(Dial { link, kind, from, to_ip, to_port: to.cport });
-        self.set_bus_socket_options(node, link);
         if self.observers.wants.links {
             let to = self.network.connection(link).end(link.other()).site();
             self.record(RecordPayload::Connecting { link, from: node, to });
-        }
-    }
-
-    /// Disables Nagle's algorithm on a new outbound bus link if the node's version does so.
-    pub(super) fn set_bus_socket_options(&mut self, node: NodeNo, link: LinkId) {
-        if self.machines[node.index()].setup.config.version.has(Rule::BusUsesNodelay) {
-            self.network.disable_nagle(link);
         }
     }
 

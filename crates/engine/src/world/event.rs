@@ -51,6 +51,8 @@ pub(crate) enum LinkEvent {
     Resend(Time),
     /// The kernel discards the unsent data of a closed socket.
     Orphan,
+    /// A keepalive timer, with the number of probes that have gone unanswered.
+    Keepalive(u8),
 }
 
 /// A node's restart count, which identifies its current process.

@@ -139,6 +139,7 @@ impl<P: Program> World<P> {
             self.vanish(link);
         }
         self.network.power_off(node);
+        self.arm_keepalives();
     }
 
     pub(super) fn lose_power(&mut self, node: NodeNo) {
@@ -288,5 +289,6 @@ impl<P: Program> World<P> {
         for (link, at, since) in self.network.change_paths(self.now, change) {
             self.schedule_at(link, at, LinkEvent::Resend(since));
         }
+        self.arm_keepalives();
     }
 }

@@ -13,6 +13,7 @@ pub(crate) enum EventTag {
     Refused = 4,
     Resend = 5,
     OrphanGivenUp = 6,
+    Keepalive = 7,
     BootStep = 16,
     CallDone = 17,
     Terminate = 18,

@@ -22,6 +22,7 @@ pub mod fingerprint;
 pub mod formation;
 mod inputs;
 pub mod interception;
+mod keepalive;
 pub mod lane;
 mod lifecycle;
 mod links;
@@ -44,7 +45,7 @@ pub mod view;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub use crate::network::graph;
 pub use crate::network::{NodeNo, Site};
@@ -107,6 +108,8 @@ pub struct World<P: Program = Node> {
     machines: Vec<Machine<P>>,
     clients: OpenClients,
     remote: RemoteServers,
+    /// The inbound bus links that have a keepalive timer.
+    probed: BTreeSet<LinkId>,
     ids: Ids,
     out: Outbox,
     spare_messages: BoxPool<ReplMessage>,
@@ -179,6 +182,7 @@ impl<P: Program> World<P> {
             machines: machines.collect(),
             clients: OpenClients::default(),
             remote: RemoteServers::default(),
+            probed: BTreeSet::new(),
             ids,
             out: Outbox {
                 memory: MemoryLedger::new(setup.memory_budget),
@@ -273,7 +277,9 @@ impl<P: Program> World<P> {
     #[must_use]
     pub fn nodes_conf(&self, node: NodeNo) -> Option<String> {
         let Disk { nodes_conf, formed, .. } = self.disk(node)?;
-        let initial = || formed.as_ref()?.config_text(self.first_id(node)?, self.start.millis());
+        let (version, written) =
+            (self.machines[node.index()].setup.config.version, self.start.millis());
+        let initial = || formed.as_ref()?.config_text_of(version, self.first_id(node)?, written);
         nodes_conf.as_deref().map(str::to_owned).or_else(initial)
     }
 
@@ -453,6 +459,7 @@ impl<P: Program> World<P> {
             LinkEvent::Arrival(message) => self.arrival(link, message),
             LinkEvent::Resend(since) => self.resend(link, since),
             LinkEvent::Orphan => self.orphan(link),
+            LinkEvent::Keepalive(unanswered) => self.keepalive(link, unanswered),
         }
     }
 

@@ -107,7 +107,6 @@ impl<P: Program> World<P> {
         };
         let (from_site, to_ip) = (Site::Node(from), setup.ip);
         self.network.dial(self.now, Dial { link, kind, from: from_site, to_ip, to_port });
-        self.set_bus_socket_options(from, link);
         self.network.accept(link, Site::Node(to));
         self.network.establish(link);
         if self.observers.wants.links && matches!(kind, Kind::Bus(_)) {

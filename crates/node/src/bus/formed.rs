@@ -14,6 +14,7 @@ use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use crate::wire::section::AnnouncedNames;
 use sim_store::id::{Ids, NodeId};
+use sim_store::rules::{Rule, Version};
 use sim_store::time::{Millis, Span};
 
 /// The initial `nodes.conf` contents shared by all nodes of a pre-formed cluster.
@@ -96,8 +97,19 @@ impl FormedCluster {
     /// `None` if `me` is not a member (§12.1).
     #[must_use]
     pub fn config_text(&self, me: NodeId, written: Millis) -> Option<String> {
+        self.config_text_of(Version::default(), me, written)
+    }
+
+    /// Like [`config_text`](Self::config_text), but with shard IDs if `version` stores them. A real
+    /// server would otherwise start with random ones.
+    #[must_use]
+    pub fn config_text_of(&self, version: Version, me: NodeId, written: Millis) -> Option<String> {
         self.entries().find(|entry| entry.id == me)?;
-        let line = |entry: &NodesConfEntry| entry.line(entry.id == me, written);
+        let line = |entry: &NodesConfEntry| {
+            let shard = entry.master.unwrap_or(entry.id).to_shard_id();
+            let shard_id = version.has(Rule::NodesHaveShards).then_some(shard);
+            NodesConfEntry { shard_id, ..entry.clone() }.line(entry.id == me, written)
+        };
         let lines: String = self.entries().map(line).collect();
         Some(format!("{lines}vars currentEpoch {} lastVoteEpoch 0\n", self.current_epoch))
     }

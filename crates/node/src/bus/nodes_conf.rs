@@ -94,7 +94,11 @@ impl NodesConfEntry {
             if let Some(ip) = self.endpoint.ip {
                 write!(out, "{ip}")?;
             }
-            write!(out, ":{}@{} ", self.endpoint.port, self.endpoint.cport)?;
+            write!(out, ":{}@{}", self.endpoint.port, self.endpoint.cport)?;
+            if let Some(shard_id) = self.shard_id {
+                write!(out, ",,tls-port=0,shard-id={shard_id}")?;
+            }
+            out.push(' ');
             flags.write_to(out)?;
             match self.master {
                 Some(master) => write!(out, " {master}")?,

@@ -13,8 +13,11 @@ use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
 use sim_store::keys::keyspace::Key;
-use sim_store::rules::Rule;
+use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
+
+/// The releases that queue a command in a transaction even if its keys have left a migrating slot.
+const CHECKS_KEYS_ONLY_AT_EXEC: Since = Since::valkey(9, 0);
 
 /// The reason this node cannot serve a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -99,6 +102,13 @@ pub(crate) fn check(
         }
     } else {
         collect_keys(node, spec, args, &mut keys, ctx)?;
+        let is_queued = || node.clients.get(client).is_some_and(|it| it.transaction.is_some());
+        if keys.missing
+            && CHECKS_KEYS_ONLY_AT_EXEC.is_in(node.config.version.release())
+            && is_queued()
+        {
+            keys.missing = false;
+        }
     }
     let Some(target) = keys.target else { return Ok(None) };
     let node = &*node;

@@ -121,8 +121,6 @@ rules! {
     GossipIsOneSample = "gossip-is-one-sample", Valkey(9, 1.., _),
         "the gossip entries of a heartbeat are neighbours in the node table instead of \
             independent random picks";
-    BusUsesNodelay = "bus-uses-nodelay", Valkey(8, 1.., _) | Valkey(9.., ..),
-        "outbound bus links set TCP_NODELAY, so Nagle's algorithm never delays a message";
     LostPingsAreGivenUp = "lost-pings-are-given-up", NO_RELEASE,
         "a bus link is reconnected when a ping goes unanswered for the node timeout, even if \
             the peer's own pings still arrive";
@@ -252,6 +250,9 @@ rules! {
     OldConnectionsEnd = "old-connections-end", Redis(7.., ..) | Valkey(..),
         "when a peer reconnects, its previous inbound link is closed and any messages in \
             flight on it are dropped";
+    InboundLinksTimeOut = "inbound-links-time-out", Redis(7.., ..) | Valkey(..),
+        "TCP keepalive closes an inbound bus link after about four node timeouts without \
+            contact, so old messages do not arrive after a long partition";
     LinksIdentifySenders = "links-identify-senders", Redis(7.., ..) | Valkey(..),
         "a reply on an outbound link is attributed to the node that was dialled, so the epochs \
             of a different node at that address are adopted";
@@ -376,7 +377,6 @@ impl Rule {
             Rule::ReportsInSeconds
                 | Rule::GossipSkipsReceiver
                 | Rule::GossipIsOneSample
-                | Rule::BusUsesNodelay
                 | Rule::FailureActsAtOnce
                 | Rule::DelaysAreShort
                 | Rule::ShardsTakeTurns

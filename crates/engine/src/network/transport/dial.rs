@@ -58,14 +58,6 @@ impl Network {
         self.refresh_both_ends(dial.link);
     }
 
-    /// Sets TCP_NODELAY on a connection that has not sent anything yet.
-    pub(crate) fn disable_nagle(&mut self, link: LinkId) {
-        let connection = self.connection_mut(link);
-        if connection.uses_nagle() {
-            connection.segments = Segments::One;
-        }
-    }
-
     /// Sends a SYN. `attempt` is zero for the first one.
     pub(crate) fn attempt(&mut self, now: Time, link: LinkId, attempt: u32) -> Attempt {
         let is_healthy = self.paths.all_intact() && self.powered_off.is_empty();

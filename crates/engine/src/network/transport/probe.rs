@@ -7,6 +7,11 @@ use sim_node::effect::LinkId;
 use sim_store::time::Time;
 
 impl Network {
+    /// Returns the accepting end of every connection, including those that are no longer in use.
+    pub(crate) fn accepted_ends(&self) -> impl Iterator<Item = LinkId> + use<> {
+        (0..self.connections.len() as u32).map(|connection| LinkId(connection * 2).other())
+    }
+
     /// Returns the outcome of a probe sent now. Partial packet loss is ignored, because the kernel
     /// would retransmit.
     pub(crate) fn probe(&self, now: Time, from: LinkId) -> Probe {
