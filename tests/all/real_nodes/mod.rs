@@ -4,6 +4,7 @@
 
 mod measure;
 mod random;
+mod run;
 mod story;
 
 use std::path::PathBuf;

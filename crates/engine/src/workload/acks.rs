@@ -1,7 +1,7 @@
 //! Detects lost writes from replies alone, for servers whose data cannot be inspected.
 //!
 //! A write is considered lost if a later write returns the same value, or if the key ends up with a
-//! lower value. The cause of the loss cannot be determined.
+//! lower value. The replies do not reveal the cause of a loss.
 
 use std::collections::BTreeMap;
 
@@ -22,10 +22,10 @@ pub struct AckLog {
 
 /// An acknowledged write: the value that it returned, the time, and the node that replied.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Ack {
-    pub(crate) value: u32,
-    pub(crate) at: Time,
-    pub(crate) by: NodeNo,
+pub struct Ack {
+    pub value: u32,
+    pub at: Time,
+    pub by: NodeNo,
 }
 
 impl AckLog {
@@ -36,11 +36,25 @@ impl AckLog {
         acks.push(ack);
     }
 
+    /// Returns the keys that have had a write acknowledged.
+    pub fn keys(&self) -> impl Iterator<Item = &str> {
+        self.acknowledged.keys().map(String::as_str)
+    }
+
     /// Adds the counts of kept and lost writes to a summary. `read` returns a key's current value,
     /// or `None` if no node serves it.
-    ///
-    /// The losses are grouped by the node that acknowledged them, and dated at the last of them.
-    pub fn audit(mut self, summary: &mut Summary, mut read: impl FnMut(&str) -> Option<u32>) {
+    pub fn audit(self, summary: &mut Summary, read: impl FnMut(&str) -> Option<u32>) {
+        self.audit_with_causes(summary, read, |_, _| None);
+    }
+
+    /// Like [`AckLog::audit`], but `explain` returns the time and cause of a write's loss. Losses
+    /// without a cause are grouped by the node that acknowledged them, and dated at the last one.
+    pub fn audit_with_causes(
+        mut self,
+        summary: &mut Summary,
+        mut read: impl FnMut(&str) -> Option<u32>,
+        explain: impl Fn(&str, Ack) -> Option<(Time, Cause)>,
+    ) {
         for (key, mut acks) in self.acknowledged {
             let Some(value) = read(&key) else {
                 summary.unknown += acks.len() as u64;
@@ -51,15 +65,24 @@ impl AckLog {
             summary.applied += u64::from(value).saturating_sub(acks.len() as u64);
         }
         self.lost.sort_by_key(|(_, ack)| ack.at);
-        for (key, Ack { value, at, by }) in self.lost {
-            let (cause, events) = (Cause::Unseen(by), &mut summary.events);
-            let event = events.iter().position(|event| event.cause == cause).unwrap_or_else(|| {
+        for (key, ack) in self.lost {
+            let (at, cause) = explain(&key, ack).unwrap_or((ack.at, Cause::Unseen(ack.by)));
+            let is_same = |it: &Event| {
+                it.cause == cause && (it.at == at || matches!(cause, Cause::Unseen(_)))
+            };
+            let events = &mut summary.events;
+            let event = events.iter().position(is_same).unwrap_or_else(|| {
                 events.push(Event { at, cause, lost: 0 });
                 events.len() - 1
             });
             events[event].at = at;
             events[event].lost += 1;
-            summary.losses.push(Loss { key, value, acknowledged: Some((at, by)), event });
+            summary.losses.push(Loss {
+                key,
+                value: ack.value,
+                acknowledged: Some((ack.at, ack.by)),
+                event,
+            });
         }
     }
 }

@@ -186,6 +186,12 @@ impl Workload {
         Summary::new(&self.shared, self.shared.history.audit(world), world.now())
     }
 
+    /// Returns the writes that real servers have acknowledged.
+    #[must_use]
+    pub fn acks(&self) -> &AckLog {
+        &self.shared.acks
+    }
+
     /// Returns the summary for a run against real servers, along with the log needed to audit it.
     #[must_use]
     pub fn unaudited(&self, now: Time) -> (Summary, AckLog) {

@@ -34,7 +34,7 @@ pub mod summary;
 mod timers;
 mod transport;
 
-pub use acks::AckLog;
+pub use acks::{Ack, AckLog};
 pub use clients::Workload;
 pub use event::{Cause, Event};
 pub use groups::ClientGroups;

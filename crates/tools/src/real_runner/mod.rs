@@ -47,12 +47,3 @@ pub use {
     run::{Recording, run, run_with_stop},
     servers::Servers,
 };
-
-use sim_engine::workload::Figure;
-
-/// Returns true if a workload statistic is available for real servers. The cause of a lost write
-/// is only known for simulated nodes.
-#[must_use]
-pub fn can_be_counted(figure: Figure) -> bool {
-    !matches!(figure, Figure::LostByFailover | Figure::LostByMerge | Figure::LostUnseen)
-}

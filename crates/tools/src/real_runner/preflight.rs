@@ -5,16 +5,16 @@ use std::net::SocketAddr;
 use crate::real::allowlist::Allowlist;
 use crate::real::lockstep::unsupported;
 use crate::real::ports::BUS_OFFSET;
+use crate::real_runner::Servers;
 use crate::real_runner::allowed::{
     Untranslated, in_file_order, not_allowed, refused, too_many_nodes,
 };
-use crate::real_runner::{Servers, can_be_counted};
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::file::Directive;
 use sim_scenario::plan::{NodePlan, Plan, PlannedStep, ServerChoice};
 use sim_scenario::source::ByteSpan;
-use sim_scenario::step::{Step, WorkloadOperand};
+use sim_scenario::step::Step;
 use sim_store::rules::Version;
 
 /// Checks that a plan can run on these servers.
@@ -96,13 +96,6 @@ fn of_step(planned: &PlannedStep, servers: &Servers) -> Option<Diagnostic> {
     match &planned.step {
         Step::ExpectInvariants(_) => {
             refuse("expect invariants", "invariants need the internal state of simulated nodes")
-        }
-        Step::ExpectWorkload(_, assertion) => {
-            let figure = match assertion.operand {
-                WorkloadOperand::Figure(other) if !can_be_counted(other) => other,
-                _ => Some(assertion.figure).filter(|&figure| !can_be_counted(figure))?,
-            };
-            refuse(figure.name(), "the cause of a loss is not known; use `lost`")
         }
         Step::Upgrade(_, version) => {
             servers.of_version(*version).is_none().then(|| no_program_of(*version, &planned.span))

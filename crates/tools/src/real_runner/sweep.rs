@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 use std::ops::ControlFlow;
 
-use crate::real_runner::{RunError, Servers, can_be_counted, run};
+use crate::real_runner::{RunError, Servers, run};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Ending, Record, Sink};
 use sim_runner::sweep::event::NodeChange;
@@ -30,9 +30,6 @@ pub fn unobservable(measure: &Measure, plan: &Plan) -> Option<&'static str> {
     match &measure.quantity {
         Quantity::Count(Count::Total(Total::Packets | Total::Bytes)) => {
             Some("the bus traffic of real servers is not counted")
-        }
-        Quantity::Count(Count::Workload(_, figure)) if !can_be_counted(*figure) => {
-            Some("the cause of a lost write is only known for simulated nodes; use `lost`")
         }
         Quantity::Count(_) => None,
         Quantity::Time(interval) => {

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use crate::real::allowlist::Allowlist;
 use crate::real::checked::CheckedClient;
-use crate::real_runner;
 use crate::verify::cluster::RealCluster;
 use crate::verify::poller::lock;
 use crate::verify::sockets::Sockets;
@@ -105,7 +104,10 @@ fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
 
 /// Returns true if a statistic can be computed for servers on the wall clock.
 pub(super) fn can_be_counted(figure: Figure) -> bool {
-    real_runner::can_be_counted(figure) && figure != Figure::Failovers
+    !matches!(
+        figure,
+        Figure::LostByFailover | Figure::LostByMerge | Figure::LostUnseen | Figure::Failovers
+    )
 }
 
 /// Reads keys for the audit, following MOVED redirects.

@@ -46,9 +46,9 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{ProcessAction, Step};
 use sim_scenario::template::BoundValue;
-use sim_scenario::units::human;
+use sim_scenario::units::{human, is_supported_date};
 use sim_store::rng::{Purpose, Seed, SmallStream};
-use sim_store::time::{Span, Time};
+use sim_store::time::{Span, Time, Wall};
 use timers::Timers;
 
 /// A note that explains why a wait returned immediately, or `None` if the wait took time.
@@ -121,6 +121,15 @@ impl ScriptState {
         let (Some(node), Err(error)) = (node, result) else { return Ok(()) };
         let message = format!("cannot apply this fault to node {}", plan.name(node));
         self.impossible(&message, error.to_string())
+    }
+
+    /// Fails the current step if a jump would move a clock outside the range of supported dates.
+    pub fn check_clock_jump(&self, clock: Wall, by: i64) -> RunResult {
+        if clock.0.checked_add_signed(by).is_some_and(|shown| is_supported_date(Wall(shown))) {
+            return Ok(());
+        }
+        let label = "the date must be between the years 1970 and 2099";
+        self.impossible("the clock would be out of range", label)
     }
 
     /// Returns true if the user requested the run's end time. Reaching that time is then not a

@@ -7,14 +7,13 @@ use crate::runner::record::Ending;
 use crate::runner::simulator::Runner;
 use crate::runner::simulator::pending_faults::PendingFault;
 use crate::runner::{Halt, RunResult};
+use sim_engine::network::Site;
 use sim_engine::network::graph::Delay;
-use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::schedule::NetworkBaseline;
 use sim_engine::world::{Fault, World};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::source::ByteSpan;
-use sim_scenario::units;
-use sim_store::time::{Time, Wall};
+use sim_store::time::Time;
 
 /// A list of directed network paths.
 type DirectedPaths = Vec<(Site, Site)>;
@@ -95,7 +94,9 @@ impl Runner<'_> {
 
     pub(crate) fn change_clock(&mut self, fault: &Fault) -> RunResult {
         match *fault {
-            Fault::ClockJump(node, by) => self.check_clock_jump(node, by)?,
+            Fault::ClockJump(node, by) => {
+                self.script.check_clock_jump(self.stage.world.clock(node), by)?
+            }
             Fault::Drift(node, drift) if drift == self.stage.world.drift(node) => {
                 let name = self.plan.name(node);
                 let label = format!("the clock of node {name} already has this drift");
@@ -104,18 +105,6 @@ impl Runner<'_> {
             _ => {}
         }
         self.interpreter().must_apply(fault)
-    }
-
-    /// Fails if a jump would move a node's clock outside the range of dates that scenarios support.
-    fn check_clock_jump(&self, node: NodeNo, by: i64) -> RunResult {
-        let shown = self.stage.world.clock(node).0.checked_add_signed(by);
-        match shown.is_some_and(|shown| units::is_supported_date(Wall(shown))) {
-            true => Ok(()),
-            false => {
-                let label = "the date must be between the years 1970 and 2099";
-                self.script.impossible("the clock would be out of range", label)
-            }
-        }
     }
 
     pub(super) fn track_network_fault(&mut self, paths: Affected, is_cut: bool) {

@@ -101,6 +101,9 @@ impl Allowlist {
         if words.first().is_none_or(|name| Allowlist::is_unrestricted(name.as_ref())) {
             return Ok(());
         }
+        if restores_no_functions(words) {
+            return Ok(());
+        }
         let words: Vec<Cow<'_, str>> =
             words.iter().map(|word| String::from_utf8_lossy(word.as_ref())).collect();
         let words: Vec<&str> = words.iter().map(AsRef::as_ref).collect();
@@ -155,6 +158,15 @@ impl Allowlist {
             _ => Ok(()),
         }
     }
+}
+
+/// Returns true for a FUNCTION RESTORE of an empty dump, which `--cluster add-node` sends. Such a
+/// dump has only its RDB version and checksum, so it cannot contain code.
+fn restores_no_functions(words: &[impl AsRef<[u8]>]) -> bool {
+    const FOOTER_BYTES: usize = 10;
+    matches!(words, [name, subcommand, dump] if name.as_ref().eq_ignore_ascii_case(b"function")
+        && subcommand.as_ref().eq_ignore_ascii_case(b"restore")
+        && dump.as_ref().len() == FOOTER_BYTES)
 }
 
 fn unlisted(command: &str, is_script: bool) -> NotAllowed {

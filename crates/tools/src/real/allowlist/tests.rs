@@ -42,6 +42,8 @@ fn commands_are_checked_with_their_subcommands_and_arguments() {
             ("debug error MOVED", "`DEBUG ERROR`"),
             ("eval return 0", "`EVAL`"),
             ("function load code", "`FUNCTION LOAD`"),
+            ("function restore 0123456789", ""),
+            ("function restore code0123456789", "`FUNCTION RESTORE`"),
             ("replconf listening-port 1", "`REPLCONF`"),
             ("newcommand", "`NEWCOMMAND`"),
             ("replicaof NO ONE", ""),

@@ -1,11 +1,11 @@
 //! Connects the interpreter to real servers on virtual time.
 
+use crate::real_runner::TraceEvent;
 use crate::real_runner::run::VirtualRun;
 use crate::real_runner::view::{NodeSource as _, RealView};
-use crate::real_runner::{TraceEvent, can_be_counted};
 use sim_engine::admin::tools::{ToolTransport, Tools};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Figure, Summary, Transport};
+use sim_engine::workload::{Summary, Transport};
 use sim_engine::world::schedule::FaultPattern;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{
@@ -123,6 +123,17 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
         self.net.nodes.apply(fault)
     }
 
+    fn inject(&mut self, faults: &[Fault]) -> RunResult {
+        for fault in faults {
+            if let Fault::ClockJump(node, by) = *fault {
+                self.script.check_clock_jump(self.net.nodes.with(|it| it.wall(node)), by)?;
+            }
+            let result = self.apply(fault);
+            self.script.accept(self.plan, fault.nodes().first().copied(), result)?;
+        }
+        Ok(())
+    }
+
     fn schedule_pattern(&mut self, pattern: FaultPattern, _: Vec<usize>) {
         self.actions.add_pattern(&mut self.net.nodes, pattern);
     }
@@ -179,7 +190,8 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     }
 
     fn start_workload(&mut self, name: &str) {
-        self.workloads.start(name, &self.net.nodes);
+        let now = self.now();
+        self.workloads.start(name, now);
     }
 
     fn workload_is_running(&mut self, name: &str) -> bool {
@@ -203,12 +215,9 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn workload_summary(&mut self, name: &str) -> RunResult<Option<Summary>> {
         self.net.nodes.refresh();
+        self.workloads.record_divergences(&mut self.net.nodes);
         let summary = self.workloads.audit(name, &self.net.nodes);
         self.check().map(|()| summary)
-    }
-
-    fn can_count(&self, figure: Figure) -> bool {
-        can_be_counted(figure)
     }
 }
 

@@ -14,7 +14,7 @@ use crate::real_runner::view::NodeSource as _;
 use sim_engine::admin::tools::{ToolNo, ToolTransport};
 use sim_engine::codec::Replies;
 use sim_engine::network::{NodeNo, Probe, Site};
-use sim_engine::workload::Transport;
+use sim_engine::workload::{Cause, Transport};
 use sim_engine::world::{
     ClientEvent, ClientNo, ClientNotification, ClientOwner, ProcessStatus, WorkloadClient,
 };
@@ -147,6 +147,10 @@ impl Connections {
         *requested = Requested::by(&command).max(*requested);
         if command.first().is_some_and(|name| !Allowlist::is_unrestricted(name)) {
             self.nodes.note_activity();
+        }
+        let is = |name: &[u8]| command.first().is_some_and(|it| it.eq_ignore_ascii_case(name));
+        if is(b"flushall") || is(b"flushdb") {
+            self.nodes.data_changes.push(Cause::Flush(node));
         }
         self.nodes.record(TraceEvent::Command(node, command));
     }

@@ -1,8 +1,10 @@
 //! Recognises and describes exits that the scenario did not ask for.
 
 use std::os::unix::process::ExitStatusExt as _;
+use std::process::ExitStatus;
 
 use crate::real::lockstep::Exit;
+use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::interpreter::ScriptState;
 use sim_runner::runner::record::Ending;
@@ -10,7 +12,7 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::units::human;
 use sim_store::resp::Args;
-use sim_store::time::Span;
+use sim_store::time::{Span, Time};
 
 const REPORT_START: &str = "BUG REPORT START";
 /// The number of log lines to quote before a crash report, and in total.
@@ -54,24 +56,43 @@ impl Requested {
     }
 }
 
+/// An exit that the scenario did not ask for, or the crash of a forked child.
+pub(super) struct Crash {
+    pub(super) node: NodeNo,
+    pub(super) at: Time,
+    /// The server's exit status, or `None` if a child crashed.
+    pub(super) status: Option<ExitStatus>,
+    pub(super) log: String,
+}
+
+/// Returns true for the line with which a child, such as that of BGSAVE, reports its own crash.
+pub(super) fn is_child_crash(line: &str) -> bool {
+    let Some((prefix, text)) = line.split_once(" # ") else { return false };
+    prefix.split(' ').next().is_some_and(|process| process.ends_with(":C"))
+        && (text.contains(" crashed by signal: ")
+            || text.starts_with("Guru Meditation: ")
+            || text == "=== ASSERTION FAILED ===")
+}
+
 /// Describes a crash that occurred during the current step.
-pub(super) fn describe(plan: &Plan, script: &ScriptState, exit: &Exit) -> Diagnostic {
-    let (name, at, seed) = (plan.name(exit.node), human(Span(exit.at.0)), script.seed.0);
-    let what = match (exit.status.signal(), exit.status.code()) {
-        _ if exit.log.contains("ASSERTION FAILED") => "failed an assertion".to_owned(),
-        (Some(signal), _) => format!("crashed with signal {signal}"),
-        (None, code) => format!("exited unexpectedly with code {}", code.unwrap_or_default()),
+pub(super) fn describe(plan: &Plan, script: &ScriptState, crash: &Crash) -> Diagnostic {
+    let (name, at, seed) = (plan.name(crash.node), human(Span(crash.at.0)), script.seed.0);
+    let what = match crash.status.map(|status| (status.signal(), status.code())) {
+        None => "had a child process crash".to_owned(),
+        _ if crash.log.contains("ASSERTION FAILED") => "failed an assertion".to_owned(),
+        Some((Some(signal), _)) => format!("crashed with signal {signal}"),
+        Some((None, code)) => format!("exited unexpectedly with code {}", code.unwrap_or_default()),
     };
     let message = format!("node {name} {what} at +{at} (seed {seed})");
     let label = if script.span.is_empty() { "before the first step" } else { "during this step" };
-    let hint = format!("`--log {name}` shows its whole log. An excerpt:\n{}", excerpt(&exit.log));
+    let hint = format!("`--log {name}` shows its whole log. An excerpt:\n{}", excerpt(&crash.log));
     Diagnostic::new(message, script.span.clone(), label).hint(hint)
 }
 
 /// Returns the start of the crash report with the lines before it, or else the end of the log.
 fn excerpt(log: &str) -> String {
     let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
-    let first = match lines.iter().position(|line| line.contains(REPORT_START)) {
+    let first = match lines.iter().rposition(|line| line.contains(REPORT_START)) {
         Some(report) => report.saturating_sub(CONTEXT_LINES),
         None => lines.len().saturating_sub(EXCERPT_LINES),
     };
@@ -98,10 +119,16 @@ pub(super) fn outcome(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use sim_engine::network::NodeNo;
     use sim_store::resp::args;
-    use sim_store::time::Time;
-    use std::process::ExitStatus;
+
+    #[test]
+    fn a_crash_of_a_child_is_recognised() {
+        let line = |role, text| format!("12:{role} 27 May 2021 05:17:36.206 # {text}");
+        assert!(is_child_crash(&line('C', "Redis 7.0.15 crashed by signal: 11, si_code: 2")));
+        assert!(is_child_crash(&line('C', "=== ASSERTION FAILED ===")));
+        assert!(!is_child_crash(&line('M', "=== ASSERTION FAILED ===")));
+        assert!(!is_child_crash(&line('C', "Configuration loaded")));
+    }
 
     #[test]
     fn only_requested_exits_are_accepted() {

@@ -4,6 +4,7 @@ mod backend;
 mod connections;
 mod crashes;
 mod logs;
+mod losses;
 mod machines;
 mod nodes;
 mod polling;

@@ -6,14 +6,15 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::real::lockstep::{Cluster, Exit, LockstepError, Status, Stepped};
+use crate::real::lockstep::{Cluster, LockstepError, Status, Stepped};
 use crate::real_runner::initial_files::InitialFiles;
-use crate::real_runner::run::crashes::Requested;
+use crate::real_runner::run::crashes::{Crash, Requested, is_child_crash};
 use crate::real_runner::run::polling::Polling;
 use crate::real_runner::view::{NodeSource, cluster_node_timeout, own_id, read_batch};
 use crate::real_runner::{NodeSnapshot, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
+use sim_engine::workload::Cause;
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::Plan;
@@ -33,9 +34,10 @@ pub(super) struct RealNodes {
     pub(super) states: Vec<NodeState>,
     pub(super) polling: Polling,
     pub(super) trace: Trace,
-    /// The exits that the scenario did not ask for.
-    pub(super) crashes: Vec<Exit>,
+    pub(super) crashes: Vec<Crash>,
     exits_seen: usize,
+    /// The promotions, restarts and flushes that the workloads have not examined yet.
+    pub(super) data_changes: Vec<Cause>,
 }
 
 pub(super) struct NodeState {
@@ -45,6 +47,10 @@ pub(super) struct NodeState {
     pub(super) phase: ProcessStatus,
     pub(super) snapshot: Option<Arc<NodeSnapshot>>,
     pub(super) requested: Requested,
+    /// The node's ID when it last replied.
+    pub(super) id: Option<NodeId>,
+    /// True from the start of a process until it has loaded its data.
+    pub(super) is_loading: bool,
     has_started: bool,
 }
 
@@ -61,6 +67,8 @@ impl RealNodes {
             phase: ProcessStatus::Down,
             snapshot: None,
             requested: Requested::Nothing,
+            id: None,
+            is_loading: false,
             has_started: false,
         });
         let states: Vec<NodeState> = states.collect();
@@ -74,6 +82,7 @@ impl RealNodes {
             trace: Trace::default(),
             crashes: Vec::new(),
             exits_seen: 0,
+            data_changes: Vec::new(),
         }
     }
 
@@ -141,17 +150,25 @@ impl RealNodes {
         let lines = self.cluster().take_log();
         let has_logged = !lines.is_empty();
         for line in lines {
+            let (node, state) = (line.node, &self.states[line.node.index()]);
+            // A starting server logs as a child too. If it crashes, its exit is reported.
+            let is_known =
+                || self.crashes.last().is_some_and(|it| it.node == node && it.at == self.now());
+            if is_child_crash(&line.text) && state.phase != ProcessStatus::Starting && !is_known() {
+                let log = self.with(|cluster| cluster.log(node));
+                self.crashes.push(Crash { node, at: self.now(), status: None, log });
+            }
             self.record(TraceEvent::Log(line.node, line.text));
         }
-        while let Some(mut exit) = self.cluster.get_mut().exits().get(self.exits_seen).cloned() {
+        while let Some(exit) = self.cluster.get_mut().exits().get(self.exits_seen).cloned() {
             self.exits_seen += 1;
-            exit.at = self.scenario_time(exit.at);
             self.record(TraceEvent::Exit(exit.node, exit.status));
             self.note_activity();
             let state = &mut self.states[exit.node.index()];
             state.snapshot = None;
             if state.requested.is_violated_by(&exit, state.phase) {
-                self.crashes.push(exit);
+                let (at, status) = (self.scenario_time(exit.at), Some(exit.status));
+                self.crashes.push(Crash { node: exit.node, at, status, log: exit.log });
             }
         }
         has_logged
@@ -182,7 +199,7 @@ impl RealNodes {
         match fault {
             Fault::Start(_) => {
                 (state.phase, state.requested) = (ProcessStatus::Starting, Requested::Nothing);
-                state.has_started = true;
+                (state.has_started, state.is_loading) = (true, true);
             }
             Fault::Kill(_) | Fault::PowerOff(_) => state.snapshot = None,
             Fault::Terminate(_) => state.requested = state.requested.max(Requested::Shutdown),

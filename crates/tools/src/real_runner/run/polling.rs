@@ -10,9 +10,10 @@ use crate::real_runner::run::nodes::{NodeState, RealNodes};
 use crate::real_runner::view::NodeSource as _;
 use crate::real_runner::{NodeSnapshot, TraceEvent};
 use sim_engine::network::NodeNo;
+use sim_engine::workload::Cause;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::interpreter::info_field;
-use sim_store::resp::{Args, Reply};
+use sim_store::resp::{Args, Reply, args};
 use sim_store::time::{Span, Time};
 
 /// The minimum interval between two queries of a node while changes are likely. This bounds the
@@ -27,11 +28,10 @@ pub(super) struct Polling {
     /// How long changes remain likely after a fault, an admin command or another change.
     aftermath: Span,
     active_until: Time,
-    has_network_faults: bool,
+    /// With delay or loss, a node can become suspect at any time. A cut has a steady state.
+    has_erratic_paths: bool,
     /// Increases whenever the result of a condition may have changed.
     version: u64,
-    /// The number of times that a replica became a master with slots.
-    pub(super) promotions: u64,
 }
 
 #[derive(Clone, Default)]
@@ -50,14 +50,13 @@ impl Polling {
             // A silent peer is pinged after half a timeout, and flagged one timeout later.
             aftermath: timeout.unwrap_or_default().times(2) + QUIET_INTERVAL,
             active_until: Time::ZERO,
-            has_network_faults: false,
+            has_erratic_paths: false,
             version: 0,
-            promotions: 0,
         }
     }
 
     fn due(&self, node: &NodePolling) -> Option<Time> {
-        let is_active = self.has_network_faults || node.last_query < self.active_until;
+        let is_active = self.has_erratic_paths || node.last_query < self.active_until;
         let interval = if is_active { ACTIVE_INTERVAL } else { QUIET_INTERVAL };
         node.is_stale.then_some(node.last_query + interval)
     }
@@ -89,7 +88,8 @@ impl RealNodes {
     }
 
     pub(super) fn note_fault(&mut self) {
-        self.polling.has_network_faults = !self.cluster().paths().all_intact();
+        self.polling.has_erratic_paths =
+            self.with(|it| it.paths().impaired().any(|(.., path)| !path.cut));
         self.note_activity();
     }
 
@@ -137,6 +137,9 @@ impl RealNodes {
             Some([info, nodes]) => {
                 *phase = Running;
                 self.update_snapshot(node, info, nodes);
+                if self.states[node.index()].is_loading {
+                    self.check_loaded(node);
+                }
             }
             _ if status == Running => *phase = Blocked,
             _ => {}
@@ -152,58 +155,70 @@ impl RealNodes {
             return;
         }
         let (Some(info_text), Some(nodes_text)) = (info.text(), nodes.text()) else { return };
-        let is_same = |before: &NodeSnapshot, links| {
+        let is_same = |before: &&mut Arc<NodeSnapshot>| {
             let is_same_field =
                 |name| info_field(&before.info, name) == info_field(info_text, name);
             ["cluster_state", "cluster_current_epoch"].into_iter().all(is_same_field)
-                && stable_fields(&before.nodes, links).eq(stable_fields(nodes_text, links))
+                && is_same_table(&before.nodes, nodes_text)
         };
-        if let Some(before) = current.as_mut().filter(|before| is_same(before, Links::All)) {
-            // Only counters and timestamps have changed, so there is nothing to parse.
+        if let Some(before) = current.as_mut().filter(is_same) {
+            // Most queries end here, so avoid parsing the table.
             let snapshot = Arc::make_mut(before);
             info_text.clone_into(&mut snapshot.info);
             nodes_text.clone_into(&mut snapshot.nodes);
+            for (line, text) in snapshot.lines.iter_mut().zip(nodes_text.lines()) {
+                if line.flags.is_failing() {
+                    line.is_connected = !text.contains(" disconnected");
+                }
+            }
             return;
         }
         let Some(snapshot) = NodeSnapshot::from_replies(info, nodes).map(Arc::new) else { return };
         let before = current.replace(Arc::clone(&snapshot));
-        if before.as_ref().is_some_and(|before| is_same(before, Links::ToHealthyPeers)) {
-            return;
+        if let Some(myself) = snapshot.myself() {
+            self.states[node.index()].id = Some(myself.id);
+            let was_replica =
+                before.as_ref().and_then(|it| it.myself()).filter(|it| it.flags.is_replica());
+            if let Some(was) =
+                was_replica.filter(|_| myself.flags.is_master() && !myself.slots.is_empty())
+            {
+                let master = self.all().find(|it| self.states[it.index()].id == was.master);
+                let epoch = myself.config_epoch;
+                self.data_changes.push(Cause::Failover { heir: node, master, epoch });
+            }
         }
-        let was_replica =
-            before.is_some_and(|it| it.myself().is_some_and(|it| it.flags.is_replica()));
-        let serves =
-            snapshot.myself().is_some_and(|it| it.flags.is_master() && !it.slots.is_empty());
-        self.polling.promotions += u64::from(was_replica && serves);
         self.record(TraceEvent::Snapshot(node, snapshot));
         self.note_activity();
     }
+
+    /// Notes a restart once the process has loaded its data.
+    fn check_loaded(&mut self, node: NodeNo) {
+        let replies = self.call(node, &[args(["DBSIZE"])]).unwrap_or_default();
+        if replies.first().is_some_and(|it| it.error().is_none_or(|it| !it.starts_with("LOADING")))
+        {
+            self.states[node.index()].is_loading = false;
+            self.data_changes.push(Cause::Restart(node));
+        }
+    }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Links {
-    All,
-    /// A node reconnects to a dead peer in every cron tick. This would flood the trace.
-    ToHealthyPeers,
+/// Compares two replies to CLUSTER NODES, except for the times of the last ping and pong. It also
+/// ignores links to failing peers, because a node reconnects to those in every cron tick.
+fn is_same_table(one: &str, other: &str) -> bool {
+    let is_same_line =
+        |one: &str, other: &str| one == other || stable_parts(one) == stable_parts(other);
+    let mut others = other.lines();
+    one.lines().all(|one| others.next().is_some_and(|other| is_same_line(one, other)))
+        && others.next().is_none()
 }
 
-/// Returns the words of CLUSTER NODES, without the times of the last ping and pong.
-fn stable_fields(nodes: &str, links: Links) -> impl Iterator<Item = &str> {
-    const FLAGS: usize = 2;
-    const PING_SENT: usize = 4;
-    const PONG_RECEIVED: usize = 5;
-    const LINK_STATE: usize = 7;
-    nodes.lines().flat_map(move |line| {
-        let is_failing = move || {
-            let flags = line.split(' ').nth(FLAGS).unwrap_or_default();
-            flags.split(',').any(|flag| matches!(flag, "fail" | "fail?"))
-        };
-        line.split(' ').enumerate().filter_map(move |(index, word)| match index {
-            PING_SENT | PONG_RECEIVED => None,
-            LINK_STATE if links == Links::ToHealthyPeers && is_failing() => None,
-            _ => Some(word),
-        })
-    })
+/// Returns the ID, address, flags, master, epoch, link state and slots of a line.
+fn stable_parts(line: &str) -> [&str; 7] {
+    let mut fields = line.splitn(9, ' ');
+    let [id, address, flags, master, _ping, _pong, epoch, link, slots] =
+        std::array::from_fn(|_| fields.next().unwrap_or_default());
+    let is_failing = flags.contains(",fail");
+    [id, address, flags, master, epoch, if is_failing { "" } else { link }, slots]
 }
 
 #[cfg(test)]
@@ -212,21 +227,20 @@ mod tests {
 
     #[test]
     fn timestamps_and_links_to_failing_peers_are_not_changes() {
-        let is_same = |one: &str, other: &str, links| {
-            stable_fields(one, links).eq(stable_fields(other, links))
-        };
         let healthy = "a :1@2 master - 5 6 1 connected 0-9";
-        assert!(is_same(healthy, "a :1@2 master - 0 7 1 connected 0-9", Links::All));
+        assert!(is_same_table(healthy, "a :1@2 master - 0 7 1 connected 0-9"));
         for changed in [
             "a :1@2 master - 5 6 2 connected 0-9",
             "a :1@2 master - 5 6 1 disconnected 0-9",
             "a :1@2 master,fail? - 5 6 1 connected 0-9",
             "a :1@2 master - 5 6 1 connected 0-9 [3->-b]",
+            "a :1@2 master - 5 6 1 connected 0-9\nb :3@4 handshake - 0 0 0 disconnected",
         ] {
-            assert!(!is_same(healthy, changed, Links::ToHealthyPeers), "{changed}");
+            assert!(!is_same_table(healthy, changed), "{changed}");
         }
-        let (up, down) =
-            ("a : master,fail - 5 6 1 connected", "a : master,fail - 5 6 1 disconnected");
-        assert!(is_same(up, down, Links::ToHealthyPeers) && !is_same(up, down, Links::All));
+        assert!(is_same_table(
+            "a : slave,fail - 5 6 1 connected",
+            "a : slave,fail - 5 6 1 disconnected"
+        ));
     }
 }

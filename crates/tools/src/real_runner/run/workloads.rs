@@ -3,11 +3,13 @@
 use std::net::SocketAddr;
 
 use crate::real_runner::run::connections::Connections;
+use crate::real_runner::run::losses::{Divergence, explain};
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Summary, Workload, Write};
+use sim_engine::workload::{Cause, Summary, Workload, Write};
 use sim_engine::world::{ClientNotification, WorkloadClient};
+use sim_runner::runner::setup;
 use sim_scenario::plan::Plan;
 use sim_store::resp::{Reply, args};
 use sim_store::rng::Seed;
@@ -16,15 +18,15 @@ use sim_store::time::Time;
 
 pub(super) struct Workloads {
     all: Vec<Workload>,
-    /// For each workload, the number of promotions before its first start.
-    earlier_promotions: Vec<Option<u64>>,
+    /// For each workload that has been started, the events since then that may have lost writes.
+    divergences: Vec<Option<Vec<Divergence>>>,
 }
 
 impl Workloads {
     pub(super) fn new(plan: &Plan, seed: Seed) -> Workloads {
         Workloads {
-            all: sim_runner::runner::setup::workloads(plan, seed),
-            earlier_promotions: vec![None; plan.workloads.len()],
+            all: setup::workloads(plan, seed),
+            divergences: plan.workloads.iter().map(|_| None).collect(),
         }
     }
 
@@ -36,10 +38,10 @@ impl Workloads {
         self.position(name).map(|index| &mut self.all[index])
     }
 
-    pub(super) fn start(&mut self, name: &str, nodes: &RealNodes) {
+    pub(super) fn start(&mut self, name: &str, now: Time) {
         let Some(index) = self.position(name) else { return };
-        self.earlier_promotions[index].get_or_insert(nodes.polling.promotions);
-        self.all[index].start_at(nodes.now());
+        self.divergences[index].get_or_insert_default();
+        self.all[index].start_at(now);
     }
 
     pub(super) fn next_alarm(&self) -> Option<Time> {
@@ -56,49 +58,69 @@ impl Workloads {
     }
 
     pub(super) fn advance(&mut self, net: &mut Connections) {
+        self.record_divergences(&mut net.nodes);
         self.all.iter_mut().for_each(|workload| workload.advance(net));
+    }
+
+    /// Reads the keys that recent promotions, restarts and flushes may have affected.
+    pub(super) fn record_divergences(&mut self, nodes: &mut RealNodes) {
+        for cause in std::mem::take(&mut nodes.data_changes) {
+            let (Cause::Failover { heir: node, .. }
+            | Cause::Merge { heir: node, .. }
+            | Cause::Restart(node)
+            | Cause::Flush(node)
+            | Cause::Unseen(node)) = cause;
+            for (workload, events) in self.all.iter().zip(&mut self.divergences) {
+                let Some(events) = events else { continue };
+                let slots = nodes.owned_slots(node);
+                let is_affected = |key: &&str| slots.contains(Slot::of_key(key.as_bytes()));
+                let value = |key: &str| match cause {
+                    // The command has only just been sent.
+                    Cause::Flush(_) => Some((key.to_owned(), 0)),
+                    _ => Some((key.to_owned(), count(nodes, node, workload, key)?)),
+                };
+                let values = workload.acks().keys().filter(is_affected).filter_map(value).collect();
+                events.push(Divergence { at: nodes.now(), cause, slots, values });
+            }
+        }
     }
 
     /// Compares the acknowledged writes with the data of each slot's owner. This takes no time.
     pub(super) fn audit(&self, name: &str, nodes: &RealNodes) -> Option<Summary> {
-        let (index, promotions) = (self.position(name)?, nodes.polling.promotions);
-        let workload = &self.all[index];
+        let index = self.position(name)?;
+        let (workload, events) =
+            (&self.all[index], self.divergences[index].as_deref().unwrap_or(&[]));
         let (mut summary, acks) = workload.unaudited(nodes.now());
-        summary.failovers = promotions - self.earlier_promotions[index].unwrap_or(promotions);
-        let verb = if workload.settings().command == Write::Count { "GET" } else { "LLEN" };
-        acks.audit(&mut summary, |key| u32::try_from(count(nodes, verb, key)?.max(0)).ok());
+        let is_failover = |event: &&Divergence| matches!(event.cause, Cause::Failover { .. });
+        summary.failovers = events.iter().filter(is_failover).count() as u64;
+        let is_replica = |node| {
+            nodes
+                .snapshot(node)
+                .is_some_and(|it| it.myself().is_some_and(|it| it.flags.is_replica()))
+        };
+        acks.audit_with_causes(
+            &mut summary,
+            |key| count(nodes, nodes.owner(Slot::of_key(key.as_bytes()))?, workload, key),
+            |key, ack| explain(events, key, ack, is_replica),
+        );
         Some(summary)
     }
 }
 
-/// Returns a key's counter value or list length, or `None` if its slot has no responsive owner.
-fn count(nodes: &RealNodes, verb: &str, key: &str) -> Option<i64> {
+/// Returns a key's counter value or list length on a node, or on the target of its migration.
+fn count(nodes: &RealNodes, node: NodeNo, workload: &Workload, key: &str) -> Option<u32> {
+    let verb = if workload.settings().command == Write::Count { "GET" } else { "LLEN" };
     let read = |node| nodes.read(node, args([verb, key]));
-    let mut reply = read(owner(nodes, Slot::of_key(key.as_bytes()))?)?;
+    let mut reply = read(node)?;
     if let Some(redirect) = reply.error().filter(|error| error.starts_with("ASK ")) {
         let target: SocketAddr = redirect.rsplit(' ').next()?.parse().ok()?;
         reply = nodes.all().filter(|&node| nodes.address(node) == target).find_map(read)?;
     }
-    match reply {
-        Reply::Nil => Some(0),
-        Reply::Int(count) => Some(count),
-        Reply::Bulk(_) => reply.text()?.parse().ok(),
-        _ => None,
-    }
-}
-
-/// Returns the live node that claims a slot with the highest config epoch. Returns `None` if the
-/// other nodes know of a higher claim by a node that is down.
-fn owner(nodes: &RealNodes, slot: Slot) -> Option<NodeNo> {
-    let snapshots =
-        || nodes.all().filter_map(|it| Some((it, nodes.states[it.index()].snapshot.as_ref()?)));
-    let is_live = |id| snapshots().any(|(_, it)| it.myself().is_some_and(|it| it.id == id));
-    let claims = snapshots().filter_map(|(node, snapshot)| {
-        let line = snapshot.lines.iter().find(|line| line.slots.contains(slot))?;
-        match snapshot.myself()?.id == line.id {
-            true => Some((line.config_epoch, Some(node))),
-            false => (!is_live(line.id)).then_some((line.config_epoch, None)),
-        }
-    });
-    claims.max()?.1
+    let count = match reply {
+        Reply::Nil => 0,
+        Reply::Int(count) => count,
+        Reply::Bulk(_) => reply.text()?.parse().ok()?,
+        _ => return None,
+    };
+    u32::try_from(count.max(0)).ok()
 }

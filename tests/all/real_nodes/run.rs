@@ -1,0 +1,262 @@
+//! `sim run --server` and `sim test --server`.
+
+use std::fs;
+use std::io::{BufRead as _, BufReader};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
+use std::process::{Command, Stdio};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::real_nodes::servers;
+use crate::support::project::Project;
+use crate::support::served::wait_until;
+
+const FORMED: &str = "[cluster]\nmasters = 3\nformed = true\n";
+
+fn scenario(tables: &str, steps: &[&str]) -> String {
+    let steps: String = steps.iter().map(|step| format!("  {step:?},\n")).collect();
+    format!("{tables}[script]\nsteps = [\n{steps}]\n")
+}
+
+/// A program that passes for Redis 7.0 but cannot start.
+const FAKE_SERVER: &str = r#"
+#include <stdio.h>
+#include <string.h>
+int main(int argc, char **argv) {
+    int is_probe = argc > 1 && strcmp(argv[1], "--version") == 0;
+    puts(is_probe ? "Redis server v=7.0.15" : "out of order");
+    return !is_probe;
+}
+"#;
+
+/// Creates a project with `a.toml` and the program `./fake`.
+fn with_fake_server(text: &str) -> Project {
+    let project = Project::with(&[("a.toml", text), ("fake.c", FAKE_SERVER)]);
+    let mut cc = Command::new("cc");
+    assert!(
+        cc.args(["fake.c", "-o", "fake"]).current_dir(project.path("")).status().unwrap().success()
+    );
+    project
+}
+
+/// Creates a project with `a.toml`, and links `./s0`, `./s1` and so on to the real servers.
+fn with_real_servers(text: &str) -> (Project, Vec<String>) {
+    let project = Project::with(&[("a.toml", text)]);
+    let links = servers().into_iter().enumerate().map(|(index, server)| {
+        let name = format!("./s{index}");
+        symlink(fs::canonicalize(server).unwrap(), project.path(&name)).unwrap();
+        name
+    });
+    let links = links.collect();
+    (project, links)
+}
+
+#[test]
+fn unsupported_steps_and_keys_are_refused_with_their_lines() {
+    let tables = format!("{FORMED}defects = ['half-is-a-majority']\n");
+    let steps = [
+        "hold PING 7000 -> 7001",
+        "crash 7001 before fsync",
+        "upgrade 7002 to valkey-9.1",
+        "send on 7000 config set dir /",
+        "expect invariants hold",
+    ];
+    let finished = with_fake_server(&scenario(&tables, &steps)).sim("run a.toml --server ./fake");
+    finished.assert(2, &["a.toml:4:", "`defects` is not supported", "--server valkey-9.1=PATH"]);
+    finished.assert(2, &["a.toml:7:", "a.toml:8:", "a.toml:9:", "a.toml:10:", "a.toml:11:"]);
+    assert_eq!(finished.stdout, "");
+}
+
+#[test]
+fn a_scenario_names_labels_and_never_paths() {
+    let project = with_fake_server("");
+    let node = |key: &str| scenario(&format!("[[node]]\nport = 7000\n{key}\n"), &["start 7000"]);
+    for (key, texts) in [
+        ("server = 'old'", ["a.toml:3:", "add `--server old=PATH`"]),
+        ("server = './fake'", ["a.toml:3:", "invalid server label"]),
+        ("version = 'valkey-9.1'", ["a.toml:3:", "no program matches"]),
+        ("rules = ['+delays-are-short']", ["a.toml:3:", "`rules` is not supported"]),
+    ] {
+        project.write("a.toml", &node(key));
+        project.sim("run a.toml --server ./fake").assert(2, &texts);
+    }
+    project.write("a.toml", &node("server = 'old'"));
+    project.sim("run a.toml").assert(0, &["only takes effect with `--server`"]);
+}
+
+#[test]
+fn conflicting_options_are_rejected() {
+    let project = with_fake_server(&scenario(FORMED, &["wait 1s"]));
+    for (args, text) in [
+        ("run a.toml --server ./fake --check", "--check"),
+        ("run a.toml --server ./fake --as redis-7.0", "`--as` cannot be used"),
+        ("run a.toml --server ./fake --server ./fake", "only one `--server`"),
+        ("run a.toml --server a=./fake", "every `--server` has a label"),
+        ("run a.toml --server ./fake --server a=./fake --server a=./fake", "the label `a`"),
+        ("run a.toml --server ./missing", "cannot run"),
+        ("test a.toml --server ./fake --update", "--update"),
+    ] {
+        project.sim(args).assert(2, &[text]);
+    }
+}
+
+#[test]
+fn a_server_that_does_not_start_is_quoted() {
+    let text = scenario(&format!("{FORMED}version = 'valkey-9.1'\n"), &["wait 1s"]);
+    let texts = ["node 7000 did not start", "out of order", "but runs on Redis 7.0.15"];
+    with_fake_server(&text).sim("run a.toml --server ./fake").assert(2, &texts);
+}
+
+#[test]
+fn test_skips_an_unsupported_scenario_unless_it_is_named() {
+    let project = with_fake_server(&scenario(FORMED, &["expect invariants hold"]));
+    project.sim("test . --server ./fake").assert(0, &["ignored, line 6: `expect invariants`"]);
+    project.sim("test a.toml --server ./fake").assert(2, &["a.toml:6:"]);
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn a_seed_gives_the_same_run_in_every_format() {
+    let (project, servers) = with_real_servers("");
+    let fingerprint = |text: &str| text.rsplit("fingerprint").next().unwrap().trim().to_owned();
+    for server in servers {
+        let mut fingerprints = Vec::new();
+        for seed in 1..=2 {
+            let run = |options| {
+                let run = format!("run @partition_and_crash_under_load --server {server} --stats");
+                let finished = project.sim(&format!("{run} --seed {seed} {options}"));
+                finished.assert(0, &[]);
+                (finished.stdout, fingerprint(&finished.stderr))
+            };
+            let first = run("--log all");
+            assert_eq!(run("--log all"), first, "{server}, seed {seed}");
+            let (json, same) = run("--format json");
+            assert!(same == first.1 && json.contains(&same) && !json.contains("packets"), "{json}");
+            fingerprints.push(same);
+        }
+        assert_ne!(fingerprints[0], fingerprints[1]);
+    }
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn two_builds_share_a_cluster_and_a_node_is_upgraded() {
+    let tables = format!("{FORMED}[[node]]\nport = 7001\nmember = true\nserver = 'other'\n");
+    let steps = [
+        "expect on 7000 info server contains '/s0'",
+        "expect on 7001 info server contains '/new'",
+        "send on 7001 publish news hello",
+        "upgrade 7002 to valkey-8.1",
+        "restart 7002",
+        "wait until cluster ok within 30s",
+        "expect on 7002 info server contains '/new'",
+        "expect nodes agree",
+    ];
+    let (project, servers) = with_real_servers(&scenario(&tables, &steps));
+    symlink(servers.last().unwrap(), project.path("new")).unwrap();
+    let args = "run a.toml --server ./s0 --server other=./new --server valkey-8.1=./new";
+    project.sim(args).assert(0, &[]).assert_lacks("note:");
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn machines_addresses_and_clocks_behave_as_in_the_model() {
+    let tables = "[config]\ncluster-node-timeout = 1000\nappendonly = true\n\
+        [cluster]\nmasters = 3\nformed = true\n";
+    let steps = [
+        "at +0s redis-cli -c -p 7000 set key Hello",
+        "reboot 7002 for 2s",
+        "wait until 7002 state ok within 30s",
+        "clock 7002 +1s",
+        "restart 7001 at 10.0.0.5:7001",
+        "wait until on 7000 cluster nodes contains '10.0.0.5:7001' within 30s",
+        "pause 7000",
+        "wait until 7002 state fail within 10s",
+        "expect 7002 key = 'Hello'",
+        "resume 7000",
+        "redis-cli -p 7000",
+        "> hello 3",
+        "> config get appendonly",
+        "expect output contains '1# \"appendonly\" => \"yes\"'",
+    ];
+    let (project, servers) = with_real_servers(&scenario(tables, &steps));
+    project.sim("run a.toml").assert(0, &[]);
+    for server in servers {
+        project.sim(&format!("test a.toml --server {server}")).assert(0, &["1 passed"]);
+    }
+    assert!(!project.has("snapshots"));
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn redis_cli_creates_and_extends_a_cluster() {
+    let steps = [
+        "start 7000 7001 7002 7003",
+        "redis-cli --cluster create 127.0.0.1:7000 127.0.0.1:7001 127.0.0.1:7002",
+        "> yes",
+        "redis-cli --cluster add-node 127.0.0.1:7003 127.0.0.1:7000",
+        "expect output contains 'New node added correctly'",
+        "wait until 7003 knows 4 within 30s",
+    ];
+    let (project, servers) =
+        with_real_servers(&scenario("[cluster]\nmasters = 4\nformed = false\n", &steps));
+    for server in servers {
+        project.sim(&format!("run a.toml --server {server}")).assert(0, &[]);
+    }
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn an_unrequested_crash_fails_the_run_with_its_log_and_seed() {
+    let (project, servers) = with_real_servers("");
+    // The limit makes the server panic when it cannot allocate the value.
+    project.write(
+        "small",
+        &format!(
+            "#!/bin/sh\nulimit -d 400000\nexec {} \"$@\"\n",
+            project.path(&servers[0]).display()
+        ),
+    );
+    fs::set_permissions(project.path("small"), fs::Permissions::from_mode(0o755)).unwrap();
+    let steps = ["start 7000", "redis-cli -p 7000 setrange key 500000000 x", "expect 7000 stopped"];
+    project.write(
+        "a.toml",
+        &scenario("[[node]]\nport = 7000\nconfig.cluster-enabled = false\n", &steps),
+    );
+    let texts = [
+        "node 7000 crashed",
+        "(seed 5)",
+        "BUG REPORT START",
+        "sim run a.toml --server ./small --seed 5",
+    ];
+    project.sim("run a.toml --server ./small --seed 5").assert(1, &texts);
+    project.sim("test a.toml --server ./small").assert(1, &["a server crashed"]);
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn nothing_is_left_after_a_signal_or_a_closed_pipe() {
+    let steps = "['note ready', { repeat = 9000, steps = ['wait 3s'] }]";
+    let text = format!("limit = '9h'\nscript.steps = {steps}\n{FORMED}");
+    let (project, _) = with_real_servers(&text);
+    let temporary = project.path("tmp");
+    fs::create_dir(&temporary).unwrap();
+    let is_in_use = || {
+        let processes = fs::read_dir("/proc").unwrap().flatten();
+        let mut directories = processes.filter_map(|it| fs::read_link(it.path().join("cwd")).ok());
+        directories.any(|it| it.starts_with(&temporary))
+            || fs::read_dir(&temporary).unwrap().next().is_some()
+    };
+    for signal in [Some(Signal::INT), Some(Signal::KILL), None] {
+        let mut command = project.command("run a.toml --server ./s0");
+        let mut sim = command.env("TMPDIR", &temporary).stdout(Stdio::piped()).spawn().unwrap();
+        let mut lines = BufReader::new(sim.stdout.take().unwrap()).lines();
+        assert!(lines.any(|line| line.unwrap().contains("ready")) && is_in_use());
+        match signal {
+            Some(signal) => kill_process(Pid::from_child(&sim), signal).unwrap(),
+            None => drop(lines),
+        }
+        sim.wait().unwrap();
+        wait_until("the servers and their files to disappear", || !is_in_use());
+    }
+}
