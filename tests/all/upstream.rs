@@ -11,7 +11,8 @@
 //! A version under `fails` behaves the other way, so an expectation must fail. A file without
 //! these lines runs once, as written, and must pass.
 
-use redis_cluster_sim::runner::record::Ending;
+use redis_cluster_sim::node::rules::Version;
+use redis_cluster_sim::runner::record::{Ending, Summary};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::scenario::{self, diagnostic};
 
@@ -22,7 +23,20 @@ pub(crate) struct Case {
     /// The file name and the version, for failure messages.
     pub(crate) name: String,
     pub(crate) plan: Plan,
-    pub(crate) expected: Ending,
+    /// The value of `cluster.version`. Individual nodes may have another version.
+    pub(crate) version: Version,
+    expected: Ending,
+}
+
+impl Case {
+    /// Describes how a run differs from the expected ending, if it does.
+    pub(crate) fn mismatch(&self, summary: &Summary) -> Option<String> {
+        let Case { name, plan, expected, .. } = self;
+        let failure = summary.failure.as_ref().map(|it| diagnostic::render(&plan.source, it));
+        let (found, failure) = (summary.ending, failure.unwrap_or_default());
+        (found != *expected)
+            .then(|| format!("{name}: expected {expected:?}, found {found:?}\n{failure}"))
+    }
 }
 
 /// Returns a case for each file and each version that the file lists.
@@ -30,21 +44,28 @@ pub(crate) fn cases() -> Vec<Case> {
     let mut cases = Vec::new();
     for (path, text) in common::files_below("tests/data/upstream", "toml") {
         let file = path.file_name().unwrap().to_string_lossy();
-        let mut add = |overrides: &[String], expected| {
-            let plan = scenario::load(&file, text.as_bytes(), overrides)
+        let mut add = |version: Option<&str>, expected| {
+            let overrides = Vec::from_iter(version.map(|name| format!("cluster.version={name}")));
+            let plan = scenario::load(&file, text.as_bytes(), &overrides)
                 .unwrap_or_else(|error| panic!("{}", error.render()));
-            cases.push(Case { name: format!("{file} on {}", plan.servers()), plan, expected });
+            let version = version.map_or(plan.version(), |name| Version::named(name).unwrap());
+            cases.push(Case {
+                name: format!("{file} on {}", plan.servers()),
+                plan,
+                version,
+                expected,
+            });
         };
         let mut has_versions = false;
         for (label, expected) in [("# passes:", Ending::Done), ("# fails:", Ending::Unexpected)] {
             let lists = text.lines().filter_map(|line| line.strip_prefix(label));
             for version in lists.flat_map(str::split_whitespace) {
                 has_versions = true;
-                add(&[format!("cluster.version={version}")], expected);
+                add(Some(version), expected);
             }
         }
         if !has_versions {
-            add(&[], Ending::Done);
+            add(None, Ending::Done);
         }
     }
     cases
@@ -54,14 +75,7 @@ pub(crate) fn cases() -> Vec<Case> {
 fn the_model_behaves_like_each_version() {
     let cases = cases();
     assert!(!cases.is_empty(), "scenarios are missing");
-    let mut mismatches = Vec::new();
-    for Case { name, plan, expected } in cases {
-        let (_, summary) = common::try_run(&plan);
-        if summary.ending != expected {
-            let failure = summary.failure.map(|failure| diagnostic::render(&plan.source, &failure));
-            let (found, failure) = (summary.ending, failure.unwrap_or_default());
-            mismatches.push(format!("{name}: expected {expected:?}, found {found:?}\n{failure}"));
-        }
-    }
+    let run = |case: &Case| case.mismatch(&common::try_run(&case.plan).1);
+    let mismatches: Vec<String> = cases.iter().filter_map(run).collect();
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
 }

@@ -6,6 +6,7 @@ mod measure;
 mod random;
 mod run;
 mod story;
+mod upstream;
 
 use std::path::PathBuf;
 

@@ -14,6 +14,7 @@ pub(crate) use size::AofSize;
 use crate::Node;
 use crate::config::setting::AppendFsync;
 use crate::effect::{Ctx, Effect};
+use sim_store::keys::dump::Dump;
 use sim_store::time::{Span, Wall};
 
 /// The age at which the kernel writes dirty pages back to disk (`vm.dirty_expire_centisecs` on
@@ -64,6 +65,16 @@ impl Node {
     fn mark_synced(&mut self, now: Wall) {
         self.server.storage.syncs = AofSyncState { last: now.secs(), dirty_since: None };
         self.keys.begin_journal();
+    }
+
+    /// Makes the RDB file of a full resync the base of the append-only file, which avoids a rewrite.
+    pub(crate) fn adopt_aof_base(&mut self, ctx: &mut Ctx<'_>, file: &Dump) {
+        let storage = &mut self.server.storage;
+        storage.file = None;
+        storage.rewritten_at = file.keys.saved_at;
+        storage.aof_base = file.keys.format;
+        storage.append_only_size = AofSize::found(file);
+        notice!(self, ctx, "Reused RDB file from primary sync as AOF base file");
     }
 
     /// Records a completed AOF rewrite. The new file is synced and contains every write so far.

@@ -114,7 +114,7 @@ impl Node {
         let pid = self.process.pid + self.process.forks;
         let storage = &mut self.server.storage;
         if task == ChildTask::Rewrite {
-            storage.append_only_size.begin_rewrite(&dump);
+            storage.append_only_size.begin_rewrite(&dump, self.replication.history.offset);
         }
         storage.child = Some(Child {
             pid,

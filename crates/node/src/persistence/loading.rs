@@ -67,7 +67,7 @@ enum LoadPurpose {
 
 /// An event on the master's connection that arrived during a load.
 #[derive(Debug, Clone)]
-enum Unread {
+pub(crate) enum Unread {
     Message(ReplMessage),
     Lost(LinkEnd, LinkLoss),
 }
@@ -356,7 +356,8 @@ impl Node {
                 if self.replication.upstream.link() == Some(link) {
                     self.bus.open_slots_of_master(&loading.dump.open_slots);
                 }
-                self.synchronized(ctx, link, goal);
+                let file = (loading.source == LoadSource::File).then_some(&*loading.dump);
+                self.synchronized(ctx, (link, goal), file);
                 self.process_deferred(ctx, link, loading.unread);
             }
         }
@@ -388,7 +389,12 @@ impl Node {
         }
     }
 
-    fn process_deferred(&mut self, ctx: &mut Ctx<'_>, link: LinkId, unread: Vec<Unread>) {
+    pub(crate) fn process_deferred(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        unread: Vec<Unread>,
+    ) {
         for what in unread {
             match what {
                 Unread::Message(message) => self.upstream_message(ctx, link, message),

@@ -26,6 +26,7 @@ use sim_store::time::{Millis, Span};
 
 const LOGS_CLEANING: Since = Since::valkey(9, 0);
 const AOF_IS_MULTI_PART: Since = Since::redis(7, 0);
+const AOF_RECORDS_OFFSET: Since = Since::redis(8, 0);
 const FATAL_LOAD_ERROR: ByRelease<&str> = ByRelease(
     "Fatal error loading the DB: Invalid argument. Exiting.",
     &[(Since::redis(7, 2), "Fatal error loading the DB, check server logs. Exiting.")],
@@ -114,6 +115,9 @@ impl Node {
         keys.saved_at = self.server.storage.rewritten_at;
         keys.format = self.server.storage.aof_base;
         keys.is_multi_part = AOF_IS_MULTI_PART.is_in(self.config.version.release());
+        if AOF_RECORDS_OFFSET.is_in(self.config.version.release()) {
+            keys.aof_offset = self.server.storage.append_only_size.offset;
+        }
         keys.copied_in = copied_in;
     }
 
@@ -158,6 +162,10 @@ impl Node {
         if self.config.appendonly {
             self.server.storage.rewritten_at = dump.keys.saved_at;
             self.server.storage.aof_base = dump.keys.format;
+            if AOF_RECORDS_OFFSET.is_in(self.config.version.release()) {
+                // The ID is not recorded, so the offset only affects the rank in an election.
+                self.replication.history.offset = dump.keys.aof_offset;
+            }
             self.server.storage.append_only_size = append_only::AofSize::found(&dump);
             self.begin_append_only_file(ctx);
         } else {

@@ -85,6 +85,7 @@ impl Node {
         let loops = self.process.loop_draws.below(CRON_CYCLE);
         self.process.cron_loops = loops.into();
         self.replication.cron_loops = (loops / CRONS_PER_SECOND).into();
+        self.replication.fed_at = ctx.now.secs() - self.replication.cron_loops;
         self.with_bus(ctx, |bus, ctx| bus.settle(ctx, links, loops.into()));
     }
 
@@ -102,7 +103,8 @@ impl Node {
             stream(Purpose::Identity),
             stream(Purpose::Election),
         );
-        let replication = Replication::new(stream(Purpose::Replication));
+        let mut replication = Replication::new(stream(Purpose::Replication));
+        replication.fed_at = ctx.now.secs();
         let server = Server::new(&boot);
         let process = Process::new(&mut boot, ctx.now.millis());
         let password = boot.config.get("requirepass").unwrap_or_default();

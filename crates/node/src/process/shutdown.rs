@@ -147,6 +147,7 @@ impl Node {
         }
         if self.config.appendonly {
             notice!(self, ctx, "Calling fsync() on the AOF file.");
+            self.server.storage.append_only_size.offset = self.replication.history.offset;
         }
         let has_save_points = !self.config.save.is_empty();
         if (flags.save || has_save_points && !flags.nosave) && !self.is_loading() {

@@ -6,6 +6,9 @@ use crate::persistence::child::ChildTask;
 use crate::replication::downstream::{Replica, ReplicaStage};
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};
+use sim_store::rules::Since;
+
+const PINGS_ONLY_AN_IDLE_STREAM: Since = Since::redis(8, 2);
 
 impl Node {
     /// Runs the periodic replication tasks in the same order as Redis (A.4).
@@ -22,6 +25,7 @@ impl Node {
         self.drop_silent_replicas(ctx);
         self.free_idle_backlog(ctx);
         self.start_pending_save(ctx);
+        self.load_download(ctx);
         self.delete_file_of_finished_syncs(ctx);
         self.count_good_replicas();
         self.replication.cron_loops += 1;
@@ -59,9 +63,12 @@ impl Node {
     /// waiting for the offsets to match (§8.5.3). A replica only forwards the PINGs from its
     /// master.
     fn ping_replicas(&mut self, ctx: &mut Ctx<'_>) {
-        if self.replication.cron_loops % self.config.repl_ping_replica_period != 0
-            || self.replication.replicas.is_empty()
-        {
+        let period = self.config.repl_ping_replica_period;
+        let is_due = match PINGS_ONLY_AN_IDLE_STREAM.is_in(self.config.version.release()) {
+            true => self.unix_now() >= self.replication.fed_at + period,
+            false => self.replication.cron_loops % period == 0,
+        };
+        if !is_due || self.replication.replicas.is_empty() {
             return;
         }
         let waits_for_equal_offsets =

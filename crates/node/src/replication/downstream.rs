@@ -17,8 +17,11 @@ use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::{Position, ReplMessage, StreamCommand, Write};
 use sim_store::keys::dump::Dump;
 use sim_store::resp::Args;
+use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::slot::Slot;
+
+const COUNTS_WRITES_WITHOUT_BACKLOG: Since = Since::redis(7, 2);
 
 /// The error for a sync request to a replica that is not connected to its own master.
 pub(crate) const NO_MASTER_LINK: &str =
@@ -411,6 +414,10 @@ impl Node {
 
     fn add_to_stream(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
         if !self.replication.has_stream() {
+            // The offset also identifies the writes that WAITAOF waits for.
+            let counts = COUNTS_WRITES_WITHOUT_BACKLOG.is_in(self.config.version.release());
+            self.replication.history.offset +=
+                u64::from(counts && self.replication.master.is_none());
             return;
         }
         if std::mem::take(&mut self.replication.history.select_pending) {
@@ -422,6 +429,9 @@ impl Node {
     /// Appends a command to the stream, and sends or buffers it for each replica.
     pub(crate) fn feed(&mut self, ctx: &mut Ctx<'_>, command: StreamCommand) {
         self.replication.history.feed(&command);
+        if self.replication.master.is_none() {
+            self.replication.fed_at = self.unix_now();
+        }
         for replica in &mut self.replication.replicas {
             match replica.stage {
                 ReplicaStage::WaitSave => {}

@@ -6,7 +6,7 @@
 //! knows nothing about slots, epochs or votes.
 //!
 //! - Replica side: [`upstream`] manages the link to the master, with `handshake` for the PSYNC
-//!   handshake, `transfer` for receiving the RDB and `follow` for applying the stream.
+//!   handshake, `transfer` and `download` for receiving the RDB and `follow` for the stream.
 //! - Master side: [`downstream`] serves replicas, with `full` and `stream` for disk-based and
 //!   diskless full resyncs, and `snapshot` for clients that only want an RDB.
 //! - [`cron`] runs the once-a-second tasks.
@@ -18,6 +18,7 @@ mod apply;
 pub mod backlog;
 mod client_list;
 pub mod cron;
+mod download;
 pub mod downstream;
 mod follow;
 mod full;
@@ -40,6 +41,7 @@ use crate::bus::ReplicationStatus;
 use crate::clients::client::Registration;
 use crate::clients::command::propagate::MultiState;
 use crate::effect::LinkId;
+use crate::replication::download::FinishedDownload;
 use crate::replication::downstream::Replica;
 use crate::replication::follow::StreamBuffer;
 use crate::replication::history::History;
@@ -76,6 +78,10 @@ pub struct Replication {
     pub replicas: Vec<Replica>,
     /// A counter for numbering [`Effect::Transfer`](crate::effect::Effect::Transfer)s.
     transfers: u32,
+    /// The RDB that a background thread has received from the master, until its load starts.
+    download: Option<FinishedDownload>,
+    /// The Unix time, in seconds, of the last command that was added to the stream.
+    pub(crate) fed_at: i64,
     /// The diskless sync in progress, if any.
     streaming: Option<Streaming>,
     /// The Unix time, in seconds, at which the link to the master was lost. It is 0 if the link was
@@ -112,6 +118,8 @@ impl Replication {
             callers: BTreeMap::new(),
             replicas: Vec::new(),
             transfers: 0,
+            download: None,
+            fed_at: 0,
             streaming: None,
             down_since: 0,
             alone_since: 0,

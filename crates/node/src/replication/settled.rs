@@ -49,26 +49,29 @@ impl Node {
         let replica = Replica::new(end.id, caller, unix_now);
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
-        if self.config.version.has(Rule::DelaysAreShort) && self.replication.history.offset == 0 {
-            // A long-running replica would have received PINGs by now. This matters because some
-            // versions assume that a replica with offset 0 is empty.
+        let (version, format) = (self.config.version, replica_config.sync_format(&self.config));
+        let is_diskless = self.config.repl_diskless_sync || format != self.config.rdb_format();
+        let leaves_file = !is_diskless && !self.config.deletes_sync_files();
+        if leaves_file && self.server.storage.file.is_none() {
+            self.server.storage.file = Some(Arc::new(self.dump(ctx)));
+        }
+        // A long-running replica would have received PINGs by now. This matters in the versions
+        // that assume that a replica with offset 0 is empty, and in those that could otherwise
+        // resync the replica partially from the file of this sync.
+        let needs_ping = version.has(Rule::DelaysAreShort)
+            || leaves_file && version.has(Rule::RestartedMastersKeepHistory);
+        if needs_ping && self.replication.history.offset == 0 {
             self.replication.history.feed(&StreamCommand::Ping);
         }
-        let format = replica_config.sync_format(&self.config);
         let mut dump = self.dump(ctx);
         dump.keys.format = Some(format);
-        let dump = Arc::new(dump);
-        let is_diskless = self.config.repl_diskless_sync || format != self.config.rdb_format();
-        if !is_diskless && !self.config.deletes_sync_files() {
-            self.server.storage.file = Some(Arc::clone(&dump));
-        }
         self.server.stats.sync_full += 1;
         let acknowledged = self.replication.history.offset;
         if let Some(replica) = self.replication.replicas.last_mut() {
             (replica.stage, replica.acknowledged) = (ReplicaStage::Online, acknowledged);
         }
         self.count_good_replicas();
-        Some(dump)
+        Some(Arc::new(dump))
     }
 
     /// Sets this node up as a fully synced replica on `link`, with `dump` as its dataset.

@@ -12,8 +12,8 @@ use sim_store::keys::dump::Dump;
 use sim_store::keys::rdb::LoadError;
 use sim_store::rules::{ByRelease, Since};
 
-const WRITES_RDB_IN_A_THREAD: Since = Since::valkey(9, 1);
-
+const ALWAYS_ACKNOWLEDGES_LOAD: Since = Since::valkey(8, 0);
+const REUSES_RDB_AS_AOF_BASE: Since = Since::valkey(9, 1);
 const CHECKS_HEADER_BEFORE_FLUSH: Since = Since::valkey(9, 0);
 
 const FLUSHING: &str = "MASTER <-> REPLICA sync: Flushing old data";
@@ -57,6 +57,8 @@ impl Node {
                 *read += dump.part(part).bytes;
                 if self.loads_from_connection() {
                     self.load_from_master(ctx, (link, goal), dump, Some(part + 1));
+                } else if dump.is_last(part) && self.downloads_in_a_thread() {
+                    self.finish_download(ctx, (link, goal), dump);
                 } else if dump.is_last(part) {
                     self.load_from_master(ctx, (link, goal), dump, None);
                 }
@@ -68,31 +70,17 @@ impl Node {
     fn log_transfer(&self, ctx: &mut Ctx<'_>, what: &str) {
         let to = if self.loads_from_connection() { "to parser" } else { "to disk" };
         let mut writer = "";
-        if self.has_writing_thread() {
+        if self.downloads_in_a_thread() {
             notice!(self, ctx, "Replica main thread creating Bio thread to save RDB to disk");
             writer = "Replica bio thread: ";
         }
         notice!(self, ctx, "{writer}MASTER <-> REPLICA sync: {what} {to}");
     }
 
-    /// Returns true if a background thread writes the received RDB to disk.
-    fn has_writing_thread(&self) -> bool {
-        WRITES_RDB_IN_A_THREAD.is_in(self.config.version.release()) && !self.loads_from_connection()
-    }
-
     /// Logs that the RDB is about to be loaded, and discards the state that depends on the old
     /// dataset. `is_readable` is false if the load is going to fail.
     fn prepare_for_load(&mut self, ctx: &mut Ctx<'_>, is_readable: bool) {
         let release = self.config.version.release();
-        if self.has_writing_thread() {
-            for text in [
-                "Replica bio thread: Done downloading RDB",
-                "Replica main thread detected RDB download completion in Bio thread",
-                "Loading the RDB and finalizing primary-replica sync...",
-            ] {
-                notice!(self, ctx, "{text}");
-            }
-        }
         // With `swapdb`, the old dataset and its history stay valid if the load fails.
         let swaps = self.config.repl_diskless_load == DisklessLoad::SwapDb;
         if release.keeps_history_while_syncing() && (is_readable || !swaps) {
@@ -109,7 +97,7 @@ impl Node {
     }
 
     /// Returns true if the RDB is loaded directly from the socket.
-    fn loads_from_connection(&self) -> bool {
+    pub(super) fn loads_from_connection(&self) -> bool {
         match self.config.repl_diskless_load {
             DisklessLoad::Disabled => false,
             DisklessLoad::OnEmptyDb => self.keys.is_empty(),
@@ -119,7 +107,7 @@ impl Node {
 
     /// Starts loading the master's RDB. `arrived` is the number of parts received in a diskless
     /// load, or `None` to load from a file.
-    fn load_from_master(
+    pub(super) fn load_from_master(
         &mut self,
         ctx: &mut Ctx<'_>,
         target: (LinkId, Position),
@@ -175,8 +163,14 @@ impl Node {
         replication.history.ensure_backlog(size);
     }
 
-    /// Completes a full resync once the RDB has been loaded.
-    pub(crate) fn synchronized(&mut self, ctx: &mut Ctx<'_>, link: LinkId, goal: Position) {
+    /// Completes a full resync once the RDB has been loaded. `file` is the RDB, unless it was loaded
+    /// directly from the socket.
+    pub(crate) fn synchronized(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        (link, goal): (LinkId, Position),
+        file: Option<&Dump>,
+    ) {
         ctx.out.notice(Notice::Loaded);
         self.delete_sync_file(ctx, FROM_MASTER);
         if self.replication.upstream.link() != Some(link) {
@@ -197,12 +191,19 @@ impl Node {
                 notice!(self, ctx, "MASTER <-> REPLICA sync: {text}");
             }
         }
-        if marked {
+        let release = self.config.version.release();
+        if marked || ALWAYS_ACKNOWLEDGES_LOAD.is_in(release) {
             // The master sends nothing after the EOF mark until it receives an ACK.
             self.acknowledge(ctx, link);
         }
-        if self.config.appendonly {
-            self.start_append_only(ctx);
+        if !self.config.appendonly {
+            return;
+        }
+        let may_reuse =
+            REUSES_RDB_AS_AOF_BASE.is_in(release) && self.config.aof_base_format().is_some();
+        match file.filter(|_| may_reuse) {
+            Some(file) => self.adopt_aof_base(ctx, file),
+            None => self.start_append_only(ctx),
         }
     }
 }

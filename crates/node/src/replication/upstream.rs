@@ -3,6 +3,7 @@
 
 use crate::Node;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
+use crate::persistence::loading::Unread;
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::id::Endpoint;
 use sim_store::keys::position::ReplicationId;
@@ -241,6 +242,7 @@ impl Node {
                 notice!(self, ctx, "Aborting rdb channel sync");
             }
             self.stop_reading_from(link);
+            self.replication.download = None;
             ctx.out.effects.push(Effect::ReplClose(link));
             if !self.replication.upstream.is_connected() {
                 self.replication.upstream = Upstream::Waiting;
@@ -301,6 +303,9 @@ impl Node {
         {
             return;
         }
+        if let Some(unread) = self.unread_after_download() {
+            return unread.push(Unread::Lost(end, loss));
+        }
         let why = loss_text(loss);
         match self.replication.upstream {
             Upstream::Connecting { .. } => {
@@ -308,6 +313,11 @@ impl Node {
                 self.replication.upstream = Upstream::Waiting;
             }
             Upstream::Handshake { awaits, .. } => self.handshake_cut(ctx, awaits, loss),
+            Upstream::Transfer { .. } if self.downloads_in_a_thread() => {
+                // The main thread reconnects when the next replication cron notices the failure.
+                warning!(self, ctx, "Replica bio thread: Error downloading RDB");
+                self.replication.upstream = Upstream::Waiting;
+            }
             Upstream::Transfer { size: None, .. } => self.transfer_cut(ctx, loss),
             Upstream::Transfer { .. } => {
                 let why = if loss == LinkLoss::Reset { why } else { "connection lost" };
@@ -341,6 +351,9 @@ impl Node {
     ) {
         if self.replication.upstream.link() != Some(link) {
             return;
+        }
+        if let Some(unread) = self.unread_after_download() {
+            return unread.push(Unread::Message(message));
         }
         let Some(message) = self.keep_while_loading(ctx, link, message) else { return };
         let unix_now = self.unix_now();

@@ -11,6 +11,9 @@ pub(crate) struct AofSize {
     pub(crate) current: u64,
     /// The size after the last load or rewrite (`aof_base_size`).
     pub(crate) base: u64,
+    /// The replication offset at the last load or rewrite, plus the bytes appended since. After a
+    /// crash, this is all that the file reveals about the offset.
+    pub(crate) offset: u64,
     /// True once a `SELECT` has been written to the file.
     selected: bool,
     /// The snapshot size and the starting file size of the rewrite in progress, if any.
@@ -22,19 +25,22 @@ impl AofSize {
     pub(crate) fn found(dump: &Dump) -> AofSize {
         let is_new = dump.keys.is_empty() && dump.keys.saved_at.is_none();
         let bytes = if is_new { 0 } else { dump.bytes_of_keys() };
-        AofSize { current: bytes, base: bytes, ..AofSize::default() }
+        AofSize { current: bytes, base: bytes, offset: dump.keys.aof_offset, ..AofSize::default() }
     }
 
     /// Accounts for an appended write.
     pub(crate) fn grow(&mut self, write: &Write, now: Millis) {
+        let before = self.current;
         if !std::mem::replace(&mut self.selected, true) {
             self.current += StreamCommand::Select.wire_bytes();
         }
         self.current += bytes_in_file(write, now);
+        self.offset += self.current - before;
     }
 
-    /// Records the start of a rewrite.
-    pub(crate) fn begin_rewrite(&mut self, dump: &Dump) {
+    /// Records the start of a rewrite at the given replication offset.
+    pub(crate) fn begin_rewrite(&mut self, dump: &Dump, offset: u64) {
+        self.offset = offset;
         self.rewriting = Some((dump.bytes_of_keys(), self.current));
     }
 
@@ -43,7 +49,8 @@ impl AofSize {
     pub(crate) fn end_rewrite(&mut self) {
         if let Some((keys, before)) = self.rewriting {
             let size = keys + self.current.saturating_sub(before);
-            *self = AofSize { current: size, base: size, ..AofSize::default() };
+            *self =
+                AofSize { current: size, base: size, offset: self.offset, ..AofSize::default() };
         }
     }
 }

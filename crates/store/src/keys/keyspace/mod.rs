@@ -69,6 +69,8 @@ pub struct Keyspace {
     pub format: Option<RdbFormat>,
     /// True for an append-only file in the directory layout of Redis 7.0 and later.
     pub is_multi_part: bool,
+    /// The replication offset in the manifest of an append-only file, or 0 if it has none.
+    pub aof_offset: u64,
     /// The snapshot's replication ID and offset, if known.
     pub position: Option<Position>,
     /// The replication ID at the time of the snapshot. Unlike [`Keyspace::position`], this is
@@ -209,6 +211,7 @@ impl Keyspace {
             saved_at: None,
             format: None,
             is_multi_part: false,
+            aof_offset: 0,
             position: None,
             ..self.clone()
         }

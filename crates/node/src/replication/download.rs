@@ -1,0 +1,58 @@
+//! Valkey 9.1 receives the RDB of a full resync in a background thread (A.9).
+//!
+//! The main thread only checks on that thread in the replication cron, so the load starts up to a
+//! second after the transfer has ended. Nothing is read from the master in the meantime.
+
+use std::sync::Arc;
+
+use crate::Node;
+use crate::effect::{Ctx, LinkId};
+use crate::persistence::loading::Unread;
+use crate::wire::replication::Position;
+use sim_store::keys::dump::Dump;
+use sim_store::rules::Since;
+
+const DOWNLOADS_IN_A_THREAD: Since = Since::valkey(9, 1);
+
+/// An RDB that has been received completely, but whose load has not started.
+#[derive(Debug, Clone)]
+pub(super) struct FinishedDownload {
+    link: LinkId,
+    goal: Position,
+    dump: Arc<Dump>,
+    /// The events on the master's connection since the end of the transfer.
+    unread: Vec<Unread>,
+}
+
+impl Node {
+    /// Returns true if a background thread writes the received RDB to disk.
+    pub(super) fn downloads_in_a_thread(&self) -> bool {
+        DOWNLOADS_IN_A_THREAD.is_in(self.config.version.release()) && !self.loads_from_connection()
+    }
+
+    /// Keeps a received RDB until the next replication cron.
+    pub(super) fn finish_download(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        (link, goal): (LinkId, Position),
+        dump: Arc<Dump>,
+    ) {
+        notice!(self, ctx, "Replica bio thread: Done downloading RDB");
+        self.replication.download = Some(FinishedDownload { link, goal, dump, unread: Vec::new() });
+    }
+
+    /// Returns the queue for events on the master's connection, if a download awaits its load.
+    pub(super) fn unread_after_download(&mut self) -> Option<&mut Vec<Unread>> {
+        self.replication.download.as_mut().map(|download| &mut download.unread)
+    }
+
+    /// Starts loading a finished download (`handleBioThreadFinishedRDBDownload`).
+    pub(super) fn load_download(&mut self, ctx: &mut Ctx<'_>) {
+        let Some(download) = self.replication.download.take() else { return };
+        let FinishedDownload { link, goal, dump, unread } = download;
+        notice!(self, ctx, "Replica main thread detected RDB download completion in Bio thread");
+        notice!(self, ctx, "Loading the RDB and finalizing primary-replica sync...");
+        self.load_from_master(ctx, (link, goal), dump, None);
+        self.process_deferred(ctx, link, unread);
+    }
+}
