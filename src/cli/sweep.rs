@@ -49,7 +49,7 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     let signals = Signals::watch();
     let results = cases.iter().zip(settings()).map(|((plan, measures), set)| {
         let sweep = Sweep { plan, measures, seeds: args.seeds };
-        run_sweep(&sweep, jobs::count(&args.jobs), &signals, &Replay { args, real, set })
+        run_sweep(&sweep, jobs::count(&args.jobs), &signals, &ReplayOptions { args, real, set })
     });
     let mut results: Vec<Results> = results.collect::<Result<_, _>>()?;
     let (done, all): (usize, usize) =
@@ -71,7 +71,7 @@ pub(super) fn run(args: &SweepArgs, out: &mut dyn io::Write, err: &mut dyn io::W
     // table already shows the failure counts.
     let reported = if args.without_each { 1 } else { cases.len() };
     for (((plan, _), set), results) in cases.iter().zip(settings()).zip(&results).take(reported) {
-        print_failures(&Replay { args, real, set }, plan, results, err);
+        print_failures(&ReplayOptions { args, real, set }, plan, results, err);
     }
     if let Some(signal) = signals.caught().filter(|_| done < all) {
         let what = if comparison.cases.len() > 1 { "runs" } else { "seeds" };
@@ -198,7 +198,7 @@ fn run_sweep(
     sweep: &Sweep<'_>,
     threads: NonZeroUsize,
     signals: &Signals,
-    replay: &Replay<'_>,
+    replay: &ReplayOptions<'_>,
 ) -> CliResult<Results> {
     let all = sweep.seeds.count();
     let progress = Progress::start(move |done| format!("{done} of {all} runs"));
@@ -215,13 +215,13 @@ fn run_sweep(
 }
 
 /// The options that repeat a run of a sweep with `sim run`.
-struct Replay<'a> {
+struct ReplayOptions<'a> {
     args: &'a SweepArgs,
     real: Option<&'a RealServers>,
     set: &'a [String],
 }
 
-impl Replay<'_> {
+impl ReplayOptions<'_> {
     fn hint(&self, seed: Seed) -> String {
         let servers = self.real.map_or("", RealServers::options);
         let command = replay_command(&self.args.file, servers, seed, self.set);
@@ -261,7 +261,12 @@ fn print(
 }
 
 /// Prints the first failed run and the command that reproduces it.
-fn print_failures(replay: &Replay<'_>, plan: &Plan, results: &Results, err: &mut dyn io::Write) {
+fn print_failures(
+    replay: &ReplayOptions<'_>,
+    plan: &Plan,
+    results: &Results,
+    err: &mut dyn io::Write,
+) {
     let Some(first) = results.failures().next() else { return };
     if let Some(failure) = &first.failure {
         print_failure(err, plan, failure);

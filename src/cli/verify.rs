@@ -20,7 +20,7 @@ use sim_tools::real_runner::RunError;
 use sim_tools::report::verify::VerifyReport;
 use sim_tools::verify::significance::RUNS_MIN;
 use sim_tools::verify::{
-    Backend, BackendKind, Experiment, RealServer, Refusal, Sample, VerifyError, forbidden,
+    BackendKind, Experiment, RealServer, Refusal, RunBackend, Sample, VerifyError, forbidden,
     refusal_at, run_directory, skip_model_only_parts,
 };
 
@@ -135,7 +135,7 @@ fn experiment<'a>(
         args.jobs.and_then(|jobs| NonZeroUsize::new(jobs.into())).unwrap_or(real.threads);
     real.keep = args.keep.as_deref();
     let reference = match args.against {
-        VerifyReference::Model => Backend::Model,
+        VerifyReference::Model => RunBackend::Model,
         VerifyReference::Virtual => server.on_virtual_time(plan).map_err(refused)?,
     };
     let reference = Sample::new(reference, args.seeds.first(), args.seeds.count());
@@ -145,7 +145,7 @@ fn experiment<'a>(
 /// Points out known causes of differences.
 fn print_backend_notes(Experiment { plan, real, reference }: &Experiment<'_>) {
     match (real.backend, reference.backend) {
-        (Backend::WallClock { .. }, _) => {
+        (RunBackend::WallClock { .. }, _) => {
             let mut addresses = plan.nodes.iter().map(|node| node.address);
             if let Some(address) = addresses.find(|address| address.ip() != DEFAULT_IP) {
                 note(&format!(
@@ -153,7 +153,7 @@ fn print_backend_notes(Experiment { plan, real, reference }: &Experiment<'_>) {
                 ));
             }
         }
-        (Backend::VirtualTime(servers), Backend::Model) => {
+        (RunBackend::VirtualTime(servers), RunBackend::Model) => {
             let (nearest, simulated) = (servers.version(), plan.version());
             if Version::resolve(nearest).is_ok_and(|it| it.version.release() != simulated.release())
             {
@@ -170,10 +170,10 @@ fn print_backend_notes(Experiment { plan, real, reference }: &Experiment<'_>) {
 
 fn failure(plan: &Plan, error: VerifyError) -> CliError {
     match error {
-        VerifyError::WallClock(RealError::StepNotAllowed { span, refusal, .. }) => {
+        VerifyError::Real(RealError::StepNotAllowed { span, refusal, .. }) => {
             rejected(plan, vec![refusal_at(refusal, span)])
         }
-        VerifyError::WallClock(error) => error.into(),
+        VerifyError::Real(error) => error.into(),
         VerifyError::VirtualTime { error: error @ RunError::Refused(_), .. } => {
             run_error(plan, error)
         }

@@ -13,7 +13,8 @@ use sim_store::rng::Seed;
 use sim_tools::fuzz::campaign::Finding;
 use sim_tools::fuzz::trial;
 use sim_tools::verify::{
-    Backend, BackendKind, Experiment, RealReproduction, RealServer, Sample, skip_model_only_parts,
+    BackendKind, Experiment, RealReproduction, RealServer, RunBackend, Sample,
+    skip_model_only_parts,
 };
 
 /// The number of findings to replay concurrently. Servers on the wall clock are mostly idle.
@@ -85,7 +86,7 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     let experiment = Experiment {
         plan: &plan,
         real: Sample { threads: NonZeroUsize::MIN, ..Sample::new(backend, plan.header.seed, runs) },
-        reference: Sample::new(Backend::Model, Seed(1), SEEDS),
+        reference: Sample::new(RunBackend::Model, Seed(1), SEEDS),
     };
     Ok(match experiment.sightings(finding.signature.invariant) {
         Ok(RealReproduction::Seen(0, runs)) => format!("not reproduced on {server} in {runs} runs"),

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crate::real::RealError;
 use crate::real::program::ServerProgram;
-use crate::verify::{Backend, Comparison, Experiment, RealReproduction, Sample, VerifyError};
+use crate::verify::{Comparison, Experiment, RealReproduction, RunBackend, Sample, VerifyError};
 use sim_engine::invariants::Invariant;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
@@ -41,19 +41,19 @@ impl Verification<'_> {
 
     fn experiment(&self) -> Experiment<'_> {
         let Verification { plan, program, client, runs, at_once, seeds, keep } = *self;
-        let backend = Backend::WallClock { program, client };
+        let backend = RunBackend::WallClock { program, client };
         let threads = NonZeroUsize::new(at_once).unwrap_or(NonZeroUsize::MIN);
         Experiment {
             plan,
             real: Sample { backend, first_seed: plan.header.seed, runs, threads, keep },
-            reference: Sample::new(Backend::Model, Seed(1), seeds as usize),
+            reference: Sample::new(RunBackend::Model, Seed(1), seeds as usize),
         }
     }
 }
 
 fn real_error(error: VerifyError) -> RealError {
     match error {
-        VerifyError::WallClock(error) => error,
+        VerifyError::Real(error) => error,
         other => RealError::refused("run the scenario")(io::Error::other(other.to_string())),
     }
 }

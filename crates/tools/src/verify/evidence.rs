@@ -151,14 +151,23 @@ impl Collector {
 /// Returns true if a log message depends on the host, its files or the build. Such messages are not
 /// compared.
 fn is_host_specific(line: &str) -> bool {
-    const PREFIXES: [&str; 30] = [
+    const PREFIXES: &[&str] = &[
         // Crash reports.
         "(0000",
         "Accessing address",
         "Bio thread for job type",
+        "Bio worker thread #",
         "Crashed running the instruction",
         "Killed by PID",
         "dump of function",
+        "hide-user-data-from-log is on",
+        // Real servers run without a pid file, and the model has no multi-part AOF.
+        "Removing the pid file",
+        "Creating AOF base file",
+        "Creating AOF incr file",
+        "Opening AOF incr file",
+        "RDB is base AOF",
+        "Reading RDB base file",
         // Connection errors differ when a proxy is involved.
         "Error condition on socket for SYNC",
         "Error reply to PING from master",

@@ -1,9 +1,9 @@
 //! Runs a scenario on real servers and in the simulator, and compares the results.
 //!
 //! An [`Experiment`] executes a [`Plan`] on two backends: a few times on real processes, and with
-//! many seeds on a reference. It compares command output, the final cluster state, logs and timings.
-//!
-//! The backend on virtual time is [`crate::real_runner`]. The one on the wall clock is in this module.
+//! many seeds on a reference. It compares command output, the final cluster state, logs and
+//! timings. The backend on virtual time is [`crate::real_runner`], and the backend on the wall
+//! clock is in this module.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers use wall-clock time.
 #![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
 
@@ -28,7 +28,7 @@ mod workload;
 pub use crate::verify::comparison::{Comparison, CompletionRow, LineDifference, TextRow, TimeRow};
 pub use crate::verify::compat::Verification;
 pub use crate::verify::preflight::{foreign_addresses, refusal_at};
-pub use crate::verify::sample::{Backend, BackendKind, Sample, run_directory};
+pub use crate::verify::sample::{BackendKind, RunBackend, Sample, run_directory};
 pub use crate::verify::selection::{
     Fallback, RealServer, Refusal, forbidden, skip_model_only_parts,
 };
@@ -37,7 +37,7 @@ pub use crate::verify::unsupported::impossible;
 
 use crate::real::RealError;
 use crate::real_runner::{RunError, unobservable};
-use crate::verify::sample::{Observed, Protocol};
+use crate::verify::sample::{Protocol, SampledRun};
 use crate::verify::significance::SEEDS_MIN;
 use crate::verify::symptoms::Symptoms;
 use sim_engine::invariants::Invariant;
@@ -49,8 +49,9 @@ use sim_store::rng::Seed;
 /// An error that prevents a comparison.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
+    /// Servers on the wall clock could not be controlled, or files could not be kept.
     #[error(transparent)]
-    WallClock(#[from] RealError),
+    Real(#[from] RealError),
     #[error("seed {}: {error}", seed.0)]
     VirtualTime { seed: Seed, error: RunError },
     #[error(transparent)]
@@ -63,7 +64,8 @@ pub struct Experiment<'a> {
     pub plan: &'a Plan,
     /// The runs on real servers.
     pub real: Sample<'a>,
-    /// The larger sample that the real runs are tested against. It usually comes from the model.
+    /// The larger sample that the real runs are tested against. It comes from the model, or
+    /// from virtual time if the real runs are on the wall clock.
     pub reference: Sample<'a>,
 }
 
@@ -106,15 +108,12 @@ impl Experiment<'_> {
         })
     }
 
-    fn uses_wall_clock(&self) -> bool {
-        [self.real, self.reference].iter().any(|it| it.backend.kind() == BackendKind::WallClock)
-    }
-
     fn can_observe(&self, measure: &Measure) -> bool {
         // The commands of the real redis-cli are not recorded.
         let needs_commands = matches!(measure.quantity, Quantity::Time(interval)
             if interval.from == Event::Deed(MeasuredAction::Meet));
-        unobservable(measure, self.plan).is_none() && !(needs_commands && self.uses_wall_clock())
+        let is_wall_clock = self.real.backend.kind() == BackendKind::WallClock;
+        unobservable(measure, self.plan).is_none() && !(needs_commands && is_wall_clock)
     }
 
     fn protocol<'p>(
@@ -122,10 +121,10 @@ impl Experiment<'_> {
         measures: &'p [Measure],
         invariant: Option<Invariant>,
     ) -> Protocol<'p> {
-        Protocol { plan: self.plan, measures, invariant, varies_start: self.uses_wall_clock() }
+        Protocol { plan: self.plan, measures, invariant, real: self.real.backend.kind() }
     }
 }
 
-fn evidence_of(runs: Vec<Observed>) -> Vec<evidence::Evidence> {
+fn evidence_of(runs: Vec<SampledRun>) -> Vec<evidence::Evidence> {
     runs.into_iter().map(|run| run.evidence).collect()
 }

@@ -1,6 +1,5 @@
 //! Executes a scenario several times on one backend, and collects the evidence of each run.
 
-use std::borrow::Cow;
 use std::cell::RefCell;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -17,6 +16,7 @@ use crate::verify::cluster::{self, RealCluster};
 use crate::verify::evidence::{Collector, Evidence, FinalState, log_text};
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
+use sim_engine::world::disk::DurationModel;
 use sim_engine::world::stats::Stats;
 use sim_runner::runner::record::{Ending, Summary};
 use sim_runner::runner::{self, LiveLogs, Options, WorldView};
@@ -28,7 +28,7 @@ use sim_store::time::{Span, Time, Wall};
 
 /// A way to execute a scenario.
 #[derive(Debug, Clone, Copy)]
-pub enum Backend<'a> {
+pub enum RunBackend<'a> {
     Model,
     /// Real servers on virtual time, with the simulated network and the simulated redis-cli.
     VirtualTime(&'a Servers),
@@ -39,7 +39,7 @@ pub enum Backend<'a> {
     },
 }
 
-/// A [`Backend`] without its programs.
+/// A [`RunBackend`] without its programs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BackendKind {
     Model,
@@ -47,13 +47,13 @@ pub enum BackendKind {
     WallClock,
 }
 
-impl Backend<'_> {
+impl RunBackend<'_> {
     #[must_use]
     pub fn kind(&self) -> BackendKind {
         match self {
-            Backend::Model => BackendKind::Model,
-            Backend::VirtualTime(_) => BackendKind::VirtualTime,
-            Backend::WallClock { .. } => BackendKind::WallClock,
+            RunBackend::Model => BackendKind::Model,
+            RunBackend::VirtualTime(_) => BackendKind::VirtualTime,
+            RunBackend::WallClock { .. } => BackendKind::WallClock,
         }
     }
 }
@@ -61,7 +61,7 @@ impl Backend<'_> {
 /// Runs with consecutive seeds on one backend.
 #[derive(Debug, Clone, Copy)]
 pub struct Sample<'a> {
-    pub backend: Backend<'a>,
+    pub backend: RunBackend<'a>,
     pub first_seed: Seed,
     pub runs: usize,
     /// The maximum number of concurrent runs.
@@ -82,13 +82,12 @@ pub(super) struct Protocol<'a> {
     pub(super) measures: &'a [Measure],
     /// An invariant to check in the model.
     pub(super) invariant: Option<Invariant>,
-    /// Whether to randomise the start time. Gossip timestamps have a resolution of one second, and
-    /// a run on the wall clock starts at an arbitrary point within a second.
-    pub(super) varies_start: bool,
+    /// The backend of the real runs. The reference runs adopt its conditions.
+    pub(super) real: BackendKind,
 }
 
 /// The result of one run.
-pub(super) struct Observed {
+pub(super) struct SampledRun {
     pub(super) evidence: Evidence,
     /// The duration of the script, on the backend's own clock.
     pub(super) took: Duration,
@@ -99,7 +98,7 @@ pub(super) struct Observed {
 impl<'a> Sample<'a> {
     /// Returns a sample that uses all cores and keeps no files.
     #[must_use]
-    pub fn new(backend: Backend<'a>, first_seed: Seed, runs: usize) -> Sample<'a> {
+    pub fn new(backend: RunBackend<'a>, first_seed: Seed, runs: usize) -> Sample<'a> {
         let threads = NonZeroUsize::new(rayon::current_num_threads()).unwrap_or(NonZeroUsize::MIN);
         Sample { backend, first_seed, runs, threads, keep: None }
     }
@@ -113,16 +112,16 @@ impl<'a> Sample<'a> {
         &self,
         protocol: &Protocol<'_>,
         done: &(dyn Fn() + Sync),
-    ) -> Result<Vec<Observed>, VerifyError> {
+    ) -> Result<Vec<SampledRun>, VerifyError> {
         in_parallel(self.runs, self.threads, &|index| {
             let seed = self.seed(index);
             let keep = self.keep.map(|keep| run_directory(keep, index));
             let observed = match self.backend {
-                Backend::Model => return Ok(Some(protocol.on_model(seed))),
-                Backend::VirtualTime(servers) => {
+                RunBackend::Model => return Ok(Some(protocol.on_model(seed))),
+                RunBackend::VirtualTime(servers) => {
                     protocol.on_virtual_time(servers, seed, keep.as_deref())?
                 }
-                Backend::WallClock { program, client } => {
+                RunBackend::WallClock { program, client } => {
                     let cluster = RealCluster::new(protocol.plan, program, client, keep.as_deref());
                     protocol.on_wall_clock(cluster?, seed)?
                 }
@@ -134,16 +133,26 @@ impl<'a> Sample<'a> {
 }
 
 impl Protocol<'_> {
-    fn plan_for(&self, seed: Seed) -> Cow<'_, Plan> {
-        let mut plan = Cow::Borrowed(self.plan);
-        if self.varies_start {
+    /// Returns the plan for a deterministic run.
+    fn plan_for(&self, seed: Seed) -> Plan {
+        let mut plan = self.plan.clone();
+        let header = &mut plan.header;
+        if self.real == BackendKind::WallClock {
+            // Gossip timestamps have a resolution of one second, and a run on the wall clock starts
+            // at an arbitrary point within a second.
             let offset = seed.stream(Purpose::Script, u64::MAX, 0).span(Span::ZERO, Span::secs(1));
-            plan.to_mut().header.start = self.plan.header.start + offset;
+            header.start = header.start + offset;
+        } else {
+            // Real servers do these things in no virtual time, whatever the plan says. If the model
+            // took longer, it would detect crashes later, and races would have other winners.
+            header.crash_report = Span::ZERO;
+            header.disks.write_takes = DurationModel::Exactly(Span::ZERO);
+            header.disks.sync_takes = DurationModel::Exactly(Span::ZERO);
         }
         plan
     }
 
-    fn on_model(&self, seed: Seed) -> Observed {
+    fn on_model(&self, seed: Seed) -> SampledRun {
         let plan = self.plan_for(seed);
         let instruments = Rc::new(RefCell::new(Instruments::new(self.measures)));
         let options = Options { judged: self.invariant.is_some(), ..with_logs(seed) };
@@ -155,7 +164,7 @@ impl Protocol<'_> {
         let end = FinalState::of(&plan, &WorldView(&finished.world));
         let script = ScriptResult::of(&finished.summary, finished.began);
         let observed = self.observed(script, collector, &mut instruments.borrow_mut(), &end);
-        Observed { is_violation, ..observed }
+        SampledRun { is_violation, ..observed }
     }
 
     fn on_virtual_time(
@@ -163,7 +172,7 @@ impl Protocol<'_> {
         servers: &Servers,
         seed: Seed,
         keep: Option<&Path>,
-    ) -> Result<Observed, VerifyError> {
+    ) -> Result<SampledRun, VerifyError> {
         let plan = self.plan_for(seed);
         let mut collector = Collector::default();
         let finished = real_runner::run(&plan, servers, &with_logs(seed), &mut collector)
@@ -189,7 +198,7 @@ impl Protocol<'_> {
         &self,
         mut cluster: RealCluster<'_>,
         seed: Seed,
-    ) -> Result<Observed, RealError> {
+    ) -> Result<SampledRun, RealError> {
         cluster.settle()?;
         let nodes: Vec<NodeNo> = self.plan.roster.all().collect();
         // Exclude the startup messages from the comparison.
@@ -226,7 +235,7 @@ impl Protocol<'_> {
         mut collector: Collector,
         instruments: &mut Instruments,
         end: &FinalState,
-    ) -> Observed {
+    ) -> SampledRun {
         if let Some(began) = script.began {
             collector.discard_logs_until(began);
         }
@@ -238,7 +247,7 @@ impl Protocol<'_> {
             outages: std::mem::take(&mut collector.outages),
             said: collector.into_lines(end),
         };
-        Observed { evidence, took: script.took, is_violation: false }
+        SampledRun { evidence, took: script.took, is_violation: false }
     }
 }
 

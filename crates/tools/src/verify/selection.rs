@@ -8,7 +8,7 @@ use crate::real::program::ServerProgram;
 use crate::real_runner::allowed::in_file_order;
 use crate::real_runner::{self, RunError, Servers};
 use crate::verify::preflight::not_allowed;
-use crate::verify::{Backend, impossible};
+use crate::verify::{RunBackend, impossible};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
@@ -77,25 +77,25 @@ impl RealServer {
     }
 
     /// Returns the backend on virtual time, if it can run the scenario.
-    pub fn on_virtual_time(&self, plan: &Plan) -> Result<Backend<'_>, Refusal<'_>> {
+    pub fn on_virtual_time(&self, plan: &Plan) -> Result<RunBackend<'_>, Refusal<'_>> {
         let servers = self.virtual_time.as_ref().map_err(Refusal::Program)?;
         real_runner::preflight(plan, servers).map_err(Refusal::Scenario)?;
-        Ok(Backend::VirtualTime(servers))
+        Ok(RunBackend::VirtualTime(servers))
     }
 
     /// Returns the backend on the wall clock, if it can run the scenario.
-    pub fn on_wall_clock(&self, plan: &Plan) -> Result<Backend<'_>, Refusal<'_>> {
+    pub fn on_wall_clock(&self, plan: &Plan) -> Result<RunBackend<'_>, Refusal<'_>> {
         let errors = impossible(plan);
         if !errors.is_empty() {
             return Err(Refusal::Scenario(errors));
         }
         let client = self.client.as_deref().ok_or(Refusal::NoClient(&self.program.path))?;
-        Ok(Backend::WallClock { program: &self.program, client })
+        Ok(RunBackend::WallClock { program: &self.program, client })
     }
 
     /// Returns the backend on virtual time, or the one on the wall clock if only that one can run
     /// the scenario.
-    pub fn best_backend(&self, plan: &Plan) -> Result<(Backend<'_>, Fallback<'_>), Refusal<'_>> {
+    pub fn best_backend(&self, plan: &Plan) -> Result<(RunBackend<'_>, Fallback<'_>), Refusal<'_>> {
         let reason = match self.on_virtual_time(plan) {
             Ok(backend) => return Ok((backend, None)),
             Err(reason) => reason,
