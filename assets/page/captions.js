@@ -135,6 +135,7 @@ function lossCause({ node, how, other }) {
     case "flush":
       return `${name} deletes all its keys.`;
     default:
+      if (RUN.real) return `${name} has acknowledged them by now, but the workload later finds them missing. The cause is unknown.`;
       return `${name} does not have them, and the cause is unknown.`;
   }
 }

@@ -2,8 +2,8 @@
 
 const PANEL = part("panel");
 const NODE_SELECT = part("node-select");
-// The maximum number of log lines shown.
-const LINES_MAX = 200;
+// The maximum number of log lines shown. A real server's crash report needs more room.
+const LINES_MAX = RUN.real ? 1000 : 200;
 
 NODE_SELECT.append(
   element("option", { value: "" }, "auto"),

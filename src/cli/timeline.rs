@@ -16,7 +16,6 @@ use sim_runner::story::{RecordingOptions, Story, Timeline};
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time};
 use sim_tools::real_runner::RealFinished;
-use sim_tools::real_story;
 
 pub(super) fn run(
     args: &TimelineArgs,
@@ -83,7 +82,7 @@ pub(super) fn record_real<'a>(
     let mut script = ScriptLog::new(sink);
     let RealFinished { summary, began, ended, trace, .. } = real.run(plan, options, &mut script)?;
     let mut story = ObservedStory::new(plan, script.into_records());
-    real_story::read(plan, &trace, &mut story);
+    trace.add_to(plan, &mut story);
     Ok(story.finish(real.servers().builds(plan), summary, began, ended))
 }
 

@@ -51,7 +51,7 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
         &[
             &["real"],
             &["real_runner"],
-            &["fuzz", "whatif", "diagnosis", "verify", "real_story"],
+            &["fuzz", "whatif", "diagnosis", "verify"],
             &["differential"],
             &["report"],
         ],

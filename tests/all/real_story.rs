@@ -17,7 +17,6 @@ use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time, Wall};
 use sim_tools::real_runner::{NodeSnapshot, Trace, TraceEvent};
-use sim_tools::real_story;
 
 use crate::common;
 
@@ -100,7 +99,7 @@ impl Run {
 
     fn story(&self) -> Story<'_> {
         let mut story = ObservedStory::new(&self.plan, self.script.clone());
-        real_story::read(&self.plan, &self.trace, &mut story);
+        self.trace.add_to(&self.plan, &mut story);
         let servers = "Valkey 9.1.2 (my-build)".to_owned();
         let summary = Summary {
             ending: Ending::Done,
@@ -296,6 +295,27 @@ fn takeover_is_a_promotion_but_reset_is_not() {
         "redis-cli -p 7004 cluster reset",
     ];
     assert_eq!(run.rows(), expected);
+}
+
+#[test]
+fn command_is_shown_if_the_cluster_becomes_ready_while_it_runs() {
+    let mut run = Run::new(&[]);
+    run.plan.formation = None;
+    let last_ready = run.trace.events.remove(5).1;
+    run.command(3, "cluster failover");
+    // The command reaches its node just after the last master has become ready.
+    run.trace.events.insert(run.trace.events.len() - 1, (Time(run.now.0 - 600), last_ready));
+    run.trace.events.last_mut().unwrap().0 = Time(run.now.0 - 300);
+    assert_eq!(run.rows()[0], "redis-cli -p 7003 cluster failover");
+}
+
+#[test]
+fn stale_snapshot_does_not_undo_a_logged_fail() {
+    let (mut run, suspected) = (Run::new(&[]), [(0, "master,fail?", 1, SLOTS[0])]);
+    run.kill(0).view(1, "ok", &suspected).log(1, "Marking node @0 as failing (quorum reached).");
+    run.wait(1).view(1, "ok", &suspected).wait(20).view(1, "ok", &[FAILED]);
+    run.wait(1_000).view(1, "ok", &[]);
+    assert_eq!(run.rows()[2..], ["7001 marks 7000 as FAIL", "7001 clears FAIL for 7000"]);
 }
 
 #[test]

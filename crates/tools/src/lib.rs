@@ -9,7 +9,6 @@ pub mod fuzz;
 #[cfg(all(feature = "servers", unix))]
 pub mod real;
 pub mod real_runner;
-pub mod real_story;
 pub mod report;
 #[cfg(all(feature = "servers", unix))]
 pub mod verify;

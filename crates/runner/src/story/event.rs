@@ -104,7 +104,7 @@ impl Act {
 
     /// Returns true if the event may change the set of served slots.
     pub(crate) fn may_change_service(&self) -> bool {
-        self.ends_pause().is_some() || self.what().is_some_and(|what| served::may_change(&what))
+        self.ends_pause().is_some() || self.payload().is_some_and(|what| served::may_change(&what))
     }
 
     /// Returns the master that resumes writes because its manual failover timed out, if any.
@@ -127,14 +127,15 @@ impl Act {
 
     /// Applies the event to a view.
     pub fn apply_to(&self, view: &mut View) {
-        if let Some(what) = self.what() {
+        if let Some(what) = self.payload() {
             view.absorb(&what);
         }
     }
 
     /// Reconstructs the observer record. Process IDs and incarnations are not stored and come back
     /// as zero.
-    fn what(&self) -> Option<RecordPayload<'_>> {
+    #[must_use]
+    pub fn payload(&self) -> Option<RecordPayload<'_>> {
         let (pid, incarnation) = (0, 0);
         Some(match *self {
             Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => {

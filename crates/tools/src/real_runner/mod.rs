@@ -12,6 +12,7 @@
 #[cfg(all(feature = "servers", unix))]
 pub(crate) mod allowed;
 mod debugging;
+mod events;
 mod finished;
 #[cfg(all(feature = "servers", unix))]
 pub(crate) mod initial_files;

@@ -89,7 +89,13 @@ impl Hindsight {
             Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => false,
             Act::Notice(_, notice) => matches!(notice, Notice::Ordered(_)),
         };
-        (begun..story.turns.len()).find(is_action).unwrap_or(story.turns.len())
+        let Some(first) = (begun..story.turns.len()).find(is_action) else {
+            return story.turns.len();
+        };
+        // A command may be entered just before the cluster is ready, and take effect just after.
+        let is_first_effect =
+            |&typed: &usize| story.turns[typed..first].iter().all(|it| it.typed != Some(typed));
+        story.turns[first].typed.filter(is_first_effect).unwrap_or(first)
     }
 }
 

@@ -33,10 +33,10 @@ pub(super) enum LogEvent {
     PartialResync,
 }
 
-type Parser = fn(&str) -> Option<LogEvent>;
+type MessageParser = fn(&str) -> Option<LogEvent>;
 
 /// The start of each message, and the parser for the rest of it.
-const MESSAGES: [(&str, Parser); 18] = [
+const MESSAGES: [(&str, MessageParser); 18] = [
     ("Marking node ", |rest| {
         let about = id(rest).filter(|_| rest.contains(" as failing (quorum reached)"));
         about.map(LogEvent::QuorumReached)

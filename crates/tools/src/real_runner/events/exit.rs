@@ -2,6 +2,7 @@
 
 use std::process::ExitStatus;
 
+use crate::real_runner::events::BUG_REPORT_START;
 use sim_engine::network::NodeNo;
 use sim_node::effect::Exit;
 use sim_runner::story::{AbortStatus, Act, Observation};
@@ -39,7 +40,7 @@ fn signal(_: ExitStatus) -> i32 {
 /// end of the log. The report's sections, such as the stack trace, are hundreds of lines long.
 fn excerpt(log: &[&str]) -> Vec<String> {
     let lines: Vec<&str> = log.iter().copied().filter(|line| !line.trim().is_empty()).collect();
-    let report = lines.iter().rposition(|line| line.contains(" BUG REPORT START"));
+    let report = lines.iter().rposition(|line| line.contains(BUG_REPORT_START));
     let head = report.map_or(&[][..], |start| &lines[start + 1..]);
     let is_heading = |line: &&str| line.starts_with("------ ") || line.contains(" BUG REPORT END");
     let head = &head[..head.iter().position(is_heading).unwrap_or(head.len())];

@@ -1,7 +1,7 @@
 //! Converts the events in a node's log into notices.
 
-use crate::real_story::log_event::LogEvent;
-use crate::real_story::{RoleChange, TraceReader};
+use crate::real_runner::events::log_event::LogEvent;
+use crate::real_runner::events::{RoleChange, TraceReader};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
@@ -9,7 +9,7 @@ use sim_runner::story::{Act, Observation};
 use sim_store::rules::{Rule, majority};
 use sim_store::time::{Millis, Time};
 
-impl TraceReader<'_, '_, '_> {
+impl TraceReader<'_, '_> {
     pub(super) fn logged(&mut self, at: Time, node: NodeNo, event: LogEvent) {
         if let Some(act) = self.act_of(at, node, event) {
             self.act(act);
@@ -96,6 +96,13 @@ impl TraceReader<'_, '_, '_> {
                 return observed(Observation::PartialResync);
             }
         };
+        if let Notice::Fail { about, .. } | Notice::FailCleared(about) = notice {
+            let is_failed = matches!(notice, Notice::Fail { .. });
+            self.processes.get_mut(&node)?.logged_flags.insert(about, (at, is_failed));
+            if view.marks_failed(about) == is_failed {
+                return None;
+            }
+        }
         Some(Act::Notice(node, notice))
     }
 }

@@ -1,9 +1,9 @@
 //! Converts the differences between a snapshot and the previous state of a node into notices.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::real_runner::NodeSnapshot;
-use crate::real_story::{RoleChange, TraceReader};
+use crate::real_runner::events::{RoleChange, TraceReader};
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
@@ -16,30 +16,41 @@ use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::majority;
 use sim_store::slot::SLOTS;
 use sim_store::slot::owners::Owners;
+use sim_store::time::{Span, Time};
+
+/// On the wall clock, a snapshot can be dated after a log line although it was taken before. For
+/// this long, a logged FAIL flag takes precedence over snapshots.
+const SNAPSHOT_LAG: Span = Span::millis(50);
 
 /// A node's table, as listed by CLUSTER NODES.
-struct Table {
+struct ListedTable {
     myself: NodeIx,
-    /// Omits handshakes, whose IDs are temporary.
-    entries: BTreeMap<NodeIx, Entry>,
+    entries: BTreeMap<NodeIx, ListedPeer>,
+    /// The temporary IDs of nodes that are not in `entries` yet.
+    handshakes: BTreeSet<NodeIx>,
     slots: Owners<NodeIx>,
 }
 
-struct Entry {
+struct ListedPeer {
     role: NodeRole,
     flags: Flags,
     epoch: Epoch,
 }
 
-impl Table {
-    fn of(snapshot: &NodeSnapshot, ids: &mut Ids) -> Option<Table> {
+impl ListedTable {
+    fn of(snapshot: &NodeSnapshot, ids: &mut Ids) -> Option<ListedTable> {
         let myself = ids.intern(snapshot.myself()?.id);
-        let mut table = Table { myself, entries: BTreeMap::new(), slots: Owners::new() };
+        let (entries, handshakes) = (BTreeMap::new(), BTreeSet::new());
+        let mut table = ListedTable { myself, entries, handshakes, slots: Owners::new() };
         // Servers list nodes in hash table order, which is of no interest.
         let mut lines: Vec<&NodeLine> = snapshot.lines.iter().collect();
         lines.sort_by_key(|line| line.port);
-        for line in lines.into_iter().filter(|line| !line.flags.any(Flags::HANDSHAKE)) {
+        for line in lines {
             let (name, flags) = (ids.intern(line.id), line.flags);
+            if flags.any(Flags::HANDSHAKE) {
+                table.handshakes.insert(name);
+                continue;
+            }
             let role = if flags.is_replica() {
                 NodeRole::Replica(line.master.map(|master| ids.intern(master)))
             } else if flags.is_master() {
@@ -47,7 +58,7 @@ impl Table {
             } else {
                 NodeRole::Unknown
             };
-            table.entries.insert(name, Entry { role, flags, epoch: Epoch(line.config_epoch) });
+            table.entries.insert(name, ListedPeer { role, flags, epoch: Epoch(line.config_epoch) });
             line.slots.runs().for_each(|(first, last)| table.slots.assign(first, last, Some(name)));
         }
         Some(table)
@@ -113,12 +124,21 @@ fn flag_changes(view: &NodeView, about: NodeIx, flags: Flags) -> impl Iterator<I
     fail.into_iter().chain(pfail)
 }
 
-impl TraceReader<'_, '_, '_> {
-    pub(super) fn snapshot(&mut self, node: NodeNo, snapshot: &NodeSnapshot) {
-        let Some(table) = Table::of(snapshot, &mut self.ids) else { return };
+impl TraceReader<'_, '_> {
+    pub(super) fn snapshot(&mut self, at: Time, node: NodeNo, snapshot: &NodeSnapshot) {
+        let Some(mut table) = ListedTable::of(snapshot, &mut self.ids) else { return };
         let Some(process) = self.processes.get_mut(&node) else { return };
+        for (about, &(logged_at, is_failed)) in &process.logged_flags {
+            if let Some(entry) = table.entries.get_mut(about)
+                && at.since(logged_at) < SNAPSHOT_LAG
+            {
+                entry.flags.clear(Flags::FAIL);
+                entry.flags.set(if is_failed { Flags::FAIL } else { Flags::NONE });
+            }
+        }
         let is_first = !std::mem::replace(&mut process.has_snapshot, true);
         let (logged, election_epoch) = (process.role_change.take(), process.election_epoch);
+        let handshakes = std::mem::replace(&mut process.handshakes, table.handshakes.clone());
         if is_first || self.view.node(node).name() != Some(table.myself) {
             self.push(Act::Notice(node, Notice::Myself(table.myself)), is_first);
         }
@@ -129,6 +149,8 @@ impl TraceReader<'_, '_, '_> {
         // The reports expect a promotion before its effects on roles and slots.
         let mut notices = Vec::from_iter(self.role_change(node, &table, logged, election_epoch));
         let view = self.view.node(node);
+        notices.extend(handshakes.difference(&table.handshakes).copied().map(Notice::Forgotten));
+        notices.extend(table.handshakes.difference(&handshakes).copied().map(Notice::Stranger));
         notices.extend(table.changes(view));
         let epoch = snapshot.current_epoch().map(Epoch).filter(|&it| it != view.current_epoch());
         notices.extend(epoch.map(Notice::CurrentEpoch));
@@ -143,7 +165,7 @@ impl TraceReader<'_, '_, '_> {
     fn role_change(
         &mut self,
         node: NodeNo,
-        table: &Table,
+        table: &ListedTable,
         logged: Option<RoleChange>,
         election_epoch: Epoch,
     ) -> Option<Notice> {
@@ -155,9 +177,10 @@ impl TraceReader<'_, '_, '_> {
         {
             return Some(Notice::Migrated { from: old, to });
         }
-        // CLUSTER RESET also turns a replica into a master, but one without slots.
-        let changes = view.slots().changes(&table.slots);
-        let has_its_slots = changes.iter().any(|run| run.owner == (Some(old), Some(table.myself)));
+        // A replica also becomes a master through CLUSTER RESET or CLUSTER REPLICATE NO ONE, but
+        // then it gets no slots and no new epoch.
+        let has_slots = table.slots.runs().iter().any(|run| run.owner == table.myself);
+        let has_new_epoch = own.epoch > view.config_epoch() && table.entries.contains_key(&old);
         let voters = match logged {
             _ if own.role != NodeRole::Master => return None,
             Some(RoleChange::TookOver) => {
@@ -165,7 +188,7 @@ impl TraceReader<'_, '_, '_> {
                 return Some(Notice::Promoted { over: old, epoch: own.epoch, by });
             }
             Some(RoleChange::Elected) => self.votes.get(&(table.myself, election_epoch)),
-            _ if has_its_slots => None,
+            _ if has_slots || has_new_epoch => None,
             _ => return None,
         };
         let from = self.ids.intern_group(voters.map_or(&[], Vec::as_slice));

@@ -1,0 +1,155 @@
+//! Derives from a [`Trace`] the events that simulated nodes would have reported.
+//!
+//! Roles, slots, epochs and failure flags come from snapshots of CLUSTER NODES. Elections, votes,
+//! resyncs and the reason for a FAIL flag come from the logs. Nothing else is inferred: if a server
+//! does not log an event, it is omitted. A real node does not reveal most of the evidence behind
+//! its decisions, so those fields of a notice hold placeholders that the reports do not show.
+
+mod exit;
+mod log_event;
+mod logged;
+mod snapshot;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::real_runner::events::log_event::LogEvent;
+use crate::real_runner::{Trace, TraceEvent};
+use sim_engine::network::NodeNo;
+use sim_engine::world::{Fault, View};
+use sim_node::effect::Notice;
+use sim_node::effect::notice::AdminCommand;
+use sim_node::wire::packet::Epoch;
+use sim_runner::story::Act;
+use sim_scenario::plan::Plan;
+use sim_store::id::{Ids, NodeIx};
+use sim_store::resp::Args;
+use sim_store::text::number::micros_of_seconds;
+use sim_store::time::{Span, Time};
+
+/// Part of the first line of a server's crash report.
+pub(super) const BUG_REPORT_START: &str = " BUG REPORT START";
+
+/// A consumer of the derived events.
+pub(super) trait EventSink {
+    /// Announces the trace event from which the following acts are derived.
+    fn begin(&mut self, at: Time, event: &TraceEvent, ids: &Ids);
+
+    /// Receives an act. `is_found` marks state that a node had when it started.
+    fn push(&mut self, act: Act, is_found: bool, ids: &Ids);
+}
+
+pub(super) fn read(plan: &Plan, trace: &Trace, sink: &mut dyn EventSink) {
+    let mut reader = TraceReader {
+        plan,
+        sink,
+        ids: Ids::new(),
+        view: View::default(),
+        processes: BTreeMap::new(),
+        votes: BTreeMap::new(),
+    };
+    for (at, event) in &trace.events {
+        reader.read(*at, event);
+    }
+}
+
+/// The state that is tracked for a running process.
+#[derive(Debug, Default)]
+struct TracedProcess<'t> {
+    log: Vec<&'t str>,
+    has_snapshot: bool,
+    /// The temporary IDs of the handshakes in progress.
+    handshakes: BTreeSet<NodeIx>,
+    /// The last logged change of each peer's FAIL flag, as its time and the new value.
+    logged_flags: BTreeMap<NodeIx, (Time, bool)>,
+    /// The time at which the scheduled election is due.
+    election_due: Option<Time>,
+    /// The epoch of the last election.
+    election_epoch: Epoch,
+    is_electing: bool,
+    /// True once stale data has been reported. Servers repeat that line while the condition lasts.
+    is_too_old: bool,
+    /// A role change that was logged, and that the next snapshot should confirm.
+    role_change: Option<RoleChange>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RoleChange {
+    Elected,
+    TookOver,
+    Migrated(NodeIx),
+}
+
+struct TraceReader<'t, 's> {
+    plan: &'t Plan,
+    sink: &'s mut dyn EventSink,
+    ids: Ids,
+    /// The state that the events so far describe. Snapshots are compared with it.
+    view: View,
+    processes: BTreeMap<NodeNo, TracedProcess<'t>>,
+    /// The masters that logged a vote, keyed by candidate and epoch.
+    votes: BTreeMap<(NodeIx, Epoch), Vec<NodeIx>>,
+}
+
+impl<'t> TraceReader<'t, '_> {
+    fn read(&mut self, at: Time, event: &'t TraceEvent) {
+        self.sink.begin(at, event, &self.ids);
+        match event {
+            TraceEvent::Fault(fault) => self.fault(fault),
+            TraceEvent::Snapshot(node, snapshot) => self.snapshot(at, *node, snapshot),
+            TraceEvent::Log(node, line) => {
+                let Some(process) = self.processes.get_mut(node) else { return };
+                process.log.push(line);
+                if let Some(event) = LogEvent::parse(line) {
+                    self.logged(at, *node, event);
+                }
+            }
+            TraceEvent::Exit(node, status) => {
+                let Some(process) = self.processes.remove(node) else { return };
+                exit::acts(*node, *status, &process.log).into_iter().for_each(|act| self.act(act));
+            }
+            TraceEvent::Command(node, args) => self.command(*node, args),
+            TraceEvent::Step(_) | TraceEvent::Workload(_) => {}
+        }
+    }
+
+    fn fault(&mut self, fault: &Fault) {
+        self.act(Act::Fault(fault.clone()));
+        match *fault {
+            Fault::Start(node) => {
+                self.processes.insert(node, TracedProcess::default());
+                self.act(Act::Started(node, self.plan.nodes[node.index()].config.mode));
+            }
+            Fault::Kill(node) | Fault::PowerOff(node) if self.processes.contains_key(&node) => {
+                self.processes.remove(&node);
+                self.act(Act::Ended(node, None));
+            }
+            _ => {}
+        }
+    }
+
+    fn command(&mut self, node: NodeNo, args: &Args) {
+        let view = self.view.node(node);
+        let is_listed = |name: &NodeIx| view.knows(*name) || view.name() == Some(*name);
+        if let Some(order) = AdminCommand::parse(args, |id| self.ids.find(id).filter(is_listed)) {
+            self.notice(node, Notice::Ordered(order));
+        } else if let [name, subcommand, seconds] = args.as_slice()
+            && name.eq_ignore_ascii_case(b"debug")
+            && subcommand.eq_ignore_ascii_case(b"sleep")
+        {
+            self.notice(node, Notice::Asleep(Span::micros(micros_of_seconds(seconds))));
+        }
+    }
+
+    fn notice(&mut self, node: NodeNo, notice: Notice) {
+        self.act(Act::Notice(node, notice));
+    }
+
+    fn act(&mut self, act: Act) {
+        self.push(act, false);
+    }
+
+    fn push(&mut self, act: Act, is_found: bool) {
+        act.apply_to(&mut self.view);
+        self.sink.push(act, is_found, &self.ids);
+    }
+}
