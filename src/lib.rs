@@ -68,6 +68,9 @@
 //! crates (see `docs/architecture.md`), whose own interfaces are unstable. Set
 //! `default-features = false` to build without the CLI and its dependencies.
 
+#[doc(hidden)]
+#[cfg(feature = "terminal")]
+pub mod catalogue;
 mod challenge;
 #[doc(hidden)]
 #[cfg(feature = "terminal")]

@@ -40,6 +40,7 @@ mod verify;
 mod verify_random;
 mod versions;
 mod watch;
+mod weaknesses;
 mod whatif;
 mod why;
 

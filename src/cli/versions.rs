@@ -2,23 +2,18 @@
 
 use std::io;
 
-use rayon::prelude::*;
-
-use crate::cli::args::{VersionsArgs, version_key};
+use crate::cli::args::VersionsArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::print_notes;
 use crate::cli::terminal::width;
-use crate::shipped::BuiltIn;
-use sim_runner::runner::record::{Ending, Silence};
-use sim_runner::runner::{self, Options};
+use crate::cli::weaknesses;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
-use sim_store::rng::Seed;
 use sim_store::rules::{Rule, Version};
 
 pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
     if args.weaknesses {
-        return weaknesses(out);
+        return weaknesses::run(&args.probes, out);
     }
     let requested = args.version.iter().map(|text| named(text)).collect::<Result<Vec<_>, _>>()?;
     match requested[..] {
@@ -42,38 +37,6 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
         }
     }
     Ok(ExitStatus::Success)
-}
-
-/// Prints a table that shows which known weaknesses can be reproduced on each version.
-fn weaknesses(out: &mut dyn io::Write) -> CliResult {
-    const WIDTH: usize = 36;
-    let names = Version::ALL.map(|(name, _)| name);
-    let heads = names.iter().map(|name| format!("  {name:<10}"));
-    writeln!(out, "{:WIDTH$}{}", "", heads.collect::<String>().trim_end())?;
-    for shipped in BuiltIn::all().filter(|shipped| shipped.name().starts_with("found/")) {
-        let name = shipped.name();
-        let check = |version: &&str| reproduces(&shipped, version);
-        let shown = names.par_iter().map(check).collect::<Result<Vec<bool>, _>>()?;
-        let words = shown.iter().map(|shows| if *shows { "  present   " } else { "  absent    " });
-        let name = name.trim_start_matches("found/");
-        writeln!(out, "{name:WIDTH$}{}", words.collect::<String>().trim_end())?;
-        out.flush()?;
-    }
-    Ok(ExitStatus::Success)
-}
-
-/// Returns true if the scenario for a weakness violates its invariant on `version`. Several seeds
-/// are tried.
-fn reproduces(shipped: &BuiltIn, version: &str) -> CliResult<bool> {
-    const SEEDS: u64 = 5;
-    let overrides = [version_key(version)];
-    let plan = sim_scenario::load(&shipped.name(), shipped.text(), &overrides);
-    let mut plan = plan.map_err(CliError::Rejected)?;
-    keep_only_invariant_checks(&mut plan);
-    Ok((1..=SEEDS).any(|seed| {
-        let options = Options { seed: Some(Seed(seed)), ..Options::default() };
-        runner::run(&plan, &options, &mut Silence).summary.ending == Ending::Unexpected
-    }))
 }
 
 /// Removes all assertions except invariant checks. The other assertions may not hold on a different

@@ -58,7 +58,12 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
     ),
     (
         "src",
-        &[&["shipped", "challenge", "page", "live"], &["playground", "cli"], &["compat", "main"]],
+        &[
+            &["shipped", "challenge", "page", "live"],
+            &["catalogue"],
+            &["playground", "cli"],
+            &["compat", "main"],
+        ],
     ),
 ];
 

@@ -14,6 +14,7 @@ mod virtual_cluster;
 mod allowlist;
 mod bad_scenarios;
 mod budgets;
+mod catalogue;
 mod causes;
 mod challenges;
 mod chaos;

@@ -588,23 +588,3 @@ fn the_manual_lists_all_versions_and_rules() {
         }
     }
 }
-
-#[test]
-#[ignore = "a thousand runs: cargo test --profile ci --test all versions:: -- --ignored"]
-fn manual_lists_the_weaknesses_of_each_version() {
-    // The catalogue in the manual is generated from these headers.
-    let findings = crate::generated_docs::Finding::all();
-    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
-    let output = program.args(["versions", "--weaknesses"]).output().unwrap();
-    let stdout = String::from_utf8(output.stdout).unwrap();
-    assert!(stdout.lines().count() > 30, "{stdout}");
-    for line in stdout.lines().skip(1) {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let finding = findings.iter().find(|finding| finding.name == words[0]).unwrap();
-        let expected = Version::ALL.map(|(name, version)| {
-            let differs = finding.differs_on.iter().any(|other| other == name);
-            if finding.affects(version) == differs { "absent" } else { "present" }
-        });
-        assert_eq!(words[1..], expected, "the header of {} is out of date", finding.name);
-    }
-}

@@ -193,9 +193,48 @@ pub(super) struct VersionsArgs {
     #[arg(value_name = "VERSION", num_args = 0..=2)]
     pub(super) version: Vec<String>,
 
-    /// Run the scenarios in `@found` and report which known bugs affect each version.
+    /// Test the modelled versions, or your own build, for each known bug (see `sim man findings`).
     #[arg(long, conflicts_with = "version")]
     pub(super) weaknesses: bool,
+
+    #[command(flatten)]
+    pub(super) probes: WeaknessArgs,
+}
+
+/// The options of `sim versions --weaknesses`.
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Options for --weaknesses", mut_arg("jobs", |jobs| jobs.requires("weaknesses")))]
+pub(super) struct WeaknessArgs {
+    /// Test this redis-server or valkey-server on virtual time instead of the models. Repeat the
+    /// option to compare builds. Linux only.
+    #[arg(long, value_name = "PROGRAM", requires = "weaknesses")]
+    pub(super) server: Vec<PathBuf>,
+
+    /// The inclusive range of seeds for each finding.
+    #[arg(
+        long,
+        value_name = "FIRST..LAST",
+        default_value = "1..5",
+        allow_hyphen_values = true,
+        requires = "weaknesses"
+    )]
+    pub(super) seeds: sim_runner::sweep::Seeds,
+
+    /// Test only these findings, for example `hears_itself,late_vote_counts`.
+    #[arg(long, value_name = "FINDING", value_delimiter = ',', requires = "weaknesses")]
+    pub(super) finding: Vec<String>,
+
+    /// Save the outcome of each seed as JSON Lines. Results for other findings, releases and
+    /// seeds that are already in the file are kept.
+    #[arg(long, value_name = "FILE", requires = "weaknesses")]
+    pub(super) save: Option<PathBuf>,
+
+    /// Print the scenario that tests for this finding, instead of running it.
+    #[arg(long, value_name = "FINDING", requires = "weaknesses", conflicts_with_all = ["finding", "save", "seeds"])]
+    pub(super) probe: Option<String>,
+
+    #[command(flatten)]
+    pub(super) jobs: JobsArgs,
 }
 
 #[derive(Debug, clap::Args)]

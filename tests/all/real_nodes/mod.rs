@@ -2,6 +2,7 @@
 //! colon-separated list of `redis-server` or `valkey-server` programs.
 #![cfg(target_os = "linux")]
 
+mod catalogue;
 mod measure;
 mod random;
 mod run;

@@ -1,0 +1,102 @@
+//! The outcomes of one probe on one server, and their file format (JSON Lines).
+
+use std::collections::BTreeSet;
+use std::io;
+
+use serde::{Deserialize, Serialize};
+
+use crate::catalogue::Outcome;
+use sim_runner::sweep::Seeds;
+
+/// The outcomes of a probe over a range of seeds.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Measurement {
+    pub finding: String,
+    /// The product and release, such as `Valkey 9.1.2`.
+    pub server: String,
+    /// The [digest](crate::catalogue::Probe::digest) of the probe.
+    pub probe: String,
+    /// The seeds with which the symptom appeared.
+    pub reproduced: Vec<u64>,
+    /// The seeds with which the trigger completed, but the symptom did not appear.
+    pub not_reproduced: Vec<u64>,
+    /// The seeds with which the trigger could not be completed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub not_run: Vec<u64>,
+    /// The reason for one of the seeds in `not_run`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+impl Measurement {
+    /// Collects the outcomes, which are in the order of `seeds`.
+    #[must_use]
+    pub fn new(
+        finding: String,
+        server: String,
+        probe: String,
+        seeds: Seeds,
+        outcomes: Vec<Outcome>,
+    ) -> Measurement {
+        let (mut reproduced, mut not_reproduced, mut not_run) = (vec![], vec![], vec![]);
+        let mut reason = None;
+        for (seed, outcome) in (seeds.first().0..=seeds.last().0).zip(outcomes) {
+            match outcome {
+                Outcome::Reproduced => reproduced.push(seed),
+                Outcome::NotReproduced => not_reproduced.push(seed),
+                Outcome::NotRun(why) => {
+                    not_run.push(seed);
+                    reason.get_or_insert(why);
+                }
+            }
+        }
+        Measurement { finding, server, probe, reproduced, not_reproduced, not_run, reason }
+    }
+
+    /// Returns `k/n` for `k` reproductions in `n` completed runs, or `None` if no run completed.
+    #[must_use]
+    pub fn ratio(&self) -> Option<String> {
+        let completed = self.reproduced.len() + self.not_reproduced.len();
+        (completed > 0).then(|| format!("{}/{completed}", self.reproduced.len()))
+    }
+
+    /// Parses a file with one measurement on each line.
+    pub fn parse_all(file: &[u8]) -> serde_json::Result<Vec<Measurement>> {
+        serde_json::Deserializer::from_slice(file).into_iter().collect()
+    }
+
+    /// Writes one measurement on each line.
+    pub fn write_all(measurements: &[Measurement], out: &mut dyn io::Write) -> io::Result<()> {
+        measurements.iter().try_for_each(|it| writeln!(out, "{}", serde_json::to_string(it)?))
+    }
+
+    /// Adds the measurement to a list. Of an earlier measurement for the same finding and server,
+    /// only the other seeds are kept, and only if the probe is unchanged.
+    pub fn merge_into(mut self, all: &mut Vec<Measurement>) {
+        let position = all.iter().position(|other| other.key() == self.key());
+        if let Some(earlier) = position.map(|at| all.remove(at)).filter(|it| it.probe == self.probe)
+        {
+            let seeds: BTreeSet<u64> = [&self.reproduced, &self.not_reproduced, &self.not_run]
+                .into_iter()
+                .flatten()
+                .copied()
+                .collect();
+            for (list, earlier) in [
+                (&mut self.reproduced, earlier.reproduced),
+                (&mut self.not_reproduced, earlier.not_reproduced),
+                (&mut self.not_run, earlier.not_run),
+            ] {
+                list.extend(earlier.into_iter().filter(|seed| !seeds.contains(seed)));
+                list.sort_unstable();
+            }
+            self.reason = self.reason.or(earlier.reason).filter(|_| !self.not_run.is_empty());
+        }
+        all.push(self);
+        all.sort_by(|one, other| one.key().cmp(&other.key()));
+    }
+
+    fn key(&self) -> (&str, &str) {
+        (&self.finding, &self.server)
+    }
+}

@@ -1,0 +1,185 @@
+//! Builds the scenario that tests a server for a finding, and classifies its runs.
+
+use std::ops::ControlFlow;
+
+use toml_edit::{Array, DocumentMut, Value};
+
+use crate::catalogue::Finding;
+use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
+use sim_runner::runner::{self, Options};
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_store::rng::Seed;
+use sim_tools::real_runner::{self, RunError, Servers};
+
+/// A scenario that passes if a finding's symptom appears.
+///
+/// The `expect` steps are the symptom. All other steps are the trigger, so a run in which one of
+/// them fails is no evidence for or against the finding.
+#[derive(Debug)]
+pub struct Probe {
+    name: String,
+    /// The modelled version that the probe runs on, or that is closest to the real server.
+    version: String,
+    document: DocumentMut,
+}
+
+/// The result of running a probe with one seed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Outcome {
+    Reproduced,
+    NotReproduced,
+    /// The trigger could not be completed, for the given reason.
+    NotRun(String),
+}
+
+impl Probe {
+    /// Builds the probe for a modelled version, or for the scenario's own version.
+    ///
+    /// # Panics
+    /// Panics if the finding does not match its scenario, which the tests rule out.
+    #[must_use]
+    pub fn new(finding: &Finding, version: Option<&str>) -> Probe {
+        let text = String::from_utf8_lossy(finding.scenario().text());
+        let mut document: DocumentMut = text.parse().expect("built-in scenarios are valid TOML");
+        let own_version = document["cluster"].get("version").and_then(|item| item.as_str());
+        let version = version.or(own_version).unwrap_or("6.2.3").to_owned();
+
+        let script = document["script"]["steps"].as_array().expect("a scenario has steps");
+        let steps = script.iter().map(|step| step.as_str().expect("findings have no loops"));
+        let mut trigger: Vec<Vec<&str>> =
+            steps.filter(|step| !is_expectation(step)).map(|step| vec![step]).collect();
+        let originals = trigger.concat();
+        let on_redis = finding.on_redis.iter().filter(|_| !version.starts_with("valkey"));
+        for (prefix, steps) in finding.replace.iter().chain(on_redis) {
+            let mut matches = (0..originals.len()).filter(|&at| originals[at].starts_with(prefix));
+            let (Some(index), None) = (matches.next(), matches.next()) else {
+                panic!("`{prefix}` must match exactly one step of {}", finding.name);
+            };
+            trigger[index] = steps.iter().map(String::as_str).collect();
+        }
+
+        let steps = trigger.into_iter().flatten().chain(finding.symptom.iter().map(String::as_str));
+        let mut steps: Array = steps.map(|step| Value::from(step).decorated("\n  ", "")).collect();
+        steps.set_trailing_comma(true);
+        steps.set_trailing("\n");
+        document["script"]["steps"] = toml_edit::value(steps);
+        document["cluster"]["version"] = toml_edit::value(&version);
+        document.remove("test");
+        Probe { name: finding.name.clone(), version, document }
+    }
+
+    /// Returns the probe as a scenario file.
+    #[must_use]
+    pub fn text(&self) -> String {
+        self.document.to_string()
+    }
+
+    /// Returns a hash of the settings and steps, which identifies outdated measurements. Comments,
+    /// the title and the default seed do not count.
+    ///
+    /// # Panics
+    /// Panics if the probe is not valid TOML, which `toml_edit` rules out.
+    #[must_use]
+    pub fn digest(&self) -> String {
+        let mut table: toml::Table = self.text().parse().expect("toml_edit writes valid TOML");
+        table.retain(|key, _| key != "title" && key != "seed");
+        // FNV-1a, because the hashers of the standard library may change between releases.
+        let mix = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+        format!("{:08x}", table.to_string().bytes().fold(0x811c_9dc5, mix))
+    }
+
+    /// Validates the probe, with overrides as for `--set`.
+    pub fn plan(&self, overrides: &[String]) -> Result<Plan, Box<Rejected>> {
+        let name = format!("the probe of {} for {}", self.name, self.version);
+        sim_scenario::load(&name, self.text().as_bytes(), overrides)
+    }
+}
+
+impl Outcome {
+    /// Runs a probe's plan on the model.
+    #[must_use]
+    pub fn on_model(plan: &Plan, seed: Seed) -> Outcome {
+        let mut sink = UnknownCommands::default();
+        let summary = runner::run(plan, &options(seed), &mut sink).summary;
+        Outcome::of(plan, &summary, sink)
+    }
+
+    /// Runs a probe's plan on real servers. The trace is not needed, so the nodes are polled rarely.
+    pub fn on_servers(plan: &Plan, servers: &Servers, seed: Seed) -> Result<Outcome, RunError> {
+        let mut sink = UnknownCommands::default();
+        match real_runner::run_coarse(plan, servers, &options(seed), &mut sink) {
+            Ok(finished) => Ok(match &finished.summary.failure {
+                // A crash is either the symptom, or it invalidates whatever the run has shown.
+                Some(crash) if !finished.crashed.is_empty() => {
+                    let is_exit = |step: &PlannedStep| {
+                        is_expectation(&step.text) && step.text.ends_with(" stopped")
+                    };
+                    match finished.script_ending {
+                        Ending::Done if plan.steps.iter().any(is_exit) => Outcome::Reproduced,
+                        _ => Outcome::not_run(plan, crash),
+                    }
+                }
+                _ => Outcome::of(plan, &finished.summary, sink),
+            }),
+            Err(RunError::Refused(refusals)) if !refusals.is_empty() => {
+                Ok(Outcome::not_run(plan, &refusals[0]))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn of(plan: &Plan, summary: &Summary, sink: UnknownCommands) -> Outcome {
+        if let Some(command) = sink.rejected {
+            return Outcome::NotRun(format!("this version lacks the command `{command}`"));
+        }
+        let Some(failure) = &summary.failure else { return Outcome::Reproduced };
+        let is_symptom = failed_step(plan, failure).is_some_and(|step| is_expectation(&step.text));
+        match summary.ending {
+            Ending::Unexpected if is_symptom => Outcome::NotReproduced,
+            _ => Outcome::not_run(plan, failure),
+        }
+    }
+
+    fn not_run(plan: &Plan, failure: &Diagnostic) -> Outcome {
+        let cause = format!("{} ({})", failure.message, failure.label.lines().next().unwrap_or(""));
+        Outcome::NotRun(match failed_step(plan, failure) {
+            Some(step) => format!("`{}`: {cause}", step.text),
+            None => cause,
+        })
+    }
+}
+
+fn options(seed: Seed) -> Options {
+    Options { seed: Some(seed), ..Options::default() }
+}
+
+fn is_expectation(step: &str) -> bool {
+    step.starts_with("expect ")
+}
+
+fn failed_step<'p>(plan: &'p Plan, failure: &Diagnostic) -> Option<&'p PlannedStep> {
+    plan.steps.iter().find(|step| step.span.contains(&failure.span.start))
+}
+
+/// Cancels the run if a server does not know a command. A script continues after an error reply,
+/// so the symptom would otherwise count as absent.
+#[derive(Default)]
+struct UnknownCommands {
+    /// The quoted name from the error reply, such as `migration`.
+    rejected: Option<String>,
+}
+
+impl Sink for UnknownCommands {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        let RecordEvent::Output(_, _, text) = &record.what else {
+            return ControlFlow::Continue(());
+        };
+        let text = text.to_ascii_lowercase();
+        let error =
+            text.split_once("err unknown command").or(text.split_once("err unknown subcommand"));
+        let Some((_, rest)) = error else { return ControlFlow::Continue(()) };
+        self.rejected = Some(rest.split(['\'', '`']).nth(1).unwrap_or_default().to_owned());
+        ControlFlow::Break(())
+    }
+}

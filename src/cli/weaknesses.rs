@@ -1,0 +1,156 @@
+//! `sim versions --weaknesses`: tests the modelled versions or real servers for each finding.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::path::Path;
+
+use rayon::prelude::*;
+
+use crate::catalogue::{Finding, Measurement, Outcome, Probe};
+use crate::cli::args::WeaknessArgs;
+use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::output::{OutputFile, OutputKind};
+use crate::cli::servers::{program_error, run_error};
+use crate::cli::{input, jobs};
+use sim_runner::sweep::Seeds;
+use sim_scenario::visible::sanitised;
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
+use sim_tools::real_runner::Servers;
+
+const NAME_WIDTH: usize = 36;
+
+const MEASUREMENTS: OutputKind = OutputKind {
+    name: "a file of measurements",
+    matches: |text| text.starts_with(r#"{"finding":"#),
+};
+
+/// A column of the table: a modelled version, or a real server.
+struct Target {
+    title: String,
+    version: &'static str,
+    servers: Option<Servers>,
+}
+
+pub(super) fn run(args: &WeaknessArgs, out: &mut dyn io::Write) -> CliResult {
+    let findings: Vec<&Finding> = match args.finding.is_empty() {
+        true => Finding::all().iter().collect(),
+        false => args.finding.iter().map(|name| finding(name)).collect::<CliResult<_>>()?,
+    };
+    let real: Vec<Target> =
+        args.server.iter().map(|path| Target::real(path)).collect::<CliResult<_>>()?;
+    if let Some(name) = &args.probe {
+        let version = real.first().map(|target| target.version);
+        write!(out, "{}", Probe::new(finding(name)?, version).text())?;
+        return Ok(ExitStatus::Success);
+    }
+    let targets = if real.is_empty() { Target::models() } else { real };
+    let titles: BTreeSet<&String> = targets.iter().map(|target| &target.title).collect();
+    if args.save.is_some() && titles.len() < targets.len() {
+        let hint = "save each build to its own file";
+        return Err(CliError::usage("two of the servers report the same release", hint));
+    }
+    let mut saved = args.save.as_deref().map(open).transpose()?;
+    let pool = jobs::pool(&args.jobs)?;
+
+    write_row(out, "", targets.iter().map(|target| target.title.clone()))?;
+    let mut incomplete = Vec::new();
+    for finding in findings {
+        let measure = |target: &Target| target.measure(finding, args.seeds);
+        let row: Vec<Measurement> =
+            pool.install(|| targets.par_iter().map(measure).collect::<CliResult<_>>())?;
+        incomplete.extend(row.iter().filter(|it| it.reason.is_some()).cloned());
+        // Save after each finding, so that an interrupted run keeps its results.
+        if let Some((file, all)) = &mut saved {
+            row.iter().for_each(|measurement| measurement.clone().merge_into(all));
+            file.write(|out| Measurement::write_all(all, out))?;
+        }
+        write_row(out, &finding.name, row.iter().map(cell))?;
+    }
+    if !incomplete.is_empty() {
+        writeln!(out, "\nThese runs could not be completed, and are not counted:")?;
+    }
+    for Measurement { finding, server, not_run, reason, .. } in incomplete {
+        let (count, total, reason) =
+            (not_run.len(), args.seeds.count(), reason.unwrap_or_default());
+        writeln!(out, "  {finding} on {server} ({count} of {total}): {}", sanitised(&reason))?;
+    }
+    Ok(ExitStatus::Success)
+}
+
+impl Target {
+    fn models() -> Vec<Target> {
+        let model = |(version, _): (&'static str, Version)| Target {
+            title: version.to_owned(),
+            version,
+            servers: None,
+        };
+        Version::ALL.into_iter().map(model).collect()
+    }
+
+    fn real(path: &Path) -> CliResult<Target> {
+        let servers = Servers::single(path).map_err(program_error)?;
+        Ok(Target {
+            title: servers.default_title(),
+            version: servers.version(),
+            servers: Some(servers),
+        })
+    }
+
+    fn measure(&self, finding: &Finding, seeds: Seeds) -> CliResult<Measurement> {
+        let probe = Probe::new(finding, Some(self.version));
+        let plan = probe.plan(&[]).map_err(CliError::Rejected)?;
+        let run = |seed| match &self.servers {
+            Some(servers) => Outcome::on_servers(&plan, servers, Seed(seed)),
+            None => Ok(Outcome::on_model(&plan, Seed(seed))),
+        };
+        let outcomes: Result<_, _> =
+            (seeds.first().0..=seeds.last().0).into_par_iter().map(run).collect();
+        let outcomes = outcomes.map_err(|error| run_error(&plan, error))?;
+        Ok(Measurement::new(
+            finding.name.clone(),
+            self.title.clone(),
+            probe.digest(),
+            seeds,
+            outcomes,
+        ))
+    }
+}
+
+fn finding(name: &str) -> CliResult<&'static Finding> {
+    Finding::named(name).ok_or_else(|| {
+        CliError::usage(
+            format!("unknown finding `{name}`"),
+            "`sim man findings` lists the findings",
+        )
+    })
+}
+
+/// Checks the file for `--save`, and returns it with the measurements that it already contains.
+fn open(path: &Path) -> CliResult<(OutputFile, Vec<Measurement>)> {
+    let file = OutputFile::at(path, MEASUREMENTS)?;
+    if !file.has_previous() {
+        return Ok((file, Vec::new()));
+    }
+    let earlier = input::read(path).and_then(|bytes| Ok(Measurement::parse_all(&bytes)?));
+    let hint = "repair or remove the file".to_owned();
+    Ok((file, earlier.map_err(|error| CliError::Read(path.display().to_string(), error, hint))?))
+}
+
+fn cell(measurement: &Measurement) -> String {
+    match measurement.ratio() {
+        None => "not run".to_owned(),
+        Some(ratio) if measurement.reproduced.is_empty() => format!("absent {ratio}"),
+        Some(ratio) => format!("present {ratio}"),
+    }
+}
+
+fn write_row(
+    out: &mut dyn io::Write,
+    name: &str,
+    cells: impl Iterator<Item = String>,
+) -> io::Result<()> {
+    let cells: String = cells.map(|cell| format!(" {cell:<13}")).collect::<Vec<_>>().concat();
+    writeln!(out, "{name:NAME_WIDTH$}{}", cells.trim_end())?;
+    out.flush()
+}
