@@ -80,7 +80,7 @@ fn a_failed_trigger_is_neither_present_nor_absent() {
     for (step, reason) in [
         ("send on 7000 cluster addslots 0", "`send on 7000 cluster addslots 0`"),
         ("wait until 7000 stopped within 1s", "`wait until 7000 stopped"),
-        ("start 7000", "`start 7000`"),
+        ("let node = any replica", "`let node = any replica`"),
         ("redis-cli -p 7000 cluster shards", "lacks the command `shards`"),
         ("after 1ms redis-cli -p 7000 cluster links", "lacks the command `links`"),
     ] {
