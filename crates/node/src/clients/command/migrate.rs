@@ -10,7 +10,11 @@ use sim_store::id::Endpoint;
 use sim_store::keys::rdb::{self, RestoreError};
 use sim_store::resp::{self, Args, args};
 use sim_store::resp3::Reply;
+use sim_store::rules::{Release, Since};
 use sim_store::time::{Millis, Span};
+
+/// Earlier releases ignore a timeout of the connect, and fail at the first write.
+const REPORTS_CONNECT_TIMEOUT: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.arg(1);
@@ -221,8 +225,9 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         return;
     }
     let PendingMigrate { client, keys, preamble, copy, execution, .. } = *awaited;
+    let release = node.config.version.release();
     let settled = apply_restore_replies(node, ctx, &keys, preamble, copy, &replies);
-    let reply = match (settled, error.map(failure)) {
+    let reply = match (settled, error.map(|error| failure(error, release))) {
         // An error reply from the target takes precedence over an I/O error.
         (Err(refusal), _) => refusal.into(),
         (Ok(_), Some(failure)) => failure.into(),
@@ -240,9 +245,10 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
 }
 
 /// Converts a `CallError` to the error that MIGRATE returns. Redis uses a non-blocking connect, so
-/// it reports connection failures as write errors.
-fn failure(error: CallError) -> CommandError {
+/// it reports a refused connection as a write error.
+fn failure(error: CallError, release: Release) -> CommandError {
     CommandError::fixed(match error {
+        CallError::Connect if REPORTS_CONNECT_TIMEOUT.is_in(release) => return unreachable(),
         CallError::Refused | CallError::Connect => {
             "IOERR error or timeout writing to target instance"
         }

@@ -9,7 +9,11 @@ use crate::clients::command::{
 use crate::effect::{Ctx, LinkId};
 use sim_store::commands::blocking::{ListPop, SortedSetPop, StreamReadRequest, deadline_in_millis};
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::time::Millis;
+
+/// The error for WAIT on a replica no longer refers to Redis 4.0.
+const OMITS_REDIS_VERSION: Since = Since::valkey(8, 0);
 
 impl Node {
     /// Returns true if a command received on `link` has to wait for a client pause to end. Only
@@ -96,11 +100,12 @@ pub(crate) fn process_pending(node: &mut Node, link: LinkId, ctx: &mut Ctx<'_>) 
 /// Implements `WAIT replicas timeout`.
 pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if call.node.replication.master.is_some() {
-        return Err(CommandError::fixed(
-            "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 \
-             if a replica is configured to be writable (which is not the default) writes to \
-             replicas are just local and are not propagated.",
-        ));
+        let since = if OMITS_REDIS_VERSION.is_in(call.release()) { "" } else { "since Redis 4.0 " };
+        return Err(CommandError::err(format_args!(
+            "WAIT cannot be used with replica instances. Please also note that {since}if a replica \
+             is configured to be writable (which is not the default) writes to replicas are just \
+             local and are not propagated."
+        )));
     }
     let (replicas, until) = (call.integer(1)?, deadline_in_millis(call.arg(2), call.now())?);
     let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
