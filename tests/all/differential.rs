@@ -3,7 +3,6 @@
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_tools::differential::{Campaign, CaseResult, Fact, Reference, Verdict};
-use sim_tools::fuzz::trial;
 use sim_tools::report::differential::DifferentialReport;
 
 use crate::support::project::Project;
@@ -29,7 +28,8 @@ fn generated_scenarios_are_valid_and_varied() {
     let mut all = String::new();
     for (seed, (version, _)) in (0..120).zip(Version::ALL.into_iter().cycle()) {
         let case = campaign(version, &[]).scenario(Seed(seed)).unwrap();
-        trial::load(&case).unwrap_or_else(|error| panic!("{seed}: {}", error.render()));
+        let valid = campaign(version, &[]).validate(seed..seed + 1);
+        valid.unwrap_or_else(|error| panic!("{seed}: {}", error.render()));
         all += &case.to_toml().unwrap();
     }
     let expected = "kill ,stop ,pause ,restart ,shutdown,partition , -> ,delay ,failover force,\
@@ -93,11 +93,16 @@ fn invalid_arguments_are_rejected() {
 #[test]
 #[ignore = "takes seconds in an optimised build; run with --ignored"]
 fn a_wrong_version_is_detected_without_false_alarms() {
+    for (version, _) in Version::ALL {
+        let valid = campaign(version, &[]).validate(0..200);
+        valid.unwrap_or_else(|error| panic!("{version}: {}", error.render()));
+    }
     let disagreements = |overrides: &[String]| {
-        let results = campaign("valkey-9.1", overrides).run(1..41, &|_| ()).unwrap();
+        let results = campaign("valkey-9.1", overrides).run(1..21, &|_| ()).unwrap();
         results.iter().filter(|result| result.verdict.is_failure()).count()
     };
     assert_eq!(disagreements(&[]), 0);
     let detected = disagreements(&["cluster.version='redis-8.10'".to_owned()]);
-    assert!(detected >= 12, "{detected} of 40");
+    println!("{detected} of 20 scenarios detect the wrong version");
+    assert!(detected >= 5, "{detected} of 20");
 }

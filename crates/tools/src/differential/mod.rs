@@ -87,12 +87,22 @@ impl Campaign<'_> {
         seeds: Range<u64>,
         done: &(dyn Fn(&CaseResult) + Sync),
     ) -> Result<Vec<CaseResult>, CampaignError> {
+        self.validate(seeds.clone())?;
         // Without this check, an unusable program would be reported once for every scenario.
         self.idle_cluster()?.check_reference()?;
         let seeds: Vec<u64> = seeds.collect();
         let seeds = seeds.into_par_iter().with_max_len(1).map(Seed);
         let results = seeds.map(|seed| self.test(seed, self.scenario(seed)?));
         results.inspect(|result| result.iter().for_each(done)).collect()
+    }
+
+    /// Checks that the scenario of each seed is valid on both sides, without running it.
+    ///
+    /// # Errors
+    /// Fails with the errors of the first invalid scenario.
+    pub fn validate(&self, seeds: Range<u64>) -> Result<(), Box<Rejected>> {
+        let check = |seed| Sides::of(&self.scenario(Seed(seed))?, self.reference)?.preflight();
+        seeds.into_par_iter().find_map_first(|seed| check(seed).err()).map_or(Ok(()), Err)
     }
 
     /// Returns the versions of the reference and of the model, such as `Valkey 9.1.2`.

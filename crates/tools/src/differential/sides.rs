@@ -3,7 +3,7 @@
 use crate::differential::outcome::{Outcome, Recorder};
 use crate::differential::probes;
 use crate::fuzz::trial;
-use crate::real_runner::{self, RunError, Servers, Trace, TraceEvent};
+use crate::real_runner::{self, RealFinished, RunError, Servers, TraceEvent};
 use sim_runner::runner::record::{Ending, Silence, Sink};
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::Rejected;
@@ -83,6 +83,14 @@ impl<'a> Sides<'a> {
         }
     }
 
+    /// Fails if the scenario has a step or setting that real servers do not support.
+    pub(super) fn preflight(&self) -> Result<(), Box<Rejected>> {
+        let Reference::Binary(servers) = self.reference else { return Ok(()) };
+        let plan = &self.reference_plan;
+        real_runner::preflight(plan, servers)
+            .or_else(|refusals| sim_scenario::reject(plan.source.clone(), refusals))
+    }
+
     /// Fails if the reference cannot run the scenario at all. A crash is left for the campaign to
     /// report.
     pub(super) fn check_reference(&self) -> Result<(), RunError> {
@@ -115,7 +123,7 @@ impl<'a> Sides<'a> {
         };
         let run = if self.is_replayable { real_runner::run } else { real_runner::run_coarse };
         let finished = run(plan, servers, &options(seed), sink).map_err(Abort::Error)?;
-        match crash(plan, &finished.trace) {
+        match crash(plan, &finished) {
             Some(crash) => Err(Abort::Crash(crash)),
             None => Ok(finished.summary.ending),
         }
@@ -126,21 +134,17 @@ fn options(seed: Seed) -> Options {
     Options { seed: Some(seed), without_logs: true, ..Options::default() }
 }
 
-/// Describes the first crash in a trace. Generated scenarios never crash a server on purpose.
-fn crash(plan: &Plan, trace: &Trace) -> Option<String> {
-    let events = || trace.events.iter().map(|(_, event)| event);
-    let (node, status) = events().find_map(|event| match event {
-        TraceEvent::Exit(node, status) if status.code().is_none() => Some((*node, status)),
-        _ => None,
-    })?;
-    let cause = events().find_map(|event| match event {
-        TraceEvent::Log(from, line) if *from == node => {
-            let (_, text) = line.split_once(" # ")?;
-            let is_cause = ["is not true", "Guru Meditation", "crashed by signal"];
-            is_cause.iter().any(|it| text.contains(it)).then(|| text.trim_start_matches("==> "))
-        }
-        _ => None,
+/// Describes the first crash of a run. Generated scenarios never crash a server on purpose.
+fn crash(plan: &Plan, finished: &RealFinished) -> Option<String> {
+    const CAUSES: [&str; 3] = ["' is not true", "Guru Meditation", " crashed by signal"];
+    // The log comes first, because a server can hang in its crash handler and never exit.
+    let logged = finished.trace.events.iter().find_map(|(_, event)| {
+        let TraceEvent::Log(node, line) = event else { return None };
+        let (_, text) = line.split_once(" # ")?;
+        let is_cause = CAUSES.iter().any(|cause| text.contains(cause));
+        is_cause.then(|| (*node, text.trim_start_matches("==> ")))
     });
-    let cause = cause.map_or_else(|| status.to_string(), str::to_owned);
+    let silent = || Some((*finished.crashed.first()?, "it exited without a crash report"));
+    let (node, cause) = logged.or_else(silent)?;
     Some(format!("{} crashed: {cause}", plan.name(node)))
 }

@@ -45,8 +45,10 @@ const SETTINGS: [(&str, &[&str]); 16] = [
     ("shutdown-timeout", &["10", "10", "0", "2"]),
 ];
 
-/// The fuzzer's faults that need access to a server's internals, a second binary, or a crash.
-const EXCLUDED: [FaultKind; 5] = [
+/// The fuzzer's faults that need access to a server's internals or a second binary, or that crash a
+/// server on purpose. Later servers panic on a torn nodes.conf.
+const EXCLUDED: [FaultKind; 6] = [
+    FaultKind::TearConfig,
     FaultKind::LoseMessage,
     FaultKind::HoldMessage,
     FaultKind::CrashPoint,
