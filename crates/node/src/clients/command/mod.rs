@@ -326,7 +326,9 @@ fn call(
         let cost = (took, written.saturating_sub(sent));
         node.count_slot_output(ctx, (spec, slot), &outcome, done, cost);
     }
-    if let Some(state) = node.clients.get_mut(client) {
+    if (written != sent || !wait::AWAITS_OWN_WRITES.is_in(node.config.version.release()))
+        && let Some(state) = node.clients.get_mut(client)
+    {
         state.written = written;
     }
     outcome

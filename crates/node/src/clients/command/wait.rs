@@ -12,6 +12,8 @@ use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::time::Millis;
 
+/// A command that propagates nothing no longer advances the offset that WAIT waits for.
+pub(super) const AWAITS_OWN_WRITES: Since = Since::redis(7, 2);
 /// The error for WAIT on a replica no longer refers to Redis 4.0.
 const OMITS_REDIS_VERSION: Since = Since::valkey(8, 0);
 
