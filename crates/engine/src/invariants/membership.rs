@@ -39,7 +39,8 @@ fn blacklist_ttl(ctx: &EventContext<'_>, node: NodeNo) -> Span {
     ctx.view.node(node).timing().blacklist().span()
 }
 
-/// Whether a node sends MEET without an order to nodes that have forgotten it.
+/// Returns true if a node sends MEET without a command. Such a MEET goes to an address, so it also
+/// introduces the node to a stranger that has taken over that address.
 fn introduces_itself(ctx: &EventContext<'_>, node: NodeNo) -> bool {
     ctx.view.node(node).settings().version.has(Rule::MeetingsAreRepeated)
 }
@@ -115,8 +116,8 @@ impl Membership {
                 let is_member = self.clusters.unite(me, name);
                 let sent_meet = |other| {
                     self.meet_senders.contains(&other)
-                        || is_member
-                            && (introduces_itself(ctx, other) || self.moved.contains(&other))
+                        || introduces_itself(ctx, other)
+                        || is_member && self.moved.contains(&other)
                 };
                 let is_met = by_command
                     || self.meet_sender_ids.contains(&name)
@@ -126,8 +127,8 @@ impl Membership {
             None => {
                 self.check_blacklist(ctx, report, node, until);
                 let is_member = self.clusters.unite(me, name);
-                let is_handling_meet =
-                    *self.is_handling_meet.of(node) && !self.meet_senders.is_empty();
+                let is_handling_meet = *self.is_handling_meet.of(node)
+                    && (!self.meet_senders.is_empty() || introduces_itself(ctx, node));
                 (!is_member && !is_handling_meet).then_some("foreign-node-gossiped")
             }
         };

@@ -35,6 +35,8 @@ pub(crate) enum Decision {
     KeepData,
     /// Delete all keys.
     FlushKeys,
+    /// Overwrite the RDB file after a flush, as FLUSHALL does.
+    FlushFile,
     /// Release slots that another node has taken over. If this node is becoming a replica, it keeps
     /// the keys in those slots until it resyncs.
     ReleaseSlots { slots: Box<SlotSet>, keeps_keys: bool },

@@ -27,13 +27,10 @@ impl Bus {
         self.sync_nofailover(ctx.config);
         self.pfail_nodes = self.table.counts().pfail;
         self.expire_handshakes(ctx);
-        let once_a_second = self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS);
-        if once_a_second {
-            // This comes first, so that a connection attempt to a dead peer is not taken for a link.
-            self.resend_meets(ctx);
-        }
+        // This comes first, so that a connection attempt to a dead peer is not taken for a link.
+        self.resend_meets(ctx);
         self.connect_missing(ctx);
-        if once_a_second {
+        if self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
             self.ping_at_random(ctx);
         }
         let new_pfail = self.check_peers(ctx);
@@ -46,6 +43,7 @@ impl Bus {
         self.cron_iteration += 1;
         let topology = self.table.topology();
         self.pfail_nodes = self.table.counts().pfail;
+        self.resend_meets(ctx);
         self.connect_missing(ctx);
         let new_pfail = self.check_peers(ctx);
         if new_pfail || self.table.topology() != topology {

@@ -298,6 +298,42 @@ mod tests {
     }
 
     #[test]
+    fn later_versions_do_not_gossip_about_the_receiver() {
+        for (version, includes) in [("6.2.3", true), ("redis-8.2", false), ("valkey-9.1", false)] {
+            let mut lab = Lab::formed(6, 0, 15_000);
+            lab.set_version(sim_store::rules::Version::named(version).unwrap());
+            lab.run(300);
+            let receiver = Some(lab.peer(0, 1));
+            let mut seen = BTreeSet::new();
+            for _ in 0..100 {
+                let mut gossip = GossipSection::default();
+                lab.act(0, |node, ctx| {
+                    node.bus.select_gossip(&mut ctx.out.drawn, receiver, &mut gossip)
+                });
+                seen.extend(gossip.iter().map(|entry| lab.node(0).bus.table.find(entry.node)));
+            }
+            assert_eq!(seen.contains(&receiver), includes, "{version}");
+            assert_eq!(seen.len(), 4 + usize::from(includes), "{version}");
+        }
+    }
+
+    #[test]
+    fn valkey_9_1_gossips_about_neighbours_in_the_table() {
+        let mut lab = Lab::formed(20, 0, 15_000);
+        lab.set_version(sim_store::rules::Version::named("valkey-9.1").unwrap());
+        lab.run(300);
+        let bus = &lab.node(0).bus;
+        let others: Vec<PeerIx> =
+            bus.table.order().iter().copied().filter(|&ix| ix != bus.myself).collect();
+        for _ in 0..50 {
+            let sample = BTreeSet::from_iter(chosen(&mut lab, 0));
+            let is_window =
+                |first| others.iter().cycle().skip(first).take(3).all(|ix| sample.contains(ix));
+            assert!(sample.len() == 3 && (0..others.len()).any(is_window), "{sample:?}");
+        }
+    }
+
+    #[test]
     fn two_nodes_send_no_gossip_4_4() {
         let mut lab = Lab::formed(2, 0, 15_000);
         lab.run(300);

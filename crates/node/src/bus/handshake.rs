@@ -273,7 +273,18 @@ mod tests {
 
     #[test]
     fn a_lost_meet_is_not_sent_again_3_8_9() {
+        assert_eq!(first_messages("6.2.3"), [MessageType::Meet, MessageType::Ping]);
+    }
+
+    #[test]
+    fn valkey_repeats_a_lost_meet() {
+        assert_eq!(first_messages("valkey-8.1"), [MessageType::Meet, MessageType::Meet]);
+    }
+
+    /// Returns the first message on each of two successive links to a node that never answers.
+    fn first_messages(version: &str) -> Vec<MessageType> {
         let mut lab = Lab::alone(2);
+        lab.set_version(sim_store::rules::Version::named(version).unwrap());
         lab.isolate(0);
         meet(&mut lab, 0, 1);
         let mut kinds = Vec::new();
@@ -286,7 +297,7 @@ mod tests {
             kinds.extend(lab.sent.iter().map(|sent| sent.packet.kind));
             lab.input(0, Input::LinkLost(end, LinkLoss::Closed));
         }
-        assert_eq!(kinds, [MessageType::Meet, MessageType::Ping]);
+        kinds
     }
 
     #[test]

@@ -18,6 +18,10 @@ use crate::wire::packet::MessageType;
 use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
+/// The longest time between two scans for missing links. It does not exceed the handshake timeout,
+/// so a link that is lost after one scan is noticed in time by the next.
+const SCAN_INTERVAL: Millis = Millis(1_000);
+
 /// The state of one peer's inbound link.
 #[derive(Debug, Clone, Copy, Default)]
 struct Inbound {
@@ -39,6 +43,8 @@ pub struct InboundLinks {
     assumed_at: Option<Millis>,
     /// The time at which the assumption ended.
     assumed_until: Millis,
+    /// No MEET is due before this time, so the cron need not scan the peers.
+    next_scan: Millis,
 }
 
 impl InboundLinks {
@@ -136,21 +142,31 @@ impl Bus {
     }
 
     /// Resends MEET to healthy, connected peers that have had no inbound link for too long.
+    #[inline]
     pub(super) fn resend_meets(&mut self, ctx: &mut BusCtx<'_>) {
-        if !self.rules.version.has(Rule::MeetingsAreRepeated) {
-            return;
+        if self.rules.version.has(Rule::MeetingsAreRepeated) {
+            // The wait is longer than the interval only after the clock has been set back.
+            let wait = self.introductions.next_scan - ctx.now.millis();
+            if wait <= Millis(0) || wait > SCAN_INTERVAL {
+                self.scan_inbound_links(ctx);
+            }
         }
+    }
+
+    fn scan_inbound_links(&mut self, ctx: &mut BusCtx<'_>) {
         let (now, timeout) = (ctx.now.millis(), handshake_timeout(ctx.config));
+        self.introductions.next_scan = now + SCAN_INTERVAL;
         let skipped = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::MEET;
         for index in 0..self.table.order().len() {
             let ix = self.table.order()[index];
-            let Some(link) = self.table.link(ix) else { continue };
             let flags = self.table.flags(ix);
             if flags.any(skipped) || flags.is_failing() {
                 continue;
             }
-            let missing = self.introductions.missing_since(ix, self.table.history(ix).ctime);
-            if missing.is_some_and(|since| now - since > timeout) {
+            let added = self.table.history(ix).ctime;
+            let Some(since) = self.introductions.missing_since(ix, added) else { continue };
+            self.introductions.next_scan = self.introductions.next_scan.min(since + timeout);
+            if let Some(link) = self.table.link(ix).filter(|_| now - since > timeout) {
                 self.introductions.of(ix).missing_since = now;
                 self.table.set_flags(ix, Flags::MEET);
                 let node = self.id_of(ctx.ids, ix);

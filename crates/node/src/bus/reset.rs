@@ -7,6 +7,7 @@ use crate::wire::packet::Epoch;
 use sim_store::id::NodeId;
 use sim_store::rules::{Rule, Since};
 
+const RESET_FLUSHES_THE_FILE: Since = Since::valkey(9, 0);
 const SOFT_RESET_LEAVES_SHARD: Since = Since::valkey(9, 0);
 
 impl Bus {
@@ -45,6 +46,9 @@ impl Bus {
         self.make_master(ctx, self.myself);
         ctx.decide(Decision::BecomeMaster);
         ctx.decide(Decision::FlushKeys);
+        if RESET_FLUSHES_THE_FILE.is_in(self.rules.version.release()) {
+            ctx.decide(Decision::FlushFile);
+        }
     }
 
     /// Moves this node to a new shard with a random ID.

@@ -99,6 +99,7 @@ impl Node {
                 }
             }
             Decision::FlushKeys => _ = self.empty_keys(),
+            Decision::FlushFile => self.flush_file(ctx),
             Decision::ReleaseSlots { slots, keeps_keys } => {
                 let is_trimmed_later = self.slots_lost(ctx, &slots);
                 for slot in slots.iter().filter(|_| !keeps_keys && !is_trimmed_later) {

@@ -39,6 +39,7 @@ use sim_store::slot::{Slot, SlotSet};
 
 /// The releases that use Valkey-style migration jobs instead of Redis-style tasks.
 const MIGRATES_WITH_JOBS: Since = Since::VALKEY;
+const HIDES_UNOWNED_KEYS: Since = Since::redis_only(8, 4);
 
 /// A migration state, identified by its name in `CLUSTER MIGRATION STATUS` or
 /// `CLUSTER GETSLOTMIGRATIONS`.
@@ -191,9 +192,36 @@ impl SlotMigrations {
 }
 
 impl Node {
-    /// Returns the slots that this node or its master is importing. Their keys are hidden from
-    /// clients.
-    pub(crate) fn incoming_slots(&self) -> SlotSet {
+    /// Returns true if this release hides the keys of a slot that the node's shard neither owns
+    /// nor imports with SETSLOT (`clusterCanAccessKeysInSlot`).
+    pub(crate) fn hides_unowned_slot(&self, slot: Slot) -> bool {
+        let bus = &self.bus;
+        HIDES_UNOWNED_KEYS.is_in(self.config.version.release())
+            && self.in_cluster_mode()
+            && bus.slots.owner(slot) != Some(bus.top_master(bus.myself))
+            && !bus.slots.importing.contains_key(&slot)
+    }
+
+    /// Returns the slots whose keys are hidden from commands that list keys.
+    pub(crate) fn hidden_slots(&self) -> SlotSet {
+        let mut hidden = self.incoming_slots();
+        if HIDES_UNOWNED_KEYS.is_in(self.config.version.release()) {
+            let unowned = self.keys.slots().filter(|&slot| self.hides_unowned_slot(slot));
+            unowned.for_each(|slot| hidden.insert(slot));
+        }
+        hidden
+    }
+
+    /// Returns true if DBSIZE includes hidden keys. Redis skips the check on a master that has no
+    /// migration running.
+    pub(crate) fn counts_hidden_keys(&self) -> bool {
+        HIDES_UNOWNED_KEYS.is_in(self.config.version.release())
+            && (!self.in_cluster_mode() || self.bus.is_master())
+            && self.slot_migration.is_idle()
+    }
+
+    /// Returns the slots that this node or its master is importing atomically.
+    fn incoming_slots(&self) -> SlotSet {
         let mut incoming = SlotSet::default();
         let known = &self.slot_migration;
         if let Some(task) = known.task.as_ref().filter(|task| task.side == TaskSide::Destination) {

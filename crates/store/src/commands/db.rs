@@ -22,6 +22,10 @@ pub trait DbHost {
     fn expire_if_needed(&mut self, key: Key<'_>) -> bool;
     /// Returns the slots that are hidden from KEYS, SCAN, RANDOMKEY and DBSIZE.
     fn hidden_slots(&self) -> SlotSet;
+    /// Returns true if DBSIZE currently includes the keys in hidden slots after all.
+    fn counts_hidden_keys(&self) -> bool {
+        false
+    }
 
     /// Notifies the clients that are watching, tracking or blocked on the key, and adds `changes`
     /// to the dirty counter. A command that makes no changes is not propagated.

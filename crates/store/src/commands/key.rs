@@ -70,7 +70,8 @@ pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
 }
 
 pub fn dbsize(db: &mut Db<'_>) -> CommandResult {
-    Ok(Reply::Int(count_visible(db) as i64))
+    let count = if db.server.counts_hidden_keys() { db.keys().len() } else { count_visible(db) };
+    Ok(Reply::Int(count as i64))
 }
 
 /// Counts the keys outside hidden slots.

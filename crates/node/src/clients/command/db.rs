@@ -35,7 +35,11 @@ impl DbHost for CommandCall<'_, '_> {
     }
 
     fn hidden_slots(&self) -> SlotSet {
-        self.node.incoming_slots()
+        self.node.hidden_slots()
+    }
+
+    fn counts_hidden_keys(&self) -> bool {
+        self.node.counts_hidden_keys()
     }
 
     fn touch(&mut self, key: &[u8], changes: usize) {

@@ -15,22 +15,30 @@ use sim_store::rules::{Rule, Since};
 use sim_store::text::number;
 
 const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
+const MEET_ERRORS_OMIT_TCP: Since = Since::redis(7, 2);
+const MEET_CHECKS_PORTS: Since = Since::valkey(8, 1);
 const REPLICATE_IS_IDEMPOTENT: Since = Since::valkey(8, 0);
 
 /// Implements `CLUSTER MEET ip port [bus-port]` (§9.2).
 pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let protocol = if MEET_ERRORS_OMIT_TCP.is_in(call.release()) { "" } else { "TCP " };
     let number = |at: usize, which: &str| {
         let argument = call.arg(at);
         number::parse(argument).ok_or_else(|| {
             let argument = text(argument);
-            CommandError::err(format_args!("Invalid TCP {which} port specified: {argument}"))
+            CommandError::err(format_args!("Invalid {protocol}{which} port specified: {argument}"))
         })
     };
-    let port = number(3, "base")?;
+    let in_range = |port: i64, error: &'static str| {
+        let is_refused = MEET_CHECKS_PORTS.is_in(call.release()) && !(1..=65_535).contains(&port);
+        if is_refused { Err(CommandError::fixed(error)) } else { Ok(port) }
+    };
+    let port = in_range(number(3, "base")?, "ERR Port number is out of range")?;
     let cport = match call.args.len() {
         5 => number(4, "bus")?,
         _ => port.saturating_add(Endpoint::BUS_PORT_OFFSET.into()),
     };
+    let cport = in_range(cport, "ERR Cluster bus port number is out of range")?;
     let Some(to) = endpoint(&text(call.arg(2)), port, cport) else {
         return Err(CommandError::err(format_args!(
             "Invalid node address specified: {}:{}",

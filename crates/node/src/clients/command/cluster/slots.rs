@@ -6,9 +6,11 @@ use std::collections::BTreeSet;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
 use sim_store::resp3::Reply;
-use sim_store::rules::Rule;
+use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
 use sim_store::text::number;
+
+const PARSES_ALL_SLOTS_FIRST: Since = Since::redis(7, 0);
 
 fn slot(number: i64) -> Option<Slot> {
     u16::try_from(number).ok().and_then(Slot::new)
@@ -57,6 +59,9 @@ pub(super) fn listed(
     call: &CommandCall<'_, '_>,
     assigned: bool,
 ) -> Result<BTreeSet<Slot>, CommandError> {
+    if PARSES_ALL_SLOTS_FIRST.is_in(call.release()) {
+        call.args[2..].iter().try_for_each(|argument| parse(argument).map(drop))?;
+    }
     let mut slots = BTreeSet::new();
     for argument in &call.args[2..] {
         take(call, &mut slots, parse(argument)?, assigned)?;
@@ -148,7 +153,8 @@ pub(super) fn key_slot(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `CLUSTER COUNTKEYSINSLOT slot` (§9.13).
 pub(super) fn count_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let slot = slot(call.integer(2)?).ok_or(CommandError::fixed("ERR Invalid slot"))?;
-    Ok(Reply::Int(call.node.keys.count_in_slot(slot) as i64))
+    let is_hidden = call.node.hides_unowned_slot(slot);
+    Ok(Reply::Int(if is_hidden { 0 } else { call.node.keys.count_in_slot(slot) as i64 }))
 }
 
 /// Implements `CLUSTER GETKEYSINSLOT slot count` (§9.14).
@@ -157,6 +163,7 @@ pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (Some(slot), Ok(count)) = (slot(number), usize::try_from(count)) else {
         return Err(CommandError::fixed("ERR Invalid slot or number of keys"));
     };
+    let count = if call.node.hides_unowned_slot(slot) { 0 } else { count };
     let keys = call.node.keys.keys_in_slot(slot).take(count);
     Ok(Reply::Array(keys.map(Reply::bulk).collect()))
 }
