@@ -47,7 +47,7 @@ struct Rebound {
 
 /// The effect of a slot claim on this node's role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Outcome {
+enum ClaimOutcome {
     /// The role is unchanged.
     Stay,
     /// This master has lost its last slot to another shard, and remains a master.
@@ -261,17 +261,17 @@ impl Bus {
         self.update_open_slots(ctx, by, epoch, claimed, &rebound.taken);
         self.log_moved_slots(ctx, by, &rebound.moved);
         let outcome = self.outcome(ctx, by, epoch, claimed, rebound.from_my_shard);
-        if outcome == Outcome::StayEmpty {
+        if outcome == ClaimOutcome::StayEmpty {
             let (to, shard) = self.id_and_shard(ctx.ids, by);
             self.log(ctx, BusLine::NowEmptyMaster { to, shard });
         }
         if !rebound.lost.is_empty() {
-            let keeps_keys = !matches!(outcome, Outcome::Stay | Outcome::StayEmpty);
+            let keeps_keys = !matches!(outcome, ClaimOutcome::Stay | ClaimOutcome::StayEmpty);
             ctx.decide(Decision::ReleaseSlots { slots: Box::new(rebound.lost), keeps_keys });
         }
         self.then(ctx, move |bus, ctx| match outcome {
-            Outcome::Stay | Outcome::StayEmpty => {}
-            Outcome::FollowClaimer => {
+            ClaimOutcome::Stay | ClaimOutcome::StayEmpty => {}
+            ClaimOutcome::FollowClaimer => {
                 let was_master = bus.is_master();
                 let (of, shard) = bus.id_and_shard(ctx.ids, by);
                 bus.log(ctx, BusLine::NowReplica { of, shard });
@@ -281,8 +281,8 @@ impl Bus {
                     ctx.decide(Decision::KeepData);
                 }
             }
-            Outcome::FollowGrandmaster(top) => bus.follow_grandmaster(ctx, top),
-            Outcome::Crash => ctx.decide(Decision::Crash(Bug::Segfault(OFFSET_OF_NUMSLOTS))),
+            ClaimOutcome::FollowGrandmaster(top) => bus.follow_grandmaster(ctx, top),
+            ClaimOutcome::Crash => ctx.decide(Decision::Crash(Bug::Segfault(OFFSET_OF_NUMSLOTS))),
         });
     }
 
@@ -295,7 +295,7 @@ impl Bus {
         epoch: Epoch,
         claimed: &SlotSet,
         from_my_shard: u16,
-    ) -> Outcome {
+    ) -> ClaimOutcome {
         let (me, version) = (self.myself, self.rules.version);
         let is_in_my_shard = self.same_shard(claimer, me);
         let replaces_empty_master = version.has(Rule::EmptyMastersFollow)
@@ -305,7 +305,7 @@ impl Bus {
             && self.table.peer(me).slot_count == 0
             && self.shard_epoch(me) < epoch;
         if from_my_shard > 0 || replaces_empty_master {
-            let Some(master) = self.master_of(me) else { return Outcome::Crash };
+            let Some(master) = self.master_of(me) else { return ClaimOutcome::Crash };
             let respects_shards = version.has(Rule::ClaimsRespectShards);
             // Redis infers a failover from a claim that consists of exactly this shard's slots.
             let is_failover = match respects_shards || replaces_empty_master {
@@ -315,16 +315,16 @@ impl Bus {
             let is_empty = self.table.peer(master).slot_count == 0;
             let refuses = self.is_master() && self.rules.defects.has(Defect::OldMastersStayMasters);
             if is_empty && (is_failover || ctx.config.allow_replica_migration) && !refuses {
-                return Outcome::FollowClaimer;
+                return ClaimOutcome::FollowClaimer;
             }
             if is_empty && respects_shards && self.is_master() {
-                return Outcome::StayEmpty;
+                return ClaimOutcome::StayEmpty;
             }
         }
         // Valkey checks for a chain of replicas when a role changes, and not here.
         let top = self.grandmaster(Rule::ReplicasFollowMasters);
         top.filter(|_| !version.has(Rule::ReplicasFollowAtOnce))
-            .map_or(Outcome::Stay, Outcome::FollowGrandmaster)
+            .map_or(ClaimOutcome::Stay, ClaimOutcome::FollowGrandmaster)
     }
 
     /// Logs slots that moved to another shard.
