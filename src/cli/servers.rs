@@ -53,6 +53,10 @@ impl ServerArgs {
                     let message = format!("two `--server` options have the label `{label}`");
                     return Err(CliError::usage(message, "give each program its own label"));
                 }
+                Some((label, "")) => {
+                    let message = format!("`--server {label}=` has no program");
+                    return Err(CliError::usage(message, "expected `--server LABEL=PROGRAM`"));
+                }
                 Some((label, path)) => labelled.push((label.to_owned(), path.into())),
                 None if default.is_some() => {
                     let hint = "label the others, as in `--server old=PROGRAM`, and select them \

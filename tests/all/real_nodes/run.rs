@@ -233,6 +233,19 @@ fn an_unrequested_crash_fails_the_run_with_its_log_and_seed() {
     project.sim("test a.toml --server ./small").assert(1, &["a server crashed"]);
 }
 
+/// Most versions refuse to start. Valkey 9.1 panics, and then deadlocks in its crash handler.
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn a_corrupt_nodes_conf_ends_the_start_step() {
+    let text = scenario(FORMED, &["kill 7002", "tear nodes.conf 7002", "start 7002"]);
+    let (project, servers) = with_real_servers(&text);
+    for server in servers {
+        let finished = project.sim(&format!("run a.toml --quiet --server {server}"));
+        let code = if finished.stderr.contains("BUG REPORT START") { 1 } else { 2 };
+        finished.assert(code, &["error: node 7002 ", "a.toml:8:"]);
+    }
+}
+
 #[test]
 #[ignore = "needs REAL_SERVERS"]
 fn nothing_is_left_after_a_signal_or_a_closed_pipe() {

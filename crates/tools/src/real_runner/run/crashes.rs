@@ -1,20 +1,25 @@
 //! Recognises and describes exits that the scenario did not ask for.
 
+use std::mem::replace;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 
 use crate::real::lockstep::Exit;
+use crate::real_runner::run::nodes::RealNodes;
 use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
-use sim_runner::runner::interpreter::ScriptState;
+use sim_engine::world::{Fault, ProcessStatus};
 use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
+use sim_scenario::source::ByteSpan;
 use sim_scenario::units::human;
 use sim_store::resp::Args;
+use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
 const REPORT_START: &str = "BUG REPORT START";
+/// How long a server may take to write its crash report, in virtual time.
+const REPORT_TIMEOUT: Span = Span::secs(10);
 /// The number of log lines to quote before a crash report, and in total.
 const CONTEXT_LINES: usize = 8;
 const EXCERPT_LINES: usize = 40;
@@ -45,7 +50,7 @@ impl Requested {
 
     /// Returns true if an exit is a failure of the server. A server may refuse to start, for
     /// example because of a corrupt file; the step that started it reports that.
-    pub(super) fn is_violated_by(self, exit: &Exit, phase: ProcessStatus) -> bool {
+    fn is_violated_by(self, exit: &Exit, phase: ProcessStatus) -> bool {
         let has_crashed = exit.status.signal().is_some() || exit.log.contains(REPORT_START);
         match self {
             Requested::Crash => false,
@@ -59,34 +64,95 @@ impl Requested {
 /// An exit that the scenario did not ask for, or the crash of a forked child.
 pub(super) struct Crash {
     pub(super) node: NodeNo,
-    pub(super) at: Time,
-    /// The server's exit status, or `None` if a child crashed.
-    pub(super) status: Option<ExitStatus>,
-    pub(super) log: String,
+    at: Time,
+    end: CrashEnd,
+    log: String,
 }
 
-/// Returns true for the line with which a child, such as that of BGSAVE, reports its own crash.
-pub(super) fn is_child_crash(line: &str) -> bool {
-    let Some((prefix, text)) = line.split_once(" # ") else { return false };
-    prefix.split(' ').next().is_some_and(|process| process.ends_with(":C"))
-        && (text.contains(" crashed by signal: ")
-            || text.starts_with("Guru Meditation: ")
-            || text == "=== ASSERTION FAILED ===")
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CrashEnd {
+    /// The server is still writing its crash report.
+    Pending,
+    Exited(ExitStatus),
+    /// The crash handler did not finish, so the run killed the server.
+    Killed,
+    /// Only a child crashed, such as that of BGSAVE.
+    Child,
 }
 
-/// Describes a crash that occurred during the current step.
-pub(super) fn describe(plan: &Plan, script: &ScriptState, crash: &Crash) -> Diagnostic {
-    let (name, at, seed) = (plan.name(crash.node), human(Span(crash.at.0)), script.seed.0);
-    let what = match crash.status.map(|status| (status.signal(), status.code())) {
-        None => "had a child process crash".to_owned(),
+/// Returns the role letter of the process if a log line announces its crash.
+fn crashing_role(line: &str) -> Option<&str> {
+    let (prefix, text) = line.split_once(" # ")?;
+    let is_crash = text.contains(" crashed by signal: ")
+        || text.starts_with("Guru Meditation: ")
+        || text == "=== ASSERTION FAILED ===";
+    Some(prefix.split(' ').next().filter(|_| is_crash)?.split_once(':')?.1)
+}
+
+impl RealNodes {
+    /// Notes a crash as soon as it is logged, because the process may never exit: a crash handler
+    /// that crashes itself can deadlock.
+    pub(super) fn check_log_line(&mut self, node: NodeNo, line: &str) {
+        let Some(role) = crashing_role(line) else { return };
+        let (at, state) = (self.now(), &mut self.states[node.index()]);
+        // A server that is starting also logs as a child.
+        let (end, is_new) = if role == "C" && state.phase != ProcessStatus::Starting {
+            (CrashEnd::Child, !self.crashes.iter().any(|it| it.node == node && it.at == at))
+        } else {
+            state.phase = ProcessStatus::Crashing;
+            state.kill_at.get_or_insert(at + REPORT_TIMEOUT);
+            (CrashEnd::Pending, replace(&mut state.requested, Requested::Crash) != Requested::Crash)
+        };
+        if is_new {
+            self.crashes.push(Crash { node, at, end, log: self.with(|it| it.log(node)) });
+        }
+    }
+
+    pub(super) fn check_exit(&mut self, exit: Exit) {
+        let (at, state) = (self.now(), &mut self.states[exit.node.index()]);
+        state.kill_at = None;
+        let end = CrashEnd::Exited(exit.status);
+        match state.requested.is_violated_by(&exit, state.phase) {
+            true => self.crashes.push(Crash { node: exit.node, at, end, log: exit.log }),
+            false => self.complete_crash(exit.node, end, exit.log),
+        }
+    }
+
+    /// Kills a server whose crash handler has not finished in time.
+    pub(super) fn kill_if_overdue(&mut self, node: NodeNo) {
+        let now = self.now();
+        if self.states[node.index()].kill_at.take_if(|at| *at <= now).is_some() {
+            self.complete_crash(node, CrashEnd::Killed, self.with(|it| it.log(node)));
+            // The script may have killed it already.
+            let _ = self.apply(&Fault::Kill(node));
+        }
+    }
+
+    fn complete_crash(&mut self, node: NodeNo, end: CrashEnd, log: String) {
+        let mut crashes = self.crashes.iter_mut();
+        if let Some(crash) = crashes.rfind(|it| it.node == node && it.end == CrashEnd::Pending) {
+            (crash.end, crash.log) = (end, log);
+        }
+    }
+}
+
+/// Describes a crash that began during the step at `span`.
+pub(super) fn describe(plan: &Plan, seed: Seed, span: ByteSpan, crash: &Crash) -> Diagnostic {
+    let (name, at) = (plan.name(crash.node), human(Span(crash.at.0)));
+    let what = match crash.end {
+        CrashEnd::Child => "had a child process crash".to_owned(),
+        CrashEnd::Killed => "crashed and hung in its crash handler".to_owned(),
         _ if crash.log.contains("ASSERTION FAILED") => "failed an assertion".to_owned(),
-        Some((Some(signal), _)) => format!("crashed with signal {signal}"),
-        Some((None, code)) => format!("exited unexpectedly with code {}", code.unwrap_or_default()),
+        CrashEnd::Pending => "crashed".to_owned(),
+        CrashEnd::Exited(status) => match status.signal() {
+            Some(signal) => format!("crashed with signal {signal}"),
+            None => format!("exited unexpectedly with code {}", status.code().unwrap_or_default()),
+        },
     };
-    let message = format!("node {name} {what} at +{at} (seed {seed})");
-    let label = if script.span.is_empty() { "before the first step" } else { "during this step" };
+    let message = format!("node {name} {what} at +{at} (seed {})", seed.0);
+    let label = if span.is_empty() { "before the first step" } else { "during this step" };
     let hint = format!("`--log {name}` shows its whole log. An excerpt:\n{}", excerpt(&crash.log));
-    Diagnostic::new(message, script.span.clone(), label).hint(hint)
+    Diagnostic::new(message, span, label).hint(hint)
 }
 
 /// Returns the start of the crash report with the lines before it, or else the end of the log.
@@ -122,12 +188,12 @@ mod tests {
     use sim_store::resp::args;
 
     #[test]
-    fn a_crash_of_a_child_is_recognised() {
+    fn a_crash_is_recognised_in_the_log() {
         let line = |role, text| format!("12:{role} 27 May 2021 05:17:36.206 # {text}");
-        assert!(is_child_crash(&line('C', "Redis 7.0.15 crashed by signal: 11, si_code: 2")));
-        assert!(is_child_crash(&line('C', "=== ASSERTION FAILED ===")));
-        assert!(!is_child_crash(&line('M', "=== ASSERTION FAILED ===")));
-        assert!(!is_child_crash(&line('C', "Configuration loaded")));
+        let segfault = line('C', "Redis 7.0.15 crashed by signal: 11, si_code: 2");
+        assert_eq!(crashing_role(&segfault), Some("C"));
+        assert_eq!(crashing_role(&line('M', "=== ASSERTION FAILED ===")), Some("M"));
+        assert_eq!(crashing_role(&line('C', "Configuration loaded")), None);
     }
 
     #[test]

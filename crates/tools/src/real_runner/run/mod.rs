@@ -26,8 +26,8 @@ use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
 use sim_runner::runner::record::{Record, RecordEvent, Sink, Summary};
 use sim_runner::runner::{Halt, Options, RunResult};
-use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
+use sim_scenario::source::ByteSpan;
 use sim_store::time::{Span, Time};
 use workloads::Workloads;
 
@@ -103,7 +103,7 @@ fn run_adjusted(
         workloads: Workloads::new(plan, seed),
         actions: MachineActions::default(),
         logs: ShownLogs::new(plan, options.live_logs.clone()),
-        first_crash: None,
+        crash_step: None,
         began: Time::ZERO,
         next_progress: Time::ZERO,
         error: None,
@@ -122,7 +122,8 @@ struct VirtualRun<'a> {
     workloads: Workloads,
     actions: MachineActions,
     logs: ShownLogs,
-    first_crash: Option<Diagnostic>,
+    /// The step during which the first crash began.
+    crash_step: Option<ByteSpan>,
     began: Time,
     next_progress: Time,
     /// The error that cancelled the run.
@@ -151,7 +152,10 @@ impl<'a> VirtualRun<'a> {
             self.terminal_host().show_rest_of_background();
         }
         let (script_ending, failure) = self.script.ending(self.plan, result);
-        let (ending, failure) = crashes::outcome(self.first_crash.take(), script_ending, failure);
+        let crash = self.crash_step.take().zip(self.net.nodes.crashes.first());
+        let crash =
+            crash.map(|(span, it)| crashes::describe(self.plan, self.script.seed, span, it));
+        let (ending, failure) = crashes::outcome(crash, script_ending, failure);
         let (ended, (dialled, commands)) = (self.now(), self.net.counts());
         let (events, fingerprint) = self.net.nodes.with(|it| (it.turns(), it.fingerprint()));
         let stats = Stats { time: ended, events, dialled, commands, ..Stats::default() };
@@ -240,9 +244,8 @@ impl<'a> VirtualRun<'a> {
 
     /// Notes the first crash, and halts the run if the driver has reported an error.
     fn check(&mut self) -> RunResult {
-        if self.first_crash.is_none() {
-            let describe = |exit| crashes::describe(self.plan, &self.script, exit);
-            self.first_crash = self.net.nodes.crashes.first().map(describe);
+        if !self.net.nodes.crashes.is_empty() {
+            self.crash_step.get_or_insert_with(|| self.script.span.clone());
         }
         if let Some(error) = self.net.nodes.take_error() {
             self.error.get_or_insert(match error {

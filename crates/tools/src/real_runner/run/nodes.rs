@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::real::lockstep::{Cluster, LockstepError, Status, Stepped};
 use crate::real_runner::initial_files::InitialFiles;
-use crate::real_runner::run::crashes::{Crash, Requested, is_child_crash};
+use crate::real_runner::run::crashes::{Crash, Requested};
 use crate::real_runner::run::polling::Polling;
 use crate::real_runner::view::{NodeSource, cluster_node_timeout, own_id, read_batch};
 use crate::real_runner::{NodeSnapshot, Trace, TraceEvent};
@@ -51,6 +51,8 @@ pub(super) struct NodeState {
     pub(super) id: Option<NodeId>,
     /// True from the start of a process until it has loaded its data.
     pub(super) is_loading: bool,
+    /// The time by which a crashing process must have exited.
+    pub(super) kill_at: Option<Time>,
     has_started: bool,
 }
 
@@ -69,6 +71,7 @@ impl RealNodes {
             requested: Requested::Nothing,
             id: None,
             is_loading: false,
+            kill_at: None,
             has_started: false,
         });
         let states: Vec<NodeState> = states.collect();
@@ -150,26 +153,15 @@ impl RealNodes {
         let lines = self.cluster().take_log();
         let has_logged = !lines.is_empty();
         for line in lines {
-            let (node, state) = (line.node, &self.states[line.node.index()]);
-            // A starting server logs as a child too. If it crashes, its exit is reported.
-            let is_known =
-                || self.crashes.last().is_some_and(|it| it.node == node && it.at == self.now());
-            if is_child_crash(&line.text) && state.phase != ProcessStatus::Starting && !is_known() {
-                let log = self.with(|cluster| cluster.log(node));
-                self.crashes.push(Crash { node, at: self.now(), status: None, log });
-            }
+            self.check_log_line(line.node, &line.text);
             self.record(TraceEvent::Log(line.node, line.text));
         }
         while let Some(exit) = self.cluster.get_mut().exits().get(self.exits_seen).cloned() {
             self.exits_seen += 1;
             self.record(TraceEvent::Exit(exit.node, exit.status));
             self.note_activity();
-            let state = &mut self.states[exit.node.index()];
-            state.snapshot = None;
-            if state.requested.is_violated_by(&exit, state.phase) {
-                let (at, status) = (self.scenario_time(exit.at), Some(exit.status));
-                self.crashes.push(Crash { node: exit.node, at, status, log: exit.log });
-            }
+            self.states[exit.node.index()].snapshot = None;
+            self.check_exit(exit);
         }
         has_logged
     }
@@ -199,7 +191,7 @@ impl RealNodes {
         match fault {
             Fault::Start(_) => {
                 (state.phase, state.requested) = (ProcessStatus::Starting, Requested::Nothing);
-                (state.has_started, state.is_loading) = (true, true);
+                (state.has_started, state.is_loading, state.kill_at) = (true, true, None);
             }
             Fault::Kill(_) | Fault::PowerOff(_) => state.snapshot = None,
             Fault::Terminate(_) => state.requested = state.requested.max(Requested::Shutdown),

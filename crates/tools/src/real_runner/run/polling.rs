@@ -94,7 +94,8 @@ impl RealNodes {
     }
 
     pub(super) fn next_poll(&self) -> Option<Time> {
-        self.polling.nodes.iter().filter_map(|node| self.polling.due(node)).min()
+        let kills = self.states.iter().filter_map(|state| state.kill_at);
+        self.polling.nodes.iter().filter_map(|node| self.polling.due(node)).chain(kills).min()
     }
 
     pub(super) fn after_turn(&mut self, node: NodeNo, has_logged: bool) {
@@ -110,6 +111,7 @@ impl RealNodes {
 
     pub(super) fn poll_due(&mut self) {
         for node in self.all() {
+            self.kill_if_overdue(node);
             if self.is_due(node) {
                 self.refresh_node(node);
             }
