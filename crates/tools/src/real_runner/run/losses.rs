@@ -14,7 +14,7 @@ use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Time;
 
 /// An event that may have lost writes.
-pub(super) struct Divergence {
+pub(super) struct DataDivergence {
     pub(super) at: Time,
     pub(super) cause: Cause,
     /// The slots that the node owned afterwards.
@@ -25,7 +25,7 @@ pub(super) struct Divergence {
 
 /// Returns the time and the cause of the loss of a write. `events` are in time order.
 pub(super) fn explain(
-    events: &[Divergence],
+    events: &[DataDivergence],
     key: &str,
     ack: Ack,
     has_resynced: impl Fn(NodeNo) -> bool,
@@ -42,7 +42,8 @@ pub(super) fn explain(
     {
         return Some((at, Cause::Merge { master, heir, epoch, over: has_resynced(master) }));
     }
-    let lacks_write = |event: &&Divergence| event.values.get(key).is_some_and(|&it| it < ack.value);
+    let lacks_write =
+        |event: &&DataDivergence| event.values.get(key).is_some_and(|&it| it < ack.value);
     later.iter().find(lacks_write).map(|event| (event.at, event.cause))
 }
 
@@ -86,7 +87,12 @@ mod tests {
         let event = |at, cause, value| {
             let mut slots = SlotSet::default();
             slots.insert(slot);
-            Divergence { at: Time(at), cause, slots, values: [("key".to_owned(), value)].into() }
+            DataDivergence {
+                at: Time(at),
+                cause,
+                slots,
+                values: [("key".to_owned(), value)].into(),
+            }
         };
         let events = [event(10, failover, 2), event(20, Cause::Restart(heir), 0)];
         let cause = |value, at, by| {

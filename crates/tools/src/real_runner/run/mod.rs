@@ -29,7 +29,7 @@ use sim_runner::runner::{Halt, Options, RunResult};
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
 use sim_store::time::{Span, Time};
-use workloads::Workloads;
+use workloads::WorkloadRuns;
 
 /// How often progress is reported, in virtual time.
 const PROGRESS: Span = Span::millis(500);
@@ -100,7 +100,7 @@ fn run_adjusted(
         net: Connections::new(nodes),
         tools: Tools::new(seed),
         terminals: Terminals::default(),
-        workloads: Workloads::new(plan, seed),
+        workloads: WorkloadRuns::new(plan, seed),
         actions: MachineActions::default(),
         logs: ShownLogs::new(plan, options.live_logs.clone()),
         crash_step: None,
@@ -119,7 +119,7 @@ struct VirtualRun<'a> {
     net: Connections,
     tools: Tools,
     terminals: Terminals,
-    workloads: Workloads,
+    workloads: WorkloadRuns,
     actions: MachineActions,
     logs: ShownLogs,
     /// The step during which the first crash began.

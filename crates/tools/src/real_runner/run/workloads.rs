@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::real_runner::run::connections::Connections;
-use crate::real_runner::run::losses::{Divergence, explain};
+use crate::real_runner::run::losses::{DataDivergence, explain};
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::network::NodeNo;
@@ -16,15 +16,15 @@ use sim_store::rng::Seed;
 use sim_store::slot::Slot;
 use sim_store::time::Time;
 
-pub(super) struct Workloads {
+pub(super) struct WorkloadRuns {
     all: Vec<Workload>,
     /// For each workload that has been started, the events since then that may have lost writes.
-    divergences: Vec<Option<Vec<Divergence>>>,
+    divergences: Vec<Option<Vec<DataDivergence>>>,
 }
 
-impl Workloads {
-    pub(super) fn new(plan: &Plan, seed: Seed) -> Workloads {
-        Workloads {
+impl WorkloadRuns {
+    pub(super) fn new(plan: &Plan, seed: Seed) -> WorkloadRuns {
+        WorkloadRuns {
             all: setup::workloads(plan, seed),
             divergences: plan.workloads.iter().map(|_| None).collect(),
         }
@@ -80,7 +80,7 @@ impl Workloads {
                     _ => Some((key.to_owned(), count(nodes, node, workload, key)?)),
                 };
                 let values = workload.acks().keys().filter(is_affected).filter_map(value).collect();
-                events.push(Divergence { at: nodes.now(), cause, slots, values });
+                events.push(DataDivergence { at: nodes.now(), cause, slots, values });
             }
         }
     }
@@ -91,7 +91,7 @@ impl Workloads {
         let (workload, events) =
             (&self.all[index], self.divergences[index].as_deref().unwrap_or(&[]));
         let (mut summary, acks) = workload.unaudited(nodes.now());
-        let is_failover = |event: &&Divergence| matches!(event.cause, Cause::Failover { .. });
+        let is_failover = |event: &&DataDivergence| matches!(event.cause, Cause::Failover { .. });
         summary.failovers = events.iter().filter(is_failover).count() as u64;
         let is_replica = |node| {
             nodes
