@@ -109,7 +109,7 @@ fn run_real(
 /// Parses the value of `--gdb`.
 fn debugger_stop(value: &str, plan: &Plan) -> CliResult<DebuggerStop> {
     let Some((node, at)) = value.rsplit_once('@') else {
-        let hint = "give a node and a virtual time, as in `--gdb 7001@12.5s`";
+        let hint = "give a node and a virtual time, as in `--gdb 7001@+12.5s`";
         return Err(CliError::usage(format!("`--gdb {value}`: expected NODE@TIME"), hint));
     };
     let announce = |pid| {

@@ -71,6 +71,8 @@ static void receive_data(uint32_t id, size_t length) {
 
 /* Ends the node's turn. Returns at the deadline, or earlier if the driver has events for it. */
 void exchange(uint64_t deadline) {
+    static const char stray[] = "a thread that was not created with pthread_create";
+    if (node->has_stray_thread) emit_bytes(UNSUPPORTED, 0, stray, sizeof stray - 1);
     emit(WAIT, 0, deadline, node->now);
     flush_output();
     for (;;) {

@@ -42,8 +42,15 @@ uint64_t deadline_at(clockid_t clock, const struct timespec *time) {
     return deadline < 0 ? 0 : deadline;
 }
 
+/* Returns true if the caller must use the real clock. In a server, that reveals a thread that was
+ * created without the replacement for pthread_create, and so runs outside the node's turns. */
+static bool is_unscheduled(void) {
+    if (!self && node && !has_ended) node->has_stray_thread = true;
+    return !self;
+}
+
 EXPORT int clock_gettime(clockid_t clock, struct timespec *time) {
-    if (!self) return syscall(SYS_clock_gettime, clock, time);
+    if (is_unscheduled()) return syscall(SYS_clock_gettime, clock, time);
     uint64_t now = read_clock(clock);
     *time = (struct timespec){now / MILLION, now % MILLION * 1000};
     return 0;
@@ -53,7 +60,7 @@ EXPORT int clock_gettime(clockid_t clock, struct timespec *time) {
 EXPORT int replace_gettimeofday(struct timeval *time, void *zone) __asm__("gettimeofday");
 
 int replace_gettimeofday(struct timeval *time, void *zone) {
-    if (!self) return syscall(SYS_gettimeofday, time, zone);
+    if (is_unscheduled()) return syscall(SYS_gettimeofday, time, zone);
     uint64_t now = read_clock(CLOCK_REALTIME);
     *time = (struct timeval){now / MILLION, now % MILLION};
     if (zone) memset(zone, 0, sizeof(struct timezone));

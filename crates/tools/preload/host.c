@@ -67,6 +67,12 @@ EXPORT int open64(const char *path, int flags, ...) __attribute__((alias("open")
 
 EXPORT DIR *opendir(const char *path) { return is_hidden(path) ? NULL : REAL(opendir)(path); }
 
+/* Valkey loads modules with RTLD_DEEPBIND, which would let them bypass this library. This must be a
+ * tail call, because libc searches the library path of the caller. */
+EXPORT void *dlopen(const char *path, int flags) {
+    return REAL(dlopen)(path, flags & ~RTLD_DEEPBIND);
+}
+
 /* The real name is random, and appears in replies such as INFO. */
 EXPORT char *getcwd(char *buffer, size_t size) {
     if (!self) return REAL(getcwd)(buffer, size);

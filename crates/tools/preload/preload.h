@@ -96,6 +96,7 @@ struct node {
     /* Set while the node executes an observer's commands, which should take no time. */
     bool is_observed;
     uint32_t observed_ticks;
+    bool has_stray_thread;
     int64_t wall_offset;
     uint64_t random, accepted;
     uint32_t ip;
@@ -119,6 +120,8 @@ extern struct output *output;
 /* The calling task. It is null in wrapper scripts and before initialisation, and every replacement
  * then falls through to libc. */
 extern __thread struct task *self __attribute__((tls_model("initial-exec")));
+/* Set once the calling thread's task has ended. It then only runs exit handlers. */
+extern __thread bool has_ended __attribute__((tls_model("initial-exec")));
 
 static inline int fail(int error) {
     errno = error;

@@ -107,7 +107,7 @@ EXPORT int kill(pid_t pid, int signal) {
 __attribute__((destructor)) static void end_process(void) {
     if (!self || self->process == 0) return;
     node->processes[self->process].state = PROCESS_EXITING;
-    self = NULL;
+    self = NULL, has_ended = true;
     return_turn();
 }
 

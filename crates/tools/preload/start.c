@@ -14,6 +14,7 @@
 
 struct node *node;
 __thread struct task *self;
+__thread bool has_ended;
 
 /* Makes socket(2) fail where a call bypasses the replacements, as libc's resolver and syslog do.
  * This guards against accidents. It is not a sandbox, and the kernel may not support it. */

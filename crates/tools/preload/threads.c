@@ -23,7 +23,7 @@ static void end_thread(void *round) {
     }
     self->state = self->is_detached ? TASK_FREE : TASK_FINISHED;
     wake(self, INT_MAX);
-    self = NULL;
+    self = NULL, has_ended = true;
     return_turn();
 }
 

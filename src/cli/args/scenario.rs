@@ -41,7 +41,7 @@ pub(in crate::cli) struct RunArgs {
     pub(in crate::cli) stats: bool,
 
     /// With `--server`: wait at this virtual time until a debugger attaches to the node, for
-    /// example `7001@12.5s`.
+    /// example `7001@+12.5s`.
     #[arg(long, value_name = "NODE@TIME", requires = "server")]
     pub(in crate::cli) gdb: Option<String>,
 

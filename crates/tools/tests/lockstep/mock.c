@@ -14,6 +14,7 @@
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/wait.h>
+#include <threads.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -33,6 +34,18 @@ void block(void) {
 
 void arm_timer(void) { setitimer(ITIMER_REAL, &(struct itimerval){.it_value = {1, 0}}, NULL); }
 
+static volatile int has_read_clock;
+
+static int read_clock(void *unused) { return time(unused), has_read_clock = 1; }
+
+/* libc creates C11 threads internally. */
+void start_stray_thread(void) {
+    thrd_t thread;
+    CHECK(thrd_create(&thread, read_clock, NULL) == thrd_success);
+    while (!has_read_clock) {}
+    sleep(1);
+}
+
 void segfault(void) {
     fputs("last words\n", stderr);
     raise(SIGSEGV);
@@ -43,12 +56,15 @@ void idle_with_child(void) {
     for (;;) sleep(1);
 }
 
-static int accept_client(void) {
-    int listener = socket(AF_INET, SOCK_STREAM, 0);
+static int listener;
+
+static void open_port(void) {
+    listener = socket(AF_INET, SOCK_STREAM, 0);
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_port = htons(7000)};
     CHECK(bind(listener, (void *)&address, sizeof address) == 0 && listen(listener, 1) == 0);
-    return accept(listener, NULL, NULL);
 }
+
+static int accept_client(void) { return accept(listener, NULL, NULL); }
 
 void reply_and_abort(void) {
     CHECK(write(accept_client(), "goodbye", 7) == 7);
@@ -156,6 +172,7 @@ void use_everything(void) {
 
 int main(int argc, char **argv) {
     if (argc > 1 && strcmp(argv[1], "--version") == 0) puts("Redis server v=7.0.0");
-    else BEHAVIOUR();
+    else if (getenv("NO_PORT")) BEHAVIOUR();
+    else open_port(), BEHAVIOUR();
     return 0;
 }

@@ -96,6 +96,11 @@ fn unsuitable_programs_are_rejected() {
     assert!(matches!(error, LockstepError::NotPreloaded(_)), "{error}");
     let error = run(&mock.wrapper(r#"setsid MOCK "$@""#), 1).unwrap_err();
     assert!(matches!(error, LockstepError::LeftGroup(_)), "{error}");
+    for behaviour in ["poll_clock", "idle_with_child"] {
+        let mock = Mock::new(behaviour, &[]);
+        let error = run(&mock.wrapper(r#"NO_PORT=1 exec MOCK "$@""#), 1).unwrap_err();
+        assert!(matches!(error, LockstepError::NotListening { .. }), "{error}");
+    }
     let error = run(&mock.wrapper("exec yes"), 1).unwrap_err();
     assert!(matches!(error, LockstepError::Real(RealError::NoServer { .. })), "{error}");
 }
@@ -107,7 +112,9 @@ fn hangs_and_unsupported_calls_are_reported() {
         assert!(matches!(error(behaviour), LockstepError::Hung { hang: Hang::Spinning, .. }));
     }
     assert!(matches!(error("block"), LockstepError::Hung { hang: Hang::Blocked(_), .. }));
-    assert!(matches!(error("arm_timer"), LockstepError::Unsupported { .. }));
+    for behaviour in ["arm_timer", "start_stray_thread"] {
+        assert!(matches!(error(behaviour), LockstepError::Unsupported { .. }), "{behaviour}");
+    }
 }
 
 #[test]

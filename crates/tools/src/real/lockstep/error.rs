@@ -56,6 +56,8 @@ pub enum LockstepError {
         .0.display()
     )]
     LeftGroup(PathBuf),
+    #[error("{} did not listen on {address} within {waited} of virtual time", program.display())]
+    NotListening { program: PathBuf, address: SocketAddr, waited: Span },
     #[error("{} did not finish `--version`: it {hang}", program.display())]
     NoVersion { program: PathBuf, hang: Hang },
     #[error("{} {hang}, at {}{}", program.display(), Span(at.0), hang.advice())]

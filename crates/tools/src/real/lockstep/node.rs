@@ -27,6 +27,8 @@ use sim_store::time::{Span, Time, Wall};
 
 /// The maximum lateness of a timer. It keeps the crons of different nodes from staying in phase.
 const TIMER_JITTER: Span = Span::micros(100);
+/// Servers listen before they load their data, so only a program that is no server takes this long.
+const STARTUP_LIMIT: Span = Span::secs(5);
 
 /// The description of a node.
 #[derive(Debug, Clone)]
@@ -76,6 +78,8 @@ pub(super) struct Running {
     jitter: SmallStream,
     /// The lateness of the next timer. A peek does not draw a new one.
     lateness: Span,
+    /// The time that the process has spent without listening, or `None` once it has started.
+    starting_for: Option<Span>,
     /// The length of the log when the process started.
     log_start: usize,
 }
@@ -136,6 +140,7 @@ impl Node {
             busy_until: now,
             jitter: stream(Purpose::Loop),
             lateness: Span::ZERO,
+            starting_for: Some(Span::ZERO),
             log_start,
         });
         Ok(())
@@ -193,7 +198,7 @@ impl Node {
                         true => at + running.lateness,
                         false => busy_until,
                     });
-                    return Ok(None);
+                    return self.check_startup(begin).map(|()| None);
                 }
                 Request::Socket(socket, call) => match running.sockets.call(now, net, socket, call)
                 {
@@ -215,6 +220,21 @@ impl Node {
         let output = self.log.decode(&self.disk.read(OUTPUT_FILE).unwrap_or_default());
         let log = format!("{}{output}", &self.log.text()[log_start..]);
         Ok(Some(Exit { node: self.number, at: now, status, log }))
+    }
+
+    /// Fails if a new process will not listen in time. `begin` is the start of its latest turn.
+    fn check_startup(&mut self, begin: Time) -> Result<(), LockstepError> {
+        let Some(running) = &mut self.running else { return Ok(()) };
+        // A slow disk can delay a server for any length of time.
+        let is_slow = self.disk.sync_time > Span::ZERO;
+        running.starting_for.take_if(|_| is_slow || running.sockets.listens_on(self.address));
+        let Some(spent) = &mut running.starting_for else { return Ok(()) };
+        *spent = *spent + running.deadline.map_or(STARTUP_LIMIT, |at| at.since(begin));
+        if *spent < STARTUP_LIMIT {
+            return Ok(());
+        }
+        let program = self.program.server().path.clone();
+        Err(LockstepError::NotListening { program, address: self.address, waited: STARTUP_LIMIT })
     }
 
     pub(super) fn signal(&mut self, signal: Signal) {

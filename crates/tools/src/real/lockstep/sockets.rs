@@ -83,6 +83,10 @@ impl Sockets {
         }
     }
 
+    pub(super) fn listens_on(&self, address: SocketAddr) -> bool {
+        self.listeners.values().any(|it| *it == address)
+    }
+
     pub(super) fn has_input(&self) -> bool {
         !self.events.is_empty() || !self.ready.is_empty()
     }
