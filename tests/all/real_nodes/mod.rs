@@ -3,6 +3,7 @@
 #![cfg(target_os = "linux")]
 
 mod catalogue;
+mod debugging;
 mod measure;
 mod random;
 mod run;
