@@ -4,7 +4,7 @@ use std::path::Path;
 use std::{fmt, io};
 
 use crate::real_runner::view::{NodeSource, RealView};
-use crate::real_runner::{Recording, Trace};
+use crate::real_runner::{Trace, TurnRecording};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::interpreter::ClusterView;
 use sim_runner::runner::record::{Ending, Summary};
@@ -39,7 +39,7 @@ pub struct RealFinished {
     pub crashed: Vec<NodeNo>,
     /// How the script ended, regardless of any crashes.
     pub script_ending: Ending,
-    pub recording: Recording,
+    pub recording: TurnRecording,
     pub(super) nodes: Box<dyn NodeSource>,
 }
 

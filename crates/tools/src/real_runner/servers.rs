@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::real::lockstep::Program;
+use crate::real::lockstep::ProbedProgram;
 use crate::real::program::{Brand, ServerProgram};
 use crate::real_runner::RunError;
 use sim_scenario::plan::{NodePlan, Plan, ServerChoice};
@@ -14,8 +14,8 @@ use sim_store::rules::version::Release;
 /// shared by many runs.
 #[derive(Debug, Clone)]
 pub struct Servers {
-    default: Program,
-    labelled: Vec<(String, Program)>,
+    default: ProbedProgram,
+    labelled: Vec<(String, ProbedProgram)>,
 }
 
 impl Servers {
@@ -32,9 +32,9 @@ impl Servers {
     /// # Errors
     /// Fails if a program is not a server that can run on virtual time.
     pub fn new(default: &Path, labelled: &[(String, PathBuf)]) -> Result<Servers, RunError> {
-        let mut servers = Servers { default: Program::probe(default)?, labelled: Vec::new() };
+        let mut servers = Servers { default: ProbedProgram::probe(default)?, labelled: Vec::new() };
         for (label, path) in labelled {
-            servers.labelled.push((label.clone(), Program::probe(path)?));
+            servers.labelled.push((label.clone(), ProbedProgram::probe(path)?));
         }
         Ok(servers)
     }
@@ -91,7 +91,7 @@ impl Servers {
     }
 
     /// Returns the program of each node and of each `upgrade` step.
-    fn used(&self, plan: &Plan) -> Vec<&Program> {
+    fn used(&self, plan: &Plan) -> Vec<&ProbedProgram> {
         let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
             Step::Upgrade(_, version) => self.of_version(version),
             _ => None,
@@ -100,11 +100,11 @@ impl Servers {
     }
 
     /// Returns a node's initial program. Preflight has rejected choices that match no program.
-    pub(super) fn of_node(&self, node: &NodePlan) -> &Program {
+    pub(super) fn of_node(&self, node: &NodePlan) -> &ProbedProgram {
         node.server.as_ref().and_then(|choice| self.chosen(&choice.value)).unwrap_or(&self.default)
     }
 
-    pub(super) fn chosen(&self, choice: &ServerChoice) -> Option<&Program> {
+    pub(super) fn chosen(&self, choice: &ServerChoice) -> Option<&ProbedProgram> {
         match choice {
             ServerChoice::Label(label) => self.with_label(|other| other == label),
             ServerChoice::Version(version) => self.of_version(*version),
@@ -112,21 +112,21 @@ impl Servers {
     }
 
     /// Returns the program whose label names a version, or else the first that is nearest to it.
-    pub(super) fn of_version(&self, version: Version) -> Option<&Program> {
+    pub(super) fn of_version(&self, version: Version) -> Option<&ProbedProgram> {
         let is_same = |other: Version| other.release() == version.release();
         let named = self.with_label(|it| Version::resolve(it).is_ok_and(|it| is_same(it.version)));
         let mut all = std::iter::once(&self.default).chain(self.labelled.iter().map(|(_, it)| it));
         named.or_else(|| all.find(|program| is_same(nearest_model(program).1)))
     }
 
-    fn with_label(&self, matches: impl Fn(&str) -> bool) -> Option<&Program> {
+    fn with_label(&self, matches: impl Fn(&str) -> bool) -> Option<&ProbedProgram> {
         self.labelled.iter().find(|(label, _)| matches(label)).map(|(_, program)| program)
     }
 }
 
 /// Returns a program's release. Unstable builds call themselves 255.255.255, so a number that
 /// cannot be read also counts as the highest.
-pub(super) fn release(program: &Program) -> Release {
+pub(super) fn release(program: &ProbedProgram) -> Release {
     let ServerProgram { brand, version, .. } = program.server();
     let mut numbers = version.split(['.', '-']).map(str::parse);
     let mut next = || numbers.next().and_then(Result::ok).unwrap_or(u8::MAX);
@@ -136,6 +136,6 @@ pub(super) fn release(program: &Program) -> Release {
     }
 }
 
-pub(super) fn nearest_model(program: &Program) -> (&'static str, Version) {
+pub(super) fn nearest_model(program: &ProbedProgram) -> (&'static str, Version) {
     Version::nearest(release(program))
 }

@@ -70,9 +70,9 @@ pub fn run_with_stop(
 
 /// The turns of a finished run. No value of this type exists on this platform.
 #[derive(Debug)]
-pub enum Recording {}
+pub enum TurnRecording {}
 
-impl Recording {
+impl TurnRecording {
     pub fn missed_stop(&self) -> bool {
         match *self {}
     }

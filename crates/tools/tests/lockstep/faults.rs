@@ -7,7 +7,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, FaultError};
 use sim_store::resp::{Reply, args};
 use sim_store::time::Span;
-use sim_tools::real::lockstep::{ClientState, LockstepError, Status};
+use sim_tools::real::lockstep::{ClientState, LockstepError, MachineStatus};
 
 const NODE: NodeNo = NodeNo(0);
 
@@ -28,7 +28,7 @@ fn power_failure_loses_unsynced_writes_and_closes_nothing() {
             c.run_for(Span::secs(1)).unwrap();
             assert_eq!(
                 (c.status(NODE), c.client_state(&client)),
-                (Status::PoweredOff, ClientState::Open)
+                (MachineStatus::PoweredOff, ClientState::Open)
             );
             start(c, 0);
             c.run_for(Span::secs(2)).unwrap();

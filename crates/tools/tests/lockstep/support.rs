@@ -7,7 +7,9 @@ use sim_engine::network::{NetworkConfig, NodeNo};
 use sim_store::resp::{Reply, args};
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Wall};
-use sim_tools::real::lockstep::{Cluster, LockstepError, NodeSetup, Program, Setup};
+use sim_tools::real::lockstep::{
+    Cluster, LockstepError, LockstepNodeSetup, LockstepSetup, ProbedProgram,
+};
 
 pub(crate) const START_SECS: u64 = 1_700_000_000;
 
@@ -20,15 +22,15 @@ pub(crate) fn setup(
     nodes: u32,
     config: &str,
     seed: u64,
-) -> Result<Setup, LockstepError> {
-    let program = Program::probe(program)?;
-    let node = |node| NodeSetup {
+) -> Result<LockstepSetup, LockstepError> {
+    let program = ProbedProgram::probe(program)?;
+    let node = |node| LockstepNodeSetup {
         program: program.clone(),
         address: address(node),
         config: config.to_owned(),
         nodes_conf: None,
     };
-    Ok(Setup {
+    Ok(LockstepSetup {
         seed: Seed(seed),
         start: Wall(START_SECS * 1_000_000),
         network: NetworkConfig::default(),

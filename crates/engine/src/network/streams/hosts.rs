@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use crate::network::connection::EndState;
-use crate::network::streams::{Pending, Streams};
+use crate::network::streams::{QueuedEvent, Streams};
 use crate::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
 use sim_store::id::Endpoint;
@@ -31,7 +31,7 @@ impl Streams {
     /// Restores power. Peers get a reset when they next send on an old connection.
     pub fn power_on(&mut self, now: Time, node: NodeNo) {
         for (link, at, since) in self.network.power_on(now, node) {
-            self.schedule(at, link, Pending::Resend(since));
+            self.schedule(at, link, QueuedEvent::Resend(since));
         }
     }
 

@@ -12,7 +12,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-pub use options::{DRAIN_STEP, Keepalive};
+pub use options::{DRAIN_STEP, KeepaliveSettings};
 
 use crate::network::connection::EndState;
 use crate::network::graph::Paths;
@@ -45,7 +45,7 @@ pub enum StreamEvent {
 
 /// A segment in flight or a kernel timer.
 #[derive(Debug)]
-enum Pending {
+enum QueuedEvent {
     Syn,
     SynRetry(u32),
     SynAck,
@@ -65,7 +65,7 @@ enum Pending {
 pub struct Streams {
     network: Network,
     /// Keyed by time and then by insertion order.
-    queue: BTreeMap<(Time, u64), (LinkId, Pending)>,
+    queue: BTreeMap<(Time, u64), (LinkId, QueuedEvent)>,
     scheduled: u64,
     /// Indexed by link, for every connection ID that has ever been allocated.
     flows: Vec<Flow>,
@@ -106,7 +106,7 @@ impl Streams {
     /// Modifies the paths, and schedules retransmissions on those that have reopened.
     pub fn change_paths(&mut self, now: Time, change: impl FnOnce(&mut Paths)) {
         for (link, at, since) in self.network.change_paths(now, change) {
-            self.schedule(at, link, Pending::Resend(since));
+            self.schedule(at, link, QueuedEvent::Resend(since));
         }
     }
 
@@ -186,52 +186,52 @@ impl Streams {
         Some((link, event?))
     }
 
-    fn process(&mut self, now: Time, link: LinkId, pending: Pending) -> Option<StreamEvent> {
+    fn process(&mut self, now: Time, link: LinkId, pending: QueuedEvent) -> Option<StreamEvent> {
         match pending {
-            Pending::Arrival(message) => return self.arrive(now, link, message),
-            Pending::Resend(since) => {
+            QueuedEvent::Arrival(message) => return self.arrive(now, link, message),
+            QueuedEvent::Resend(since) => {
                 if self.network.resends_at(now, link).is_some_and(|(_, held)| held == since) {
                     self.send_held(now, link, None);
                 }
             }
-            Pending::Orphan => {
+            QueuedEvent::Orphan => {
                 if self.network.orphan_deadline(link).is_some_and(|at| at <= now) {
                     self.vanish(link);
                 }
             }
-            Pending::Drained(count) => {
+            QueuedEvent::Drained(count) => {
                 return self.network.is_open(link).then_some(StreamEvent::Drained(count));
             }
-            Pending::Keepalive => return self.keep_alive(now, link),
+            QueuedEvent::Keepalive => return self.keep_alive(now, link),
             // The remaining events belong to a handshake, which the program may have abandoned.
             _ if self.state(link) != EndState::Connecting => {}
-            Pending::SynRetry(attempt) => self.send_syn(now, link, attempt),
-            Pending::Syn => {
+            QueuedEvent::SynRetry(attempt) => self.send_syn(now, link, attempt),
+            QueuedEvent::Syn => {
                 let reply = match self.network.listener(link) {
                     Some(listener) => {
                         self.network.accept(link, Site::Node(listener.node));
-                        Pending::SynAck
+                        QueuedEvent::SynAck
                     }
-                    None => Pending::Failure(StreamEvent::Refused),
+                    None => QueuedEvent::Failure(StreamEvent::Refused),
                 };
                 let at = self.network.syn_reply_arrival(now, link);
                 self.schedule(at, link, reply);
             }
-            Pending::Unheard => {
+            QueuedEvent::Unheard => {
                 let arrived = self.network.connection(link).last_arrival(link);
                 let Some(listener) = self.network.listener(link).filter(|it| it.since <= arrived)
                 else {
-                    return self.process(now, link, Pending::Failure(StreamEvent::Refused));
+                    return self.process(now, link, QueuedEvent::Failure(StreamEvent::Refused));
                 };
                 self.network.accept(link, Site::Node(listener.node));
-                return self.process(now, link, Pending::SynAck);
+                return self.process(now, link, QueuedEvent::SynAck);
             }
-            Pending::SynAck => {
+            QueuedEvent::SynAck => {
                 self.network.establish(link);
                 self.send_held(now, link, Some(Message::Established));
                 return Some(StreamEvent::Connected);
             }
-            Pending::Failure(event) => {
+            QueuedEvent::Failure(event) => {
                 self.forget(link);
                 return Some(event);
             }
@@ -272,19 +272,19 @@ impl Streams {
 
     fn send_syn(&mut self, now: Time, link: LinkId, attempt: u32) {
         let (at, pending) = match self.network.attempt(now, link, attempt) {
-            Attempt::Arrives(at) => (at, Pending::Syn),
-            Attempt::Unheard(at) => (at, Pending::Unheard),
-            Attempt::RetryAt(at) => (at, Pending::SynRetry(attempt + 1)),
-            Attempt::FailsAt(at) => (at, Pending::Failure(StreamEvent::TimedOut)),
+            Attempt::Arrives(at) => (at, QueuedEvent::Syn),
+            Attempt::Unheard(at) => (at, QueuedEvent::Unheard),
+            Attempt::RetryAt(at) => (at, QueuedEvent::SynRetry(attempt + 1)),
+            Attempt::FailsAt(at) => (at, QueuedEvent::Failure(StreamEvent::TimedOut)),
         };
         self.schedule(at, link, pending);
     }
 
     fn transmit(&mut self, now: Time, from: LinkId, message: Message) {
         match self.network.send(self.pass(now), EventId::OUTSIDE, from, message) {
-            Sent::Arrives(at, it) => self.schedule(at, from.other(), Pending::Arrival(it)),
-            Sent::HeldUntil(at) => self.schedule(at, from, Pending::Resend(now)),
-            Sent::Rejected(at, _) => self.schedule(at, from, Pending::Arrival(Message::Reset)),
+            Sent::Arrives(at, it) => self.schedule(at, from.other(), QueuedEvent::Arrival(it)),
+            Sent::HeldUntil(at) => self.schedule(at, from, QueuedEvent::Resend(now)),
+            Sent::Rejected(at, _) => self.schedule(at, from, QueuedEvent::Arrival(Message::Reset)),
             Sent::Held | Sent::Lost(_) => {}
         }
     }
@@ -315,7 +315,7 @@ impl Streams {
                 }
                 self.transmit(now, link, last);
                 if let Some(at) = self.network.orphan_deadline(link) {
-                    self.schedule(at.max(now), link, Pending::Orphan);
+                    self.schedule(at.max(now), link, QueuedEvent::Orphan);
                 }
             }
             EndState::Open | EndState::Connecting => {
@@ -340,7 +340,7 @@ impl Streams {
         self.network.connection(link).end(link).state
     }
 
-    fn schedule(&mut self, at: Time, link: LinkId, pending: Pending) {
+    fn schedule(&mut self, at: Time, link: LinkId, pending: QueuedEvent) {
         self.network.connection_mut(link).references += 1;
         self.scheduled += 1;
         self.queue.insert((at, self.scheduled), (link, pending));

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use crate::network::kernel::Segments;
 use crate::network::streams::hosts::bus_port;
-use crate::network::streams::{Pending, StreamEvent, Streams};
+use crate::network::streams::{QueuedEvent, StreamEvent, Streams};
 use crate::network::{Probe, Site};
 use sim_node::effect::LinkId;
 use sim_store::time::{Span, Time};
@@ -15,7 +15,7 @@ pub const DRAIN_STEP: usize = 1 << 20;
 
 /// The TCP keepalive settings of a socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Keepalive {
+pub struct KeepaliveSettings {
     pub idle: Span,
     pub interval: Span,
     pub probes: u32,
@@ -28,7 +28,7 @@ pub(super) struct Flow {
     read: usize,
     /// The time at which this end last received anything.
     pub(super) heard: Time,
-    keepalive: Option<Keepalive>,
+    keepalive: Option<KeepaliveSettings>,
     unanswered_probes: u32,
 }
 
@@ -40,7 +40,7 @@ impl Streams {
         if flow.read >= DRAIN_STEP {
             let count = std::mem::take(&mut flow.read);
             let at = self.network.hop(now, link);
-            self.schedule(at, link.other(), Pending::Drained(count));
+            self.schedule(at, link.other(), QueuedEvent::Drained(count));
         }
     }
 
@@ -53,9 +53,9 @@ impl Streams {
     }
 
     /// Enables keepalive probes. Later changes of the settings apply from the next probe on.
-    pub fn set_keepalive(&mut self, now: Time, link: LinkId, keepalive: Keepalive) {
+    pub fn set_keepalive(&mut self, now: Time, link: LinkId, keepalive: KeepaliveSettings) {
         if self.flow(link).keepalive.replace(keepalive).is_none() {
-            self.schedule(now + keepalive.idle, link, Pending::Keepalive);
+            self.schedule(now + keepalive.idle, link, QueuedEvent::Keepalive);
         }
     }
 
@@ -87,7 +87,7 @@ impl Streams {
             }
         };
         self.flow(link).unanswered_probes = unanswered;
-        self.schedule(next, link, Pending::Keepalive);
+        self.schedule(next, link, QueuedEvent::Keepalive);
         None
     }
 

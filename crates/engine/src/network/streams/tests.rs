@@ -92,7 +92,7 @@ fn power_failure_is_silent_until_the_machine_returns() {
 #[test]
 fn keepalive_detects_a_dead_peer() {
     let (mut net, link) = connected(7001);
-    let keepalive = Keepalive { idle: Span::secs(30), interval: Span::secs(10), probes: 3 };
+    let keepalive = KeepaliveSettings { idle: Span::secs(30), interval: Span::secs(10), probes: 3 };
     net.set_keepalive(LATER, link, keepalive);
     net.power_off(NodeNo(1));
     assert_eq!(next_event(&mut net), (LATER + Span::secs(60), TimedOut));

@@ -37,18 +37,18 @@ pub enum ClientState {
 }
 
 #[derive(Debug)]
-struct Client {
+struct StreamClient {
     state: ClientState,
     requests: Requests,
     received: Vec<u8>,
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Clients {
-    open: BTreeMap<LinkId, Client>,
+pub(super) struct StreamClients {
+    open: BTreeMap<LinkId, StreamClient>,
 }
 
-impl Clients {
+impl StreamClients {
     /// Handles an event, and returns the client that can observe it.
     pub(super) fn deliver(&mut self, link: LinkId, event: StreamEvent) -> Option<ClientKey> {
         let client = self.open.get_mut(&link)?;
@@ -63,7 +63,7 @@ impl Clients {
         Some(ClientKey(link))
     }
 
-    fn get(&mut self, client: &ClientId) -> &mut Client {
+    fn get(&mut self, client: &ClientId) -> &mut StreamClient {
         self.open.get_mut(&client.0).expect("the client belongs to another cluster")
     }
 }
@@ -85,7 +85,7 @@ impl Cluster {
         }
         let link = self.net.connect(self.now(), beside.map_or(Site::Clients, Site::Beside), to);
         let (state, requests) = (ClientState::Connecting, Requests::default());
-        self.clients.open.insert(link, Client { state, requests, received: Vec::new() });
+        self.clients.open.insert(link, StreamClient { state, requests, received: Vec::new() });
         Ok(ClientId(link))
     }
 
@@ -137,7 +137,7 @@ impl Cluster {
     }
 
     pub fn disconnect(&mut self, client: ClientId) {
-        if let Some(Client { received, .. }) = self.clients.open.remove(&client.0) {
+        if let Some(StreamClient { received, .. }) = self.clients.open.remove(&client.0) {
             self.net.close(self.now(), client.0, !received.is_empty());
         }
     }

@@ -7,11 +7,12 @@ use std::path::Path;
 
 use crate::real::allowlist::Allowlist;
 use crate::real::group::ProcessGroup;
-use crate::real::lockstep::clients::Clients;
-use crate::real::lockstep::node::Node;
+use crate::real::lockstep::clients::StreamClients;
+use crate::real::lockstep::node::LockstepNode;
 use crate::real::lockstep::peek::Logins;
 use crate::real::lockstep::{
-    Breakpoint, ClientKey, Exit, History, LockstepError, LogLine, NodeSetup, Program,
+    Breakpoint, ClientKey, LockstepError, LockstepNodeSetup, LoggedLine, ProbedProgram, ServerExit,
+    TurnHistory,
 };
 use sim_engine::network::graph::Paths;
 use sim_engine::network::streams::Streams;
@@ -22,16 +23,16 @@ use sim_store::time::{Span, Time, Wall};
 
 /// The inputs of a run.
 #[derive(Debug, Clone)]
-pub struct Setup {
+pub struct LockstepSetup {
     pub seed: Seed,
     /// The wall-clock time of every node at the start of the run.
     pub start: Wall,
     pub network: NetworkConfig,
-    pub nodes: Vec<NodeSetup>,
+    pub nodes: Vec<LockstepNodeSetup>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Status {
+pub enum MachineStatus {
     Down,
     Running,
     Paused,
@@ -49,25 +50,25 @@ pub enum Stepped {
 
 /// Real servers on a simulated network. Dropping it kills them and removes their files.
 ///
-/// Methods that take a [`NodeNo`] panic if it is not an index into [`Setup::nodes`].
+/// Methods that take a [`NodeNo`] panic if it is not an index into [`LockstepSetup::nodes`].
 #[derive(Debug)]
 pub struct Cluster {
     // Declared first so that the processes are killed before their directory is removed.
-    pub(super) nodes: Vec<Node>,
+    pub(super) nodes: Vec<LockstepNode>,
     _directory: ProcessGroup,
     pub(super) seed: Seed,
     pub(super) now: Time,
     pub(super) net: Streams,
-    pub(super) clients: Clients,
+    pub(super) clients: StreamClients,
     /// Every address that a node has had or will have.
     addresses: BTreeSet<SocketAddr>,
     pub(super) allowlist: Allowlist,
     pub(super) logins: Logins,
     pub(super) breakpoint: Option<Breakpoint>,
-    exits: Vec<Exit>,
-    log: Vec<LogLine>,
+    exits: Vec<ServerExit>,
+    log: Vec<LoggedLine>,
     fingerprint: Fingerprint,
-    history: History,
+    history: TurnHistory,
 }
 
 impl Cluster {
@@ -75,7 +76,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if an address or a file is not allowed.
-    pub fn new(setup: &Setup) -> Result<Cluster, LockstepError> {
+    pub fn new(setup: &LockstepSetup) -> Result<Cluster, LockstepError> {
         Cluster::with_spare_addresses(setup, &[])
     }
 
@@ -85,7 +86,7 @@ impl Cluster {
     /// # Errors
     /// Fails if an address or a file is not allowed.
     pub fn with_spare_addresses(
-        setup: &Setup,
+        setup: &LockstepSetup,
         spare: &[SocketAddr],
     ) -> Result<Cluster, LockstepError> {
         let initial: Vec<SocketAddr> = setup.nodes.iter().map(|node| node.address).collect();
@@ -95,7 +96,7 @@ impl Cluster {
         let group = ProcessGroup::new(None)?;
         let (mut nodes, mut logins) = (Vec::new(), Logins::default());
         for (node, number) in setup.nodes.iter().zip(0..) {
-            nodes.push(Node::new(NodeNo(number), node, setup.start, &allowlist, &group)?);
+            nodes.push(LockstepNode::new(NodeNo(number), node, setup.start, &allowlist, &group)?);
             logins.learn_config(&node.config);
         }
         Ok(Cluster {
@@ -104,7 +105,7 @@ impl Cluster {
             seed: setup.seed,
             now: Time::ZERO,
             net: Streams::new(setup.network.clone(), setup.seed, &initial),
-            clients: Clients::default(),
+            clients: StreamClients::default(),
             addresses,
             allowlist,
             logins,
@@ -112,7 +113,7 @@ impl Cluster {
             exits: Vec::new(),
             log: Vec::new(),
             fingerprint: Fingerprint::default(),
-            history: History::default(),
+            history: TurnHistory::default(),
         })
     }
 
@@ -136,12 +137,12 @@ impl Cluster {
 
     /// Returns the turns so far, for comparison with another run.
     #[must_use]
-    pub fn history(&self) -> &History {
+    pub fn history(&self) -> &TurnHistory {
         &self.history
     }
 
     #[must_use]
-    pub fn exits(&self) -> &[Exit] {
+    pub fn exits(&self) -> &[ServerExit] {
         &self.exits
     }
 
@@ -151,12 +152,12 @@ impl Cluster {
     }
 
     #[must_use]
-    pub fn status(&self, node: NodeNo) -> Status {
+    pub fn status(&self, node: NodeNo) -> MachineStatus {
         match &self.nodes[node.index()].running {
-            Some(running) if running.is_paused => Status::Paused,
-            Some(_) => Status::Running,
-            None if self.net.has_power(node) => Status::Down,
-            None => Status::PoweredOff,
+            Some(running) if running.is_paused => MachineStatus::Paused,
+            Some(_) => MachineStatus::Running,
+            None if self.net.has_power(node) => MachineStatus::Down,
+            None => MachineStatus::PoweredOff,
         }
     }
 
@@ -173,11 +174,11 @@ impl Cluster {
 
     /// Returns the program that a node will use at its next start.
     #[must_use]
-    pub fn program(&self, node: NodeNo) -> &Program {
+    pub fn program(&self, node: NodeNo) -> &ProbedProgram {
         &self.nodes[node.index()].program
     }
 
-    pub fn set_program(&mut self, node: NodeNo, program: Program) {
+    pub fn set_program(&mut self, node: NodeNo, program: ProbedProgram) {
         self.nodes[node.index()].program = program;
     }
 
@@ -193,7 +194,7 @@ impl Cluster {
     }
 
     /// Takes the lines that the nodes have logged since the last call, in time order.
-    pub fn take_log(&mut self) -> Vec<LogLine> {
+    pub fn take_log(&mut self) -> Vec<LoggedLine> {
         std::mem::take(&mut self.log)
     }
 
@@ -282,7 +283,7 @@ impl Cluster {
         node.log.update();
         for text in node.log.take_lines() {
             self.fingerprint.absorb_bytes(text.as_bytes());
-            self.log.push(LogLine { node: number, at: now, text: text.to_owned() });
+            self.log.push(LoggedLine { node: number, at: now, text: text.to_owned() });
         }
         if !is_peek {
             self.history.push(now, number, self.fingerprint.value());

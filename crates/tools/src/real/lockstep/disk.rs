@@ -62,7 +62,7 @@ fn read_prefix(file: &File, length: u64) -> io::Result<Vec<u8>> {
 }
 
 #[derive(Debug)]
-struct Entry {
+struct TrackedFile {
     /// Keeping the file open prevents the reuse of its inode number.
     file: Arc<File>,
     inode: u64,
@@ -73,7 +73,7 @@ struct Entry {
     dirty_since: Option<Time>,
 }
 
-impl Entry {
+impl TrackedFile {
     fn make_durable(&mut self) -> io::Result<()> {
         (self.durable, self.syncing, self.dirty_since) = (Some(Image::of(&self.file)?), None, None);
         Ok(())
@@ -89,12 +89,12 @@ impl Entry {
 type Contents = BTreeMap<PathBuf, Vec<u8>>;
 
 #[derive(Debug)]
-pub(super) struct Disk {
+pub(super) struct NodeDisk {
     directory: PathBuf,
     pub(super) config: DiskConfig,
     /// The duration of an `fsync`.
     pub(super) sync_time: Span,
-    entries: BTreeMap<PathBuf, Entry>,
+    entries: BTreeMap<PathBuf, TrackedFile>,
     /// The latest time at which the server can have written.
     last_turn: Time,
     next_write_back: Time,
@@ -105,10 +105,10 @@ fn failed(error: io::Error) -> RealError {
     RealError::refused("access a node's files")(error)
 }
 
-impl Disk {
+impl NodeDisk {
     /// Creates a disk on which the existing files are durable.
-    pub(super) fn new(directory: PathBuf) -> Result<Disk, RealError> {
-        let mut disk = Disk {
+    pub(super) fn new(directory: PathBuf) -> Result<NodeDisk, RealError> {
+        let mut disk = NodeDisk {
             directory,
             config: DiskConfig::default(),
             sync_time: Span::ZERO,
@@ -142,7 +142,10 @@ impl Disk {
     /// Writes a file durably.
     pub(super) fn write(&mut self, name: &str, bytes: &[u8]) -> Result<(), RealError> {
         fs::write(self.directory.join(name), bytes).and_then(|()| self.scan()).map_err(failed)?;
-        self.entries.get_mut(Path::new(name)).map_or(Ok(()), Entry::make_durable).map_err(failed)
+        self.entries
+            .get_mut(Path::new(name))
+            .map_or(Ok(()), TrackedFile::make_durable)
+            .map_err(failed)
     }
 
     pub(super) fn remove(&mut self, name: &str) -> Result<(), RealError> {
@@ -174,7 +177,7 @@ impl Disk {
 
     pub(super) fn sync_all(&mut self) -> Result<(), RealError> {
         self.scan().map_err(failed)?;
-        self.entries.values_mut().try_for_each(Entry::make_durable).map_err(failed)
+        self.entries.values_mut().try_for_each(TrackedFile::make_durable).map_err(failed)
     }
 
     /// Discards the data that is not durable. The server must not be running.
@@ -267,7 +270,7 @@ impl Disk {
                 Some(entry) => entry,
                 None => {
                     let file = Arc::new(File::open(self.directory.join(&name))?);
-                    Entry { file, inode, durable: None, syncing: None, dirty_since: None }
+                    TrackedFile { file, inode, durable: None, syncing: None, dirty_since: None }
                 }
             };
             self.entries.insert(name, entry);

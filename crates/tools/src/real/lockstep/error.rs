@@ -1,4 +1,4 @@
-//! The errors of a lockstep run. A server's crash is not an error, but an [`Exit`](super::Exit).
+//! The errors of a lockstep run. A server's crash is not an error, but an [`ServerExit`](super::ServerExit).
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

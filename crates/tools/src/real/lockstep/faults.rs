@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use rustix::process::Signal;
 
 use crate::real::lockstep::cluster::is_node_address;
-use crate::real::lockstep::protocol::Input;
-use crate::real::lockstep::{Cluster, LockstepError, Status};
+use crate::real::lockstep::protocol::DriverRecord;
+use crate::real::lockstep::{Cluster, LockstepError, MachineStatus};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
 use sim_engine::world::disk::{DiskConfig, first_half};
@@ -30,7 +30,7 @@ pub fn unsupported(fault: &Fault) -> Option<&'static str> {
 
 /// A node's wall clock. Its monotonic clock always follows virtual time.
 #[derive(Debug)]
-pub(super) struct Clock {
+pub(super) struct WallClock {
     start: Wall,
     /// The difference from true time at `since`, in microseconds.
     error: i64,
@@ -39,9 +39,9 @@ pub(super) struct Clock {
     since: Time,
 }
 
-impl Clock {
-    pub(super) fn new(start: Wall) -> Clock {
-        Clock { start, error: 0, drift: 0, since: Time::ZERO }
+impl WallClock {
+    pub(super) fn new(start: Wall) -> WallClock {
+        WallClock { start, error: 0, drift: 0, since: Time::ZERO }
     }
 
     /// Returns the difference between the clock's reading and virtual time, in microseconds. The
@@ -103,7 +103,7 @@ impl Cluster {
             }),
             Fault::SlowDisk(node, takes) => {
                 self.nodes[node.index()].disk.sync_time = takes;
-                self.nodes[node.index()].notify(&Input::SyncTime(takes));
+                self.nodes[node.index()].notify(&DriverRecord::SyncTime(takes));
             }
             Fault::LoseConfig(node) => {
                 self.read_file(node, NODES_CONF).ok_or(FaultError::NoConfig)?;
@@ -177,9 +177,11 @@ impl Cluster {
     /// Fails if the node is running or its machine is already off.
     pub fn switch_off(&mut self, node: NodeNo) -> Result<(), LockstepError> {
         match self.status(node) {
-            Status::Running | Status::Paused => return Err(FaultError::AlreadyRunning.into()),
-            Status::PoweredOff => return Err(FaultError::NoPower.into()),
-            Status::Down => self.net.power_off(node),
+            MachineStatus::Running | MachineStatus::Paused => {
+                return Err(FaultError::AlreadyRunning.into());
+            }
+            MachineStatus::PoweredOff => return Err(FaultError::NoPower.into()),
+            MachineStatus::Down => self.net.power_off(node),
         }
         Ok(self.nodes[node.index()].disk.sync_all()?)
     }
@@ -188,7 +190,7 @@ impl Cluster {
     ///
     /// # Errors
     /// Fails if the address is in use or the program cannot be run. A server that rejects its
-    /// configuration is an [`Exit`](super::Exit).
+    /// configuration is an [`ServerExit`](super::ServerExit).
     pub fn start(&mut self, node: NodeNo) -> Result<(), LockstepError> {
         if self.nodes[node.index()].running.is_some() {
             return Ok(());

@@ -16,7 +16,7 @@ struct Turn {
 
 /// The turns of a run. A long run only keeps its first turns and its last one.
 #[derive(Debug, Clone, Default)]
-pub struct History {
+pub struct TurnHistory {
     turns: Vec<Turn>,
     count: u64,
 }
@@ -24,12 +24,12 @@ pub struct History {
 /// The first turn in which two runs differ. If the runs are too long to have kept that turn, this
 /// is their last turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Divergence {
+pub struct DivergentTurn {
     pub node: NodeNo,
     pub at: Time,
 }
 
-impl History {
+impl TurnHistory {
     pub(super) fn push(&mut self, at: Time, node: NodeNo, fingerprint: u64) {
         self.count += 1;
         self.turns.truncate(MAX_TURNS - 1);
@@ -42,9 +42,9 @@ impl History {
 
     /// Returns the first turn that differs from another run, or `None` if the runs are equal.
     #[must_use]
-    pub fn divergence(&self, other: &History) -> Option<Divergence> {
+    pub fn divergence(&self, other: &TurnHistory) -> Option<DivergentTurn> {
         let equal = self.turns.iter().zip(&other.turns).take_while(|(a, b)| a == b).count();
         let next = [self, other].into_iter().filter_map(|history| history.turns.get(equal));
-        next.min_by_key(|turn| turn.at).map(|turn| Divergence { node: turn.node, at: turn.at })
+        next.min_by_key(|turn| turn.at).map(|turn| DivergentTurn { node: turn.node, at: turn.at })
     }
 }

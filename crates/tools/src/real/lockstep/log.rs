@@ -11,7 +11,7 @@ use sim_store::time::Time;
 
 /// A line of a node's log, without its newline.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LogLine {
+pub struct LoggedLine {
     pub node: NodeNo,
     /// The time of the turn in which the line was written.
     pub at: Time,

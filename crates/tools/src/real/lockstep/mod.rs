@@ -21,11 +21,11 @@ mod sockets;
 mod watchdog;
 
 pub use clients::{ClientId, ClientKey, ClientState};
-pub use cluster::{Cluster, Setup, Status, Stepped};
+pub use cluster::{Cluster, LockstepSetup, MachineStatus, Stepped};
 pub use debugger::Breakpoint;
 pub use error::{Hang, LockstepError};
 pub use faults::unsupported;
-pub use history::{Divergence, History};
-pub use log::LogLine;
-pub use node::{Exit, NodeSetup};
-pub use program::Program;
+pub use history::{DivergentTurn, TurnHistory};
+pub use log::LoggedLine;
+pub use node::{LockstepNodeSetup, ServerExit};
+pub use program::ProbedProgram;

@@ -9,14 +9,14 @@ use rustix::process::Signal;
 use crate::real::allowlist::Allowlist;
 use crate::real::checked::{ServerFiles, prepare_server};
 use crate::real::group::ProcessGroup;
-use crate::real::lockstep::disk::Disk;
-use crate::real::lockstep::faults::Clock;
+use crate::real::lockstep::disk::NodeDisk;
+use crate::real::lockstep::faults::WallClock;
 use crate::real::lockstep::log::Log;
-use crate::real::lockstep::peek::Observer;
-use crate::real::lockstep::process::Process;
-use crate::real::lockstep::protocol::{Input, Request};
-use crate::real::lockstep::sockets::{CallError, Sockets};
-use crate::real::lockstep::{LockstepError, Program};
+use crate::real::lockstep::peek::PeekState;
+use crate::real::lockstep::process::PreloadedProcess;
+use crate::real::lockstep::protocol::{DriverRecord, NodeRecord};
+use crate::real::lockstep::sockets::{NodeSockets, SocketCallError};
+use crate::real::lockstep::{LockstepError, ProbedProgram};
 use crate::real::program::Brand;
 use crate::real::server::{LOG, OUTPUT_FILE};
 use sim_engine::network::NodeNo;
@@ -32,8 +32,8 @@ const STARTUP_LIMIT: Span = Span::secs(5);
 
 /// The description of a node.
 #[derive(Debug, Clone)]
-pub struct NodeSetup {
-    pub program: Program,
+pub struct LockstepNodeSetup {
+    pub program: ProbedProgram,
     /// The client address. It only exists on the simulated network.
     pub address: SocketAddr,
     /// The contents of redis.conf, which must pass the allowlist.
@@ -43,7 +43,7 @@ pub struct NodeSetup {
 
 /// A server that exited or crashed, other than through [`Cluster::kill`](super::Cluster::kill).
 #[derive(Debug, Clone)]
-pub struct Exit {
+pub struct ServerExit {
     pub node: NodeNo,
     pub at: Time,
     pub status: ExitStatus,
@@ -52,22 +52,22 @@ pub struct Exit {
 }
 
 #[derive(Debug)]
-pub(super) struct Node {
+pub(super) struct LockstepNode {
     number: NodeNo,
     pub(super) running: Option<Running>,
-    pub(super) program: Program,
+    pub(super) program: ProbedProgram,
     pub(super) address: SocketAddr,
-    pub(super) disk: Disk,
+    pub(super) disk: NodeDisk,
     pub(super) log: Log,
-    pub(super) clock: Clock,
+    pub(super) clock: WallClock,
     starts: u64,
 }
 
 #[derive(Debug)]
 pub(super) struct Running {
-    pub(super) process: Process,
-    pub(super) sockets: Sockets,
-    pub(super) observer: Observer,
+    pub(super) process: PreloadedProcess,
+    pub(super) sockets: NodeSockets,
+    pub(super) observer: PeekState,
     pub(super) is_paused: bool,
     pub(super) is_crashing: bool,
     /// Encoded records for the next turn, other than socket events.
@@ -95,30 +95,31 @@ impl Running {
     }
 }
 
-impl Node {
+impl LockstepNode {
     /// Checks and writes the node's files.
     pub(super) fn new(
         number: NodeNo,
-        setup: &NodeSetup,
+        setup: &LockstepNodeSetup,
         start: Wall,
         allowlist: &Allowlist,
         group: &ProcessGroup,
-    ) -> Result<Node, LockstepError> {
+    ) -> Result<LockstepNode, LockstepError> {
         let (address, name) = (setup.address, format!("node{}", number.0));
         let (program, path) = (setup.program.clone(), &setup.program.server().path);
         let (config, nodes_conf) = (&setup.config, setup.nodes_conf.as_deref());
         let files = ServerFiles { name: &name, config, nodes_conf };
         let server = prepare_server(allowlist, group, path, address.port(), files, Vec::new())?;
-        let (log, disk) = (Log::create(&server.file(LOG))?, Disk::new(server.file(""))?);
-        let clock = Clock::new(start);
-        Ok(Node { number, running: None, program, address, disk, log, clock, starts: 0 })
+        let (log, disk) = (Log::create(&server.file(LOG))?, NodeDisk::new(server.file(""))?);
+        let clock = WallClock::new(start);
+        Ok(LockstepNode { number, running: None, program, address, disk, log, clock, starts: 0 })
     }
 
     /// Spawns the process, which runs nothing until its first turn.
     pub(super) fn start(&mut self, now: Time, seed: Seed) -> Result<(), LockstepError> {
         let (program, log_start) = (&self.program.server().path, self.log.text().len());
         let (library, directory) = (self.program.library(), self.disk.directory());
-        let mut process = Process::spawn(program, &self.arguments(), library, directory, now)?;
+        let mut process =
+            PreloadedProcess::spawn(program, &self.arguments(), library, directory, now)?;
         if !process.handshake()? {
             return Err(LockstepError::NotPreloaded(program.clone()));
         }
@@ -127,12 +128,12 @@ impl Node {
         let stream = |purpose| seed.small_stream(purpose, self.number.0.into(), self.starts);
         let (pid, ip) = (1_000 + stream(Purpose::Pid).below(30_000), self.address.ip());
         let mut input = Vec::new();
-        Input::Start { pid, random: stream(Purpose::Identity).bits(), ip }.write(&mut input);
-        Input::SyncTime(self.disk.sync_time).write(&mut input);
+        DriverRecord::Start { pid, random: stream(Purpose::Identity).bits(), ip }.write(&mut input);
+        DriverRecord::SyncTime(self.disk.sync_time).write(&mut input);
         self.running = Some(Running {
             process,
-            sockets: Sockets::new(self.number, ip),
-            observer: Observer::default(),
+            sockets: NodeSockets::new(self.number, ip),
+            observer: PeekState::default(),
             is_paused: false,
             is_crashing: false,
             input,
@@ -172,13 +173,13 @@ impl Node {
         is_peek: bool,
         net: &mut Streams,
         fingerprint: &mut Fingerprint,
-    ) -> Result<Option<Exit>, LockstepError> {
+    ) -> Result<Option<ServerExit>, LockstepError> {
         let Some(running) = &mut self.running else { return Ok(None) };
         running.sockets.write_input(&mut running.input);
         self.disk.begin_turn(now)?;
         // A peek does not wait for the driver's clock to catch up with the node's.
         let (begin, wall_offset) = (now.max(running.busy_until), self.clock.offset(now));
-        Input::Resume { now: begin, wall_offset, is_peek }.write(&mut running.input);
+        DriverRecord::Resume { now: begin, wall_offset, is_peek }.write(&mut running.input);
         running.process.begin_turn(now, &running.input)?;
         running.input.clear();
         let path = &self.program.server().path;
@@ -186,7 +187,7 @@ impl Node {
         let mut synced = None;
         while let Some(request) = running.process.receive(fingerprint)? {
             match request {
-                Request::Wait { deadline, busy_until } => {
+                NodeRecord::Wait { deadline, busy_until } => {
                     if let Some(inode) = synced {
                         self.disk.sync(now, inode)?;
                     }
@@ -200,17 +201,19 @@ impl Node {
                     });
                     return self.check_startup(begin).map(|()| None);
                 }
-                Request::Socket(socket, call) => match running.sockets.call(now, net, socket, call)
+                NodeRecord::Socket(socket, call) => match running
+                    .sockets
+                    .call(now, net, socket, call)
                 {
                     Ok(()) => {}
-                    Err(CallError::Invalid) => return Err(running.process.protocol_error()),
-                    Err(CallError::AddressInUse(address)) => {
+                    Err(SocketCallError::Invalid) => return Err(running.process.protocol_error()),
+                    Err(SocketCallError::AddressInUse(address)) => {
                         return Err(unsupported(format!("another node's address, {address}")));
                     }
                 },
-                Request::Unsupported(what) => return Err(unsupported(what)),
-                Request::Sync(inode) => synced = Some(inode),
-                Request::Hello(_) => return Err(running.process.protocol_error()),
+                NodeRecord::Unsupported(what) => return Err(unsupported(what)),
+                NodeRecord::Sync(inode) => synced = Some(inode),
+                NodeRecord::Hello(_) => return Err(running.process.protocol_error()),
             }
         }
         let (status, log_start) = (running.process.exit_status()?, running.log_start);
@@ -219,7 +222,7 @@ impl Node {
         self.log.update();
         let output = self.log.decode(&self.disk.read(OUTPUT_FILE).unwrap_or_default());
         let log = format!("{}{output}", &self.log.text()[log_start..]);
-        Ok(Some(Exit { node: self.number, at: now, status, log }))
+        Ok(Some(ServerExit { node: self.number, at: now, status, log }))
     }
 
     /// Fails if a new process will not listen in time. `begin` is the start of its latest turn.
@@ -238,11 +241,11 @@ impl Node {
     }
 
     pub(super) fn signal(&mut self, signal: Signal) {
-        self.notify(&Input::Signal(signal.as_raw()));
+        self.notify(&DriverRecord::Signal(signal.as_raw()));
     }
 
     /// Queues a record for the next turn, if the node is running.
-    pub(super) fn notify(&mut self, input: &Input<'_>) {
+    pub(super) fn notify(&mut self, input: &DriverRecord<'_>) {
         if let Some(running) = &mut self.running {
             input.write(&mut running.input);
         }

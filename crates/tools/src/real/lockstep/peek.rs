@@ -15,7 +15,7 @@ const PATIENCE: Span = Span::millis(1);
 
 /// The state of a process's hidden connection.
 #[derive(Debug, Default)]
-pub(super) struct Observer {
+pub(super) struct PeekState {
     replies: Replies,
     /// The number of commands that have not been answered.
     outstanding: usize,
@@ -126,7 +126,7 @@ impl Cluster {
             return Ok(None);
         }
         if !running.sockets.has_hidden() {
-            running.observer = Observer::default();
+            running.observer = PeekState::default();
             if !running.sockets.connect_hidden(address) {
                 return Ok(None);
             }

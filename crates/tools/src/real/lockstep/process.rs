@@ -17,7 +17,7 @@ use rustix::process::{Pid, Resource, Rlimit, getpgid, prlimit, test_kill_process
 use crate::real::RealError;
 use crate::real::group::GuardedGroup;
 use crate::real::lockstep::LockstepError;
-use crate::real::lockstep::protocol::{Input, Request, WINDOW};
+use crate::real::lockstep::protocol::{DriverRecord, NodeRecord, WINDOW};
 use crate::real::lockstep::watchdog::{SAMPLE_INTERVAL, Watchdog, has_live_members};
 use crate::real::server::OUTPUT_FILE;
 use sim_engine::world::fingerprint::Fingerprint;
@@ -43,7 +43,7 @@ pub(super) fn install_library(directory: &Path) -> Result<PathBuf, LockstepError
 
 /// A running program. Dropping it kills the program and its descendants.
 #[derive(Debug)]
-pub(super) struct Process {
+pub(super) struct PreloadedProcess {
     program: PathBuf,
     /// Each process has its own group, so that a kill also reaches forked children, and a server
     /// that a wrapper script started without `exec`.
@@ -64,7 +64,7 @@ pub(super) struct Process {
     is_debugged: bool,
 }
 
-impl Process {
+impl PreloadedProcess {
     /// Starts a program in `directory`. The library recognises the server by its first argument.
     pub(super) fn spawn(
         program: &Path,
@@ -72,7 +72,7 @@ impl Process {
         library: &Path,
         directory: &Path,
         now: Time,
-    ) -> Result<Process, RealError> {
+    ) -> Result<PreloadedProcess, RealError> {
         let cannot = |cause| RealError::CannotRun { program: program.to_owned(), cause };
         let (channel, remote) = UnixStream::pair().map_err(cannot)?;
         channel.set_write_timeout(Some(SAMPLE_INTERVAL)).map_err(cannot)?;
@@ -96,7 +96,7 @@ impl Process {
         command.stderr(output.try_clone().map_err(cannot)?).stdout(output);
         let group = GuardedGroup::new(Path::new(""))?;
         let child = with_fixed_addresses(|| group.spawn(&mut command)).map_err(cannot)?;
-        Ok(Process {
+        Ok(PreloadedProcess {
             program: program.to_owned(),
             group,
             server_pid: child.id(),
@@ -126,7 +126,7 @@ impl Process {
     pub(super) fn allow_debugger(&mut self) -> Result<(), LockstepError> {
         self.is_debugged = true;
         let mut record = Vec::new();
-        Input::Debugger.write(&mut record);
+        DriverRecord::Debugger.write(&mut record);
         self.begin_turn(self.turn_began, &record)
     }
 
@@ -135,7 +135,7 @@ impl Process {
     pub(super) fn handshake(&mut self) -> Result<bool, LockstepError> {
         let unused = &mut Fingerprint::default();
         match (self.receive(unused)?, self.receive(unused)?) {
-            (Some(Request::Hello(pid)), Some(Request::Wait { .. })) => {
+            (Some(NodeRecord::Hello(pid)), Some(NodeRecord::Wait { .. })) => {
                 self.server_pid = pid;
                 let group = Pid::from_raw(pid as i32).and_then(|pid| getpgid(Some(pid)).ok());
                 match group == Some(self.group.id()) {
@@ -168,13 +168,13 @@ impl Process {
     pub(super) fn receive(
         &mut self,
         fingerprint: &mut Fingerprint,
-    ) -> Result<Option<Request>, LockstepError> {
+    ) -> Result<Option<NodeRecord>, LockstepError> {
         loop {
             let unparsed = &self.buffer[self.start..self.end];
-            let parsed = Request::parse(unparsed).map_err(|_| self.protocol_error())?;
+            let parsed = NodeRecord::parse(unparsed).map_err(|_| self.protocol_error())?;
             if let Some((request, length)) = parsed {
                 // Inode numbers differ between runs.
-                if !matches!(request, Request::Sync(_)) {
+                if !matches!(request, NodeRecord::Sync(_)) {
                     fingerprint.absorb_bytes(&unparsed[..length]);
                 }
                 self.start += length;
@@ -256,7 +256,7 @@ fn read_unsent(file: &File) -> Option<Vec<u8>> {
     Some(records)
 }
 
-impl Drop for Process {
+impl Drop for PreloadedProcess {
     fn drop(&mut self) {
         self.group.kill();
         // The program may have left the group.

@@ -10,8 +10,8 @@ use std::sync::Arc;
 use crate::real::RealError;
 use crate::real::group::ProcessGroup;
 use crate::real::lockstep::LockstepError;
-use crate::real::lockstep::process::{Process, install_library};
-use crate::real::lockstep::protocol::{Input, Request};
+use crate::real::lockstep::process::{PreloadedProcess, install_library};
+use crate::real::lockstep::protocol::{DriverRecord, NodeRecord};
 use crate::real::program::ServerProgram;
 use crate::real::server::OUTPUT_FILE;
 use sim_engine::world::fingerprint::Fingerprint;
@@ -25,7 +25,7 @@ const MAX_FILE_SIZE: u64 = 16 << 20;
 
 /// A checked program and a copy of the library. Clones are cheap, and can be shared between threads.
 #[derive(Debug, Clone)]
-pub struct Program(Arc<Installed>);
+pub struct ProbedProgram(Arc<Installed>);
 
 #[derive(Debug)]
 struct Installed {
@@ -35,13 +35,13 @@ struct Installed {
     _directory: ProcessGroup,
 }
 
-impl Program {
+impl ProbedProgram {
     /// Checks that a program is a server and loads the library, by running it with `--version`.
     /// Without the library, a server would open real ports. The path must not come from a scenario.
     ///
     /// # Errors
     /// Fails if the program is not a server, or cannot run on virtual time.
-    pub fn probe(path: &Path) -> Result<Program, LockstepError> {
+    pub fn probe(path: &Path) -> Result<ProbedProgram, LockstepError> {
         let group = ProcessGroup::new(None)?;
         let library = install_library(group.directory())?;
         let (server, version_line) =
@@ -51,7 +51,7 @@ impl Program {
                 }
                 other => other,
             })?;
-        Ok(Program(Arc::new(Installed { server, version_line, library, _directory: group })))
+        Ok(ProbedProgram(Arc::new(Installed { server, version_line, library, _directory: group })))
     }
 
     #[must_use]
@@ -79,7 +79,7 @@ fn probe(
         return Err(LockstepError::StaticallyLinked(program.to_owned()));
     }
     let arguments = ["--version".to_owned()];
-    let mut process = Process::spawn(program, &arguments, library, directory, Time::ZERO)?;
+    let mut process = PreloadedProcess::spawn(program, &arguments, library, directory, Time::ZERO)?;
     process.limit_file_size(MAX_FILE_SIZE);
     let is_preloaded = process.handshake()?;
     if !is_preloaded || runs_to_exit(&mut process)? {
@@ -101,15 +101,15 @@ fn probe(
     if is_preloaded { Ok(server) } else { Err(LockstepError::NotPreloaded(program.to_owned())) }
 }
 
-fn runs_to_exit(process: &mut Process) -> Result<bool, LockstepError> {
+fn runs_to_exit(process: &mut PreloadedProcess) -> Result<bool, LockstepError> {
     let (mut batch, mut now) = (Vec::new(), Time::ZERO);
-    Input::Start { pid: 2, random: 0, ip: Ipv4Addr::LOCALHOST.into() }.write(&mut batch);
+    DriverRecord::Start { pid: 2, random: 0, ip: Ipv4Addr::LOCALHOST.into() }.write(&mut batch);
     for _ in 0..MAX_TURNS {
-        Input::Resume { now, wall_offset: 0, is_peek: false }.write(&mut batch);
+        DriverRecord::Resume { now, wall_offset: 0, is_peek: false }.write(&mut batch);
         process.begin_turn(now, &std::mem::take(&mut batch))?;
         match process.receive(&mut Fingerprint::default())? {
             None => return Ok(true),
-            Some(Request::Wait { deadline: Some(at), busy_until }) => now = at.max(busy_until),
+            Some(NodeRecord::Wait { deadline: Some(at), busy_until }) => now = at.max(busy_until),
             Some(_) => break,
         }
     }

@@ -7,7 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use rustix::io::Errno;
 
-use sim_engine::network::streams::Keepalive;
+use sim_engine::network::streams::KeepaliveSettings;
 use sim_store::time::{Span, Time};
 
 pub(super) const MAX_SOCKETS: u32 = 4096;
@@ -17,7 +17,7 @@ const HEADER: usize = 24;
 
 /// A record from a node.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Request {
+pub(super) enum NodeRecord {
     /// Holds the real process ID of the server.
     Hello(u32),
     /// Ends the turn. The node's own clock has advanced to `busy_until`.
@@ -42,12 +42,12 @@ pub(super) enum SocketCall {
     Shutdown,
     Close,
     NoDelay,
-    Keepalive(Keepalive),
+    Keepalive(KeepaliveSettings),
 }
 
 /// A record to a node.
 #[derive(Debug)]
-pub(super) enum Input<'a> {
+pub(super) enum DriverRecord<'a> {
     Start {
         pid: u32,
         random: u64,
@@ -91,37 +91,39 @@ pub(super) enum Input<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Malformed;
 
-impl Input<'_> {
+impl DriverRecord<'_> {
     pub(super) fn write(&self, out: &mut Vec<u8>) {
         let (kind, socket, a, b): (u32, u32, u64, u64) = match *self {
-            Input::Start { pid, random, ip } => (32, pid, random, ip_bits(ip)),
-            Input::Resume { now, wall_offset, is_peek } => {
+            DriverRecord::Start { pid, random, ip } => (32, pid, random, ip_bits(ip)),
+            DriverRecord::Resume { now, wall_offset, is_peek } => {
                 (33, is_peek.into(), now.0, wall_offset as u64)
             }
-            Input::Signal(number) => (34, 0, number as u64, 0),
-            Input::Accepted { socket, peer, listener } => (35, socket, pack(peer), listener.into()),
-            Input::Connected { socket, local } => (36, socket, pack(local), 0),
-            Input::Data { socket, bytes } => (37, socket, bytes.len() as u64, 0),
-            Input::Ended { socket, error } => {
+            DriverRecord::Signal(number) => (34, 0, number as u64, 0),
+            DriverRecord::Accepted { socket, peer, listener } => {
+                (35, socket, pack(peer), listener.into())
+            }
+            DriverRecord::Connected { socket, local } => (36, socket, pack(local), 0),
+            DriverRecord::Data { socket, bytes } => (37, socket, bytes.len() as u64, 0),
+            DriverRecord::Ended { socket, error } => {
                 (38, socket, error.map_or(0, Errno::raw_os_error) as u64, 0)
             }
-            Input::Drained { socket, count } => (39, socket, count as u64, 0),
-            Input::SyncTime(span) => (40, 0, span.0, 0),
-            Input::Debugger => (41, 0, 0, 0),
+            DriverRecord::Drained { socket, count } => (39, socket, count as u64, 0),
+            DriverRecord::SyncTime(span) => (40, 0, span.0, 0),
+            DriverRecord::Debugger => (41, 0, 0, 0),
         };
         out.extend_from_slice(&kind.to_ne_bytes());
         out.extend_from_slice(&socket.to_ne_bytes());
         out.extend_from_slice(&a.to_ne_bytes());
         out.extend_from_slice(&b.to_ne_bytes());
-        if let Input::Data { bytes, .. } = self {
+        if let DriverRecord::Data { bytes, .. } = self {
             out.extend_from_slice(bytes);
         }
     }
 }
 
-impl Request {
+impl NodeRecord {
     /// Parses the first record and returns it with its length, or `None` if it is incomplete.
-    pub(super) fn parse(bytes: &[u8]) -> Result<Option<(Request, usize)>, Malformed> {
+    pub(super) fn parse(bytes: &[u8]) -> Result<Option<(NodeRecord, usize)>, Malformed> {
         let Some((header, rest)) = bytes.split_at_checked(HEADER) else { return Ok(None) };
         let (halves, words) = (header.as_chunks().0, header.as_chunks().0);
         let (kind, socket) = (u32::from_ne_bytes(halves[0]), u32::from_ne_bytes(halves[1]));
@@ -131,26 +133,27 @@ impl Request {
             return Err(Malformed);
         }
         let Some(payload) = rest.get(..length as usize) else { return Ok(None) };
-        let call = |call| Request::Socket(socket, call);
+        let call = |call| NodeRecord::Socket(socket, call);
         let request = match kind {
-            1 => Request::Hello(a as u32),
-            2 => {
-                Request::Wait { deadline: (a != u64::MAX).then_some(Time(a)), busy_until: Time(b) }
-            }
+            1 => NodeRecord::Hello(a as u32),
+            2 => NodeRecord::Wait {
+                deadline: (a != u64::MAX).then_some(Time(a)),
+                busy_until: Time(b),
+            },
             3 => call(SocketCall::Listen(a as u16)),
             4 => call(SocketCall::Connect((Ipv4Addr::from((a >> 16) as u32), a as u16).into())),
             5 => call(SocketCall::Send(payload.to_vec())),
             6 => call(SocketCall::Consumed(a as usize)),
             7 => call(SocketCall::Shutdown),
             8 => call(SocketCall::Close),
-            9 => Request::Unsupported(String::from_utf8_lossy(payload).into_owned()),
+            9 => NodeRecord::Unsupported(String::from_utf8_lossy(payload).into_owned()),
             10 => call(SocketCall::NoDelay),
-            11 => call(SocketCall::Keepalive(Keepalive {
+            11 => call(SocketCall::Keepalive(KeepaliveSettings {
                 idle: Span::secs(a >> 32),
                 interval: Span::secs((a as u32).into()),
                 probes: b as u32,
             })),
-            12 => Request::Sync(a),
+            12 => NodeRecord::Sync(a),
             _ => return Err(Malformed),
         };
         Ok(Some((request, HEADER + payload.len())))

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use rustix::io::Errno;
 
-use crate::real::lockstep::protocol::{Input, MAX_SOCKETS, SocketCall, WINDOW};
+use crate::real::lockstep::protocol::{DriverRecord, MAX_SOCKETS, SocketCall, WINDOW};
 use sim_engine::network::streams::{DRAIN_STEP, StreamEvent, Streams};
 use sim_engine::network::{NodeNo, Site};
 use sim_node::effect::LinkId;
@@ -17,7 +17,7 @@ const HIDDEN_PORT: u16 = 1;
 
 /// A socket call that the driver cannot execute.
 #[derive(Debug)]
-pub(super) enum CallError {
+pub(super) enum SocketCallError {
     /// The call contradicts the state of the socket.
     Invalid,
     /// The address belongs to another node.
@@ -25,7 +25,7 @@ pub(super) enum CallError {
 }
 
 #[derive(Debug)]
-struct Connection {
+struct NodeConnection {
     /// `None` after `shutdown`, and for the hidden connection.
     link: Option<LinkId>,
     /// Data that has arrived but has not been passed to the library.
@@ -36,9 +36,9 @@ struct Connection {
     end: Option<Option<Errno>>,
 }
 
-impl Connection {
-    fn new(link: Option<LinkId>) -> Connection {
-        Connection { link, inbox: VecDeque::new(), buffered: 0, end: None }
+impl NodeConnection {
+    fn new(link: Option<LinkId>) -> NodeConnection {
+        NodeConnection { link, inbox: VecDeque::new(), buffered: 0, end: None }
     }
 
     fn has_input(&self) -> bool {
@@ -56,11 +56,11 @@ struct Hidden {
 }
 
 #[derive(Debug)]
-pub(super) struct Sockets {
+pub(super) struct NodeSockets {
     node: NodeNo,
     ip: IpAddr,
     listeners: BTreeMap<u32, SocketAddr>,
-    connections: BTreeMap<u32, Connection>,
+    connections: BTreeMap<u32, NodeConnection>,
     by_link: BTreeMap<LinkId, u32>,
     /// Encoded `Accepted`, `Connected` and `Drained` records, in the order in which they occurred.
     events: Vec<u8>,
@@ -69,9 +69,9 @@ pub(super) struct Sockets {
     hidden: Hidden,
 }
 
-impl Sockets {
-    pub(super) fn new(node: NodeNo, ip: IpAddr) -> Sockets {
-        Sockets {
+impl NodeSockets {
+    pub(super) fn new(node: NodeNo, ip: IpAddr) -> NodeSockets {
+        NodeSockets {
             node,
             ip,
             listeners: BTreeMap::new(),
@@ -99,14 +99,14 @@ impl Sockets {
             while !connection.inbox.is_empty() && connection.buffered < WINDOW {
                 let front = connection.inbox.as_slices().0;
                 let count = front.len().min(WINDOW - connection.buffered);
-                Input::Data { socket, bytes: &front[..count] }.write(out);
+                DriverRecord::Data { socket, bytes: &front[..count] }.write(out);
                 connection.inbox.drain(..count);
                 connection.buffered += count;
             }
             if connection.inbox.is_empty()
                 && let Some(error) = connection.end.take()
             {
-                Input::Ended { socket, error }.write(out);
+                DriverRecord::Ended { socket, error }.write(out);
             }
         }
     }
@@ -127,10 +127,13 @@ impl Sockets {
         match event {
             StreamEvent::Accepted => {}
             StreamEvent::Connected => {
-                Input::Connected { socket, local: net.addresses(link).0 }.write(&mut self.events);
+                DriverRecord::Connected { socket, local: net.addresses(link).0 }
+                    .write(&mut self.events);
             }
             StreamEvent::Data(bytes) => connection.inbox.extend(&bytes),
-            StreamEvent::Drained(count) => Input::Drained { socket, count }.write(&mut self.events),
+            StreamEvent::Drained(count) => {
+                DriverRecord::Drained { socket, count }.write(&mut self.events)
+            }
             StreamEvent::Closed => connection.end = Some(None),
             StreamEvent::Reset => connection.end = Some(Some(Errno::CONNRESET)),
             StreamEvent::Refused => connection.end = Some(Some(Errno::CONNREFUSED)),
@@ -154,8 +157,8 @@ impl Sockets {
         let (&listener, _) = self.listeners.iter().find(|(_, address)| **address == to)?;
         // The library allocates the even IDs.
         let socket = (1..MAX_SOCKETS).step_by(2).find(|id| !self.connections.contains_key(id))?;
-        self.connections.insert(socket, Connection::new(link));
-        Input::Accepted { socket, peer, listener }.write(&mut self.events);
+        self.connections.insert(socket, NodeConnection::new(link));
+        DriverRecord::Accepted { socket, peer, listener }.write(&mut self.events);
         Some(socket)
     }
 
@@ -184,7 +187,7 @@ impl Sockets {
         self.hidden.undrained += self.hidden.received.len();
         if let Some(socket) = self.hidden.socket.filter(|_| self.hidden.undrained >= DRAIN_STEP) {
             let count = std::mem::take(&mut self.hidden.undrained);
-            Input::Drained { socket, count }.write(&mut self.events);
+            DriverRecord::Drained { socket, count }.write(&mut self.events);
         }
         std::mem::take(&mut self.hidden.received)
     }
@@ -196,18 +199,18 @@ impl Sockets {
         net: &mut Streams,
         socket: u32,
         call: SocketCall,
-    ) -> Result<(), CallError> {
+    ) -> Result<(), SocketCallError> {
         match (call, self.connections.get_mut(&socket)) {
             (SocketCall::Listen(port), None) => {
                 let address = SocketAddr::new(self.ip, port);
                 if !net.listen(now, self.node, address) {
-                    return Err(CallError::AddressInUse(address));
+                    return Err(SocketCallError::AddressInUse(address));
                 }
                 self.listeners.insert(socket, address);
             }
             (SocketCall::Connect(to), None) => {
                 let link = net.connect(now, Site::Node(self.node), to);
-                self.connections.insert(socket, Connection::new(Some(link)));
+                self.connections.insert(socket, NodeConnection::new(Some(link)));
                 self.by_link.insert(link, socket);
             }
             (SocketCall::Send(bytes), Some(connection)) => {
@@ -229,7 +232,7 @@ impl Sockets {
             }
             (SocketCall::Consumed(count), Some(connection)) => {
                 let left = connection.buffered.checked_sub(count);
-                connection.buffered = left.ok_or(CallError::Invalid)?;
+                connection.buffered = left.ok_or(SocketCallError::Invalid)?;
                 if let Some(link) = connection.link {
                     net.consume(now, link, count);
                 }
@@ -239,7 +242,7 @@ impl Sockets {
             }
             (SocketCall::Shutdown, Some(_)) => self.disconnect(now, net, socket),
             (SocketCall::Close, _) => self.close(now, net, socket),
-            _ => return Err(CallError::Invalid),
+            _ => return Err(SocketCallError::Invalid),
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use std::mem::replace;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 
-use crate::real::lockstep::Exit;
+use crate::real::lockstep::ServerExit;
 use crate::real_runner::run::nodes::RealNodes;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{Fault, ProcessStatus};
@@ -50,7 +50,7 @@ impl Requested {
 
     /// Returns true if an exit is a failure of the server. A server may refuse to start, for
     /// example because of a corrupt file; the step that started it reports that.
-    fn is_violated_by(self, exit: &Exit, phase: ProcessStatus) -> bool {
+    fn is_violated_by(self, exit: &ServerExit, phase: ProcessStatus) -> bool {
         let has_crashed = exit.status.signal().is_some() || exit.log.contains(REPORT_START);
         match self {
             Requested::Crash => false,
@@ -108,7 +108,7 @@ impl RealNodes {
         }
     }
 
-    pub(super) fn check_exit(&mut self, exit: Exit) {
+    pub(super) fn check_exit(&mut self, exit: ServerExit) {
         let (at, state) = (self.now(), &mut self.states[exit.node.index()]);
         state.kill_at = None;
         let end = CrashEnd::Exited(exit.status);
@@ -211,7 +211,7 @@ mod tests {
             ("ping", segfault, Starting, true),
         ] {
             let status = ExitStatus::from_raw(status);
-            let exit = Exit { node: NodeNo(0), at: Time::ZERO, status, log: String::new() };
+            let exit = ServerExit { node: NodeNo(0), at: Time::ZERO, status, log: String::new() };
             let requested = Requested::by(&args(command.split(' ')));
             assert_eq!(requested.is_violated_by(&exit, phase), is_failure, "{command}: {status}");
         }

@@ -12,7 +12,7 @@ mod recording;
 mod startup;
 mod workloads;
 
-pub use recording::Recording;
+pub use recording::TurnRecording;
 
 use crate::real::lockstep::{Breakpoint, LockstepError};
 use crate::real_runner::allowed::refusal_at;
@@ -165,7 +165,7 @@ impl<'a> VirtualRun<'a> {
         let mut nodes = Box::new(self.net.nodes);
         let trace = std::mem::take(&mut nodes.trace);
         let crashed = nodes.crashes.iter().map(|exit| exit.node).collect();
-        let recording = Recording::of(&nodes);
+        let recording = TurnRecording::of(&nodes);
         Ok(RealFinished {
             summary,
             began: self.began,

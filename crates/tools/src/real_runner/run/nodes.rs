@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::real::lockstep::{Cluster, LockstepError, Status, Stepped};
+use crate::real::lockstep::{Cluster, LockstepError, MachineStatus, Stepped};
 use crate::real_runner::initial_files::InitialFiles;
 use crate::real_runner::run::crashes::{Crash, Requested};
 use crate::real_runner::run::polling::Polling;
@@ -114,7 +114,7 @@ impl RealNodes {
     }
 
     pub(super) fn has_power(&self, node: NodeNo) -> bool {
-        self.with(|cluster| cluster.status(node)) != Status::PoweredOff
+        self.with(|cluster| cluster.status(node)) != MachineStatus::PoweredOff
     }
 
     pub(super) fn record(&mut self, event: TraceEvent) {
@@ -225,9 +225,9 @@ impl NodeSource for RealNodes {
 
     fn status(&self, node: NodeNo) -> ProcessStatus {
         match self.with(|cluster| cluster.status(node)) {
-            Status::Down | Status::PoweredOff => ProcessStatus::Down,
-            Status::Paused => ProcessStatus::Paused,
-            Status::Running => self.states[node.index()].phase,
+            MachineStatus::Down | MachineStatus::PoweredOff => ProcessStatus::Down,
+            MachineStatus::Paused => ProcessStatus::Paused,
+            MachineStatus::Running => self.states[node.index()].phase,
         }
     }
 

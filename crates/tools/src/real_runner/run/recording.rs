@@ -1,6 +1,6 @@
 //! Checks that a run is deterministic, by running it again and comparing the turns.
 
-use crate::real::lockstep::History;
+use crate::real::lockstep::TurnHistory;
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::{Repetition, RunError, Servers, run};
 use sim_runner::runner::Options;
@@ -10,16 +10,16 @@ use sim_store::time::{Span, Time};
 
 /// The turns of a finished run.
 #[derive(Debug)]
-pub struct Recording {
-    history: History,
+pub struct TurnRecording {
+    history: TurnHistory,
     warm_up: Span,
     missed_stop: bool,
 }
 
-impl Recording {
-    pub(super) fn of(nodes: &RealNodes) -> Recording {
+impl TurnRecording {
+    pub(super) fn of(nodes: &RealNodes) -> TurnRecording {
         let (history, missed_stop) = nodes.with(|it| (it.history().clone(), it.has_breakpoint()));
-        Recording { history, warm_up: nodes.warm_up, missed_stop }
+        TurnRecording { history, warm_up: nodes.warm_up, missed_stop }
     }
 
     /// Returns true if the run ended before its [`DebuggerStop`](crate::real_runner::DebuggerStop).

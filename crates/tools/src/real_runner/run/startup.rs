@@ -1,6 +1,6 @@
 //! Creates the nodes, and starts those of a pre-formed cluster.
 
-use crate::real::lockstep::{self, Cluster, LockstepError, NodeSetup};
+use crate::real::lockstep::{self, Cluster, LockstepError, LockstepNodeSetup};
 use crate::real_runner::initial_files::InitialFiles;
 use crate::real_runner::preflight::addresses;
 use crate::real_runner::run::VirtualRun;
@@ -45,14 +45,14 @@ pub(super) fn prepare(
     model.start = Wall(model.start.0 - warm_up.0);
     let start = model.start;
     let files = InitialFiles::of(plan, model);
-    let nodes = plan.nodes.iter().zip(&files).map(|(node, files)| NodeSetup {
+    let nodes = plan.nodes.iter().zip(&files).map(|(node, files)| LockstepNodeSetup {
         program: servers.of_node(node).clone(),
         address: node.address,
         config: files.config.clone(),
         nodes_conf: files.nodes_conf.clone(),
     });
     let (network, nodes) = (plan.header.network.clone(), nodes.collect());
-    let setup = lockstep::Setup { seed, start, network, nodes };
+    let setup = lockstep::LockstepSetup { seed, start, network, nodes };
     let mut cluster = Cluster::with_spare_addresses(&setup, &addresses(plan).collect::<Vec<_>>())?;
     cluster.configure_disks(plan.header.disks);
     for (node, planned) in plan.roster.all().zip(&plan.nodes) {
