@@ -4,6 +4,7 @@
 
 #include "preload.h"
 #include <poll.h>
+#include <signal.h>
 #include <sys/prctl.h>
 
 int channel = -1;
@@ -84,7 +85,10 @@ void exchange(uint64_t deadline) {
             node->random = record.a;
             node->ip = record.b;
             break;
-        case SIGNAL: node->processes[0].signals |= 1ULL << (record.a - 1); break;
+        case SIGNAL:
+            if (record.a == SIGCONT) node->resumptions++, wake_io();
+            else node->processes[0].signals |= 1ULL << (record.a - 1);
+            break;
         case DATA: receive_data(record.socket, record.a); break;
         case SYNC_TIME: node->sync_time = record.a; break;
         /* Yama otherwise only lets a process's ancestors attach to it. */

@@ -118,6 +118,9 @@ EXPORT int epoll_wait(int epoll, struct epoll_event *events, int capacity, int t
             if (found) events[ready++] = (struct epoll_event){found, it->event.data};
         }
         if (ready || node->now >= deadline) return ready;
-        if (!wait_on(IO, deadline)) return fail(EINTR);
+        /* Linux interrupts this call after SIGSTOP and SIGCONT, but not poll or a sleep. A server
+         * therefore runs its overdue timers before it reads the data that arrived meanwhile. */
+        uint32_t resumptions = node->resumptions;
+        if (!wait_on(IO, deadline) || node->resumptions != resumptions) return fail(EINTR);
     }
 }

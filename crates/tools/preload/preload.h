@@ -97,6 +97,7 @@ struct node {
     bool is_observed;
     uint32_t observed_ticks;
     bool has_stray_thread;
+    uint32_t resumptions; /* The number of times that the node has continued after a pause. */
     int64_t wall_offset;
     uint64_t random, accepted;
     uint32_t ip;

@@ -48,10 +48,22 @@ pub fn prepare_server(
     files: ServerFiles<'_>,
     settings: Vec<String>,
 ) -> Result<Server, RealError> {
+    prepare_server_in(allowlist, group.directory(), program, port, files, settings)
+}
+
+/// Like [`prepare_server`], but takes the run's directory.
+pub(super) fn prepare_server_in(
+    allowlist: &Allowlist,
+    run_directory: &Path,
+    program: &Path,
+    port: u16,
+    files: ServerFiles<'_>,
+    settings: Vec<String>,
+) -> Result<Server, RealError> {
     files.config.lines().try_for_each(|line| allowlist.config_line(line))?;
     let mut nodes = files.nodes_conf.unwrap_or_default().lines();
     nodes.try_for_each(|line| allowlist.nodes_conf_line(line))?;
-    let directory = group.directory().join(directory_name(files.name));
+    let directory = run_directory.join(directory_name(files.name));
     let server = Server::new(program, directory, port, files.config, settings)?;
     if let Some(text) = files.nodes_conf {
         let path = server.file("nodes.conf");

@@ -62,6 +62,39 @@ impl Drop for GuardedGroup {
     }
 }
 
+/// A temporary directory that is removed however this process exits. Its guard starts before the
+/// directory is created, and ends after it has been removed.
+#[cfg(target_os = "linux")]
+#[derive(Debug)]
+pub(super) struct GuardedDirectory {
+    path: PathBuf,
+    _guard: GuardedGroup,
+}
+
+#[cfg(target_os = "linux")]
+impl GuardedDirectory {
+    pub(super) fn new() -> Result<GuardedDirectory, RealError> {
+        let made = tempfile::Builder::new().prefix("sim-").make(|path| {
+            let guard = GuardedGroup::new(path).map_err(|it| io::Error::other(it.to_string()))?;
+            std::fs::create_dir(path).map(|()| guard)
+        });
+        let kept = made.and_then(|made| made.keep().map_err(|it| it.error));
+        let (guard, path) = kept.map_err(RealError::refused("create a temporary directory"))?;
+        Ok(GuardedDirectory { path, _guard: guard })
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+}
+
+#[cfg(target_os = "linux")]
+impl Drop for GuardedDirectory {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.path);
+    }
+}
+
 /// A guarded process group with a working directory.
 #[derive(Debug)]
 pub struct ProcessGroup {

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/epoll.h>
 #include <sys/random.h>
 #include <sys/socket.h>
 #include <sys/syscall.h>
@@ -44,6 +45,12 @@ void start_stray_thread(void) {
     CHECK(thrd_create(&thread, read_clock, NULL) == thrd_success);
     while (!has_read_clock) {}
     sleep(1);
+}
+
+void await_interruption(void) {
+    struct epoll_event event;
+    CHECK(sleep(5) == 0);
+    CHECK(epoll_wait(epoll_create1(0), &event, 1, -1) == -1 && errno == EINTR);
 }
 
 void segfault(void) {

@@ -129,6 +129,20 @@ fn busy_program_takes_virtual_time_and_receives_signals() {
 }
 
 #[test]
+fn resuming_interrupts_epoll_but_not_a_sleep() {
+    let mock = Mock::new("await_interruption", &[]);
+    let mut cluster = Cluster::new(&setup(&mock.program, 1, "", 1).unwrap()).unwrap();
+    cluster.start(NodeNo(0)).unwrap();
+    for _ in 0..3 {
+        cluster.run_for(Span::secs(3)).unwrap();
+        cluster.pause(NodeNo(0));
+        cluster.resume(NodeNo(0));
+    }
+    let exit = &cluster.exits()[0];
+    assert!(exit.status.success() && exit.at.0 == 6_000_000, "{exit:?}");
+}
+
+#[test]
 fn crash_is_a_result_with_its_output() {
     let cluster = run(&Mock::new("segfault", &[]).program, 1).unwrap();
     let exit = &cluster.exits()[0];

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use crate::real::allowlist::Allowlist;
-use crate::real::group::ProcessGroup;
+use crate::real::group::GuardedDirectory;
 use crate::real::lockstep::clients::StreamClients;
 use crate::real::lockstep::node::LockstepNode;
 use crate::real::lockstep::peek::Logins;
@@ -55,7 +55,7 @@ pub enum Stepped {
 pub struct Cluster {
     // Declared first so that the processes are killed before their directory is removed.
     pub(super) nodes: Vec<LockstepNode>,
-    _directory: ProcessGroup,
+    _directory: GuardedDirectory,
     pub(super) seed: Seed,
     pub(super) now: Time,
     pub(super) net: Streams,
@@ -93,15 +93,21 @@ impl Cluster {
         check_addresses(&initial, setup.network.client_ip)?;
         let addresses: BTreeSet<SocketAddr> = initial.iter().chain(spare).copied().collect();
         let allowlist = Allowlist::new(addresses.iter().copied());
-        let group = ProcessGroup::new(None)?;
+        let directory = GuardedDirectory::new()?;
         let (mut nodes, mut logins) = (Vec::new(), Logins::default());
         for (node, number) in setup.nodes.iter().zip(0..) {
-            nodes.push(LockstepNode::new(NodeNo(number), node, setup.start, &allowlist, &group)?);
+            nodes.push(LockstepNode::new(
+                NodeNo(number),
+                node,
+                setup.start,
+                &allowlist,
+                directory.path(),
+            )?);
             logins.learn_config(&node.config);
         }
         Ok(Cluster {
             nodes,
-            _directory: group,
+            _directory: directory,
             seed: setup.seed,
             now: Time::ZERO,
             net: Streams::new(setup.network.clone(), setup.seed, &initial),

@@ -226,7 +226,10 @@ impl Cluster {
     }
 
     pub fn resume(&mut self, node: NodeNo) {
-        self.set_paused(node, false);
+        if self.status(node) == MachineStatus::Paused {
+            self.set_paused(node, false);
+            self.nodes[node.index()].signal(Signal::CONT);
+        }
     }
 
     fn set_paused(&mut self, node: NodeNo, is_paused: bool) {

@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 use std::os::unix::process::ExitStatusExt as _;
+use std::path::Path;
 use std::process::ExitStatus;
 
 use rustix::process::Signal;
 
 use crate::real::allowlist::Allowlist;
-use crate::real::checked::{ServerFiles, prepare_server};
-use crate::real::group::ProcessGroup;
+use crate::real::checked::{ServerFiles, prepare_server_in};
 use crate::real::lockstep::disk::NodeDisk;
 use crate::real::lockstep::faults::WallClock;
 use crate::real::lockstep::log::Log;
@@ -102,13 +102,14 @@ impl LockstepNode {
         setup: &LockstepNodeSetup,
         start: Wall,
         allowlist: &Allowlist,
-        group: &ProcessGroup,
+        directory: &Path,
     ) -> Result<LockstepNode, LockstepError> {
         let (address, name) = (setup.address, format!("node{}", number.0));
         let (program, path) = (setup.program.clone(), &setup.program.server().path);
         let (config, nodes_conf) = (&setup.config, setup.nodes_conf.as_deref());
         let files = ServerFiles { name: &name, config, nodes_conf };
-        let server = prepare_server(allowlist, group, path, address.port(), files, Vec::new())?;
+        let server =
+            prepare_server_in(allowlist, directory, path, address.port(), files, Vec::new())?;
         let (log, disk) = (Log::create(&server.file(LOG))?, NodeDisk::new(server.file(""))?);
         let clock = WallClock::new(start);
         Ok(LockstepNode { number, running: None, program, address, disk, log, clock, starts: 0 })

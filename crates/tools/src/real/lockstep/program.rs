@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::real::RealError;
-use crate::real::group::ProcessGroup;
+use crate::real::group::GuardedDirectory;
 use crate::real::lockstep::LockstepError;
 use crate::real::lockstep::process::{PreloadedProcess, install_library};
 use crate::real::lockstep::protocol::{DriverRecord, NodeRecord};
@@ -32,7 +32,7 @@ struct Installed {
     server: ServerProgram,
     version_line: String,
     library: PathBuf,
-    _directory: ProcessGroup,
+    _directory: GuardedDirectory,
 }
 
 impl ProbedProgram {
@@ -42,16 +42,21 @@ impl ProbedProgram {
     /// # Errors
     /// Fails if the program is not a server, or cannot run on virtual time.
     pub fn probe(path: &Path) -> Result<ProbedProgram, LockstepError> {
-        let group = ProcessGroup::new(None)?;
-        let library = install_library(group.directory())?;
+        let directory = GuardedDirectory::new()?;
+        let library = install_library(directory.path())?;
         let (server, version_line) =
-            probe(path, &library, group.directory()).map_err(|error| match error {
+            probe(path, &library, directory.path()).map_err(|error| match error {
                 LockstepError::Hung { program, hang, .. } => {
                     LockstepError::NoVersion { program, hang }
                 }
                 other => other,
             })?;
-        Ok(ProbedProgram(Arc::new(Installed { server, version_line, library, _directory: group })))
+        Ok(ProbedProgram(Arc::new(Installed {
+            server,
+            version_line,
+            library,
+            _directory: directory,
+        })))
     }
 
     #[must_use]
