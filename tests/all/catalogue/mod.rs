@@ -121,11 +121,16 @@ fn a_printed_probe_passes_if_the_symptom_appears() {
     project.sim("run probe.toml --as valkey-9.1").assert(1, &["expectation is not met"]);
 }
 
-/// The findings whose symptom and invariant may disagree for a seed.
-const INEXACT: [&str; 3] = [
-    // The checker exempts some runs in which a failover times out, or a slot is left unclaimed.
-    "confirmed_failover_never_comes",
-    "two_reshards_lose_slots",
+/// The findings whose harm can occur without a violation. The checker exempts some runs in which a
+/// failover times out or a slot is left unclaimed.
+const WIDER: [&str; 2] = ["confirmed_failover_never_comes", "two_reshards_lose_slots"];
+
+/// The findings whose invariant can be violated without the harm.
+const NARROWER: [&str; 3] = [
+    // Some nodes never detect the failure, but the others can still form a quorum.
+    "clocks_hide_a_death",
+    // The slot can revert before the failover, when it has no keys yet.
+    "finished_move_is_undone",
     // The epochs always tie, but the old master wins only if it has the smaller ID.
     "old_master_wins_back_its_slots",
 ];
@@ -151,7 +156,7 @@ fn symptoms_follow_the_violation_and_disappear_with_the_fix() {
         if fix.is_some_and(|fix| appears(&[fix]).contains(&true)) {
             problems.push(format!("{name}: the symptom survives the fix"));
         }
-        if finding.scenario().name().starts_with("found/") && !INEXACT.contains(&name) {
+        if finding.scenario().name().starts_with("found/") {
             let mut plan = scenario.clone();
             let is_check = |text: &str| text.starts_with("expect ") && !text.contains("invariant");
             plan.steps.retain(|step| !is_check(&step.text));
@@ -160,7 +165,12 @@ fn symptoms_follow_the_violation_and_disappear_with_the_fix() {
                 run(&plan, &options, &mut Silence).summary.ending == Ending::Unexpected
             };
             let violations: Vec<bool> = seeds().map(violates).collect();
-            if violations != symptoms {
+            let agrees = |(&violated, &appeared): (&bool, &bool)| match (violated, appeared) {
+                (true, false) => NARROWER.contains(&name),
+                (false, true) => WIDER.contains(&name),
+                _ => true,
+            };
+            if !violations.iter().zip(&symptoms).all(agrees) {
                 problems.push(format!("{name}: violations {violations:?}, symptoms {symptoms:?}"));
             }
         }
