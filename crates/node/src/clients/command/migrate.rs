@@ -10,7 +10,8 @@ use sim_store::id::Endpoint;
 use sim_store::keys::rdb::{self, RestoreError};
 use sim_store::resp::{self, Args, args};
 use sim_store::resp3::Reply;
-use sim_store::rules::{Release, Since};
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
 use sim_store::time::{Millis, Span};
 
 /// Earlier releases ignore a timeout of the connect, and fail at the first write.
