@@ -51,7 +51,7 @@ impl Run {
     }
 
     fn wait(&mut self, millis: u64) -> &mut Run {
-        self.now = self.now + Span::millis(millis);
+        self.now += Span::millis(millis);
         self
     }
 

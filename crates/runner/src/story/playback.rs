@@ -134,9 +134,11 @@ impl<'s> Playback<'s> {
             }
             Act::Notice(node, notice) => self.apply_notice(node, notice, at),
             Act::Observed(node, Observation::ElectionExpired) => {
-                drop(self.candidates.remove(&node))
+                self.candidates.remove(&node);
             }
-            Act::Observed(node, ref it) if it.ends_pause() => drop(self.holding.remove(&node)),
+            Act::Observed(node, ref it) if it.ends_pause() => {
+                self.holding.remove(&node);
+            }
             Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => {}
         }
     }

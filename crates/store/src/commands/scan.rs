@@ -5,12 +5,12 @@
 //! key. A real Redis scan may repeat keys but never skips them.
 
 use crate::commands::error::{CommandResult, integer};
-use crate::commands::sorted_set::format_score;
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
 use crate::keys::value::Set;
 use crate::resp3::Reply;
 use crate::slot::Slot;
+use crate::text::float::format_score;
 use crate::text::glob;
 
 struct ScanOptions<'a> {

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::network::NodeNo;
-use crate::world::Setup;
+use crate::world::{Program, Setup, World};
 use sim_node::config::Config;
 use sim_node::effect::{Ctx, Effect, Input};
 use sim_node::process::{Boot, Death};

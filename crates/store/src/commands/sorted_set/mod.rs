@@ -15,11 +15,8 @@ use crate::commands::{CommandError, CommandResult, Db, Direction};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
 use crate::resp3::Reply;
-use crate::rules::Since;
 use crate::rules::version::Release;
-use crate::text::float;
-
-const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
+use crate::text::float::format_score;
 
 accessors!(SortedSet, SortedSet);
 
@@ -27,14 +24,6 @@ accessors!(SortedSet, SortedSet);
 /// instead.
 pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, set: SortedSet) -> CommandResult {
     db.store(target, set.len(), Value::SortedSet(set))
-}
-
-/// Formats a score as the given release would.
-pub(super) fn format_score(number: f64, release: Release) -> String {
-    match PRINTS_SHORTEST_SCORES.is_in(release) {
-        true => float::shortest(number),
-        false => float::general(number),
-    }
 }
 
 fn score_of(set: Option<&SortedSet>, member: &[u8], release: Release) -> Reply {

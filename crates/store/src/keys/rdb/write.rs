@@ -97,7 +97,7 @@ fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet, kind: u8, format: RdbFor
         }
         return;
     }
-    let score = if format.release.is_before_7_2() { float::general } else { float::shortest };
+    let score = |score| float::format_score(score, format.release);
     let words = set.iter().flat_map(|it| [it.member.to_vec(), score(it.score).into_bytes()]);
     match kind {
         kind::SORTED_SET_LISTPACK => string(out, &listpack::write(words)),
