@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::server::{describe, keys_of};
-use crate::clients::command::{CommandCall, CommandError, lookup};
+use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, lookup};
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
@@ -18,6 +18,21 @@ use sim_store::text::glob;
 /// From Redis 7.0 on, replies come from recordings of real servers. Redis 6.2 replies are built
 /// from the command table.
 const IS_RECORDED: Since = Since::redis(7, 0);
+
+/// Returns true if a command has a flag in `release`. Later releases have changed some flags, and
+/// give each subcommand its own. This scans the recordings, so it is not for the common path.
+pub(super) fn has_flag(
+    release: Release,
+    spec: &Spec,
+    args: &[Vec<u8>],
+    flag: CommandFlags,
+) -> bool {
+    let recorded = || {
+        let (_, flag) = CommandFlags::NAMES.iter().find(|(known, _)| *known == flag)?;
+        recorded_info::has_flag(release, spec.subcommand(args, release).unwrap_or(spec.name), flag)
+    };
+    IS_RECORDED.is_in(release).then(recorded).flatten().unwrap_or(spec.flags.any(flag))
+}
 
 pub(super) fn count(release: Release) -> Reply {
     Reply::Int(match IS_RECORDED.is_in(release) {

@@ -206,7 +206,7 @@ fn check(
         })?;
     }
     let traits = transaction::traits(node, client, spec);
-    if let Err(error) = check_role(node, client, flags, spec, traits) {
+    if let Err(error) = check_role(node, client, flags, spec, args, traits) {
         return Err(reject(node, client, Some(spec), error));
     }
     if let Some(error) = script::refusal(node, spec, args) {
@@ -231,6 +231,7 @@ fn check_role(
     client: LinkId,
     flags: ClientFlags,
     spec: &Spec,
+    args: &[Vec<u8>],
     traits: CommandFlags,
 ) -> Result<(), CommandError> {
     let config = &node.config;
@@ -253,13 +254,14 @@ fn check_role(
     let link_is_down = is_replica && !node.replication.upstream.is_connected();
     if link_is_down
         && !config.replica_serve_stale_data
-        && !transaction::all_have(node, client, spec, CommandFlags::STALE)
+        && !transaction::all_have(node, client, spec, args, CommandFlags::STALE)
     {
         return Err(CommandError::fixed(
             "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
         ));
     }
-    if node.is_loading() && !transaction::all_have(node, client, spec, CommandFlags::LOADING) {
+    if node.is_loading() && !transaction::all_have(node, client, spec, args, CommandFlags::LOADING)
+    {
         return Err(CommandError::fixed(LOADING));
     }
     Ok(())

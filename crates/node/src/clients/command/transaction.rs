@@ -7,8 +7,8 @@ use crate::Node;
 use crate::clients::client::Transaction;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, call, lookup,
-    propagate, state,
+    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, call, catalog,
+    lookup, propagate, state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::Footprint;
@@ -41,10 +41,17 @@ fn queued_traits(node: &Node, client: LinkId) -> CommandFlags {
 }
 
 /// Returns true if the command has the flag. For EXEC, every queued command must have it too.
-pub(super) fn all_have(node: &Node, client: LinkId, spec: &Spec, wanted: CommandFlags) -> bool {
-    let exec = spec.name == "exec";
-    spec.flags.any(wanted)
-        && (!exec || queued(node, client).all(|(queued, _)| queued.flags.any(wanted)))
+pub(super) fn all_have(
+    node: &Node,
+    client: LinkId,
+    spec: &Spec,
+    args: &[Vec<u8>],
+    wanted: CommandFlags,
+) -> bool {
+    let release = node.config.version.release();
+    let has = |spec: &Spec, args: &[Vec<u8>]| catalog::has_flag(release, spec, args, wanted);
+    has(spec, args)
+        && (spec.name != "exec" || queued(node, client).all(|(queued, args)| has(queued, args)))
 }
 
 fn queued(node: &Node, client: LinkId) -> impl Iterator<Item = (&'static Spec, &Arc<Args>)> {

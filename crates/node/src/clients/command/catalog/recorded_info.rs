@@ -47,6 +47,13 @@ pub(super) fn describe(release: Release, name: &str) -> Option<Reply> {
     Some(description(release, name, fields))
 }
 
+/// Returns whether a command or subcommand has a flag such as `stale`, or `None` if it is unknown.
+pub(super) fn has_flag(release: Release, name: &str, flag: &str) -> Option<bool> {
+    let (_, fields) = lines(release).find(|(own, _)| *own == name)?;
+    let flags = fields.split(['[', ']']).nth(1)?;
+    Some(flags.split(' ').any(|own| own.strip_prefix('+') == Some(flag)))
+}
+
 /// Returns the COMMAND INFO entry of every command, with subcommands nested under their parent.
 pub(super) fn describe_all(release: Release) -> Vec<Reply> {
     let commands = lines(release).filter(|(name, _)| !name.contains('|'));
