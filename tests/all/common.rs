@@ -99,7 +99,9 @@ pub(crate) fn files_below(folder: &str, extension: &str) -> Vec<(PathBuf, String
 
 /// Returns the path and contents of every Rust file in `src` and `crates`.
 pub(crate) fn sources() -> Vec<(PathBuf, String)> {
-    let sources = [files_below("src", "rs"), files_below("crates", "rs")].concat();
+    let mut sources = [files_below("src", "rs"), files_below("crates", "rs")].concat();
+    // Build scripts, benchmarks and integration tests are not part of the program.
+    sources.retain(|(file, _)| file.strip_prefix(path("")).unwrap().iter().any(|it| it == "src"));
     assert!(sources.len() > 500, "only {} source files", sources.len());
     sources
 }

@@ -7,10 +7,10 @@
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
+use crate::keys::sorted_set::format_score;
 use crate::keys::value::Set;
 use crate::resp3::Reply;
 use crate::slot::Slot;
-use crate::text::float::format_score;
 use crate::text::glob;
 
 struct ScanOptions<'a> {

@@ -5,11 +5,24 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::keys::chunked_vec::ChunkedVec;
+use crate::rules::Since;
+use crate::rules::version::Release;
+use crate::text::float;
+
+const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
 
 /// The maximum number of members in the ziplist encoding (`zset-max-ziplist-entries`).
 const ZIPLIST_MEMBERS: usize = 128;
 /// The maximum member length in the ziplist encoding (`zset-max-ziplist-value`).
 const ZIPLIST_MEMBER_BYTES: usize = 64;
+
+/// Formats a score as the given release would.
+pub(crate) fn format_score(number: f64, release: Release) -> String {
+    match PRINTS_SHORTEST_SCORES.is_in(release) {
+        true => float::shortest(number),
+        false => float::general(number),
+    }
+}
 
 #[derive(Debug, Clone)]
 pub struct ScoredMember {

@@ -1,10 +1,5 @@
 //! Floating-point parsing and formatting that match Redis.
 
-use crate::rules::Since;
-use crate::rules::version::Release;
-
-const PRINTS_SHORTEST_SCORES: Since = Since::redis(7, 2);
-
 /// Parses a range bound like `strtod`. Overflow gives infinity, and NaN is rejected.
 #[must_use]
 pub fn parse_lax(text: &[u8]) -> Option<f64> {
@@ -23,15 +18,6 @@ pub fn parse(text: &[u8]) -> Option<f64> {
         _ => false,
     };
     (!is_out_of_range).then_some(number)
-}
-
-/// Formats a sorted set score as the given release would.
-#[must_use]
-pub fn format_score(number: f64, release: Release) -> String {
-    match PRINTS_SHORTEST_SCORES.is_in(release) {
-        true => shortest(number),
-        false => general(number),
-    }
 }
 
 /// Formats a number like `%.17g`.

@@ -170,7 +170,9 @@ fn reply(output: &str) -> String {
     let has_epoch = output.starts_with("BUMPED ") || output.starts_with("STILL ");
     let is_masked = |word: &str| {
         let is_id = word.len() == 40 && word.bytes().all(|byte| byte.is_ascii_hexdigit());
-        is_id || has_epoch && word.parse::<u64>().is_ok()
+        // redis-cli prints the elapsed time after a slow reply, such as `(0.52s)`.
+        let is_elapsed = word.strip_suffix('s').is_some_and(|it| it.parse::<f64>().is_ok());
+        is_id || is_elapsed || has_epoch && word.parse::<u64>().is_ok()
     };
     let line = |line: &str| {
         let is_prompt = |word: &&str| word.starts_with("127.0.0.1:") && word.ends_with('>');
@@ -255,13 +257,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replies_keep_everything_except_ids_and_epochs() {
+    fn replies_keep_everything_except_ids_epochs_and_times() {
         let id = "a".repeat(40);
         assert_eq!(
             reply(&format!("(error) ERR Unknown node {id}\n")),
             "(error) ERR Unknown node <*>"
         );
         assert_eq!(reply("BUMPED 7\n"), "BUMPED <*>");
+        assert_eq!(reply("(integer) 0\n(0.52s)\n"), "(integer) 0\n(<*>)");
         assert_eq!(reply("(integer) 7\n"), "(integer) 7");
         let session = "127.0.0.1:7000> OK\n127.0.0.1:7000> (error) ASK 5 127.0.0.1:7001\n";
         assert_eq!(reply(session), "OK\n(error) ASK 5 127.0.0.1:7001");

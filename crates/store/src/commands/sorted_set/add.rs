@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 
 use crate::commands::sorted_set::{write, write_or_create};
 use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::sorted_set::format_score;
 use crate::resp3::Reply;
 use crate::text::float;
-use crate::text::float::format_score;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct ZaddOptions {

@@ -13,10 +13,10 @@ pub use range::{RangeKind, count, range, remove_range, zrangestore};
 use crate::commands::random_member::SampleArgs;
 use crate::commands::{CommandError, CommandResult, Db, Direction};
 use crate::keys::keyspace::{Key, Value};
+use crate::keys::sorted_set::format_score;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
 use crate::resp3::Reply;
 use crate::rules::version::Release;
-use crate::text::float::format_score;
 
 accessors!(SortedSet, SortedSet);
 

@@ -4,9 +4,9 @@ use crate::keys::keyspace::Value;
 use crate::keys::rdb::format::FIRST_OF_VALKEY;
 use crate::keys::rdb::listpack::{self, ListpackWriter};
 use crate::keys::rdb::{RdbFormat, intset, kind, stream, ziplist};
-use crate::keys::sorted_set::SortedSet;
+use crate::keys::sorted_set::{SortedSet, format_score};
 use crate::keys::value::{Hash, Set};
-use crate::text::{float, number};
+use crate::text::number;
 
 /// The maximum size of a quicklist node (`list-max-ziplist-size -2`).
 const QUICKLIST_NODE_BYTES: usize = 8_192;
@@ -97,7 +97,7 @@ fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet, kind: u8, format: RdbFor
         }
         return;
     }
-    let score = |score| float::format_score(score, format.release);
+    let score = |score| format_score(score, format.release);
     let words = set.iter().flat_map(|it| [it.member.to_vec(), score(it.score).into_bytes()]);
     match kind {
         kind::SORTED_SET_LISTPACK => string(out, &listpack::write(words)),
