@@ -212,7 +212,11 @@ fn decide(
         && keys.missing
     {
         let is_split = keys.present && node.bus.rules.version.has(Rule::SplitKeysWait);
-        return Err(if is_split { Redirect::TryAgain } else { Redirect::Ask(slot, target) });
+        if is_split {
+            return Err(Redirect::TryAgain);
+        }
+        // Most releases let a slot migrate to its own owner, which then serves the command.
+        return if target == node.bus.myself { Ok(()) } else { Err(Redirect::Ask(slot, target)) };
     }
     if keys.importing && (flags.asking || spec.flags.any(CommandFlags::ASKING)) {
         return if keys.multiple && keys.missing { Err(Redirect::TryAgain) } else { Ok(()) };
