@@ -30,6 +30,7 @@ const PAGES: &[(&str, &str)] = pages![
     "clients",
     "analysis",
     "fuzzing",
+    "lockstep",
     "teaching",
     "testing",
     "scenario",
@@ -40,7 +41,6 @@ const PAGES: &[(&str, &str)] = pages![
     "findings",
     "architecture",
     "rules",
-    "lockstep",
 ];
 
 /// Maps additional topic names to a page and a section heading. A heading of `None` selects the

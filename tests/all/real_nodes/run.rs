@@ -260,7 +260,8 @@ fn nothing_is_left_after_a_signal_or_a_closed_pipe() {
         directories.any(|it| it.starts_with(&temporary))
             || fs::read_dir(&temporary).unwrap().next().is_some()
     };
-    for signal in [Some(Signal::INT), Some(Signal::KILL), None] {
+    // SIGINT is not used, because a shell makes its background jobs ignore it.
+    for signal in [Some(Signal::TERM), Some(Signal::KILL), None] {
         let mut command = project.command("run a.toml --server ./s0");
         let mut sim = command.env("TMPDIR", &temporary).stdout(Stdio::piped()).spawn().unwrap();
         let mut lines = BufReader::new(sim.stdout.take().unwrap()).lines();
