@@ -6,7 +6,10 @@ use crate::effect::LinkEnd;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, MessageType, Packet};
-use sim_store::rules::{Defect, Rule};
+use sim_store::rules::{Defect, Rule, Since};
+
+/// Earlier releases write a peer's NOFAILOVER flag to `nodes.conf` only along with another change.
+const SAVES_NOFAILOVER_OF_PEERS: Since = Since::valkey(9, 1);
 
 /// A pub/sub message from another node, to be delivered to local subscribers (§4.7).
 pub(crate) enum Publication<'p> {
@@ -167,7 +170,11 @@ impl Bus {
         }
         if let Some(sender) = sender {
             // Update the sender's NOFAILOVER flag and address (§5.6.1, §5.6.2).
-            self.set_nofailover(sender, packet.flags.any(Flags::NOFAILOVER));
+            if self.set_nofailover(sender, packet.flags.any(Flags::NOFAILOVER))
+                && SAVES_NOFAILOVER_OF_PEERS.is_in(ctx.config.version.release())
+            {
+                self.todo.add(Todo::SAVE);
+            }
             if packet.kind == MessageType::Ping && !self.table.flags(sender).any(Flags::HANDSHAKE) {
                 self.update_address(ctx, sender, end, packet);
             }
