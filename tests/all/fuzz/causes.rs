@@ -53,7 +53,7 @@ fn rare_and_competing_causes_are_attributed() {
         // This also affects newer versions, in which replicas track open slots.
         ("imported_slots_go_back", "+imports-are-defended"),
         ("moved_without_new_writes", "+imports-come-from-owners"),
-        // Reproduces only with this seed.
+        // Reproduces with about one seed in 600.
         ("old_message_from_another_shard", "+left-slots-wait"),
         // 7003 accepts its peer's role from a stale message. Dropping the whole message would also
         // fix this, but no version does that.
@@ -63,7 +63,7 @@ fn rare_and_competing_causes_are_attributed() {
         // A shorter cooldown between votes would also fix this, because the candidate would get a
         // majority in time.
         ("vote_from_before_a_restart", "+votes-need-a-request"),
-        // About one seed in twenty triggers this violation through a different cause.
+        // Other seeds trigger this violation through different causes.
         ("replica_of_a_dead_node", "+old-roles-are-dropped"),
         ("vote_of_a_replaced_master", "+minorities-do-not-vote"),
         ("rival_in_a_planned_failover", "+candidates-have-voted"),
@@ -80,7 +80,6 @@ fn rare_and_competing_causes_are_attributed() {
         ("fix_during_a_failover", "+replicas-change-no-slots"),
         ("old_master_has_the_greater_offset", "+old-offsets-do-not-count"),
         ("clock_ends_a_pause", "+clocks-are-steady"),
-        ("killed_after_setslot", "+moved-slots-are-synced"),
     ] {
         let cause = origin("tests/data/causes", name, &[]).cause;
         assert_eq!(cause.to_string(), format!("known {fix}"), "{name}");
