@@ -253,16 +253,20 @@ fn interrupted_migration_matches_real_servers() {
             "redis-8.10" => "migration status all",
             _ => "getslotmigrations",
         };
+        // Only 19,979 of the keys belong to the first shard. A Redis replica hides the others, and
+        // a Valkey replica deletes them when it is promoted.
+        let synced = if version == "redis-8.10" { 19_979 } else { 60_000 };
+        let kept = if version == "valkey-9.1" && owner == 7003 { 19_979 } else { 60_000 };
         let queried = if fault == "kill 7001" { 7000 } else { 7001 };
         let text = format!(
             "{}version = {version:?}\n[script]\nsteps = [\n\"redis-cli -p 7000 debug populate 60000 key 100\",\n\
              \"redis-cli -p 7000 debug change-repl-id\",\n\
-             \"kill 7003 for 1s\",\n\"wait 20s\",\n\"expect on 7003 dbsize = 60000\",\n\
+             \"kill 7003 for 1s\",\n\"wait 20s\",\n\"expect on 7003 dbsize = {synced}\",\n\
              \"redis-cli -p 7000 config set rdb-key-save-delay 100\",\n{:?},\n\"wait 500ms\",\n\
              {fault:?},\n\"wait 20s\",\n\"expect slot 0 owner {owner}\",\n\
              \"redis-cli -p {queried} cluster {status}\",\n\"expect output contains '{outcome}'\",\n\
              \"redis-cli --cluster info 127.0.0.1:7002\",\n\
-             \"expect output contains '60000 keys in 3 '\",\n\"expect invariants hold\"]\n",
+             \"expect output contains '{kept} keys in 3 '\",\n\"expect invariants hold\"]\n",
             common::three_masters(3_000, ""),
             command(version)
         );
@@ -275,18 +279,20 @@ fn interrupted_migration_matches_real_servers() {
 #[test]
 #[ignore = "large: cargo test --profile ci --test all slot_migration:: -- --ignored"]
 fn source_replica_keeps_the_slots_if_both_sides_die() {
-    for version in ["redis-8.10", "valkey-9.1"] {
+    // The first shard owns 11,993 of the keys; see the test above.
+    for (version, synced, kept) in [("redis-8.10", 11_993, 60_000), ("valkey-9.1", 60_000, 11_993)]
+    {
         for lasts in ["", " for 5s"] {
             let text = format!(
                 "[config]\ncluster-node-timeout = 3000\nappendonly = true\n[cluster]\nmasters = 5\n\
                  replicas-per-master = 1\nformed = true\nversion = {version:?}\n[script]\nsteps = [\n\
                  \"redis-cli -p 7000 debug populate 60000 key 100\",\n\
                  \"redis-cli -p 7000 debug change-repl-id\",\n\"kill 7005 for 1s\",\n\"wait 20s\",\n\
-                 \"expect on 7005 dbsize = 60000\",\n\
+                 \"expect on 7005 dbsize = {synced}\",\n\
                  \"redis-cli -p 7000 config set rdb-key-save-delay 100\",\n{:?},\n\"wait 500ms\",\n\
                  \"kill 7000 7001{lasts}\",\n\"wait 40s\",\n\"expect cluster ok\",\n\"expect nodes agree\",\n\
                  \"expect slot 0 owner 7005\",\n\"redis-cli --cluster info 127.0.0.1:7002\",\n\
-                 \"expect output contains '60000 keys in 5 '\",\n\"expect invariants hold\"]\n",
+                 \"expect output contains '{kept} keys in 5 '\",\n\"expect invariants hold\"]\n",
                 command(version)
             );
             let plan = scenario::load("moves", text.as_bytes(), &[]);

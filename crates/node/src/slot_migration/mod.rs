@@ -212,12 +212,14 @@ impl Node {
         hidden
     }
 
-    /// Returns true if DBSIZE includes hidden keys. Redis skips the check on a master that has no
-    /// migration running.
+    /// Returns true if DBSIZE includes hidden keys. Redis skips the check on a master that is neither
+    /// importing nor trimming (`dbSize`).
     pub(crate) fn counts_hidden_keys(&self) -> bool {
+        let SlotMigrations { task, trims, .. } = &self.slot_migration;
         HIDES_UNOWNED_KEYS.is_in(self.config.version.release())
             && (!self.in_cluster_mode() || self.bus.is_master())
-            && self.slot_migration.is_idle()
+            && task.as_ref().is_none_or(|task| task.side != TaskSide::Destination)
+            && trims.is_empty()
     }
 
     /// Returns the slots that this node or its master is importing atomically.
