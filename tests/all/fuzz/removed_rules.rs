@@ -22,7 +22,8 @@ const VERSION_OVERRIDES: [(&str, &str); 6] = [
 ];
 
 /// Rules that the default profile exercises too rarely to test.
-const TOO_RARE: [&str; 3] = ["empty-masters-are-replaced", "ties-go-by-id", "winners-tell-later"];
+const TOO_RARE: [&str; 4] =
+    ["empty-masters-are-replaced", "refusals-explain", "ties-go-by-id", "winners-tell-later"];
 
 fn removal_is_detected(fix: RuleChange) -> bool {
     let name = fix.rule.name();

@@ -1,6 +1,6 @@
 //! Runs scenarios on real servers in virtual time. See `docs/lockstep.md`.
 //!
-//! [`run`] executes a plan with the same interpreter, redis-cli model and workloads as the
+//! [`run()`] executes a plan with the same interpreter, redis-cli model and workloads as the
 //! simulator, but the nodes are unmodified Redis or Valkey processes. It needs Linux. On other
 //! platforms, [`Servers`] cannot be created.
 //!

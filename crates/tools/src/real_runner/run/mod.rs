@@ -38,7 +38,7 @@ const PROGRESS: Span = Span::millis(500);
 /// stop time and the live logs apply.
 ///
 /// # Errors
-/// Fails if the plan does not pass [`preflight`], or if a server cannot run on virtual time.
+/// Fails if the plan does not pass [`preflight()`], or if a server cannot run on virtual time.
 pub fn run(
     plan: &Plan,
     servers: &Servers,
@@ -48,10 +48,10 @@ pub fn run(
     run_with_stop(plan, servers, options, None, sink)
 }
 
-/// Like [`run`], but can wait for a debugger.
+/// Like [`run()`], but can wait for a debugger.
 ///
 /// # Errors
-/// See [`run`].
+/// See [`run()`].
 pub fn run_with_stop(
     plan: &Plan,
     servers: &Servers,
@@ -67,11 +67,11 @@ pub fn run_with_stop(
     })
 }
 
-/// Like [`run`], but faster, because it rarely polls the nodes. The trace can miss changes that are
-/// not logged, and the same seed may give a different run than with [`run`].
+/// Like [`run()`], but faster, because it rarely polls the nodes. The trace can miss changes that are
+/// not logged, and the same seed may give a different run than with [`run()`].
 ///
 /// # Errors
-/// See [`run`].
+/// See [`run()`].
 pub fn run_coarse(
     plan: &Plan,
     servers: &Servers,

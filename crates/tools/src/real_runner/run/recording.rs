@@ -31,7 +31,7 @@ impl TurnRecording {
     /// Repeats the run, whose arguments must be passed again.
     ///
     /// # Errors
-    /// See [`run`].
+    /// See [`run()`].
     pub fn repeat(
         &self,
         plan: &Plan,
