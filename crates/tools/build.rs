@@ -22,7 +22,8 @@ fn build_library() {
         return fs::write(output, []).expect("cannot write to OUT_DIR");
     }
     let entries = fs::read_dir("preload").expect("cannot list preload/");
-    let mut sources: Vec<PathBuf> = entries.map(|entry| entry.unwrap().path()).collect();
+    let mut sources: Vec<PathBuf> =
+        entries.map(|entry| entry.expect("cannot list preload/").path()).collect();
     sources.retain(|path| path.extension().is_some_and(|it| it == "c"));
     sources.sort();
     let mut compiler =

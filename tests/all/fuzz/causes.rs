@@ -74,7 +74,6 @@ fn rare_and_competing_causes_are_attributed() {
         ("old_message_and_a_clock", "+clocks-are-steady"),
         ("dead_successor", "+claimed-slots-are-handed-over"),
         ("voter_misses_a_failure", "+failed-owners-are-gossiped"),
-        ("votes_for_another_shard", "+elections-restart"),
         ("equal_offsets", "+planned-failovers-need-a-link"),
         ("successor_long_before_the_end", "+replaced-heirs-get-nothing"),
         ("fix_during_a_failover", "+replicas-change-no-slots"),

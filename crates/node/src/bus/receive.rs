@@ -24,7 +24,10 @@ impl Bus {
     /// A packet is stale if its `currentEpoch` is below the sender's known config epoch, or if a
     /// pong time in its gossip is older than one that the sender has already reported.
     fn is_outdated(&mut self, sender: PeerIx, packet: &Packet) -> bool {
-        if !self.rules.version.has(Rule::OldMessagesAreDropped) {
+        // A packet from another node at the sender's address cannot be ordered against its own.
+        if !self.rules.version.has(Rule::OldMessagesAreDropped)
+            || self.table.find(packet.sender) != Some(sender)
+        {
             return false;
         }
         if let Some(master) = packet.replica_of {
