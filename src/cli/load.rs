@@ -5,10 +5,10 @@ use std::path::Path;
 use crate::cli::args::ScenarioArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::examples;
-use crate::cli::input::{ScenarioFiles, is_stdin, note, read};
+use crate::cli::input::{ScenarioFiles, is_stdin, note, read, warn};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::listing::Origin;
-use sim_scenario::plan::Plan;
+use sim_scenario::plan::{Plan, ServerChoice};
 use sim_store::rules::Version;
 
 /// Loads a scenario with the overrides given on the command line.
@@ -23,10 +23,27 @@ pub(super) fn load(path: &Path, overrides: &[String]) -> CliResult<Plan> {
 
 /// Loads the text of the scenario at `path`, and prints its notes.
 pub(super) fn load_text(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
-    let plan = sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path));
-    let plan = plan.map_err(CliError::Rejected)?;
-    print_notes(&plan.notes);
+    let plan = load_quietly(path, text, overrides)?;
+    print_diagnostics(&plan);
+    let mut choices = plan.nodes.iter().filter_map(|node| node.server.as_ref());
+    if choices.any(|choice| matches!(choice.value, ServerChoice::Label(_))) {
+        note(
+            "the `server` key only takes effect with `--server`; simulated nodes follow `version`",
+        );
+    }
     Ok(plan)
+}
+
+/// Like [`load_text`], but does not print the scenario's notes.
+pub(super) fn load_quietly(path: &Path, text: &[u8], overrides: &[String]) -> CliResult<Plan> {
+    sim_scenario::load_from(&name(path), text, overrides, &ScenarioFiles::of(path))
+        .map_err(CliError::Rejected)
+}
+
+/// Prints the notes and warnings of a scenario that runs on the model, on stderr.
+pub(super) fn print_diagnostics(plan: &Plan) {
+    print_notes(&plan.notes);
+    plan.ignored_directives().iter().for_each(|text| warn(text));
 }
 
 /// Returns the version to simulate for an existing cluster. Detects it from the CLUSTER NODES
@@ -63,7 +80,11 @@ pub(super) fn name(path: &Path) -> String {
 }
 
 /// Loads a scenario twice: unchanged, and with one extra override.
-pub(super) fn load_changed(args: &ScenarioArgs, change: &str) -> CliResult<[Plan; 2]> {
+pub(super) fn load_changed(
+    args: &ScenarioArgs,
+    change: &str,
+    load_text: impl Fn(&Path, &[u8], &[String]) -> CliResult<Plan>,
+) -> CliResult<[Plan; 2]> {
     let text = text(&args.file)?;
     let load = |overrides: &[String]| load_text(&args.file, &text, overrides);
     let overrides = args.overrides();

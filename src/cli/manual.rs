@@ -30,6 +30,7 @@ const PAGES: &[(&str, &str)] = pages![
     "clients",
     "analysis",
     "fuzzing",
+    "lockstep",
     "teaching",
     "testing",
     "scenario",

@@ -27,6 +27,7 @@ mod run;
 mod schema;
 #[cfg(unix)]
 mod serve;
+mod servers;
 mod signal;
 mod sweep;
 mod terminal;
@@ -35,8 +36,11 @@ mod timeline;
 mod vary;
 #[cfg(unix)]
 mod verify;
+#[cfg(unix)]
+mod verify_random;
 mod versions;
 mod watch;
+mod weaknesses;
 mod whatif;
 mod why;
 

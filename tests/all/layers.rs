@@ -46,10 +46,24 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
         ],
     ),
     ("crates/runner/src", &[&["runner"], &["story"], &["sweep"], &["lesson"], &["report"]]),
-    ("crates/tools/src", &[&["real"], &["fuzz", "whatif", "diagnosis", "verify"], &["report"]]),
+    (
+        "crates/tools/src",
+        &[
+            &["real"],
+            &["real_runner"],
+            &["fuzz", "whatif", "diagnosis", "verify"],
+            &["differential"],
+            &["report"],
+        ],
+    ),
     (
         "src",
-        &[&["shipped", "challenge", "page", "live"], &["playground", "cli"], &["compat", "main"]],
+        &[
+            &["shipped", "challenge", "page", "live"],
+            &["catalogue"],
+            &["playground", "cli"],
+            &["compat", "main"],
+        ],
     ),
 ];
 

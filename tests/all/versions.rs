@@ -184,7 +184,16 @@ const EXPERIMENTS: &[Experiment] = &[
         ],
     ),
     (Rule::ReplicasFollowMasters, [1, 2], MISSED_FAILOVER),
-    (Rule::ReplicasFollowAtOnce, [1, 2], MISSED_FAILOVER),
+    (
+        Rule::ReplicasFollowAtOnce,
+        [1, 2],
+        &[
+            "cut 7001 -> 7002",
+            "redis-cli -p 7001 cluster failover",
+            "wait 2s",
+            "expect 7002 info master_port = 7001",
+        ],
+    ),
     (
         Rule::ReplicasLoadNoEpoch,
         [1, 1],
@@ -338,14 +347,42 @@ fn each_proposed_fix_prevents_its_violation() {
     }
 }
 
+/// This is not in `tests/data/upstream`, because real servers may not run scripts.
+#[test]
+fn a_replica_redirects_a_script_that_may_write() {
+    for version in ["redis-7.0", "valkey-9.1"] {
+        let steps = [
+            "redis-cli -p 7003",
+            "> readonly",
+            r##"> eval "#!lua\nreturn redis.call('set', KEYS[1], 1)" 1 hello"##,
+            r##"> eval "#!lua flags=no-writes\nreturn 6 * 7" 1 hello"##,
+            "expect output contains 'MOVED 866 127.0.0.1:7000'",
+            "expect output contains '(integer) 42'",
+        ];
+        let text = common::three_masters(2_000, "")
+            + &format!("version = \"{version}\"\n[script]\nsteps = {steps:?}\n");
+        let (text, summary) =
+            common::try_run(&scenario::load(version, text.as_bytes(), &[]).unwrap());
+        assert_eq!(summary.ending, Ending::Done, "{text}");
+    }
+}
+
 #[test]
 fn nodes_of_one_cluster_can_be_of_different_versions() {
     let text = common::three_masters(2_000, "")
-        + "version = \"redis-8.10\"\n[[node]]\nport = 7003\nmember = true\nversion = \"valkey-9.1\"\n\
+        + "version = \"redis-7.2\"\n[[node]]\nport = 7003\nmember = true\nversion = \"valkey-9.1\"\n\
            [script]\nsteps = [\"kill 7000\", \"wait 20s\", \"expect 7003 info role = master\"]\n";
     let plan = scenario::load("mixed.toml", text.as_bytes(), &[]).unwrap();
-    assert_eq!(plan.servers(), "Redis 8.10.2 and Valkey 9.1.2");
+    assert_eq!(plan.servers(), "Redis 7.2.6 and Valkey 9.1.2");
+    assert_eq!(plan.notes, [""; 0]);
     common::run(&plan);
+
+    let newer = ["cluster.version=redis-8.10".to_owned()];
+    let plan = scenario::load("mixed.toml", text.as_bytes(), &newer).unwrap();
+    assert!(
+        plan.notes[0].starts_with("7003 (Valkey 9.1.2) cannot load the RDB of its master 7000")
+    );
+    assert_eq!(common::try_run(&plan).1.ending, Ending::Unexpected, "7003 has never synced");
 }
 
 /// Returns a step that prints the node's own line of CLUSTER NODES.
@@ -549,25 +586,5 @@ fn the_manual_lists_all_versions_and_rules() {
             let row = format!("| `{}` | {} | {versions} |", rule.name(), rule.description());
             assert!(manual.contains(&row), "{row}");
         }
-    }
-}
-
-#[test]
-#[ignore = "a thousand runs: cargo test --profile ci --test all versions:: -- --ignored"]
-fn manual_lists_the_weaknesses_of_each_version() {
-    // The catalogue in the manual is generated from these headers.
-    let findings = crate::generated_docs::Finding::all();
-    let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
-    let output = program.args(["versions", "--weaknesses"]).output().unwrap();
-    let stdout = String::from_utf8(output.stdout).unwrap();
-    assert!(stdout.lines().count() > 30, "{stdout}");
-    for line in stdout.lines().skip(1) {
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let finding = findings.iter().find(|finding| finding.name == words[0]).unwrap();
-        let expected = Version::ALL.map(|(name, version)| {
-            let differs = finding.differs_on.iter().any(|other| other == name);
-            if finding.affects(version) == differs { "absent" } else { "present" }
-        });
-        assert_eq!(words[1..], expected, "the header of {} is out of date", finding.name);
     }
 }

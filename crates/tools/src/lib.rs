@@ -3,9 +3,12 @@
 
 mod compat;
 pub mod diagnosis;
+#[cfg(all(feature = "servers", unix))]
+pub mod differential;
 pub mod fuzz;
 #[cfg(all(feature = "servers", unix))]
 pub mod real;
+pub mod real_runner;
 pub mod report;
 #[cfg(all(feature = "servers", unix))]
 pub mod verify;

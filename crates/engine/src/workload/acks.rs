@@ -1,7 +1,7 @@
 //! Detects lost writes from replies alone, for servers whose data cannot be inspected.
 //!
 //! A write is considered lost if a later write returns the same value, or if the key ends up with a
-//! lower value. The cause of the loss cannot be determined.
+//! lower value. The replies do not reveal the cause of a loss.
 
 use std::collections::BTreeMap;
 
@@ -14,48 +14,83 @@ use sim_store::time::Time;
 /// The acknowledged writes of a workload.
 #[derive(Debug, Clone, Default)]
 pub struct AckLog {
-    /// The values returned by each key's acknowledged writes, in ascending order. Writes known to
-    /// be lost are removed.
-    acknowledged: BTreeMap<String, Vec<u32>>,
-    losses: Vec<Loss>,
+    /// Each key's acknowledged writes, in ascending order of their values. Writes known to be lost
+    /// are removed.
+    acknowledged: BTreeMap<String, Vec<Ack>>,
+    lost: Vec<(String, Ack)>,
+}
+
+/// An acknowledged write: the value that it returned, the time, and the node that replied.
+#[derive(Debug, Clone, Copy)]
+pub struct Ack {
+    pub value: u32,
+    pub at: Time,
+    pub by: NodeNo,
 }
 
 impl AckLog {
-    pub(crate) fn acknowledge(&mut self, key: &[u8], value: u32) {
+    pub(crate) fn acknowledge(&mut self, key: &[u8], ack: Ack) {
         let key = String::from_utf8_lossy(key);
-        let values = self.acknowledged.entry(key.to_string()).or_default();
-        lose_from(&key, values, value, &mut self.losses);
-        values.push(value);
+        let acks = self.acknowledged.entry(key.to_string()).or_default();
+        lose_from(&key, acks, ack.value, &mut self.lost);
+        acks.push(ack);
+    }
+
+    /// Returns the keys that have had a write acknowledged.
+    pub fn keys(&self) -> impl Iterator<Item = &str> {
+        self.acknowledged.keys().map(String::as_str)
     }
 
     /// Adds the counts of kept and lost writes to a summary. `read` returns a key's current value,
     /// or `None` if no node serves it.
-    pub fn audit(
+    pub fn audit(self, summary: &mut Summary, read: impl FnMut(&str) -> Option<u32>) {
+        self.audit_with_causes(summary, read, |_, _| None);
+    }
+
+    /// Like [`AckLog::audit`], but `explain` returns the time and cause of a write's loss. Losses
+    /// without a cause are grouped by the node that acknowledged them, and dated at the last one.
+    pub fn audit_with_causes(
         mut self,
         summary: &mut Summary,
-        at: Time,
         mut read: impl FnMut(&str) -> Option<u32>,
+        explain: impl Fn(&str, Ack) -> Option<(Time, Cause)>,
     ) {
-        for (key, mut values) in self.acknowledged {
+        for (key, mut acks) in self.acknowledged {
             let Some(value) = read(&key) else {
-                summary.unknown += values.len() as u64;
+                summary.unknown += acks.len() as u64;
                 continue;
             };
-            lose_from(&key, &mut values, value.saturating_add(1), &mut self.losses);
-            summary.kept += values.len() as u64;
-            summary.applied += u64::from(value).saturating_sub(values.len() as u64);
+            lose_from(&key, &mut acks, value.saturating_add(1), &mut self.lost);
+            summary.kept += acks.len() as u64;
+            summary.applied += u64::from(value).saturating_sub(acks.len() as u64);
         }
-        let lost = self.losses.len() as u64;
-        summary.events = vec![Event { at, cause: Cause::Unseen(NodeNo(0)), lost }];
-        summary.losses = self.losses;
+        self.lost.sort_by_key(|(_, ack)| ack.at);
+        for (key, ack) in self.lost {
+            let (at, cause) = explain(&key, ack).unwrap_or((ack.at, Cause::Unseen(ack.by)));
+            let is_same = |it: &Event| {
+                it.cause == cause && (it.at == at || matches!(cause, Cause::Unseen(_)))
+            };
+            let events = &mut summary.events;
+            let event = events.iter().position(is_same).unwrap_or_else(|| {
+                events.push(Event { at, cause, lost: 0 });
+                events.len() - 1
+            });
+            events[event].at = at;
+            events[event].lost += 1;
+            summary.losses.push(Loss {
+                key,
+                value: ack.value,
+                acknowledged: Some((ack.at, ack.by)),
+                event,
+            });
+        }
     }
 }
 
 /// Marks all writes with a value of `first` or higher as lost.
-fn lose_from(key: &str, values: &mut Vec<u32>, first: u32, losses: &mut Vec<Loss>) {
-    let lost = values.drain(values.partition_point(|&value| value < first)..);
-    let loss = |value| Loss { key: key.to_owned(), value, acknowledged: None, event: 0 };
-    losses.extend(lost.map(loss));
+fn lose_from(key: &str, acks: &mut Vec<Ack>, first: u32, lost: &mut Vec<(String, Ack)>) {
+    let from = acks.partition_point(|ack| ack.value < first);
+    lost.extend(acks.drain(from..).map(|ack| (key.to_owned(), ack)));
 }
 
 #[cfg(test)]
@@ -65,13 +100,16 @@ mod tests {
     #[test]
     fn repeated_value_means_lost_write() {
         let (mut log, mut summary) = (AckLog::default(), Summary::default());
-        for value in [1, 2, 3, 2, 3, 4] {
-            log.acknowledge(b"key", value);
+        let ack = |value, by| Ack { value, at: Time(value.into()), by: NodeNo(by) };
+        for (value, by) in [(1, 1), (2, 1), (3, 1), (2, 4), (3, 4), (4, 4)] {
+            log.acknowledge(b"key", ack(value, by));
         }
-        assert_eq!(log.losses.len(), 2);
-        log.acknowledge(b"unserved", 1);
-        log.audit(&mut summary, Time::ZERO, |key| (key == "key").then_some(3));
+        assert_eq!(log.lost.len(), 2);
+        log.acknowledge(b"unserved", ack(1, 2));
+        log.audit(&mut summary, |key| (key == "key").then_some(3));
         let Summary { kept, applied, unknown, .. } = summary;
         assert_eq!((kept, summary.losses.len(), applied, unknown), (3, 3, 0, 1));
+        let events: Vec<_> = summary.events.iter().map(|it| (it.cause, it.lost)).collect();
+        assert_eq!(events, [(Cause::Unseen(NodeNo(1)), 2), (Cause::Unseen(NodeNo(4)), 1)]);
     }
 }

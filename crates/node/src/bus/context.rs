@@ -35,9 +35,13 @@ pub(crate) enum Decision {
     KeepData,
     /// Delete all keys.
     FlushKeys,
+    /// Overwrite the RDB file after a flush, as FLUSHALL does.
+    FlushFile,
     /// Release slots that another node has taken over. If this node is becoming a replica, it keeps
     /// the keys in those slots until it resyncs.
     ReleaseSlots { slots: Box<SlotSet>, keeps_keys: bool },
+    /// Check the keys against the slot assignments, as at startup.
+    VerifyKeys,
     /// Cancel the running atomic slot migration with the given reason.
     CancelMigration(&'static str),
     /// Clean up the atomic slot migrations that the replaced master left unfinished.

@@ -27,10 +27,11 @@ impl Bus {
         self.sync_nofailover(ctx.config);
         self.pfail_nodes = self.table.counts().pfail;
         self.expire_handshakes(ctx);
+        // This comes first, so that a connection attempt to a dead peer is not taken for a link.
+        self.resend_meets(ctx);
         self.connect_missing(ctx);
         if self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
             self.ping_at_random(ctx);
-            self.resend_meets(ctx);
         }
         let new_pfail = self.check_peers(ctx);
         self.end_cluster_cron(ctx, new_pfail);
@@ -42,6 +43,7 @@ impl Bus {
         self.cron_iteration += 1;
         let topology = self.table.topology();
         self.pfail_nodes = self.table.counts().pfail;
+        self.resend_meets(ctx);
         self.connect_missing(ctx);
         let new_pfail = self.check_peers(ctx);
         if new_pfail || self.table.topology() != topology {

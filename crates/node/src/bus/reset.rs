@@ -5,9 +5,10 @@ use crate::effect::Notice;
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
 use sim_store::id::NodeId;
-use sim_store::rules::Since;
+use sim_store::rules::{Rule, Since};
 
-const SOFT_RESET_LEAVES_SHARD: Since = Since::VALKEY;
+const RESET_FLUSHES_THE_FILE: Since = Since::valkey(9, 0);
+const SOFT_RESET_LEAVES_SHARD: Since = Since::valkey(9, 0);
 
 impl Bus {
     /// Forgets all other nodes and slot assignments (`clusterReset`, §9.21).
@@ -31,6 +32,9 @@ impl Bus {
             for ix in known.into_iter().filter(|&ix| ix != me) {
                 bus.remove_node(ctx, ix);
             }
+            if version.has(Rule::ForgetTravels) {
+                bus.blacklist.clear();
+            }
             if hard {
                 bus.take_new_identity(ctx);
             }
@@ -42,6 +46,9 @@ impl Bus {
         self.make_master(ctx, self.myself);
         ctx.decide(Decision::BecomeMaster);
         ctx.decide(Decision::FlushKeys);
+        if RESET_FLUSHES_THE_FILE.is_in(self.rules.version.release()) {
+            ctx.decide(Decision::FlushFile);
+        }
     }
 
     /// Moves this node to a new shard with a random ID.
@@ -55,6 +62,7 @@ impl Bus {
     pub(crate) fn leave_master(&mut self, ctx: &mut BusCtx<'_>, client: &str) {
         self.log(ctx, BusLine::LeavesMaster { client });
         self.become_empty_master(ctx);
+        self.slots.close_all();
         self.reset_manual_failover(ctx);
         self.then(ctx, Bus::move_to_new_shard);
         self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC | Todo::TELL_ALL);

@@ -6,13 +6,18 @@
 
 use crate::Node;
 use crate::clients::client::ClientFlags;
-use crate::clients::command::{CommandFlags, Spec, is_about_shard_channels, transaction};
+use crate::clients::command::{
+    CommandFlags, Spec, is_about_shard_channels, script_declares_writes, transaction,
+};
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
 use sim_store::keys::keyspace::Key;
-use sim_store::rules::Rule;
+use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
+
+/// The releases that queue a command in a transaction even if its keys have left a migrating slot.
+const CHECKS_KEYS_ONLY_AT_EXEC: Since = Since::valkey(9, 0);
 
 /// The reason this node cannot serve a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,6 +42,8 @@ pub enum Redirect {
 /// A summary of a command's keys, used to decide on a redirect.
 #[derive(Debug, Default)]
 struct KeySummary<'a> {
+    /// True if the client has sent READONLY.
+    readonly: bool,
     first: &'a [u8],
     /// The first key's slot and the node that owns that slot.
     target: Option<(Slot, PeerIx)>,
@@ -86,8 +93,8 @@ pub(crate) fn check(
     if !node.in_cluster_mode() {
         return Ok(None);
     }
-    let queue;
-    let mut keys = KeySummary::default();
+    let mut queue = Vec::new();
+    let mut keys = KeySummary { readonly: flags.readonly, ..KeySummary::default() };
     if spec.name == "exec" {
         queue = transaction::queue(node, client);
         for (queued, args) in &queue {
@@ -95,9 +102,21 @@ pub(crate) fn check(
         }
     } else {
         collect_keys(node, spec, args, &mut keys, ctx)?;
+        let is_queued = || node.clients.get(client).is_some_and(|it| it.transaction.is_some());
+        if keys.missing
+            && CHECKS_KEYS_ONLY_AT_EXEC.is_in(node.config.version.release())
+            && is_queued()
+        {
+            keys.missing = false;
+        }
     }
     let Some(target) = keys.target else { return Ok(None) };
-    decide(node, client, flags, spec, &keys, target)?;
+    let node = &*node;
+    let writes = |spec: &Spec, args: &[Vec<u8>]| {
+        spec.flags.any(CommandFlags::WRITE) || script_declares_writes(node, spec, args)
+    };
+    let any_writes = || queue.iter().any(|(queued, args)| writes(queued, args));
+    decide(node, flags, spec, &keys, target, (|| writes(spec, args), any_writes))?;
     Ok(Some(target.0))
 }
 
@@ -136,11 +155,15 @@ fn collect_keys<'a>(
                 let owner = node.bus.slots.owner(slot).ok_or(Redirect::NotServed)?;
                 keys.target = Some((slot, owner));
                 keys.first = key.bytes;
-                if owner == node.bus.myself {
-                    keys.migrating = node.bus.slots.migrating.get(&slot).copied();
+                // Only Valkey replicas have open slots. They apply them to READONLY clients.
+                let bus = &node.bus;
+                if keys.readonly || bus.is_master() {
+                    if owner == bus.myself || Some(owner) == bus.my_master() {
+                        keys.migrating = bus.slots.migrating.get(&slot).copied();
+                    }
+                    keys.importing =
+                        keys.migrating.is_none() && bus.slots.importing.contains_key(&slot);
                 }
-                keys.importing =
-                    keys.migrating.is_none() && node.bus.slots.importing.contains_key(&slot);
             }
             Some((first, _)) if first != slot => return Err(Redirect::CrossSlot),
             // Repeating the first key does not count as a multi-key request.
@@ -155,14 +178,15 @@ fn collect_keys<'a>(
     Ok(())
 }
 
-/// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8).
+/// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8). The closures
+/// return true if the command itself writes, and if a command in its transaction does.
 fn decide(
     node: &Node,
-    client: LinkId,
     flags: ClientFlags,
     spec: &Spec,
     keys: &KeySummary<'_>,
     (slot, owner): (Slot, PeerIx),
+    (writes, transaction_writes): (impl Fn() -> bool, impl Fn() -> bool),
 ) -> Result<(), Redirect> {
     let is_channel = is_about_shard_channels(spec);
     let setting = || node.config.get("cluster-allow-pubsubshard-when-down");
@@ -174,18 +198,25 @@ fn decide(
         if !node.config.allow_reads_when_down {
             return Err(Redirect::Down);
         }
-        if spec.flags.any(CommandFlags::WRITE) {
+        if writes() {
             return Err(Redirect::DownForWrites);
         }
     }
-    if (keys.migrating.is_some() || keys.importing) && spec.name == "migrate" {
+    if (keys.migrating.is_some() || keys.importing)
+        && spec.name == "migrate"
+        && node.bus.is_master()
+    {
         return Ok(());
     }
     if let Some(target) = keys.migrating
         && keys.missing
     {
         let is_split = keys.present && node.bus.rules.version.has(Rule::SplitKeysWait);
-        return Err(if is_split { Redirect::TryAgain } else { Redirect::Ask(slot, target) });
+        if is_split {
+            return Err(Redirect::TryAgain);
+        }
+        // Most releases let a slot migrate to its own owner, which then serves the command.
+        return if target == node.bus.myself { Ok(()) } else { Err(Redirect::Ask(slot, target)) };
     }
     if keys.importing && (flags.asking || spec.flags.any(CommandFlags::ASKING)) {
         return if keys.multiple && keys.missing { Err(Redirect::TryAgain) } else { Ok(()) };
@@ -196,7 +227,8 @@ fn decide(
     }
     if (flags.readonly || is_channel)
         && node.bus.my_master() == Some(owner)
-        && !transaction::traits(node, client, spec).any(CommandFlags::WRITE)
+        && !writes()
+        && !transaction_writes()
     {
         return Ok(());
     }

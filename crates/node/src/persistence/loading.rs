@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::config::DisklessLoad;
-use crate::effect::{Ctx, Effect, Exit, LinkEnd, LinkId, LinkLoss};
+use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::{self, Dump, DumpOffset, MEMORY_WHEN_CREATED, MIN_SCHEDULED_DURATION};
 use sim_store::keys::footprint::Footprint;
@@ -67,7 +67,7 @@ enum LoadPurpose {
 
 /// An event on the master's connection that arrived during a load.
 #[derive(Debug, Clone)]
-enum Unread {
+pub(crate) enum Unread {
     Message(ReplMessage),
     Lost(LinkEnd, LinkLoss),
 }
@@ -173,8 +173,7 @@ impl Node {
             Some(arrived) => LoadSource::Connection { arrived, cut: false, reading: false },
             None => LoadSource::File,
         };
-        let saved = dump.keys.saved_at.unwrap_or(ctx.now.secs());
-        self.log_rdb_metadata(ctx, saved);
+        self.log_rdb_metadata(ctx, dump.keys.saved_at, dump.keys.format);
         self.begin_loading(ctx, dump, source, LoadPurpose::Synchronize { link, goal });
     }
 
@@ -357,7 +356,8 @@ impl Node {
                 if self.replication.upstream.link() == Some(link) {
                     self.bus.open_slots_of_master(&loading.dump.open_slots);
                 }
-                self.synchronized(ctx, link, goal);
+                let file = (loading.source == LoadSource::File).then_some(&*loading.dump);
+                self.synchronized(ctx, (link, goal), file);
                 self.process_deferred(ctx, link, loading.unread);
             }
         }
@@ -389,19 +389,18 @@ impl Node {
         }
     }
 
-    fn process_deferred(&mut self, ctx: &mut Ctx<'_>, link: LinkId, unread: Vec<Unread>) {
+    pub(crate) fn process_deferred(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        link: LinkId,
+        unread: Vec<Unread>,
+    ) {
         for what in unread {
             match what {
                 Unread::Message(message) => self.upstream_message(ctx, link, message),
                 Unread::Lost(end, loss) => self.upstream_lost(ctx, end, loss),
             }
         }
-    }
-
-    /// Handles SIGTERM during a load by exiting without saving (Appendix B.1).
-    pub(crate) fn terminate_while_loading(&mut self, ctx: &mut Ctx<'_>) {
-        warning!(self, ctx, "Received shutdown signal during loading, exiting now.");
-        ctx.out.effects.push(Effect::Exit(Exit::Shutdown));
     }
 }
 
@@ -416,6 +415,7 @@ impl Loading {
 mod tests {
     use super::*;
     use crate::config::Config;
+    use crate::effect::Exit;
     use crate::lab::Lab;
     use crate::process::{Death, Disk};
     use sim_store::keys::keyspace::Value;

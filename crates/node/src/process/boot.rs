@@ -85,6 +85,7 @@ impl Node {
         let loops = self.process.loop_draws.below(CRON_CYCLE);
         self.process.cron_loops = loops.into();
         self.replication.cron_loops = (loops / CRONS_PER_SECOND).into();
+        self.replication.fed_at = ctx.now.secs() - self.replication.cron_loops;
         self.with_bus(ctx, |bus, ctx| bus.settle(ctx, links, loops.into()));
     }
 
@@ -102,7 +103,8 @@ impl Node {
             stream(Purpose::Identity),
             stream(Purpose::Election),
         );
-        let replication = Replication::new(stream(Purpose::Replication));
+        let mut replication = Replication::new(stream(Purpose::Replication));
+        replication.fed_at = ctx.now.secs();
         let server = Server::new(&boot);
         let process = Process::new(&mut boot, ctx.now.millis());
         let password = boot.config.get("requirepass").unwrap_or_default();
@@ -323,7 +325,7 @@ impl Node {
             let with_keys: Vec<_> =
                 self.keys.slots().filter(|&slot| self.keys.count_in_slot(slot) > 0).collect();
             for slot in self.with_bus(ctx, |bus, ctx| bus.verify_slots(ctx, &with_keys)) {
-                self.keys.delete_slot(slot);
+                self.delete_lost_keys(ctx, slot);
             }
         }
     }
@@ -346,6 +348,11 @@ impl Node {
                 return self.crash(ctx, fault.clone());
             }
         }
+        self.exit_at_startup(ctx);
+    }
+
+    /// Exits with an error status before the node has served any client.
+    pub(crate) fn exit_at_startup(&mut self, ctx: &mut Ctx<'_>) {
         self.process.stage = BootStage::Ended;
         ctx.out.effects.push(Effect::Exit(Exit::Fatal));
     }

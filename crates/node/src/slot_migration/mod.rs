@@ -39,6 +39,7 @@ use sim_store::slot::{Slot, SlotSet};
 
 /// The releases that use Valkey-style migration jobs instead of Redis-style tasks.
 const MIGRATES_WITH_JOBS: Since = Since::VALKEY;
+const HIDES_UNOWNED_KEYS: Since = Since::redis_only(8, 4);
 
 /// A migration state, identified by its name in `CLUSTER MIGRATION STATUS` or
 /// `CLUSTER GETSLOTMIGRATIONS`.
@@ -61,7 +62,9 @@ impl Milestone {
         };
         let tasks =
             TaskState::ALL.iter().filter(|state| !has_none(state)).map(|state| state.name());
-        let jobs = JobState::ALL.iter().filter(|state| **state != JobState::OnPrimary);
+        let jobs = JobState::ALL
+            .iter()
+            .filter(|state| !matches!(state, JobState::OnPrimary | JobState::Authenticating));
         let mut all: Vec<Milestone> = tasks.map(Milestone).collect();
         for milestone in jobs.map(|state| Milestone(state.name())) {
             if !all.contains(&milestone) {
@@ -152,6 +155,22 @@ impl SlotMigrations {
         taken.next()
     }
 
+    /// Returns the slots of the export jobs that have allowed their target to take over.
+    fn granted_slots(&self) -> SlotSet {
+        let mut granted = SlotSet::default();
+        for job in &self.jobs {
+            if (job.side, job.state) == (JobSide::Export, JobState::FailoverGranted) {
+                granted.union_with(&job.slots);
+            }
+        }
+        granted
+    }
+
+    /// Returns true if an export job is waiting for the reply to `AUTH` on this link.
+    fn is_authenticating(&self, link: LinkId) -> bool {
+        self.job_of(link).is_some_and(|at| self.jobs[at].state == JobState::Authenticating)
+    }
+
     /// Returns the index of the job that owns a connection.
     fn job_of(&self, link: LinkId) -> Option<usize> {
         self.jobs.iter().position(|job| job.link == Some(link))
@@ -173,9 +192,38 @@ impl SlotMigrations {
 }
 
 impl Node {
-    /// Returns the slots that this node or its master is importing. Their keys are hidden from
-    /// clients.
-    pub(crate) fn incoming_slots(&self) -> SlotSet {
+    /// Returns true if this release hides the keys of a slot that the node's shard neither owns
+    /// nor imports with SETSLOT (`clusterCanAccessKeysInSlot`).
+    pub(crate) fn hides_unowned_slot(&self, slot: Slot) -> bool {
+        let bus = &self.bus;
+        HIDES_UNOWNED_KEYS.is_in(self.config.version.release())
+            && self.in_cluster_mode()
+            && bus.slots.owner(slot) != Some(bus.top_master(bus.myself))
+            && !bus.slots.importing.contains_key(&slot)
+    }
+
+    /// Returns the slots whose keys are hidden from commands that list keys.
+    pub(crate) fn hidden_slots(&self) -> SlotSet {
+        let mut hidden = self.incoming_slots();
+        if HIDES_UNOWNED_KEYS.is_in(self.config.version.release()) {
+            let unowned = self.keys.slots().filter(|&slot| self.hides_unowned_slot(slot));
+            unowned.for_each(|slot| hidden.insert(slot));
+        }
+        hidden
+    }
+
+    /// Returns true if DBSIZE includes hidden keys. Redis skips the check on a master that is neither
+    /// importing nor trimming (`dbSize`).
+    pub(crate) fn counts_hidden_keys(&self) -> bool {
+        let SlotMigrations { task, trims, .. } = &self.slot_migration;
+        HIDES_UNOWNED_KEYS.is_in(self.config.version.release())
+            && (!self.in_cluster_mode() || self.bus.is_master())
+            && task.as_ref().is_none_or(|task| task.side != TaskSide::Destination)
+            && trims.is_empty()
+    }
+
+    /// Returns the slots that this node or its master is importing atomically.
+    fn incoming_slots(&self) -> SlotSet {
         let mut incoming = SlotSet::default();
         let known = &self.slot_migration;
         if let Some(task) = known.task.as_ref().filter(|task| task.side == TaskSide::Destination) {
@@ -202,6 +250,10 @@ impl Node {
         match input {
             Input::ReplMessage(end, ReplMessage::Slots(message)) => {
                 self.slot_message(ctx, end.id, *message);
+                None
+            }
+            Input::ReplMessage(end, reply) if self.slot_migration.is_authenticating(end.id) => {
+                self.handle_auth_reply(ctx, end.id, &reply);
                 None
             }
             Input::ReplUp(end) if self.slot_migration.has_link(end.id) => {

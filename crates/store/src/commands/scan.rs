@@ -5,9 +5,9 @@
 //! key. A real Redis scan may repeat keys but never skips them.
 
 use crate::commands::error::{CommandResult, integer};
-use crate::commands::sorted_set::format_score;
 use crate::commands::{CommandError, Db};
 use crate::keys::keyspace::Value;
+use crate::keys::sorted_set::format_score;
 use crate::keys::value::Set;
 use crate::resp3::Reply;
 use crate::slot::Slot;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::ControlFlow;
 
+use sim_engine::network::NodeNo;
 use sim_engine::workload::Summary;
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::interpreter::{ClusterView, PeerEntry};
@@ -14,7 +15,7 @@ use sim_scenario::plan::Plan;
 use sim_store::id::NodeId;
 use sim_store::slot::SlotSet;
 use sim_store::text::log::Role;
-use sim_store::time::Wall;
+use sim_store::time::Time;
 
 /// A source of output to compare between runs.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +59,7 @@ impl FinalState {
                 let mut slots = SlotSet::default();
                 let owned = ranges.iter().filter(|(.., owner)| *owner == id);
                 owned.for_each(|&(first, last, _)| slots.insert_run(first, last));
-                NodeLine { id, port: 0, flags, master, config_epoch, is_connected, slots }
+                NodeLine { id, ip: None, port: 0, flags, master, config_epoch, is_connected, slots }
             };
             let lines = (0..view.known_nodes(node)?).filter_map(|index| view.entry(node, index));
             Some((plan.name(node), lines.map(line).collect()))
@@ -80,7 +81,7 @@ pub(super) struct Collector {
     /// The longest outage of each workload, in microseconds.
     pub(super) outages: Vec<(String, u64)>,
     /// Timestamped log messages by node index.
-    logs: BTreeMap<usize, Vec<(Wall, String)>>,
+    logs: BTreeMap<usize, Vec<(Time, String)>>,
 }
 
 impl Sink for Collector {
@@ -94,8 +95,7 @@ impl Sink for Collector {
             }
             // Skip raw lines, such as crash reports, which have no timestamp.
             RecordEvent::Log { line, .. } if line.role != Role::Nobody => {
-                let logged = (line.wall, line.text.clone());
-                self.logs.entry(line.node.index()).or_default().push(logged);
+                self.add_log(line.node, record.at, &line.text);
             }
             RecordEvent::Workload(outcome) => {
                 let Summary { name, .. } = &outcome.summary;
@@ -114,15 +114,13 @@ impl Collector {
         }
     }
 
-    /// Replaces a node's collected log lines. `lines` must cover everything since the script
-    /// started.
-    pub(super) fn put_log(&mut self, node: usize, lines: Vec<String>) {
-        let lines = lines.into_iter().map(|line| (Wall(0), line));
-        self.logs.insert(node, lines.collect());
+    /// Adds a log message, without its header.
+    pub(super) fn add_log(&mut self, node: NodeNo, at: Time, text: &str) {
+        self.logs.entry(node.index()).or_default().push((at, text.to_owned()));
     }
 
     /// Discards the log lines up to `at`, the start of the script.
-    pub(super) fn discard_logs_until(&mut self, at: Wall) {
+    pub(super) fn discard_logs_until(&mut self, at: Time) {
         self.logs.values_mut().for_each(|lines| lines.retain(|(logged, _)| *logged > at));
     }
 
@@ -153,14 +151,23 @@ impl Collector {
 /// Returns true if a log message depends on the host, its files or the build. Such messages are not
 /// compared.
 fn is_host_specific(line: &str) -> bool {
-    const PREFIXES: [&str; 30] = [
+    const PREFIXES: &[&str] = &[
         // Crash reports.
         "(0000",
         "Accessing address",
         "Bio thread for job type",
+        "Bio worker thread #",
         "Crashed running the instruction",
         "Killed by PID",
         "dump of function",
+        "hide-user-data-from-log is on",
+        // Real servers run without a pid file, and the model has no multi-part AOF.
+        "Removing the pid file",
+        "Creating AOF base file",
+        "Creating AOF incr file",
+        "Opening AOF incr file",
+        "RDB is base AOF",
+        "Reading RDB base file",
         // Connection errors differ when a proxy is involved.
         "Error condition on socket for SYNC",
         "Error reply to PING from master",

@@ -83,7 +83,7 @@ impl RealWorkload {
         let mut reader = AuditReader { ports: self.ports.clone(), connections: BTreeMap::new() };
         thread::spawn(move || {
             let read = |key: &str| u32::try_from(reader.count(key, command)?.max(0)).ok();
-            acks.audit(&mut summary, now, read);
+            acks.audit(&mut summary, read);
             summary
         })
     }
@@ -102,15 +102,11 @@ fn drive(workload: &mut Workload, sockets: &mut Sockets) -> Option<Time> {
     Some(workload.alarm().unwrap_or(NEVER))
 }
 
-/// Returns true if a statistic can be computed without access to the servers' internal state.
+/// Returns true if a statistic can be computed for servers on the wall clock.
 pub(super) fn can_be_counted(figure: Figure) -> bool {
     !matches!(
         figure,
-        Figure::LostByFailover
-            | Figure::LostByMerge
-            | Figure::LostUnseen
-            | Figure::StaleReads
-            | Figure::Failovers
+        Figure::LostByFailover | Figure::LostByMerge | Figure::LostUnseen | Figure::Failovers
     )
 }
 

@@ -53,7 +53,11 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
         Block::List(popping) => list_pop::serve(&mut call.db(), key, popping),
         Block::SortedSet(popping) => Ok(sorted_set::serve(&mut call.db(), key, popping)),
         Block::Stream(reading) => Ok(stream::serve(&mut call.db(), key, reading)),
-        Block::Paused(_) | Block::Wait { .. } | Block::SetSlot(..) | Block::Script => return,
+        Block::Paused(_)
+        | Block::Wait { .. }
+        | Block::SetSlot(..)
+        | Block::Shutdown
+        | Block::Script => return,
     };
     let instead = call.rewritten;
     match served {
@@ -73,7 +77,13 @@ pub(super) fn redirect(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.any_blocked_on_keys() {
         return;
     }
-    for client in next_cron_batch(node) {
+    let batch = next_cron_batch(node);
+    redirect_clients(node, ctx, batch);
+}
+
+/// Redirects those of `clients` that are blocked on a key that this node no longer serves.
+pub(crate) fn redirect_clients(node: &mut Node, ctx: &mut Ctx<'_>, clients: Vec<LinkId>) {
+    for client in clients {
         let Some(state) = node.clients.get(client) else { continue };
         let Some(block) = &state.block else { continue };
         let Some(key) = block.keys().first() else { continue };

@@ -10,11 +10,17 @@ use sim_store::id::Endpoint;
 use sim_store::keys::rdb::{self, RestoreError};
 use sim_store::resp::{self, Args, args};
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
 use sim_store::time::{Millis, Span};
+
+/// Earlier releases ignore a timeout of the connect, and fail at the first write.
+const REPORTS_CONNECT_TIMEOUT: Since = Since::redis(7, 4).and_valkey(8, 0);
 
 pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.arg(1);
-    Ok(call.db().read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump(value))))
+    let format = call.node.config.rdb_format();
+    Ok(call.db().read(key).map_or(Reply::Nil, |value| Reply::Bulk(rdb::dump_in(value, format))))
 }
 
 #[derive(Debug, Default)]
@@ -63,8 +69,8 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if ttl < 0 {
         return Err(CommandError::fixed("ERR Invalid TTL value, must be >= 0"));
     }
-    let payload = call.arg(3);
-    let value = call.decode(|limit| rdb::restore_within(payload, limit))?;
+    let (payload, loader) = (call.arg(3), call.node.config.rdb_loader());
+    let value = call.decode(|limit| rdb::restore_within(payload, loader, limit))?;
     let value = value.map_err(|unreadable| match unreadable {
         RestoreError::Footer => {
             CommandError::fixed("ERR DUMP payload version or checksum are wrong")
@@ -193,7 +199,7 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
 fn restore_command(call: &CommandCall<'_, '_>, key: &[u8], replace: bool) -> Option<Args> {
     let entry = call.node.keys.get(key)?;
     let ttl = entry.expires.map_or(0, |deadline| (deadline - call.now()).0.max(1));
-    let dump = rdb::dump(&entry.value);
+    let dump = rdb::dump_in(&entry.value, call.node.config.rdb_format());
     let restore: &[u8] = if call.node.in_cluster_mode() { b"RESTORE-ASKING" } else { b"RESTORE" };
     let mut words = args([restore, key, ttl.to_string().as_bytes(), &dump]);
     if replace {
@@ -220,8 +226,9 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         return;
     }
     let PendingMigrate { client, keys, preamble, copy, execution, .. } = *awaited;
+    let release = node.config.version.release();
     let settled = apply_restore_replies(node, ctx, &keys, preamble, copy, &replies);
-    let reply = match (settled, error.map(failure)) {
+    let reply = match (settled, error.map(|error| failure(error, release))) {
         // An error reply from the target takes precedence over an I/O error.
         (Err(refusal), _) => refusal.into(),
         (Ok(_), Some(failure)) => failure.into(),
@@ -239,9 +246,10 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
 }
 
 /// Converts a `CallError` to the error that MIGRATE returns. Redis uses a non-blocking connect, so
-/// it reports connection failures as write errors.
-fn failure(error: CallError) -> CommandError {
+/// it reports a refused connection as a write error.
+fn failure(error: CallError, release: Release) -> CommandError {
     CommandError::fixed(match error {
+        CallError::Connect if REPORTS_CONNECT_TIMEOUT.is_in(release) => return unreachable(),
         CallError::Refused | CallError::Connect => {
             "IOERR error or timeout writing to target instance"
         }

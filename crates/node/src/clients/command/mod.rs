@@ -42,6 +42,7 @@ mod unknown;
 mod wait;
 
 pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER};
+pub(crate) use blocking::redirect_clients as redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
 pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
@@ -49,8 +50,9 @@ pub(crate) use lookup::{baseline, known};
 pub use lookup::{is_later_and_not_modelled, is_modelled, is_query, later, names, spec_of};
 pub use migrate::call_done;
 pub(crate) use outcome::{CommandOutcome, ControlResult};
-pub(crate) use script::ScriptCache;
+pub(crate) use script::{ScriptCache, declares_writes as script_declares_writes};
 pub(crate) use shard_channels::is_shard_channel_command as is_about_shard_channels;
+pub(crate) use shutdown::{ShutdownState, fail_blocked as fail_blocked_shutdowns};
 pub(crate) use spec::{CommandFlags, Spec};
 
 use std::sync::Arc;
@@ -62,7 +64,6 @@ use crate::clients::command::spec::Action;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
-use crate::persistence::storage::ShutdownSave;
 use sim_store::commands::error;
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
@@ -188,6 +189,11 @@ fn check(
     if let Err(error) = acl::check(node, client, spec, args, ctx) {
         return Err(reject(node, client, Some(spec), error));
     }
+    if flags.in_transaction
+        && let Some(error) = shutdown::refusal_in_transaction(spec, release)
+    {
+        return Err(reject(node, client, Some(spec), error));
+    }
     if matches!(spec.action, Action::NotModelled) {
         let error = CommandError::not_modelled(spec.name);
         return Err(reject(node, client, Some(spec), error));
@@ -200,7 +206,7 @@ fn check(
         })?;
     }
     let traits = transaction::traits(node, client, spec);
-    if let Err(error) = check_role(node, client, flags, spec, traits) {
+    if let Err(error) = check_role(node, client, flags, spec, args, traits) {
         return Err(reject(node, client, Some(spec), error));
     }
     if let Some(error) = script::refusal(node, spec, args) {
@@ -225,6 +231,7 @@ fn check_role(
     client: LinkId,
     flags: ClientFlags,
     spec: &Spec,
+    args: &[Vec<u8>],
     traits: CommandFlags,
 ) -> Result<(), CommandError> {
     let config = &node.config;
@@ -247,13 +254,14 @@ fn check_role(
     let link_is_down = is_replica && !node.replication.upstream.is_connected();
     if link_is_down
         && !config.replica_serve_stale_data
-        && !transaction::all_have(node, client, spec, CommandFlags::STALE)
+        && !transaction::all_have(node, client, spec, args, CommandFlags::STALE)
     {
         return Err(CommandError::fixed(
             "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
         ));
     }
-    if node.is_loading() && !transaction::all_have(node, client, spec, CommandFlags::LOADING) {
+    if node.is_loading() && !transaction::all_have(node, client, spec, args, CommandFlags::LOADING)
+    {
         return Err(CommandError::fixed(LOADING));
     }
     Ok(())
@@ -320,7 +328,9 @@ fn call(
         let cost = (took, written.saturating_sub(sent));
         node.count_slot_output(ctx, (spec, slot), &outcome, done, cost);
     }
-    if let Some(state) = node.clients.get_mut(client) {
+    if (written != sent || !wait::AWAITS_OWN_WRITES.is_in(node.config.version.release()))
+        && let Some(state) = node.clients.get_mut(client)
+    {
         state.written = written;
     }
     outcome
@@ -341,14 +351,9 @@ fn state<'n>(node: &'n mut Node, client: LinkId, ctx: &Ctx<'_>) -> &'n mut Clien
     node.clients.get_or_insert(client, ctx.now.secs())
 }
 
-/// Shuts the server down in response to SIGTERM (Appendix B.1).
+/// Starts the shutdown that follows SIGTERM (Appendix B.1).
 pub fn shutdown(node: &mut Node, ctx: &mut Ctx<'_>) {
-    if node.hands_over_at_sigterm() {
-        // The failover may take a while, and the server keeps running until it finishes.
-        node.process.terminating = false;
-        return node.hand_over_and_exit(ctx, ShutdownSave::Configured);
-    }
-    node.terminate(ctx);
+    node.shutdown_cron(ctx);
 }
 
 /// Runs the parts of `serverCron` that handle clients, key expiry and persistence (§0.1.4).
@@ -359,7 +364,6 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     node.active_expire(ctx);
     node.storage_cron(ctx);
     node.clients.is_paused(now);
-    node.exit_if_ready(ctx);
 }
 
 /// Runs the client part of `beforeSleep`: replies to unblocked clients and executes commands

@@ -9,7 +9,13 @@ use crate::clients::command::{
 use crate::effect::{Ctx, LinkId};
 use sim_store::commands::blocking::{ListPop, SortedSetPop, StreamReadRequest, deadline_in_millis};
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::time::Millis;
+
+/// A command that propagates nothing no longer advances the offset that WAIT waits for.
+pub(super) const AWAITS_OWN_WRITES: Since = Since::redis(7, 2);
+/// The error for WAIT on a replica no longer refers to Redis 4.0.
+const OMITS_REDIS_VERSION: Since = Since::valkey(8, 0);
 
 impl Node {
     /// Returns true if a command received on `link` has to wait for a client pause to end. Only
@@ -40,8 +46,8 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
             // Already unblocked, for example by CLIENT UNBLOCK.
             None => true,
             Some(Block::Paused(_)) => node.clients.effective_pause().is_none(),
-            // Only SCRIPT KILL can unblock this client.
-            Some(Block::Script) => false,
+            // Only SCRIPT KILL or a cancelled shutdown can unblock this client.
+            Some(Block::Script | Block::Shutdown) => false,
             &Some(
                 Block::Wait { until, offset, replicas }
                 | Block::SetSlot(Acknowledgements { until, offset, replicas }, _),
@@ -70,7 +76,7 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
             Some(Block::List(_) | Block::SortedSet(_) | Block::Stream(_)) => {
                 end_wait(node, link, Reply::NilArray, ctx);
             }
-            Some(Block::Script) | None => {}
+            Some(Block::Script | Block::Shutdown) | None => {}
         }
         process_pending(node, link, ctx);
     }
@@ -96,11 +102,12 @@ pub(crate) fn process_pending(node: &mut Node, link: LinkId, ctx: &mut Ctx<'_>) 
 /// Implements `WAIT replicas timeout`.
 pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
     if call.node.replication.master.is_some() {
-        return Err(CommandError::fixed(
-            "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 \
-             if a replica is configured to be writable (which is not the default) writes to \
-             replicas are just local and are not propagated.",
-        ));
+        let since = if OMITS_REDIS_VERSION.is_in(call.release()) { "" } else { "since Redis 4.0 " };
+        return Err(CommandError::err(format_args!(
+            "WAIT cannot be used with replica instances. Please also note that {since}if a replica \
+             is configured to be writable (which is not the default) writes to replicas are just \
+             local and are not propagated."
+        )));
     }
     let (replicas, until) = (call.integer(1)?, deadline_in_millis(call.arg(2), call.now())?);
     let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);

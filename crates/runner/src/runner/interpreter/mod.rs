@@ -15,6 +15,7 @@ mod processes;
 mod queries;
 pub(crate) mod reasons;
 mod replies;
+mod terminals;
 mod timers;
 mod view;
 mod waits;
@@ -31,10 +32,11 @@ pub(crate) use conditions::{WatchedCondition, status_word};
 pub use names::resolve;
 pub use queries::InquiryResult;
 pub use reasons::Observed;
+pub use terminals::{TerminalHost, Terminals};
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
 pub use waits::WaitGoal;
 
-use crate::runner::record::{Ending, RecordEvent, StepDuration};
+use crate::runner::record::{Ending, LogLine, RecordEvent, StepDuration};
 use crate::runner::{Halt, RunResult};
 use listeners::Subscriber;
 use sim_engine::network::NodeNo;
@@ -44,9 +46,9 @@ use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::source::ByteSpan;
 use sim_scenario::step::{ProcessAction, Step};
 use sim_scenario::template::BoundValue;
-use sim_scenario::units::human;
+use sim_scenario::units::{human, is_supported_date};
 use sim_store::rng::{Purpose, Seed, SmallStream};
-use sim_store::time::{Span, Time};
+use sim_store::time::{Span, Time, Wall};
 use timers::Timers;
 
 /// A note that explains why a wait returned immediately, or `None` if the wait took time.
@@ -57,7 +59,7 @@ pub struct ScriptState {
     pub seed: Seed,
     /// The byte range of the current step in the scenario file.
     pub span: ByteSpan,
-    /// The output of the last command.
+    /// The output of the last command, followed by that of any later `log` steps.
     pub output: String,
     /// The latest time at which the run can end.
     pub horizon: Time,
@@ -74,6 +76,11 @@ pub struct ScriptState {
 }
 
 impl ScriptState {
+    /// Makes the lines that a `log` step prints visible to `expect output`.
+    pub fn add_log_output(&mut self, lines: &[LogLine]) {
+        self.output.extend(lines.iter().map(|line| format!("{line}\n")));
+    }
+
     /// Creates the initial state. The run stops at `until` or at the plan's limit, whichever is
     /// earlier.
     #[must_use]
@@ -94,7 +101,7 @@ impl ScriptState {
     }
 
     /// Ends the run because the current step cannot be executed.
-    pub(crate) fn impossible<T>(&self, message: &str, label: impl Into<String>) -> RunResult<T> {
+    pub fn impossible<T>(&self, message: &str, label: impl Into<String>) -> RunResult<T> {
         Err(Halt::Failed(Ending::Impossible, Diagnostic::new(message, self.span.clone(), label)))
     }
 
@@ -105,7 +112,7 @@ impl ScriptState {
 
     /// Fails the current step if a fault was rejected. Only faults that target a node can be
     /// rejected.
-    pub(crate) fn accept(
+    pub fn accept(
         &self,
         plan: &Plan,
         node: Option<NodeNo>,
@@ -114,6 +121,15 @@ impl ScriptState {
         let (Some(node), Err(error)) = (node, result) else { return Ok(()) };
         let message = format!("cannot apply this fault to node {}", plan.name(node));
         self.impossible(&message, error.to_string())
+    }
+
+    /// Fails the current step if a jump would move a clock outside the range of supported dates.
+    pub fn check_clock_jump(&self, clock: Wall, by: i64) -> RunResult {
+        if clock.0.checked_add_signed(by).is_some_and(|shown| is_supported_date(Wall(shown))) {
+            return Ok(());
+        }
+        let label = "the date must be between the years 1970 and 2099";
+        self.impossible("the clock would be out of range", label)
     }
 
     /// Returns true if the user requested the run's end time. Reaching that time is then not a

@@ -86,10 +86,16 @@ impl Hindsight {
         let is_action = |at: &usize| match story.turns[*at].act {
             Act::Typed(_) => self.commands.contains(at),
             Act::Fault(_) | Act::Started(..) | Act::Crashed(_) | Act::Ended(..) => true,
-            Act::Refused(..) | Act::Astray { .. } => false,
+            Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => false,
             Act::Notice(_, notice) => matches!(notice, Notice::Ordered(_)),
         };
-        (begun..story.turns.len()).find(is_action).unwrap_or(story.turns.len())
+        let Some(first) = (begun..story.turns.len()).find(is_action) else {
+            return story.turns.len();
+        };
+        // A command may be entered just before the cluster is ready, and take effect just after.
+        let is_first_effect =
+            |&typed: &usize| story.turns[typed..first].iter().all(|it| it.typed != Some(typed));
+        story.turns[first].typed.filter(is_first_effect).unwrap_or(first)
     }
 }
 

@@ -2,8 +2,9 @@
 
 use std::cmp::Ordering;
 
-use crate::commands::sorted_set::{format_score, write, write_or_create};
+use crate::commands::sorted_set::{write, write_or_create};
 use crate::commands::{CommandError, CommandResult, Db};
+use crate::keys::sorted_set::format_score;
 use crate::resp3::Reply;
 use crate::text::float;
 

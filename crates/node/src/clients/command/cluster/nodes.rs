@@ -9,27 +9,36 @@ use crate::clients::command::cluster::{find, find_or_error};
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::wire::packet::Epoch;
-use sim_store::id::Endpoint;
+use sim_store::id::{Endpoint, NodeId};
 use sim_store::resp3::Reply;
 use sim_store::rules::{Rule, Since};
 use sim_store::text::number;
 
 const FAILOVER_TAKES_REPLICAID: Since = Since::valkey(9, 0);
+const MEET_ERRORS_OMIT_TCP: Since = Since::redis(7, 2);
+const MEET_CHECKS_PORTS: Since = Since::valkey(8, 1);
+const REPLICATE_IS_IDEMPOTENT: Since = Since::valkey(8, 0);
 
 /// Implements `CLUSTER MEET ip port [bus-port]` (§9.2).
 pub(super) fn meet(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let protocol = if MEET_ERRORS_OMIT_TCP.is_in(call.release()) { "" } else { "TCP " };
     let number = |at: usize, which: &str| {
         let argument = call.arg(at);
         number::parse(argument).ok_or_else(|| {
             let argument = text(argument);
-            CommandError::err(format_args!("Invalid TCP {which} port specified: {argument}"))
+            CommandError::err(format_args!("Invalid {protocol}{which} port specified: {argument}"))
         })
     };
-    let port = number(3, "base")?;
+    let in_range = |port: i64, error: &'static str| {
+        let is_refused = MEET_CHECKS_PORTS.is_in(call.release()) && !(1..=65_535).contains(&port);
+        if is_refused { Err(CommandError::fixed(error)) } else { Ok(port) }
+    };
+    let port = in_range(number(3, "base")?, "ERR Port number is out of range")?;
     let cport = match call.args.len() {
         5 => number(4, "bus")?,
         _ => port.saturating_add(Endpoint::BUS_PORT_OFFSET.into()),
     };
+    let cport = in_range(cport, "ERR Cluster bus port number is out of range")?;
     let Some(to) = endpoint(&text(call.arg(2)), port, cport) else {
         return Err(CommandError::err(format_args!(
             "Invalid node address specified: {}:{}",
@@ -64,6 +73,9 @@ pub(super) fn save_config(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements `CLUSTER FORGET id` (§9.17).
 pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if find(call, 2).is_none() && is_already_forgotten(call) {
+        return Ok(Reply::ok());
+    }
     let node = find_or_error(call, 2)?;
     let bus = &call.node.bus;
     if node == bus.myself {
@@ -89,6 +101,15 @@ pub(super) fn forget(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
+/// Returns true if the ID is blacklisted in a version that gossips FORGET. The gossip may arrive
+/// before a script that sends the command to every node, so those versions reply OK.
+fn is_already_forgotten(call: &mut CommandCall<'_, '_>) -> bool {
+    let (id, now) = (NodeId::from_argument(call.arg(2)), call.node.unix_now());
+    let (bus, ids) = (&mut call.node.bus, &call.ctx.ids);
+    let node = bus.blacklist.keys().copied().find(|&node| Some(ids.id(node)) == id);
+    bus.rules.version.has(Rule::ForgetTravels) && node.is_some_and(|it| bus.blacklisted(it, now))
+}
+
 /// Implements `CLUSTER REPLICATE id` (§9.18).
 pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let master = find_or_error(call, 2)?;
@@ -104,6 +125,9 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::fixed(
             "ERR To set a master the node must be empty and without assigned slots.",
         ));
+    }
+    if bus.my_master() == Some(master) && REPLICATE_IS_IDEMPOTENT.is_in(call.release()) {
+        return Ok(Reply::ok());
     }
     call.node.with_bus(call.ctx, |bus, ctx| bus.replicate(ctx, master));
     Ok(Reply::ok())

@@ -1,0 +1,79 @@
+//! The errors of a lockstep run. A server's crash is not an error, but an [`ServerExit`](super::ServerExit).
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use crate::real::RealError;
+use crate::real::allowlist::NotAllowed;
+use sim_engine::world::FaultError;
+use sim_store::time::{Span, Time};
+
+/// The reason why a process did not end its turn.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Hang {
+    #[error("used 3 s of CPU time without waiting or reading a clock")]
+    Spinning,
+    /// Holds the kernel functions in which the threads sleep, where Linux reveals them.
+    #[error("is blocked in a call that cannot run on virtual time (waiting in: {0})")]
+    Blocked(String),
+}
+
+impl Hang {
+    fn advice(&self) -> &'static str {
+        match self {
+            Hang::Spinning => "; if it uses I/O threads, set `io-threads 1`",
+            Hang::Blocked(_) => "",
+        }
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum LockstepError {
+    #[error(transparent)]
+    Real(#[from] RealError),
+    #[error(transparent)]
+    NotAllowed(#[from] NotAllowed),
+    #[error(transparent)]
+    Fault(#[from] FaultError),
+    #[error("the fault is not supported on real servers: {0}")]
+    UnsupportedFault(&'static str),
+    #[error(
+        "this build cannot run servers on virtual time: build it for 64-bit Linux with glibc, \
+         without SIM_NO_PRELOAD"
+    )]
+    NoLibrary,
+    #[error("{} is statically linked: use a dynamically linked build", .0.display())]
+    StaticallyLinked(PathBuf),
+    #[error(
+        "{} did not load the preloaded library: if it is a wrapper script, keep its arguments, \
+         environment and standard input, or use the executable that it runs",
+        .0.display()
+    )]
+    NotPreloaded(PathBuf),
+    #[error(
+        "{} starts the server in another process group, where it could outlive the run: remove \
+         `setsid` or `timeout` from the wrapper script",
+        .0.display()
+    )]
+    LeftGroup(PathBuf),
+    #[error("{} did not listen on {address} within {waited} of virtual time", program.display())]
+    NotListening { program: PathBuf, address: SocketAddr, waited: Span },
+    #[error("{} did not finish `--version`: it {hang}", program.display())]
+    NoVersion { program: PathBuf, hang: Hang },
+    #[error("{} {hang}, at {}{}", program.display(), Span(at.0), hang.advice())]
+    Hung { program: PathBuf, at: Time, hang: Hang },
+    #[error("{} needs {what}, which is not supported on virtual time", program.display())]
+    Unsupported { program: PathBuf, what: String },
+    #[error("{} corrupted its connection to the simulator", .0.display())]
+    Protocol(PathBuf),
+    #[error("invalid node address {0}: expected a unique IPv4 address and port")]
+    InvalidAddress(SocketAddr),
+    #[error("invalid command: {0}")]
+    InvalidCommand(String),
+    #[error("{0} sent an invalid reply")]
+    InvalidReply(SocketAddr),
+    #[error("the connection to {0} ended before the reply")]
+    Disconnected(SocketAddr),
+    #[error("{address} did not reply within {waited}")]
+    NoReply { address: SocketAddr, waited: Span },
+}

@@ -1,0 +1,50 @@
+//! Runs scenarios on real servers in virtual time. See `docs/lockstep.md`.
+//!
+//! [`run()`] executes a plan with the same interpreter, redis-cli model and workloads as the
+//! simulator, but the nodes are unmodified Redis or Valkey processes. It needs Linux. On other
+//! platforms, [`Servers`] cannot be created.
+//!
+//! *Architecture invariant:* querying a real node is visible to that node, so the queries depend
+//! only on the plan and the seed, never on the options or the sink. Tools read the [`Trace`]
+//! afterwards. One seed therefore gives the same run under every command.
+#![allow(clippy::result_large_err)] // A `Halt` is returned once per run.
+
+#[cfg(all(feature = "servers", unix))]
+pub(crate) mod allowed;
+mod debugging;
+mod events;
+mod finished;
+#[cfg(all(feature = "servers", unix))]
+pub(crate) mod initial_files;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod preflight;
+mod replay;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod run;
+#[cfg(all(feature = "servers", target_os = "linux"))]
+mod servers;
+mod snapshot;
+mod sweep;
+mod trace;
+#[cfg(not(all(feature = "servers", target_os = "linux")))]
+mod unavailable;
+#[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
+pub(crate) mod view;
+
+pub use debugging::{DebuggerStop, Repetition};
+pub use finished::{RealFinished, RunError};
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub use run::run_coarse;
+pub use snapshot::NodeSnapshot;
+pub use sweep::{SweepError, sweep, unobservable};
+pub use trace::{Trace, TraceEvent};
+#[cfg(not(all(feature = "servers", target_os = "linux")))]
+pub use unavailable::run_coarse;
+#[cfg(not(all(feature = "servers", target_os = "linux")))]
+pub use unavailable::{Servers, TurnRecording, preflight, run, run_with_stop};
+#[cfg(all(feature = "servers", target_os = "linux"))]
+pub use {
+    preflight::preflight,
+    run::{TurnRecording, run, run_with_stop},
+    servers::Servers,
+};

@@ -1,0 +1,106 @@
+//! Replays a [`Trace`] to the consumers of simulated runs, so that measures, timelines and pages
+//! are defined once for real and simulated nodes.
+
+use std::collections::BTreeSet;
+
+use crate::real_runner::events::{self, BUG_REPORT_START, EventSink};
+use crate::real_runner::{Trace, TraceEvent};
+use sim_engine::network::NodeNo;
+use sim_engine::network::message::Kind;
+use sim_engine::world::observe::{Fault, Observer, Record, RecordPayload, Wants};
+use sim_node::effect::{LinkId, Notice};
+use sim_runner::story::Act;
+use sim_runner::story::observed::ObservedStory;
+use sim_scenario::plan::Plan;
+use sim_store::id::Ids;
+use sim_store::time::{EventId, Span, Time, Wall};
+
+impl Trace {
+    /// Sends `observer` the [records](sim_engine::world::observe) of faults, commands and notices.
+    pub fn replay(&self, plan: &Plan, observer: &mut dyn Observer) {
+        let (wants, start) = (observer.wants(), plan.header.start);
+        let crashed = BTreeSet::new();
+        events::read(
+            plan,
+            self,
+            &mut ObserverRecords { observer, wants, start, now: Time::ZERO, crashed },
+        );
+    }
+
+    /// Adds the events of the run to a story.
+    pub fn add_to(&self, plan: &Plan, story: &mut ObservedStory<'_>) {
+        events::read(plan, self, &mut StoryEvents { story, is_in_script: false });
+    }
+}
+
+struct ObserverRecords<'o> {
+    observer: &'o mut dyn Observer,
+    wants: Wants,
+    start: Wall,
+    now: Time,
+    /// The nodes that have crashed since they last started.
+    crashed: BTreeSet<NodeNo>,
+}
+
+impl ObserverRecords<'_> {
+    fn record(&mut self, what: RecordPayload<'_>, ids: &Ids) {
+        let is_repeated = match what {
+            RecordPayload::Crashed { node } => !self.crashed.insert(node),
+            RecordPayload::Started { node, .. } => {
+                self.crashed.remove(&node);
+                false
+            }
+            _ => false,
+        };
+        if !is_repeated && self.wants.covers(&what) {
+            let (at, wall) = (self.now, self.start + Span(self.now.0));
+            let (event, cause) = (EventId::OUTSIDE, EventId::OUTSIDE);
+            self.observer.record(&Record { at, wall, event, cause, what }, ids);
+        }
+    }
+}
+
+impl EventSink for ObserverRecords<'_> {
+    fn begin(&mut self, at: Time, event: &TraceEvent, ids: &Ids) {
+        self.now = at;
+        let what = match *event {
+            TraceEvent::Command(node, ref args) => {
+                RecordPayload::Command { node, client: LinkId(0), kind: Kind::Call, args }
+            }
+            // A measurement starts when the crash does. The exit follows the bug report, and it is
+            // not traced on the wall clock.
+            TraceEvent::Fault(Fault::Crash(node)) => RecordPayload::Crashed { node },
+            TraceEvent::Log(node, ref line) if line.contains(BUG_REPORT_START) => {
+                RecordPayload::Crashed { node }
+            }
+            _ => return,
+        };
+        self.record(what, ids);
+    }
+
+    fn push(&mut self, act: Act, _: bool, ids: &Ids) {
+        if let Some(what) = act.payload() {
+            self.record(what, ids);
+        }
+    }
+}
+
+struct StoryEvents<'s, 'p> {
+    story: &'s mut ObservedStory<'p>,
+    is_in_script: bool,
+}
+
+impl EventSink for StoryEvents<'_, '_> {
+    fn begin(&mut self, at: Time, event: &TraceEvent, _: &Ids) {
+        self.is_in_script |= matches!(event, TraceEvent::Step(_));
+        self.story.begin_event(at, matches!(event, TraceEvent::Command(..)));
+    }
+
+    fn push(&mut self, act: Act, is_found: bool, ids: &Ids) {
+        // A timeline begins with the first action, and setting up the cluster does not count.
+        let is_action = matches!(act, Act::Fault(_) | Act::Notice(_, Notice::Ordered(_)));
+        if self.is_in_script || !is_action {
+            self.story.push(act, is_found, ids);
+        }
+    }
+}

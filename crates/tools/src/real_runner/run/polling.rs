@@ -1,0 +1,248 @@
+//! Decides when to query the nodes, and keeps their snapshots.
+//!
+//! A node's state can only change in one of its turns, but a query costs as much as a turn. A node
+//! is therefore queried after a turn, immediately if it has logged something, and otherwise at a
+//! limited rate. Polling is needed because some changes, such as PFAIL, are not logged.
+
+use std::sync::Arc;
+
+use crate::real_runner::run::nodes::{NodeState, RealNodes};
+use crate::real_runner::view::NodeSource as _;
+use crate::real_runner::{NodeSnapshot, TraceEvent};
+use sim_engine::network::NodeNo;
+use sim_engine::workload::Cause;
+use sim_engine::world::ProcessStatus;
+use sim_runner::runner::interpreter::info_field;
+use sim_store::resp::{Args, Reply, args};
+use sim_store::time::{Span, Time};
+
+/// The minimum interval between two queries of a node while changes are likely. This bounds the
+/// error of event times.
+const ACTIVE_INTERVAL: Span = Span::millis(20);
+/// The interval once the cluster is quiescent.
+const QUIET_INTERVAL: Span = Span::secs(1);
+
+pub(super) struct Polling {
+    commands: [Args; 2],
+    nodes: Vec<NodePolling>,
+    /// How long changes remain likely after a fault, an admin command or another change.
+    aftermath: Span,
+    active_until: Time,
+    /// With delay or loss, a node can become suspect at any time. A cut has a steady state.
+    has_erratic_paths: bool,
+    /// Increases whenever the result of a condition may have changed.
+    version: u64,
+}
+
+#[derive(Clone, Default)]
+struct NodePolling {
+    last_query: Time,
+    /// True if the node has had a turn since its last query.
+    is_stale: bool,
+}
+
+impl Polling {
+    pub(super) fn new(states: &[NodeState]) -> Polling {
+        let timeout = states.iter().filter_map(|state| state.node_timeout).max();
+        Polling {
+            commands: NodeSnapshot::commands(),
+            nodes: vec![NodePolling::default(); states.len()],
+            // A silent peer is pinged after half a timeout, and flagged one timeout later.
+            aftermath: timeout.unwrap_or_default().times(2) + QUIET_INTERVAL,
+            active_until: Time::ZERO,
+            has_erratic_paths: false,
+            version: 0,
+        }
+    }
+
+    fn due(&self, node: &NodePolling) -> Option<Time> {
+        let is_active = self.has_erratic_paths || node.last_query < self.active_until;
+        let interval = if is_active { ACTIVE_INTERVAL } else { QUIET_INTERVAL };
+        node.is_stale.then_some(node.last_query + interval)
+    }
+}
+
+impl RealNodes {
+    pub(super) fn version(&self) -> u64 {
+        self.polling.version
+    }
+
+    /// Stops faults and changes from making the queries frequent.
+    pub(super) fn poll_rarely(&mut self) {
+        self.polling.aftermath = Span::ZERO;
+    }
+
+    /// Keeps the queries frequent for the time being, because the script is waiting for a change.
+    pub(super) fn watch_closely(&mut self) {
+        self.stay_active(QUIET_INTERVAL);
+    }
+
+    /// Makes the queries frequent until the effects of an event have died down.
+    pub(super) fn note_activity(&mut self) {
+        self.polling.version += 1;
+        self.stay_active(self.polling.aftermath);
+    }
+
+    fn stay_active(&mut self, span: Span) {
+        self.polling.active_until = self.polling.active_until.max(self.now() + span);
+    }
+
+    pub(super) fn note_fault(&mut self) {
+        self.polling.has_erratic_paths =
+            self.with(|it| it.paths().impaired().any(|(.., path)| !path.cut));
+        self.note_activity();
+    }
+
+    pub(super) fn next_poll(&self) -> Option<Time> {
+        let kills = self.states.iter().filter_map(|state| state.kill_at);
+        self.polling.nodes.iter().filter_map(|node| self.polling.due(node)).chain(kills).min()
+    }
+
+    pub(super) fn after_turn(&mut self, node: NodeNo, has_logged: bool) {
+        self.polling.nodes[node.index()].is_stale = true;
+        if has_logged || self.status(node) == ProcessStatus::Starting || self.is_due(node) {
+            self.refresh_node(node);
+        }
+    }
+
+    fn is_due(&self, node: NodeNo) -> bool {
+        self.polling.due(&self.polling.nodes[node.index()]).is_some_and(|due| due <= self.now())
+    }
+
+    pub(super) fn poll_due(&mut self) {
+        for node in self.all() {
+            self.kill_if_overdue(node);
+            if self.is_due(node) {
+                self.refresh_node(node);
+            }
+        }
+    }
+
+    /// Brings all snapshots up to date.
+    pub(super) fn refresh(&mut self) {
+        self.all().for_each(|node| self.refresh_node(node));
+    }
+
+    pub(super) fn refresh_node(&mut self, node: NodeNo) {
+        use ProcessStatus::{Blocked, Running, Starting};
+        let (now, status) = (self.now(), self.status(node));
+        let polling = &mut self.polling.nodes[node.index()];
+        if !std::mem::take(&mut polling.is_stale) || !matches!(status, Starting | Running | Blocked)
+        {
+            return;
+        }
+        polling.last_query = now;
+        self.polling.version += 1;
+        let replies = self.call(node, &self.polling.commands);
+        let phase = &mut self.states[node.index()].phase;
+        match replies.as_deref() {
+            Some([info, nodes]) => {
+                *phase = Running;
+                self.update_snapshot(node, info, nodes);
+                if self.states[node.index()].is_loading {
+                    self.check_loaded(node);
+                }
+            }
+            _ if status == Running => *phase = Blocked,
+            _ => {}
+        }
+        self.collect();
+    }
+
+    fn update_snapshot(&mut self, node: NodeNo, info: &Reply, nodes: &Reply) {
+        let current = &mut self.states[node.index()].snapshot;
+        if let Some(error) = info.error().or(nodes.error()) {
+            // A server that is loading or running a script keeps its view of the cluster.
+            current.take_if(|_| !error.starts_with("LOADING") && !error.starts_with("BUSY"));
+            return;
+        }
+        let (Some(info_text), Some(nodes_text)) = (info.text(), nodes.text()) else { return };
+        let is_same = |before: &&mut Arc<NodeSnapshot>| {
+            let is_same_field =
+                |name| info_field(&before.info, name) == info_field(info_text, name);
+            ["cluster_state", "cluster_current_epoch"].into_iter().all(is_same_field)
+                && is_same_table(&before.nodes, nodes_text)
+        };
+        if let Some(before) = current.as_mut().filter(is_same) {
+            // Most queries end here, so avoid parsing the table.
+            let snapshot = Arc::make_mut(before);
+            info_text.clone_into(&mut snapshot.info);
+            nodes_text.clone_into(&mut snapshot.nodes);
+            for (line, text) in snapshot.lines.iter_mut().zip(nodes_text.lines()) {
+                if line.flags.is_failing() {
+                    line.is_connected = !text.contains(" disconnected");
+                }
+            }
+            return;
+        }
+        let Some(snapshot) = NodeSnapshot::from_replies(info, nodes).map(Arc::new) else { return };
+        let before = current.replace(Arc::clone(&snapshot));
+        if let Some(myself) = snapshot.myself() {
+            self.states[node.index()].id = Some(myself.id);
+            let was_replica =
+                before.as_ref().and_then(|it| it.myself()).filter(|it| it.flags.is_replica());
+            if let Some(was) =
+                was_replica.filter(|_| myself.flags.is_master() && !myself.slots.is_empty())
+            {
+                let master = self.all().find(|it| self.states[it.index()].id == was.master);
+                let epoch = myself.config_epoch;
+                self.data_changes.push(Cause::Failover { heir: node, master, epoch });
+            }
+        }
+        self.record(TraceEvent::Snapshot(node, snapshot));
+        self.note_activity();
+    }
+
+    /// Notes a restart once the process has loaded its data.
+    fn check_loaded(&mut self, node: NodeNo) {
+        let replies = self.call(node, &[args(["DBSIZE"])]).unwrap_or_default();
+        if replies.first().is_some_and(|it| it.error().is_none_or(|it| !it.starts_with("LOADING")))
+        {
+            self.states[node.index()].is_loading = false;
+            self.data_changes.push(Cause::Restart(node));
+        }
+    }
+}
+
+/// Compares two replies to CLUSTER NODES, except for the times of the last ping and pong. It also
+/// ignores links to failing peers, because a node reconnects to those in every cron tick.
+fn is_same_table(one: &str, other: &str) -> bool {
+    let is_same_line =
+        |one: &str, other: &str| one == other || stable_parts(one) == stable_parts(other);
+    let mut others = other.lines();
+    one.lines().all(|one| others.next().is_some_and(|other| is_same_line(one, other)))
+        && others.next().is_none()
+}
+
+/// Returns the ID, address, flags, master, epoch, link state and slots of a line.
+fn stable_parts(line: &str) -> [&str; 7] {
+    let mut fields = line.splitn(9, ' ');
+    let [id, address, flags, master, _ping, _pong, epoch, link, slots] =
+        std::array::from_fn(|_| fields.next().unwrap_or_default());
+    let is_failing = flags.contains(",fail");
+    [id, address, flags, master, epoch, if is_failing { "" } else { link }, slots]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamps_and_links_to_failing_peers_are_not_changes() {
+        let healthy = "a :1@2 master - 5 6 1 connected 0-9";
+        assert!(is_same_table(healthy, "a :1@2 master - 0 7 1 connected 0-9"));
+        for changed in [
+            "a :1@2 master - 5 6 2 connected 0-9",
+            "a :1@2 master - 5 6 1 disconnected 0-9",
+            "a :1@2 master,fail? - 5 6 1 connected 0-9",
+            "a :1@2 master - 5 6 1 connected 0-9 [3->-b]",
+            "a :1@2 master - 5 6 1 connected 0-9\nb :3@4 handshake - 0 0 0 disconnected",
+        ] {
+            assert!(!is_same_table(healthy, changed), "{changed}");
+        }
+        assert!(is_same_table(
+            "a : slave,fail - 5 6 1 connected",
+            "a : slave,fail - 5 6 1 disconnected"
+        ));
+    }
+}
