@@ -53,7 +53,7 @@ pub struct ObservedStory<'a> {
 }
 
 impl<'a> ObservedStory<'a> {
-    /// Starts a story. `script` holds the records that a [`ScriptLog`] has kept.
+    /// Creates an empty story from the script records that a [`ScriptLog`] collected.
     #[must_use]
     pub fn new(plan: &'a Plan, script: Vec<Record>) -> ObservedStory<'a> {
         let recorder = Recorder::new(plan, false);

@@ -116,7 +116,7 @@ fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup, kind: u8) {
         consumer.pending.iter().for_each(|id| out.extend(id.bytes()));
     }
     if kind >= kind::STREAM_LISTPACKS_5 {
-        // The number of pending entries without a consumer, which are not modelled.
+        // Pending entries without a consumer are not modelled, so their count is zero.
         length(out, 0);
     }
 }

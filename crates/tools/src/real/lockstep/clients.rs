@@ -64,7 +64,7 @@ impl StreamClients {
     }
 
     fn get(&mut self, client: &ClientId) -> &mut StreamClient {
-        self.open.get_mut(&client.0).expect("the client belongs to another cluster")
+        self.open.get_mut(&client.0).expect("a client is open until it is disconnected")
     }
 }
 
