@@ -43,7 +43,7 @@ pub(super) fn load_quietly(path: &Path, text: &[u8], overrides: &[String]) -> Cl
 /// Prints the notes and warnings of a scenario that runs on the model, on stderr.
 pub(super) fn print_diagnostics(plan: &Plan) {
     print_notes(&plan.notes);
-    plan.ignored_directives().iter().for_each(|text| warn(text));
+    plan.ignored_directives().iter().chain(&plan.retired_rules()).for_each(|text| warn(text));
 }
 
 /// Returns the version to simulate for an existing cluster. Detects it from the CLUSTER NODES

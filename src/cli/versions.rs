@@ -33,7 +33,7 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
                 writeln!(out, "{name:<12}{}", version.title())?;
             }
             writeln!(out, "\nRules added since Redis 6.2.3:")?;
-            write_rules(out, |_| true)?;
+            write_rules(out, |rule| !rule.is_retired())?;
         }
     }
     Ok(ExitStatus::Success)

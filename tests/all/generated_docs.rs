@@ -126,7 +126,7 @@ fn version_rules() -> String {
 }
 
 fn experimental_rules() -> String {
-    let rules = Rule::ALL.iter().filter(|rule| rule.versions().is_empty());
+    let rules = Rule::ALL.iter().filter(|rule| rule.versions().is_empty() && !rule.is_retired());
     let names: Vec<String> = rules.map(|rule| format!("`{}`", rule.name())).collect();
     names.chunks(3).map(|line| line.join(", ")).collect::<Vec<_>>().join(",\n") + ".\n"
 }

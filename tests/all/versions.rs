@@ -314,19 +314,15 @@ const PROPOSED_FIXES: &[(Rule, &str)] = &[
     (Rule::ElectionsComeFirst, "found/old_master_takes_a_newer_epoch"),
     (Rule::DeadOwnersAreToldOf, "found/takeover_ties_with_a_dead_master"),
     (Rule::ReplicasChangeNoSlots, "found/replica_adds_slots"),
-    (Rule::NewOwnersTakeAnEpoch, "found/slot_has_two_owners"),
     (Rule::MovedSlotsAreSynced, "found/power_loss_undoes_a_move"),
     (Rule::MovesNeedAMajority, "found/minority_moves_slots"),
     (Rule::OpenSlotsAreNotClaimed, "found/two_reshards_lose_slots"),
-    (Rule::ImportsAreDefended, "found/two_reshards_lose_slots"),
     (Rule::DeadReplicasDoNotMigrate, "found/dead_replica_is_to_migrate"),
     (Rule::DisconnectedReplicasStay, "found/replica_leaves_a_dead_master"),
     (Rule::RestartedMastersGiveWay, "found/restarted_master_is_empty"),
     (Rule::OwnMessagesAreDropped, "found/hears_itself"),
     (Rule::LoneNodesClaimNoSlots, "found/keys_claim_slots"),
     (Rule::OwnersAreNotForgotten, "found/forgotten_master_is_not_replaced"),
-    (Rule::RestartedNodesAddNone, "found/forgotten_node_is_back"),
-    (Rule::UnsentMessagesAreLost, "found/old_message_ends_a_shard"),
     (Rule::OldMessagesAreDropped, "found/old_message_ends_a_shard"),
     (Rule::ReplicasKnowTheirMaster, "later/replica_copies_a_stranger"),
 ];
@@ -345,6 +341,21 @@ fn each_proposed_fix_prevents_its_violation() {
         let rule = format!("\"+{}\"", rule.name());
         assert_eq!([violates(""), violates(&rule)], [true, false], "{name} {rule}");
     }
+}
+
+#[test]
+fn retired_rule_is_accepted_with_a_warning_and_has_no_effect() {
+    let load =
+        |overrides: &[&str]| common::load("scenarios/found/slot_has_two_owners.toml", overrides);
+    let retired = Rule::ALL.iter().filter(|rule| rule.is_retired());
+    let names: Vec<String> = retired.map(|rule| format!("+{}", rule.name())).collect();
+    let (plain, changed) = (load(&[]), load(&[&format!("cluster.rules={names:?}")]));
+    assert_eq!((plain.retired_rules().len(), changed.retired_rules().len()), (0, 6));
+    assert_eq!(
+        changed.retired_rules()[0],
+        "the rule `takeovers-have-no-vote` is retired and has no effect"
+    );
+    assert_eq!(trial::judge(&plain), trial::judge(&changed));
 }
 
 /// This is not in `tests/data/upstream`, because real servers may not run scripts.
@@ -575,7 +586,7 @@ fn the_manual_lists_all_versions_and_rules() {
     let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
     let printed = String::from_utf8(program.arg("versions").output().unwrap().stdout).unwrap();
     let printed = printed.split_whitespace().collect::<Vec<_>>().join(" ");
-    for rule in Rule::ALL {
+    for rule in Rule::ALL.iter().filter(|rule| !rule.is_retired()) {
         let versions = rule.versions_text();
         if rule.versions().is_empty() {
             // The manual lists experimental rules by name only. `sim versions` has the details.

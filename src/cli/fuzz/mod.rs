@@ -168,6 +168,9 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
             CliError::Usage(message, error.to_string())
         })
     });
+    for change in profile.rules.iter().filter(|change| change.rule.is_retired()) {
+        input::warn(&change.rule.retirement_warning());
+    }
     let mut campaign = Campaign { profile, ground: base.transpose()? };
     if args.without.is_some() {
         enable_known_fixes(&mut campaign)?;

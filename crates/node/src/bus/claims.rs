@@ -38,8 +38,6 @@ struct Rebound {
     lost: SlotSet,
     /// All slots that were assigned to the claimer.
     taken: SlotSet,
-    /// True if this node kept a slot that it recently imported from the claimer.
-    defended: bool,
     /// The slot ranges that moved between shards, each with its previous owner. They are collected
     /// only if the simulated release logs them.
     moved: Vec<(Slot, Slot, PeerIx)>,
@@ -162,8 +160,7 @@ impl Bus {
             }
             let is_mine = owner == Some(self.myself);
             let from_my_shard = owner == my_shard;
-            let can_move_range =
-                self.slots.importing.is_empty() && (!is_mine || self.imported.is_empty());
+            let can_move_range = self.slots.importing.is_empty();
             if !is_kept && can_move_range {
                 let slots = first.up_to(last).len() as u16;
                 rebound.from_my_shard += if from_my_shard { slots } else { 0 };
@@ -176,10 +173,6 @@ impl Bus {
             for slot in first.up_to(last) {
                 let is_imported = imports_stay && self.slots.importing.contains_key(&slot);
                 if is_imported || is_kept && !self.is_released(slot) {
-                    continue;
-                }
-                if is_mine && self.imported.get(&slot).is_some_and(|(from, _)| *from == claimer) {
-                    rebound.defended = true;
                     continue;
                 }
                 if is_mine {
@@ -252,12 +245,8 @@ impl Bus {
         if by == self.myself {
             return self.log(ctx, BusLine::UpdateAboutMe);
         }
-        self.imported.retain(|_, (_, until)| ctx.now.millis() < *until);
         let rebound = self.rebind(by, epoch, claimed);
         self.note_unclaimed(by, claimed);
-        if rebound.defended {
-            self.bump_epoch_without_consensus(ctx);
-        }
         self.update_open_slots(ctx, by, epoch, claimed, &rebound.taken);
         self.log_moved_slots(ctx, by, &rebound.moved);
         let outcome = self.outcome(ctx, by, epoch, claimed, rebound.from_my_shard);

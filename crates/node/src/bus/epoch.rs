@@ -87,11 +87,12 @@ impl Bus {
         table.find(node).is_none_or(|ix| table.peer(ix).data_received >= then)
     }
 
-    /// If any of `rules` is enabled, bumps `currentEpoch` far enough to skip any epochs that this
-    /// node may have missed.
-    pub(super) fn skip_epochs(&mut self, ctx: &mut BusCtx<'_>, rules: &[Rule]) {
+    /// Bumps `currentEpoch` far enough to skip any epochs that this node may have missed
+    /// (`successors-leap`).
+    pub(super) fn skip_epochs(&mut self, ctx: &mut BusCtx<'_>) {
         const MISSED: u64 = 100;
-        if rules.iter().any(|&rule| self.rules.version.has(rule)) {
+        let version = self.rules.version;
+        if version.has(Rule::SuccessorsLeap) || version.has(Rule::ElectionsComeFirst) {
             let greatest = self.max_epoch();
             self.set_current_epoch(ctx, Epoch(greatest.0 + MISSED));
         }

@@ -224,14 +224,14 @@ impl Bus {
     /// isolated (`minorities-decide-nothing`).
     fn is_barred_from_marking_fail(&self, ctx: &BusCtx<'_>) -> bool {
         self.rules.version.has(Rule::NewcomersDecideNothing) && self.has_incomplete_view()
-            || self.was_recently_isolated(ctx, Rule::MinoritiesDecideNothing)
+            || self.was_recently_isolated(ctx)
     }
 
-    /// Returns true if `rule` is enabled and this node was recently stalled or in a minority
-    /// partition. In that case it may have flagged healthy peers as PFAIL.
-    pub(super) fn was_recently_isolated(&self, ctx: &BusCtx<'_>, rule: Rule) -> bool {
+    /// Returns true if `minorities-decide-nothing` is enabled and this node was recently stalled or
+    /// in a minority partition. In that case it may have flagged healthy peers as PFAIL.
+    pub(super) fn was_recently_isolated(&self, ctx: &BusCtx<'_>) -> bool {
         let grace_period = Millis(ctx.config.node_timeout.0 / 2);
-        self.rules.version.has(rule)
+        self.rules.version.has(Rule::MinoritiesDecideNothing)
             && ctx.now.millis() - self.among_minority.max(self.stalled) < grace_period
     }
 

@@ -264,9 +264,6 @@ impl Bus {
             return;
         }
         let now = ctx.now.millis();
-        if now < self.gossip_adds_ignored_until {
-            return;
-        }
         let ix = self.table.insert(ctx.ids, gossip.node, gossip.flags, gossip.endpoint, now);
         self.announce(ctx, ix);
     }

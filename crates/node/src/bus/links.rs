@@ -14,10 +14,7 @@ impl Bus {
     pub(super) fn close_link(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         if let Some(link) = self.table.link(ix) {
             self.table.set_link(ix, None);
-            ctx.out.effects.push(match self.rules.version.has(Rule::UnsentMessagesAreLost) {
-                true => Effect::Abandon(link),
-                false => Effect::Close(link),
-            });
+            ctx.out.effects.push(Effect::Close(link));
         }
     }
 

@@ -14,8 +14,6 @@ impl Bus {
     pub fn remove_node(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
         self.slots.migrating.retain(|_, to| *to != ix);
         self.slots.importing.retain(|_, from| *from != ix);
-        self.imported.retain(|_, (from, _)| *from != ix);
-        self.takeover_target = self.takeover_target.filter(|from| *from != ix);
         self.del_node_slots(ix);
         for index in 0..self.table.len() {
             let other = self.table.at(index);
@@ -123,10 +121,6 @@ impl Bus {
         }
         self.remove_node(ctx, ix);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
-        if self.rules.version.has(Rule::RestartedNodesAddNone) {
-            // Without an fsync, the node could reappear in `nodes.conf` after a power failure.
-            self.todo.add(Todo::FSYNC);
-        }
     }
 }
 
@@ -136,7 +130,7 @@ mod tests {
     use crate::effect::Effect;
     use crate::lab::{Lab, slot};
     use crate::wire::flags::Flags;
-    use sim_store::rules::{Defect, Rule, Version};
+    use sim_store::rules::Defect;
 
     #[test]
     fn nothing_points_to_a_deleted_node_2_5() {
@@ -214,16 +208,5 @@ mod tests {
         lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
         assert_eq!(lab.saves, [(0, false)]);
         assert_eq!(lab.saved[0].as_ref().unwrap().lines().count(), 3);
-    }
-
-    #[test]
-    fn forgetting_is_synced_if_restarted_nodes_add_none() {
-        let mut lab = Lab::formed(3, 0, 3_000);
-        lab.run(300);
-        lab.clear_records();
-        let (forgotten, version) = (lab.peer(0, 1), Version::default());
-        lab.node(0).bus.rules.version = version.with(Rule::RestartedNodesAddNone);
-        lab.on_bus(0, |bus, ctx| bus.forget(ctx, forgotten, ""));
-        assert_eq!(lab.saves, [(0, true)]);
     }
 }

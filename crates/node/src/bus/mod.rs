@@ -138,9 +138,6 @@ pub struct Bus {
     pub first_state_check: Millis,
     /// The last time this node was in a minority partition (§6.6).
     pub among_minority: Millis,
-    /// The master that this node replaced with `CLUSTER FAILOVER TAKEOVER`
-    /// (`takeovers-have-no-vote`).
-    takeover_target: Option<PeerIx>,
     /// The latest pong time that each sender has gossiped about each node
     /// (`old-messages-are-dropped`).
     newest_pongs: BTreeMap<(NodeIx, NodeIx), u32>,
@@ -152,8 +149,6 @@ pub struct Bus {
     replica_vote_request: Option<(NodeIx, Millis)>,
     /// The time at which this node last resumed after a stall (`minorities-decide-nothing`).
     stalled: Millis,
-    /// Unknown nodes in gossip are ignored until this time (`restarted-nodes-add-none`).
-    gossip_adds_ignored_until: Millis,
     /// The number of times `clusterCron` has run (§7.1).
     pub cron_iteration: u64,
     /// The random stream for choosing ping targets and gossip entries (§0.6.4).
@@ -180,9 +175,6 @@ pub struct Bus {
     pub introductions: InboundLinks,
     /// Targets of `CLUSTER MEET` that have not yet sent a packet under their real ID.
     meet_targets: Vec<PeerIx>,
-    /// Recently imported slots. Each entry holds the source node and the time until which that
-    /// node's claims to the slot are rejected (`imports-are-defended`).
-    imported: BTreeMap<Slot, (PeerIx, Millis)>,
     /// Slots that their owner no longer claims (`owner_not_claiming_slot` in Redis).
     unclaimed: BTreeSet<Slot>,
     /// Slots that this node has granted to the target of an atomic migration, if there are any.
@@ -227,13 +219,10 @@ impl Bus {
             blacklist: BTreeMap::new(),
             first_state_check: Millis::NEVER,
             among_minority: Millis::NEVER,
-            takeover_target: None,
             newest_pongs: BTreeMap::new(),
             reported_epochs: BTreeMap::new(),
             replica_vote_request: None,
             stalled: Millis::NEVER,
-            gossip_adds_ignored_until: Millis::NEVER,
-            imported: BTreeMap::new(),
             cron_iteration: 0,
             gossip_draws: gossip_rng,
             identity_draws: id_rng,

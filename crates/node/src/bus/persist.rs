@@ -17,9 +17,6 @@ use sim_store::time::Millis;
 
 const FIRST_CONFIG_HAS_PORTS: Since = Since::VALKEY;
 
-/// How long a forgotten node stays blacklisted (§2.9).
-const FORGOTTEN_FOR: Millis = Millis(60_000);
-
 impl Bus {
     /// Returns the current contents of `nodes.conf` (§12.1).
     #[must_use]
@@ -82,14 +79,6 @@ impl Bus {
         self.current_epoch = self.max_epoch();
         self.init_shards();
         Ok(())
-    }
-
-    /// Ignores unknown nodes in gossip for one minute after a restart, because the blacklist is not
-    /// persisted (`restarted-nodes-add-none`).
-    pub(crate) fn note_restart(&mut self, now: Millis) {
-        if self.rules.version.has(Rule::RestartedNodesAddNone) {
-            self.gossip_adds_ignored_until = now + FORGOTTEN_FOR;
-        }
     }
 
     fn load_entry(&mut self, ids: &mut Ids, entry: &NodesConfEntry, now: Millis) -> PeerIx {

@@ -97,7 +97,7 @@ impl Bus {
         }
         let mut packet = self.message(ctx, kind);
         self.select_gossip(&mut ctx.out.drawn, receiver, &mut packet.gossip);
-        if self.was_recently_isolated(ctx, Rule::MinoritiesDecideNothing) {
+        if self.was_recently_isolated(ctx) {
             packet.gossip.remove_pfail_entries();
         }
         if !self.blacklist.is_empty() && self.rules.version.has(Rule::ForgetTravels) {

@@ -7,7 +7,6 @@ use crate::bus::{Bus, BusCtx, BusLine, PongTo, Todo};
 use crate::table::PeerIx;
 use sim_store::rules::{Defect, Rule, Since};
 use sim_store::slot::Slot;
-use sim_store::time::Millis;
 
 /// The releases that save `nodes.conf` before announcing an imported slot.
 ///
@@ -100,9 +99,6 @@ impl Bus {
             }
         } else if self.slots.importing.contains_key(&slot) {
             self.close_import(ctx, slot);
-        } else if version.has(Rule::NewOwnersTakeAnEpoch) {
-            self.skip_epochs(ctx, &[Rule::NewOwnersTakeAnEpoch]);
-            self.close_import(ctx, slot);
         }
     }
 
@@ -112,22 +108,11 @@ impl Bus {
         if !keeps_epoch && self.bump_epoch_without_consensus(ctx) {
             self.log(ctx, BusLine::EpochAfterImport { slot });
         }
-        if let Some(from) = self.slots.importing.remove(&slot)
-            && self.rules.version.has(Rule::ImportsAreDefended)
-        {
-            // Packets that the former owner has already sent may still claim the slot.
-            self.imported.insert(slot, (from, ctx.now.millis() + ctx.config.node_timeout));
-        }
+        self.slots.importing.remove(&slot);
         match SAVES_BEFORE_ANNOUNCING_IMPORT.is_in(ctx.config.version.release()) {
             true => self.todo.add(Todo::TELL_ALL),
             false => self.broadcast_pong(ctx, PongTo::All),
         }
-    }
-
-    /// Returns true if this node owns the slot and imported it within the last node timeout (`imports-are-defended`).
-    pub(crate) fn is_recent_import(&self, slot: Slot, now: Millis) -> bool {
-        self.imported.get(&slot).is_some_and(|&(_, until)| now < until)
-            && self.slots.owner(slot) == Some(self.myself)
     }
 
     /// Logs the deletion of a slot's keys after another node has taken the slot.

@@ -163,31 +163,6 @@ fn epoch_from_replica_invalidates_old_master_packet() {
 }
 
 #[test]
-fn imported_slot_is_released_only_by_migration() {
-    let refused = Some("ERR I have just imported hash slot 0".to_owned());
-    let to = |node| format!("SETSLOT 0 NODE {}", id(node));
-    for (moves_on, order, expected) in [
-        (None, to(2), refused.clone()),
-        (None, to(0), refused.clone()),
-        (None, "DELSLOTS 0".to_owned(), refused.clone()),
-        (Some(0), to(0), None),
-        (Some(0), to(2), refused),
-    ] {
-        let refusal = |lab: &mut Lab| {
-            for words in [format!("IMPORTING {}", id(0)), format!("NODE {}", id(1))] {
-                lab.ask(1, &format!("CLUSTER SETSLOT 0 {words}"));
-            }
-            if let Some(next) = moves_on {
-                lab.ask(1, &format!("CLUSTER SETSLOT 0 MIGRATING {}", id(next)));
-            }
-            lab.ask(1, &format!("CLUSTER {order}")).error().map(str::to_owned)
-        };
-        let answers = without_and_with(Rule::ImportsAreDefended, refusal);
-        assert_eq!(answers, (None, expected), "{order}");
-    }
-}
-
-#[test]
 fn stale_replica_claim_gets_no_update() {
     let corrections = |lab: &mut Lab| {
         let mut ping = lab.message(3, MessageType::Ping);

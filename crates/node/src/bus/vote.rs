@@ -1,9 +1,7 @@
 //! The master's side of an election, as in `clusterSendFailoverAuthIfNeeded` (§8.4, §5.10).
 //!
-//! Only masters that own slots can vote. Other nodes silently ignore the request, as do masters
-//! excluded by the experimental rules `takeovers-have-no-vote` and `minorities-do-not-vote`.
-//! `may_vote` then checks the following conditions in order, and refuses the vote if any of them
-//! holds:
+//! Only masters that own slots can vote. Other nodes silently ignore the request. `may_vote` then
+//! checks the following conditions in order, and refuses the vote if any of them holds:
 //!
 //! 1. The voter has just restarted and its cluster state is not `ok` yet (Valkey 9.1).
 //! 2. The request's epoch is lower than the voter's `currentEpoch`, so the election is stale.
@@ -32,14 +30,6 @@ use sim_store::id::NodeId;
 use sim_store::rules::{Defect, Rule};
 
 impl Bus {
-    /// Returns true if this node was promoted by a takeover and the old master may still be voting
-    /// for the same shard (`takeovers-have-no-vote`).
-    fn old_master_may_vote(&self) -> bool {
-        let follows_me = |old| self.table.peer(old).replica_of() == Some(self.myself);
-        self.rules.version.has(Rule::TakeoversHaveNoVote)
-            && self.takeover_target.is_some_and(|old| !follows_me(old))
-    }
-
     /// Handles FAILOVER_AUTH_REQUEST by granting the vote or logging the reason for refusing it
     /// (§8.4).
     pub(super) fn vote(&mut self, ctx: &mut BusCtx<'_>, from: PeerIx, request: &Packet) {
@@ -49,11 +39,7 @@ impl Bus {
             self.replica_vote_request = Some((to, ctx.now.millis()));
         }
         let has_slots = self.table.peer(self.myself).slot_count > 0;
-        if !self.is_master()
-            || !has_slots
-            || self.old_master_may_vote()
-            || self.was_recently_isolated(ctx, Rule::MinoritiesDoNotVote)
-        {
+        if !self.is_master() || !has_slots {
             return;
         }
         let master = match self.may_vote(ctx, from, request) {
@@ -296,21 +282,6 @@ mod tests {
             let from = lab.peer(4, 3);
             lab.on_bus(4, |bus, ctx| bus.vote(ctx, from, &request));
             assert_eq!(lab.count(4, 3, MessageType::AuthAck), votes);
-        }
-    }
-
-    #[test]
-    fn recently_isolated_master_withholds_vote() {
-        for (version, since, votes) in [
-            (Version::default(), 0, 1),
-            (Version::default().with(Rule::MinoritiesDoNotVote), 0, 0),
-            (Version::default().with(Rule::MinoritiesDoNotVote), 500, 1),
-        ] {
-            let (mut lab, request) = failed_master_and_request();
-            lab.set_version(version);
-            lab.node(1).bus.among_minority = lab.now.millis() - Millis(since);
-            ask(&mut lab, &request);
-            assert_eq!(lab.count(1, 3, MessageType::AuthAck), votes);
         }
     }
 

@@ -263,14 +263,14 @@ impl Node {
                 self.bus.load(ctx.ids, &conf, now).map_err(Fatal::NodesConf)?;
                 self.bus.load_names(ctx.ids, AnnouncedNames::in_nodes_conf(&text));
                 self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &conf.unknown_vars));
-                self.return_to_cluster(ctx, now)
+                self.return_to_cluster(ctx)
             }
             (None, Some(cluster)) => {
                 let me = self.process.given_id;
                 self.bus.join_formed(ctx.ids, &cluster, me, now).map_err(Fatal::NodesConf)?;
                 self.bus.load_names(ctx.ids, cluster.given_names().to_vec());
                 self.with_bus(ctx, |bus, ctx| bus.log_loaded(ctx, &[]));
-                self.return_to_cluster(ctx, now)
+                self.return_to_cluster(ctx)
             }
             (None, None) => {
                 let given_id = self.process.given_id;
@@ -292,13 +292,10 @@ impl Node {
     /// Finishes loading an existing cluster configuration, and returns the delay before the ports
     /// are opened. With `restarted-masters-give-way`, a restarted master waits long enough for one
     /// of its replicas to take over.
-    fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>, now: Millis) -> (Span, Span) {
+    fn return_to_cluster(&mut self, ctx: &mut Ctx<'_>) -> (Span, Span) {
         if self.config.version.has(Rule::MovedSlotsAreSynced) {
             // The previous process may have died before it synced the file.
             self.bus.save_config(ctx, true);
-        }
-        if self.process.is_restarted {
-            self.bus.note_restart(now);
         }
         let (me, table) = (self.bus.myself, &self.bus.table);
         // A newly promoted master may still see its old master as a master without slots, rather

@@ -5,6 +5,7 @@ use crate::plan::newer_commands::sent;
 use crate::source::ByteSpan;
 use crate::step::{Command, Step};
 use sim_node::config::Config;
+use sim_store::rules::Rule;
 
 impl Plan {
     /// Returns a warning for each place that sets a directive which the model ignores, although it
@@ -42,6 +43,14 @@ impl Plan {
             }
         }
         warnings
+    }
+
+    /// Returns a warning for each retired version rule that a node enables.
+    #[must_use]
+    pub fn retired_rules(&self) -> Vec<String> {
+        let is_enabled = |rule: Rule| self.nodes.iter().any(|node| node.config.version.has(rule));
+        let retired = Rule::ALL.iter().filter(|rule| rule.is_retired() && is_enabled(**rule));
+        retired.map(|rule| rule.retirement_warning()).collect()
     }
 
     /// Returns a configuration for each release that a node starts with or is upgraded to.

@@ -71,6 +71,8 @@ impl fmt::Display for Release {
 
 /// Placeholder release for proposed fixes that no real release implements.
 const NO_RELEASE: Release = Redis(0, 0, 0);
+/// Placeholder release for rules that have no effect, and exist only so that their names still parse.
+const RETIRED: Release = Redis(0, 0, 1);
 
 /// Generates [`Rule`] from a table of variants, names, release patterns and descriptions.
 macro_rules! rules {
@@ -181,17 +183,13 @@ rules! {
         "a master may vote for two replicas of the same master without waiting in between";
     RefusalsExplain = "refusals-explain", Valkey(8, 1.., _) | Valkey(9.., ..),
         "a master that denies a vote because of a stale config epoch sends the replica an UPDATE";
-    TakeoversHaveNoVote = "takeovers-have-no-vote", NO_RELEASE,
-        "a master promoted by CLUSTER FAILOVER TAKEOVER does not vote until the old master has \
-            become its replica";
+    TakeoversHaveNoVote = "takeovers-have-no-vote", RETIRED, "retired; has no effect";
     ClaimedSlotsAreHandedOver = "claimed-slots-are-handed-over", NO_RELEASE,
         "with `slots-are-handed-over`, the new master receives only the slots that the old \
             master still advertises";
     FailedOwnersAreGossiped = "failed-owners-are-gossiped", NO_RELEASE,
         "every heartbeat gossips about all failed masters that own slots, including those without an address";
-    MinoritiesDoNotVote = "minorities-do-not-vote", NO_RELEASE,
-        "a master does not vote for half a node timeout after being in a minority or stalled, \
-            because it may have been replaced";
+    MinoritiesDoNotVote = "minorities-do-not-vote", RETIRED, "retired; has no effect";
     RestartedMastersDoNotVote = "restarted-masters-do-not-vote", Valkey(9, 1.., _),
         "a master does not vote during the two seconds after startup in which it does not serve clients";
 
@@ -256,8 +254,7 @@ rules! {
     LinksIdentifySenders = "links-identify-senders", Redis(7.., ..) | Valkey(..),
         "a reply on an outbound link is attributed to the node that was dialled, so the epochs \
             of a different node at that address are adopted";
-    UnsentMessagesAreLost = "unsent-messages-are-lost", NO_RELEASE,
-        "closing a bus link discards undelivered data, so it cannot arrive after a partition heals";
+    UnsentMessagesAreLost = "unsent-messages-are-lost", RETIRED, "retired; has no effect";
     OldMessagesAreDropped = "old-messages-are-dropped", NO_RELEASE,
         "a message is ignored if a newer one has already arrived from its sender or from one \
             of the sender's replicas";
@@ -270,9 +267,7 @@ rules! {
         "CLUSTER SETSLOT refuses to assign a slot to a replica";
     ReplicasChangeNoSlots = "replicas-change-no-slots", NO_RELEASE,
         "a replica rejects CLUSTER ADDSLOTS and DELSLOTS";
-    NewOwnersTakeAnEpoch = "new-owners-take-an-epoch", NO_RELEASE,
-        "a master assigned a slot by SETSLOT bumps its config epoch past any it may have \
-            missed, even if it was not importing the slot";
+    NewOwnersTakeAnEpoch = "new-owners-take-an-epoch", RETIRED, "retired; has no effect";
     LastSlotMakesAReplica = "last-slot-makes-a-replica", Redis(7.., ..) | Valkey(..),
         "a master that gives away its last slot with SETSLOT immediately becomes a replica of the new owner";
     ReplicasFollowMasters = "replicas-follow-masters", Redis(7.., ..) | Valkey(..),
@@ -307,9 +302,7 @@ rules! {
         "SETSLOT assigns a slot only while a majority of masters is reachable";
     OpenSlotsAreNotClaimed = "open-slots-are-not-claimed", NO_RELEASE,
         "a master does not claim slots that it is migrating away";
-    ImportsAreDefended = "imports-are-defended", NO_RELEASE,
-        "a master that has just imported a slot keeps it despite stale claims or commands from \
-            a concurrent reshard, and bumps its config epoch";
+    ImportsAreDefended = "imports-are-defended", RETIRED, "retired; has no effect";
     ImportsComeFromOwners = "imports-come-from-owners", NO_RELEASE,
         "an atomic slot import fails and must be restarted if its source has been replaced in the meantime";
     DeadReplicasDoNotMigrate = "dead-replicas-do-not-migrate", NO_RELEASE,
@@ -338,9 +331,7 @@ rules! {
         "CLUSTER FORGET is refused for a node that owns slots and while a majority of masters \
             is unreachable; a gossiped FORGET is ignored for slot owners and for a replica that \
             was just voted for";
-    RestartedNodesAddNone = "restarted-nodes-add-none", NO_RELEASE,
-        "for a minute after starting from an existing nodes.conf, a node does not add nodes \
-            from gossip, and CLUSTER FORGET is fsynced";
+    RestartedNodesAddNone = "restarted-nodes-add-none", RETIRED, "retired; has no effect";
     NodesHaveShards = "nodes-have-shards", Redis(7, 2.., _) | Redis(8.., ..) | Valkey(..),
         "every node has a shard ID, which replicas inherit from their master and which is \
             announced on the bus";
@@ -366,6 +357,18 @@ impl Rule {
     #[must_use]
     pub const fn description(self) -> &'static str {
         self.facts().1
+    }
+
+    /// Returns true if nodes no longer implement the rule. Its name is still accepted.
+    #[must_use]
+    pub const fn is_retired(self) -> bool {
+        self.is_in(RETIRED)
+    }
+
+    /// Returns the warning to print when a retired rule is enabled.
+    #[must_use]
+    pub fn retirement_warning(self) -> String {
+        format!("the rule `{}` is retired and has no effect", self.name())
     }
 
     /// Returns true if the rule only affects timing. Such a rule may hide a failure by making a
@@ -622,7 +625,8 @@ mod tests {
     #[test]
     fn every_released_rule_is_in_a_modelled_version() {
         for &rule in Rule::ALL {
-            assert_eq!(rule.versions().is_empty(), rule.is_in(NO_RELEASE), "{}", rule.name());
+            let is_unreleased = rule.is_in(NO_RELEASE) || rule.is_retired();
+            assert_eq!(rule.versions().is_empty(), is_unreleased, "{}", rule.name());
         }
     }
 }

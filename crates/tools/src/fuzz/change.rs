@@ -19,7 +19,8 @@ pub struct RuleChange {
 impl RuleChange {
     /// Returns two changes for every rule: one that enables it and one that disables it.
     pub fn all() -> impl Iterator<Item = RuleChange> {
-        Rule::ALL.iter().flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
+        let rules = Rule::ALL.iter().filter(|rule| !rule.is_retired());
+        rules.flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
     }
 
     /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule

@@ -341,7 +341,7 @@ impl Bus {
 
     /// Increments `currentEpoch` and broadcasts the vote request (§8.2.8, §4.6).
     pub(super) fn request_votes(&mut self, ctx: &mut BusCtx<'_>) {
-        self.skip_epochs(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
+        self.skip_epochs(ctx);
         if !self.rules.defects.has(Defect::ElectionsKeepTheEpoch) {
             self.set_current_epoch(ctx, self.current_epoch.next());
         }
@@ -471,8 +471,6 @@ impl Bus {
         self.then(ctx, move |bus, ctx| {
             let slots = std::sync::Arc::clone(&bus.table.peer(old).slots);
             bus.take_slots(&slots, me);
-            let is_manual = !elected || bus.manual_failover.in_progress();
-            bus.takeover_target = is_manual.then_some(old);
             bus.update_state(ctx);
             ctx.decide(Decision::AbortInheritedMigrations);
         });

@@ -131,7 +131,7 @@ impl Bus {
         self.log(ctx, line);
         match start {
             FailoverStart::TakeOver => {
-                self.skip_epochs(ctx, &[Rule::SuccessorsLeap, Rule::ElectionsComeFirst]);
+                self.skip_epochs(ctx);
                 self.bump_epoch_without_consensus(ctx);
                 self.replace_my_master(ctx, false);
             }

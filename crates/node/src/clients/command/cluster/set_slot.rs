@@ -179,8 +179,5 @@ fn new_owner(call: &CommandCall<'_, '_>, slot: Slot) -> Result<PeerIx, CommandEr
              hash slot."
         )));
     }
-    if bus.slots.migrating.get(&slot) != Some(&to) {
-        slots::check_not_just_imported(call, slot)?;
-    }
     Ok(to)
 }

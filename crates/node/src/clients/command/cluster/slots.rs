@@ -127,22 +127,9 @@ pub(super) fn add(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> Comm
 pub(super) fn delete(call: &mut CommandCall<'_, '_>, named: SlotArgsParser) -> CommandResult {
     may_change_slots(call)?;
     let slots = named(call, true)?;
-    slots.iter().try_for_each(|&slot| check_not_just_imported(call, slot))?;
     call.node.cancel_migration_of(call.ctx, &slots);
     call.node.bus.set_owner(&slots, None);
     Ok(Reply::ok())
-}
-
-/// Prevents a command from removing a recently imported slot (`imports-are-defended`). Such a
-/// command probably comes from a concurrent reshard or repair.
-pub(super) fn check_not_just_imported(
-    call: &CommandCall<'_, '_>,
-    slot: Slot,
-) -> Result<(), CommandError> {
-    if call.node.bus.is_recent_import(slot, call.ctx.now.millis()) {
-        return Err(CommandError::err(format_args!("I have just imported hash slot {slot}")));
-    }
-    Ok(())
 }
 
 /// Implements `CLUSTER KEYSLOT key` (§9.12).
