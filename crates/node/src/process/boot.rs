@@ -19,7 +19,7 @@ use crate::wire::section::AnnouncedNames;
 use sim_store::rng::{Purpose, Stream};
 use sim_store::rules::{ByRelease, Rule, Since};
 use sim_store::text::log::{Level, Role};
-use sim_store::time::{Millis, Span};
+use sim_store::time::Span;
 
 const WARNS_OF_MISSING_AUTH: Since = Since::redis(8, 10);
 const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);
