@@ -37,7 +37,7 @@ use sim_tools::report::fuzz::{FuzzReport, effects, page, replay};
 const DEFAULT_CASES: u64 = 10_000;
 /// The default number of test cases for `--with-each`, which reruns every test case once per rule.
 const WITH_EACH: u64 = 200;
-/// The exit code for a campaign that has untried seeds or that ran out of time while shrinking.
+/// The exit code for a campaign that is merged from shards with untried seeds.
 const INCOMPLETE: u8 = 4;
 
 const REPORTS: OutputKind = OutputKind {
@@ -105,7 +105,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         }
     }
     match interruption {
-        Some(interruption) => Err(interruption.error(run.dir.is_some(), outcome)),
+        Some(interruption) => Err(interruption.error(run.dir.is_some())),
         None => Ok(outcome),
     }
 }
@@ -216,11 +216,11 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     let dir = args.out.as_ref().map(|path| CampaignDir::create(path, &campaign)).transpose()?;
     let jobs = jobs::pool(&args.jobs)?;
     let mut search = CampaignRun { campaign, state, dir, jobs, signals: Signals::watch() };
-    let (findings, cuts) = search.shrink_failures(None)?;
+    let (findings, cuts) = search.shrink_failures()?;
     let outcome = report(&search.state, &findings, search.dir.as_ref(), out)?;
     let gaps = search.state.gaps();
     match cuts {
-        Some(interruption) => Err(interruption.error(false, outcome)),
+        Some(interruption) => Err(interruption.error(false)),
         None if gaps.is_empty() => Ok(outcome),
         None => Err(incomplete(&gaps)),
     }

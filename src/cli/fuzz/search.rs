@@ -2,12 +2,12 @@
 //! progress.
 
 use std::io;
-use std::sync::Arc;
+use std::panic::{self, AssertUnwindSafe};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::fuzz::INCOMPLETE;
+use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::directory::{CampaignDir, CampaignState};
 use crate::cli::progress::{Progress, Stopwatch};
 use crate::cli::signal::{Signal, Signals};
@@ -38,11 +38,11 @@ pub(super) struct CampaignRun {
 }
 
 impl CampaignRun {
-    /// Runs test cases and shrinks the failures.
+    /// Runs test cases and shrinks the failures, then prints the throughput to `err`.
     ///
-    /// With a time limit, the two phases alternate, and each round is twice as long as the last.
-    /// Short rounds report the first findings early. Later rounds can be longer because they find
-    /// few new failures to shrink.
+    /// With a time limit, the two phases alternate with equal shares, and each round is twice as
+    /// long as the last. Short rounds report the first findings early. In the last third of the
+    /// time, shrinking has priority, so that few failures are left unexplained.
     ///
     /// # Errors
     /// Fails if the campaign directory cannot be written.
@@ -53,62 +53,70 @@ impl CampaignRun {
     ) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
         let watch = Stopwatch::start();
         let left = || limits.time.map(|time| time.saturating_sub(watch.elapsed()));
+        let is_in_last =
+            |part| left().zip(limits.time).is_none_or(|(left, all)| left <= all / part);
         let mut round = limits.time.map(|time| time / 32);
-        loop {
-            let time = round.zip(left()).map(|(turn, left)| turn.min(left / 2));
-            let before = self.state.tally.plans;
-            let plans = self.run_plans(&Limits { time, ..*limits }, err)?;
+        let (before, mut searching) = (self.state.tally.plans, Duration::ZERO);
+        let (findings, interruption) = loop {
+            let time = round.zip(left()).map(|(round, left)| round.min(left / 2));
+            let began = Stopwatch::start();
+            let signal = self.run_plans(&Limits { time, ..*limits })?;
+            searching += began.elapsed();
             if limits.time.is_none() && self.state.tally.plans > before {
                 // Extending a campaign must give the same findings as running the full range at
                 // once.
                 self.state.cut.reset_findings();
             }
-            let (findings, shrinking) = self.shrink_failures(left())?;
-            let is_over = left().zip(limits.time).is_none_or(|(left, all)| left < all / 16);
-            let interruption = match (plans, shrinking) {
-                (Some(plans), Some(cuts)) => Some(plans.and(&cuts)),
-                (plans, cuts) => plans.or(cuts),
+            let is_searched = self.state.remaining(limits.last) == 0;
+            let share = time.filter(|_| !is_searched && !is_in_last(3));
+            let (findings, shrinking) = self.shrink_within(share, left())?;
+            let interruption = match (signal, shrinking) {
+                (Some(signal), shrinking) => {
+                    let unshrunk = shrinking.map(|it| format!(", and {}", it.left));
+                    let left = self.describe_remaining(limits, watch);
+                    Some(Interruption { signal, left: left + &unshrunk.unwrap_or_default() })
+                }
+                (None, shrinking) => shrinking,
             };
-            if is_over || interruption.is_some() || self.state.remaining(limits.last) == 0 {
-                return Ok((findings, interruption));
+            if is_in_last(64) || is_searched || interruption.is_some() {
+                break (findings, interruption);
             }
-            round = round.map(|turn| turn * 2);
-        }
+            round = round.map(|round| round.saturating_mul(2));
+        };
+        self.write_findings(&findings, true)?;
+        let (plans, seconds) = (self.state.tally.plans - before, searching.as_secs_f64());
+        let (speed, rest) = (plans as f64 / seconds, watch.elapsed().as_secs_f64() - seconds);
+        let plans = plural(plans as usize, "test case");
+        // The message is only informational, so ignore write errors.
+        let _ = writeln!(
+            err,
+            "{plans} in {seconds:.1} s, {speed:.0} per second; {rest:.1} s shrinking"
+        );
+        Ok((findings, interruption))
     }
 
-    /// Runs test cases until a limit is reached, then prints the throughput to `err`.
-    ///
-    /// # Errors
-    /// Fails if the campaign directory cannot be written.
-    pub(super) fn run_plans(
-        &mut self,
-        limits: &Limits,
-        err: &mut dyn io::Write,
-    ) -> CliResult<Option<Interruption>> {
+    /// Runs test cases until a limit is reached. Returns the signal that interrupted it, if any.
+    fn run_plans(&mut self, limits: &Limits) -> CliResult<Option<Signal>> {
         let watch = Stopwatch::start();
         let before = self.state.tally.plans;
         let (progress, kinds) = self.plans_progress(limits, watch);
         let mut saved = Stopwatch::start();
         let mut count = 2 * self.jobs.current_num_threads();
-        let (plans, interruption) = loop {
+        let signal = loop {
             let batch = self.state.next_seeds(count.min(BATCH_MAX), limits.last);
-            let plans = self.state.tally.plans - before;
-            if batch.is_empty() || limits.time.is_some_and(|time| watch.elapsed() >= time) {
-                break (plans, None);
+            let left = limits.time.map_or(Duration::MAX, |it| it.saturating_sub(watch.elapsed()));
+            if batch.is_empty() || left.is_zero() {
+                break None;
             }
             if let Some(signal) = self.signals.caught() {
-                let by = SearchEnd::Signal(signal);
-                break (
-                    plans,
-                    Some(Interruption { by, left: self.describe_remaining(limits, watch) }),
-                );
+                break Some(signal);
             }
             let (size, began) = (batch.len(), Stopwatch::start());
             let tally = self.jobs.install(|| self.campaign.run(batch));
             self.state.record_batch(size, &tally.map_err(CliError::Rejected)?);
             let speed = size as f64 / began.elapsed().as_secs_f64();
-            count = ((speed * BATCH_DURATION.as_secs_f64()) as usize)
-                .max(2 * self.jobs.current_num_threads());
+            let next = BATCH_DURATION.min(left.saturating_sub(began.elapsed()));
+            count = ((speed * next.as_secs_f64()) as usize).max(self.jobs.current_num_threads());
             progress.set(self.state.tally.plans - before);
             kinds.store(self.state.tally.broken.len() as u64, Ordering::Relaxed);
             if saved.elapsed() > SAVE_INTERVAL {
@@ -118,12 +126,7 @@ impl CampaignRun {
         };
         drop(progress);
         self.save()?;
-        let seconds = watch.elapsed().as_secs_f64();
-        let speed = plans as f64 / seconds;
-        let plans = plural(plans as usize, "test case");
-        // The message is only informational, so ignore write errors.
-        let _ = writeln!(err, "{plans} in {seconds:.1} s, {speed:.0} per second");
-        Ok(interruption)
+        Ok(signal)
     }
 
     /// Starts the progress line. Also returns the counter of distinct violations that it displays.
@@ -160,53 +163,63 @@ impl CampaignRun {
         }
     }
 
-    /// Shrinks failing test cases until all are done or `time` runs out.
+    /// Shrinks all failing test cases, unless a signal arrives.
     ///
     /// # Errors
     /// Fails if the campaign directory cannot be written.
-    pub(super) fn shrink_failures(
+    pub(super) fn shrink_failures(&mut self) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
+        let (findings, interruption) = self.shrink_within(None, None)?;
+        self.write_findings(&findings, true)?;
+        Ok((findings, interruption))
+    }
+
+    /// Shrinks failing test cases. No new one is started after `share`, and the current one is
+    /// abandoned after `limit`.
+    fn shrink_within(
         &mut self,
-        time: Option<Duration>,
+        share: Option<Duration>,
+        limit: Option<Duration>,
     ) -> CliResult<(Vec<Finding>, Option<Interruption>)> {
-        let whole = Stopwatch::start();
-        let is_late = || time.is_some_and(|time| whole.elapsed() >= time);
-        let of = Arc::new(AtomicU64::new(0));
-        let all = of.clone();
-        let progress = Progress::start_logged(move |number| {
-            let of = plural(all.load(Ordering::Relaxed) as usize, "failure");
-            format!("shrinking {number} of {of}")
+        let watch = Stopwatch::start();
+        let is_late = move || share.or(limit).is_some_and(|time| watch.elapsed() >= time);
+        let position = Arc::new([AtomicU64::new(0), AtomicU64::new(0)]);
+        let shown = position.clone();
+        let progress = Progress::start_logged(move |_| {
+            let [number, of] = [0, 1].map(|index| shown[index].load(Ordering::Relaxed));
+            format!("shrinking {number} of {}", plural(of as usize, "failure"))
         });
-        let is_complete = AtomicBool::new(false);
-        let findings = loop {
-            is_complete.store(true, Ordering::Relaxed);
-            let (signals, watch) = (&self.signals, Stopwatch::start());
-            let should_continue = |position: ShrinkProgress| {
-                of.store(position.of as u64, Ordering::Relaxed);
-                progress.set(position.number as u64);
-                let is_save_due = self.dir.is_some() && watch.elapsed() > SAVE_INTERVAL;
-                let proceed = signals.caught().is_none() && !is_late() && !is_save_due;
-                is_complete.fetch_and(proceed, Ordering::Relaxed);
-                proceed
+        let (findings, is_complete) = loop {
+            let left = limit.map(|limit| limit.saturating_sub(watch.elapsed()));
+            // The results of an abandoned pass are lost, so passes get shorter near the limit.
+            let length = match left {
+                Some(left) => Some(SAVE_INTERVAL.min(left / 4)),
+                None => self.dir.as_ref().map(|_| SAVE_INTERVAL),
             };
-            self.state.begin_shrinking();
-            let CampaignState { tally, cut, .. } = &mut self.state;
-            let findings = self
-                .jobs
-                .install(|| self.campaign.findings_with_progress(tally, cut, should_continue));
-            let is_done =
-                is_complete.load(Ordering::Relaxed) || self.signals.caught().is_some() || is_late();
-            // Write new findings immediately. The final pass rewrites them with the complete
-            // counts.
-            if let Some(dir) = &self.dir {
-                dir.save(&self.state)?;
-                dir.write_findings(&self.campaign, &self.state, &findings, is_done)?;
-            }
-            if is_done {
-                break findings;
+            let is_complete = Arc::new(AtomicBool::new(true));
+            let should_continue = {
+                let (signals, position) = (self.signals.clone(), position.clone());
+                let (is_complete, pass) = (is_complete.clone(), Stopwatch::start());
+                let has_begun = AtomicBool::new(false);
+                move |ShrinkProgress { number, of }| {
+                    position[0].store(number as u64, Ordering::Relaxed);
+                    position[1].store(of as u64, Ordering::Relaxed);
+                    let is_pass_over = has_begun.swap(true, Ordering::Relaxed)
+                        && length.is_some_and(|length| pass.elapsed() > length);
+                    let proceed = signals.caught().is_none() && !is_late() && !is_pass_over;
+                    is_complete.fetch_and(proceed, Ordering::Relaxed);
+                    proceed
+                }
+            };
+            let findings = self.shrink_pass(left, should_continue);
+            self.save()?;
+            // Write new findings immediately. They are rewritten at the end with the final counts.
+            self.write_findings(&findings, false)?;
+            let is_complete = is_complete.load(Ordering::Relaxed);
+            if is_complete || self.signals.caught().is_some() || is_late() {
+                break (findings, is_complete);
             }
         };
         drop(progress);
-        let by = self.signals.caught().map_or(SearchEnd::Time, SearchEnd::Signal);
         let kinds = &self.state.tally.broken;
         let is_open = |kind: &&Signature| !findings.iter().any(|it| it.covers(kind));
         let (open, all) =
@@ -215,7 +228,41 @@ impl CampaignRun {
             0 => "some failing test cases have not been analysed".to_owned(),
             _ => format!("no finding yet for {open} of {all}"),
         };
-        Ok((findings, (!is_complete.into_inner()).then_some(Interruption { by, left })))
+        let signal = self.signals.caught().filter(|_| !is_complete);
+        Ok((findings, signal.map(|signal| Interruption { signal, left })))
+    }
+
+    /// Makes one pass over the failing test cases, and returns the findings so far.
+    ///
+    /// Shrinking one test case of a large cluster can take minutes and cannot be interrupted. The
+    /// pass therefore works on a copy of the state, and is left behind if it exceeds `limit`.
+    fn shrink_pass(
+        &mut self,
+        limit: Option<Duration>,
+        should_continue: impl Fn(ShrinkProgress) -> bool + Send + Sync + 'static,
+    ) -> Vec<Finding> {
+        self.state.begin_shrinking();
+        let CampaignState { tally, cut, .. } = &mut self.state;
+        let (campaign, copy, mut cache) = (self.campaign.clone(), tally.clone(), cut.clone());
+        let (sender, receiver) = mpsc::channel();
+        self.jobs.spawn(move || {
+            let pass = || campaign.findings_with_progress(&copy, &mut cache, should_continue);
+            let findings = panic::catch_unwind(AssertUnwindSafe(pass));
+            // Sending fails if the pass has been abandoned.
+            let _ = sender.send((findings, cache));
+        });
+        match receiver.recv_timeout(limit.unwrap_or(Duration::MAX)) {
+            Ok((findings, cache)) => {
+                *cut = cache;
+                findings.unwrap_or_else(|payload| panic::resume_unwind(payload))
+            }
+            Err(_) => self.campaign.findings(tally, cut, || false),
+        }
+    }
+
+    fn write_findings(&self, findings: &[Finding], is_end: bool) -> CliResult<()> {
+        let Some(dir) = &self.dir else { return Ok(()) };
+        dir.write_findings(&self.campaign, &self.state, findings, is_end)
     }
 
     fn save(&self) -> CliResult<()> {
@@ -223,38 +270,21 @@ impl CampaignRun {
     }
 }
 
-/// The reason why a campaign stopped early.
-enum SearchEnd {
-    Signal(Signal),
-    Time,
-}
-
-/// A campaign that stopped with work remaining.
+/// A signal that stopped a campaign with work remaining.
 pub(super) struct Interruption {
-    by: SearchEnd,
+    signal: Signal,
     /// A description of the remaining work.
     left: String,
 }
 
 impl Interruption {
-    /// Merges two interruptions, listing the unfinished work of both.
-    fn and(self, other: &Interruption) -> Interruption {
-        Interruption { left: format!("{}, and {}", self.left, other.left), ..self }
-    }
-
-    /// Returns the error to exit with. `is_saved` is true if the campaign was saved to a directory,
-    /// and `found` is the exit status for the findings so far.
-    pub(super) fn error(&self, is_saved: bool, found: ExitStatus) -> CliError {
-        let (what, code) = match &self.by {
-            SearchEnd::Signal(signal) => (signal.name(), signal.exit_code()),
-            SearchEnd::Time if found == ExitStatus::Success => ("the time limit", INCOMPLETE),
-            SearchEnd::Time => ("the time limit", found as u8),
-        };
-        let message = format!("campaign stopped by {what}: {}", self.left);
+    /// Returns the error to exit with. `is_saved` is true if the campaign was saved to a directory.
+    pub(super) fn error(&self, is_saved: bool) -> CliError {
+        let message = format!("campaign stopped by {}: {}", self.signal.name(), self.left);
         let hint = match is_saved {
             true => "run the same command again to resume",
             false => "pass `--out DIR` to make a campaign resumable",
         };
-        CliError::Partial(message, hint.to_owned(), code)
+        CliError::Partial(message, hint.to_owned(), self.signal.exit_code())
     }
 }
