@@ -206,7 +206,7 @@ fn unmet_goal(challenge: &Challenge, plan: &Plan, story: &Story<'_>) -> Option<S
         return Some(format!("the run ended early: {}", summary.ending.word()));
     }
     let invariant = challenge.target_invariant?;
-    let is_violated = story.breaches.iter().any(|breach| breach.invariant == invariant);
+    let is_violated = story.breaches.iter().any(|breach| breach.violates(invariant));
     (!is_violated).then(|| format!("the invariant still holds: {}", invariant.description()))
 }
 

@@ -1,265 +1,161 @@
-//! The invariants and what they say.
+//! The lists of invariants and exemptions.
 
 use std::fmt;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Something that has to be so whatever happens to a cluster, or soon after nothing happens any more.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Invariant {
-    /// `one-vote-per-epoch`
-    OneVotePerEpoch,
-    /// `elected-by-majority`
-    ElectedByMajority,
-    /// `one-winner-per-epoch`
-    OneWinnerPerEpoch,
-    /// `winner-is-newest`
-    WinnerIsNewest,
-    /// `own-epochs-never-fall`
-    OwnEpochsNeverFall,
-    /// `known-epochs-never-fall`
-    KnownEpochsNeverFall,
-    /// `only-masters-own-slots`
-    OnlyMastersOwnSlots,
-    /// `newer-claims-win`
-    NewerClaimsWin,
-    /// `owned-slots-stay-assigned`
-    OwnedSlotsStayAssigned,
-    /// `replicas-follow-masters`
-    ReplicasFollowMasters,
-    /// `fail-needs-a-majority`
-    FailNeedsAMajority,
-    /// `minorities-stop-serving`
-    MinoritiesStopServing,
-    /// `rejoining-masters-wait`
-    RejoiningMastersWait,
-    /// `manual-failovers-lose-nothing`
-    ManualFailoversLoseNothing,
-    /// `strangers-stay-out`
-    StrangersStayOut,
-    /// `forgotten-nodes-stay-away`
-    ForgottenNodesStayAway,
-    /// `replicated-writes-survive`
-    ReplicatedWritesSurvive,
-    /// `best-replica-wins`
-    BestReplicaWins,
-    /// `saved-before-said`
-    SavedBeforeSaid,
-    /// `one-copy-of-each-key`
-    OneCopyOfEachKey,
-    /// `dead-nodes-are-detected`
-    DeadNodesAreDetected,
-    /// `shards-get-new-masters`
-    ShardsGetNewMasters,
-    /// `nodes-come-to-agree`
-    NodesComeToAgree,
-    /// `clusters-come-back`
-    ClustersComeBack,
-    /// `old-masters-become-replicas`
-    OldMastersBecomeReplicas,
-    /// `epochs-come-to-differ`
-    EpochsComeToDiffer,
-    /// `orphans-get-replicas`
-    OrphansGetReplicas,
-    /// `fail-is-cleared`
-    FailIsCleared,
-    /// `membership-is-mutual`
-    MembershipIsMutual,
-    /// `moved-slots-stay-moved`
-    MovedSlotsStayMoved,
+use Invariant::{Availability, Convergence, Durability, SingleOwner};
+
+/// Generates [`Invariant`] from a table of variants, names, kinds, properties and descriptions.
+macro_rules! invariants {
+    ($($variant:ident = $name:literal, $kind:ident, $property:expr, $description:literal;)+) => {
+        /// A condition that a cluster should satisfy despite faults.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum Invariant {
+            $(#[doc = concat!("`", $name, "`: ", $description)] $variant,)+
+            /// A scenario's own `expect` step, when the fuzzer searches for a way to fail it. The
+            /// checker never reports this, and it is not part of [`Invariant::ALL`].
+            Promise,
+        }
+
+        impl Invariant {
+            /// All invariants, in declaration order.
+            pub const ALL: [Invariant; [$($name),+].len()] = [$(Invariant::$variant),+];
+
+            const fn row(self) -> (&'static str, InvariantKind, Option<Invariant>, &'static str) {
+                match self {
+                    $(Invariant::$variant => ($name, InvariantKind::$kind, $property, $description),)+
+                    Invariant::Promise => {
+                        ("promise", InvariantKind::Safety, None, "the scenario's own expectations are met")
+                    }
+                }
+            }
+        }
+    };
 }
 
-/// What kind of promise an invariant is.
+invariants! {
+    OneVotePerEpoch = "one-vote-per-epoch", Safety, None,
+        "a master votes at most once per epoch, even across restarts";
+    ElectedByMajority = "elected-by-majority", Safety, None,
+        "an election winner has the votes of a majority of the masters that own slots";
+    OneWinnerPerEpoch = "one-winner-per-epoch", Safety, None,
+        "at most one replica wins an election in each epoch";
+    WinnerIsNewest = "winner-is-newest", Safety, None,
+        "a promoted replica has a higher config epoch than every previous owner of its slots";
+    OwnEpochsNeverFall = "own-epochs-never-fall", Safety, None,
+        "a node's own epochs never decrease, even across restarts";
+    KnownEpochsNeverFall = "known-epochs-never-fall", Safety, None,
+        "the config epoch that a node records for a peer never decreases";
+    OnlyMastersOwnSlots = "only-masters-own-slots", Safety, None,
+        "in every node's view, slots are owned only by masters";
+    NewerClaimsWin = "newer-claims-win", Safety, None,
+        "a slot changes owner only through a claim with a higher config epoch or an admin \
+            command";
+    OwnedSlotsStayAssigned = "owned-slots-stay-assigned", Safety, None,
+        "a node never unassigns a slot that a live master still owns";
+    ReplicasFollowMasters = "replicas-follow-masters", Safety, Some(Convergence),
+        "once faults stop, every replica follows a master, never another replica or a \
+            replaced node";
+    FailNeedsAMajority = "fail-needs-a-majority", Safety, None,
+        "a node is marked as FAIL only after a majority of masters has reported it";
+    MinoritiesStopServing = "minorities-stop-serving", Safety, Some(SingleOwner),
+        "a master that cannot reach a majority of masters stops serving within a bounded \
+            time";
+    RejoiningMastersWait = "rejoining-masters-wait", Safety, None,
+        "a master that rejoins the majority waits before it serves clients again";
+    ManualFailoversLoseNothing = "manual-failovers-lose-nothing", Safety, Some(Durability),
+        "CLUSTER FAILOVER without FORCE or TAKEOVER loses no acknowledged write";
+    StrangersStayOut = "strangers-stay-out", Safety, None,
+        "two clusters merge only through CLUSTER MEET";
+    ForgottenNodesStayAway = "forgotten-nodes-stay-away", Safety, None,
+        "a forgotten node is not added back for one minute";
+    ReplicatedWritesSurvive = "replicated-writes-survive", Safety, Some(Durability),
+        "an acknowledged write survives a restart of its master and the promotion of an \
+            empty replica";
+    BestReplicaWins = "best-replica-wins", Safety, None,
+        "the eligible replica with the most data wins the election";
+    SavedBeforeSaid = "saved-before-said", Safety, None,
+        "a node persists its epochs and votes before it sends them to other nodes";
+    OneCopyOfEachKey = "one-copy-of-each-key", Safety, None,
+        "during a slot migration, no key exists on both the source and the target";
+    DeadNodesAreDetected = "dead-nodes-are-detected", Liveness, Some(Convergence),
+        "every node that can reach a majority of masters eventually marks a dead node as \
+            FAIL";
+    ShardsGetNewMasters = "shards-get-new-masters", Liveness, Some(Availability),
+        "a replica with the shard's data replaces a lost master if a majority of masters can \
+            vote";
+    NodesComeToAgree = "nodes-come-to-agree", Liveness, Some(Convergence),
+        "once faults stop, all nodes agree on the owner of every slot";
+    ClustersComeBack = "clusters-come-back", Liveness, Some(Availability),
+        "once faults stop, every node reports cluster_state:ok if all slots have a live \
+            owner";
+    OldMastersBecomeReplicas = "old-masters-become-replicas", Liveness, Some(Convergence),
+        "a master that was replaced during an outage rejoins as a replica";
+    EpochsComeToDiffer = "epochs-come-to-differ", Liveness, Some(Convergence),
+        "once faults stop, no two masters with slots share a config epoch";
+    OrphansGetReplicas = "orphans-get-replicas", Liveness, Some(Convergence),
+        "an orphaned master gets a replica from a master that has one to spare";
+    FailIsCleared = "fail-is-cleared", Liveness, Some(Convergence),
+        "once faults stop, no live node remains marked as FAIL";
+    MembershipIsMutual = "membership-is-mutual", Liveness, Some(Convergence),
+        "once faults stop, if node A knows node B, then B knows A";
+    MovedSlotsStayMoved = "moved-slots-stay-moved", Liveness, Some(Convergence),
+        "a confirmed slot migration or failover is never reverted";
+    Durability = "durability", Safety, Some(Durability),
+        "a write that a surviving replica received is not lost";
+    Availability = "availability", Liveness, Some(Availability),
+        "once a quorum and a copy of each shard are healthy and connected, their slots are \
+            served within a bounded time";
+    Convergence = "convergence", Liveness, Some(Convergence),
+        "once faults stop, roles and slot owners stop changing and the nodes agree";
+    SingleOwner = "single-owner", Safety, Some(SingleOwner),
+        "two masters accept writes for the same slot only for a bounded time";
+}
+
+/// The class of an invariant, which determines the exit code for a violation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum InvariantKind {
-    /// It holds at every moment.
+    /// Something bad never happens.
     Safety,
-    /// It holds some time after the last fault is over.
+    /// Something good happens within a bounded time after the last fault.
     Liveness,
 }
 
 impl Invariant {
-    /// All of them: safety first.
-    pub const ALL: [Invariant; 30] = [
-        Invariant::OneVotePerEpoch,
-        Invariant::ElectedByMajority,
-        Invariant::OneWinnerPerEpoch,
-        Invariant::WinnerIsNewest,
-        Invariant::OwnEpochsNeverFall,
-        Invariant::KnownEpochsNeverFall,
-        Invariant::OnlyMastersOwnSlots,
-        Invariant::NewerClaimsWin,
-        Invariant::OwnedSlotsStayAssigned,
-        Invariant::ReplicasFollowMasters,
-        Invariant::FailNeedsAMajority,
-        Invariant::MinoritiesStopServing,
-        Invariant::RejoiningMastersWait,
-        Invariant::ManualFailoversLoseNothing,
-        Invariant::StrangersStayOut,
-        Invariant::ForgottenNodesStayAway,
-        Invariant::ReplicatedWritesSurvive,
-        Invariant::BestReplicaWins,
-        Invariant::SavedBeforeSaid,
-        Invariant::OneCopyOfEachKey,
-        Invariant::DeadNodesAreDetected,
-        Invariant::ShardsGetNewMasters,
-        Invariant::NodesComeToAgree,
-        Invariant::ClustersComeBack,
-        Invariant::OldMastersBecomeReplicas,
-        Invariant::EpochsComeToDiffer,
-        Invariant::OrphansGetReplicas,
-        Invariant::FailIsCleared,
-        Invariant::MembershipIsMutual,
-        Invariant::MovedSlotsStayMoved,
-    ];
+    /// The four end-to-end properties.
+    pub const PROPERTIES: [Invariant; 4] = [Durability, Availability, Convergence, SingleOwner];
 
-    /// What it is called, and what it says.
-    const fn name_and_description(self) -> (&'static str, &'static str) {
-        match self {
-            Invariant::OneVotePerEpoch => (
-                "one-vote-per-epoch",
-                "a master votes at most once per epoch, even across restarts",
-            ),
-            Invariant::ElectedByMajority => (
-                "elected-by-majority",
-                "an election winner has the votes of a majority of the masters that own slots",
-            ),
-            Invariant::OneWinnerPerEpoch => {
-                ("one-winner-per-epoch", "at most one replica wins an election in each epoch")
-            }
-            Invariant::WinnerIsNewest => (
-                "winner-is-newest",
-                "a promoted replica has a higher config epoch than every previous owner of its slots",
-            ),
-            Invariant::OwnEpochsNeverFall => (
-                "own-epochs-never-fall",
-                "a node's own epochs never decrease, even across restarts",
-            ),
-            Invariant::KnownEpochsNeverFall => (
-                "known-epochs-never-fall",
-                "the config epoch that a node records for a peer never decreases",
-            ),
-            Invariant::OnlyMastersOwnSlots => {
-                ("only-masters-own-slots", "in every node's view, slots are owned only by masters")
-            }
-            Invariant::NewerClaimsWin => (
-                "newer-claims-win",
-                "a slot changes owner only through a claim with a higher config epoch or an admin command",
-            ),
-            Invariant::OwnedSlotsStayAssigned => (
-                "owned-slots-stay-assigned",
-                "a node never unassigns a slot that a live master still owns",
-            ),
-            Invariant::ReplicasFollowMasters => (
-                "replicas-follow-masters",
-                "every replica follows a master that owns slots, never another replica",
-            ),
-            Invariant::FailNeedsAMajority => (
-                "fail-needs-a-majority",
-                "a node is marked as FAIL only after a majority of masters has reported it",
-            ),
-            Invariant::MinoritiesStopServing => (
-                "minorities-stop-serving",
-                "a master that cannot reach a majority of masters stops serving after 1.5 node timeouts",
-            ),
-            Invariant::RejoiningMastersWait => (
-                "rejoining-masters-wait",
-                "a master that rejoins the majority waits before it serves clients again",
-            ),
-            Invariant::ManualFailoversLoseNothing => (
-                "manual-failovers-lose-nothing",
-                "CLUSTER FAILOVER without FORCE or TAKEOVER loses no acknowledged write",
-            ),
-            Invariant::StrangersStayOut => (
-                "strangers-stay-out",
-                "a node adds a peer only through CLUSTER MEET or gossip from a known node",
-            ),
-            Invariant::ForgottenNodesStayAway => {
-                ("forgotten-nodes-stay-away", "a forgotten node is not added back for one minute")
-            }
-            Invariant::ReplicatedWritesSurvive => (
-                "replicated-writes-survive",
-                "an acknowledged write that reached all replicas survives as long as one of them does",
-            ),
-            Invariant::BestReplicaWins => {
-                ("best-replica-wins", "the eligible replica with the most data wins the election")
-            }
-            Invariant::SavedBeforeSaid => (
-                "saved-before-said",
-                "a node persists its epochs and votes before it sends them to other nodes",
-            ),
-            Invariant::OneCopyOfEachKey => (
-                "one-copy-of-each-key",
-                "during a slot migration, no key exists on both the source and the target",
-            ),
-            Invariant::DeadNodesAreDetected => (
-                "dead-nodes-are-detected",
-                "every node that can reach a majority of masters eventually marks a dead node as FAIL",
-            ),
-            Invariant::ShardsGetNewMasters => (
-                "shards-get-new-masters",
-                "a replica replaces a dead master if a majority of masters can vote",
-            ),
-            Invariant::NodesComeToAgree => (
-                "nodes-come-to-agree",
-                "once faults stop, all nodes agree on the owner of every slot",
-            ),
-            Invariant::ClustersComeBack => (
-                "clusters-come-back",
-                "once faults stop, every node reports cluster_state:ok if all slots have a live owner",
-            ),
-            Invariant::OldMastersBecomeReplicas => (
-                "old-masters-become-replicas",
-                "a master that was replaced during an outage rejoins as a replica",
-            ),
-            Invariant::EpochsComeToDiffer => (
-                "epochs-come-to-differ",
-                "once faults stop, no two masters with slots share a config epoch",
-            ),
-            Invariant::OrphansGetReplicas => (
-                "orphans-get-replicas",
-                "an orphaned master gets a replica from a master that has one to spare",
-            ),
-            Invariant::FailIsCleared => {
-                ("fail-is-cleared", "once faults stop, no live node remains marked as FAIL")
-            }
-            Invariant::MembershipIsMutual => {
-                ("membership-is-mutual", "once faults stop, if node A knows node B, then B knows A")
-            }
-            Invariant::MovedSlotsStayMoved => (
-                "moved-slots-stay-moved",
-                "a confirmed slot migration or failover is never reverted",
-            ),
-        }
-    }
-
-    /// What it is called.
+    /// Returns the name that scenarios and reports use.
     #[must_use]
     pub const fn name(self) -> &'static str {
-        self.name_and_description().0
+        self.row().0
     }
 
-    /// What it says, for a student.
+    /// Returns whether this is a safety or a liveness invariant.
+    #[must_use]
+    pub const fn kind(self) -> InvariantKind {
+        self.row().1
+    }
+
+    /// Returns the end-to-end property that this invariant is part of. A property returns itself,
+    /// and a check of a single protocol rule returns `None`.
+    #[must_use]
+    pub const fn property(self) -> Option<Invariant> {
+        self.row().2
+    }
+
+    /// Returns a one-line description.
     #[must_use]
     pub const fn description(self) -> &'static str {
-        self.name_and_description().1
+        self.row().3
     }
 
-    /// The one of this name.
+    /// Looks up an invariant by name.
     #[must_use]
     pub fn named(name: &str) -> Option<Invariant> {
         Invariant::ALL.into_iter().find(|invariant| invariant.name() == name)
-    }
-
-    /// What kind of promise it is.
-    #[must_use]
-    pub const fn kind(self) -> InvariantKind {
-        if (self as usize) < Invariant::DeadNodesAreDetected as usize {
-            InvariantKind::Safety
-        } else {
-            InvariantKind::Liveness
-        }
     }
 }
 
@@ -283,15 +179,62 @@ impl fmt::Display for Invariant {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// A reason for leaving one shard, slot, node or write out of a check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Exemption {
+    /// `unreplicated-write`
+    UnreplicatedWrite,
+    /// `no-copy`
+    NoCopy,
+    /// `open-slot`
+    OpenSlot,
+    /// `unassigned-slot`
+    UnassignedSlot,
+    /// `removed-node`
+    RemovedNode,
+}
 
-    #[test]
-    fn all_is_in_declaration_order() {
-        for (index, invariant) in Invariant::ALL.into_iter().enumerate() {
-            assert_eq!(invariant as usize, index);
-            assert_eq!(Invariant::named(invariant.name()), Some(invariant));
+impl Exemption {
+    /// All exemptions, in declaration order.
+    pub const ALL: [Exemption; 5] = [
+        Exemption::UnreplicatedWrite,
+        Exemption::NoCopy,
+        Exemption::OpenSlot,
+        Exemption::UnassignedSlot,
+        Exemption::RemovedNode,
+    ];
+
+    const fn row(self) -> (&'static str, &'static str) {
+        match self {
+            Exemption::UnreplicatedWrite => {
+                ("unreplicated-write", "a write may be lost if no surviving replica received it")
+            }
+            Exemption::NoCopy => (
+                "no-copy",
+                "a shard may stay down if no healthy node has its data and is allowed to fail over",
+            ),
+            Exemption::OpenSlot => {
+                ("open-slot", "nodes may disagree about a slot whose migration is unfinished")
+            }
+            Exemption::UnassignedSlot => {
+                ("unassigned-slot", "a slot that an operator left unassigned need not be served")
+            }
+            Exemption::RemovedNode => {
+                ("removed-node", "peers may disagree about a node that was forgotten or reset")
+            }
         }
+    }
+
+    /// Returns the name that reports use.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        self.row().0
+    }
+
+    /// Returns a one-line description.
+    #[must_use]
+    pub const fn description(self) -> &'static str {
+        self.row().1
     }
 }

@@ -1,8 +1,8 @@
-//! State that is kept for each node.
+//! A table with one entry per node.
 
 use crate::network::NodeNo;
 
-/// Something for each node. It begins as the default.
+/// A table that grows on demand. Every entry starts with its default value.
 #[derive(Debug)]
 pub(super) struct PerNode<T>(Vec<T>);
 
@@ -20,12 +20,10 @@ impl<T: Default> PerNode<T> {
         &mut self.0[node.index()]
     }
 
-    /// That of a node, if it has one by now.
-    pub(super) fn get(&self, node: NodeNo) -> Option<&T> {
-        self.0.get(node.index())
-    }
-
-    pub(super) fn all(&self) -> impl Iterator<Item = &T> {
-        self.0.iter()
+    pub(super) fn get(&self, node: NodeNo) -> T
+    where
+        T: Copy,
+    {
+        self.0.get(node.index()).copied().unwrap_or_default()
     }
 }

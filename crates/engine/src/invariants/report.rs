@@ -1,26 +1,28 @@
-//! What a judge has found.
+//! The results of checking a run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::invariants::{Invariant, InvariantKind, violation_id, violation_message};
+use crate::invariants::{
+    Exemption, Invariant, InvariantKind, messages, violation_id, violation_property,
+};
 use crate::network::NodeNo;
 use crate::world::observe::Record;
 use sim_store::time::{EventId, Span, Time};
 
-/// An invariant that was broken.
+/// A violation of an invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Violation {
-    /// Which.
+    /// The most specific invariant that was violated.
     pub invariant: Invariant,
-    /// When.
+    /// The time of the violation, or of the missed deadline.
     pub at: Time,
-    /// The event during which it happened; [`EventId::OUTSIDE`] if it is something that has not happened.
+    /// The event that caused the violation, or [`EventId::OUTSIDE`] if no single event did.
     pub event: EventId,
     /// A message that describes the violation. The wording may change; match on [`Violation::id`].
     pub way: &'static str,
-    /// The nodes that it is about.
+    /// The nodes involved.
     pub nodes: Vec<NodeNo>,
 }
 
@@ -30,20 +32,31 @@ impl Violation {
     pub fn id(&self) -> &'static str {
         violation_id(self.way)
     }
+
+    /// Returns the end-to-end property that was violated, if any.
+    #[must_use]
+    pub fn property(&self) -> Option<Invariant> {
+        violation_property(self.id())
+    }
+
+    /// Returns true if `invariant` is this violation's invariant or its property.
+    #[must_use]
+    pub fn violates(&self, invariant: Invariant) -> bool {
+        self.invariant == invariant || self.property() == Some(invariant)
+    }
 }
 
-/// What became of the writes that clients were told are done. Redis promises little of them, so what is lost
-/// is counted and no breach by itself.
+/// Counts of acknowledged and lost writes, including losses that violate no invariant.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WritesDone {
-    /// How many there were.
+    /// The number of acknowledged writes.
     pub acknowledged: u64,
-    /// How many of them are lost, by the word for what has taken them.
+    /// The number of lost writes, keyed by cause.
     pub lost: BTreeMap<String, u64>,
 }
 
 impl WritesDone {
-    /// There were others, too.
+    /// Adds the counts of another run.
     pub fn add(&mut self, other: &WritesDone) {
         self.acknowledged += other.acknowledged;
         for (cause, lost) in &other.lost {
@@ -52,95 +65,166 @@ impl WritesDone {
     }
 }
 
-/// What a judge has found.
+/// The damage that clients suffered in a run. A greater value is worse.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Harm {
+    /// The number of keys that lost at least one acknowledged write.
+    pub lost_keys: u64,
+    /// The number of acknowledged writes that were lost.
+    pub lost_writes: u64,
+    /// Whether some slots were still down at the end of the run.
+    pub is_down: bool,
+    /// The total time during which at least one slot was not served.
+    #[serde(with = "micros")]
+    pub downtime: Span,
+    /// The longest period during which two masters served the same slot.
+    #[serde(with = "micros")]
+    pub served_twice: Span,
+}
+
+mod micros {
+    use super::{Deserialize, Serialize, Span};
+
+    pub(super) fn serialize<S: serde::Serializer>(span: &Span, to: S) -> Result<S::Ok, S::Error> {
+        span.0.serialize(to)
+    }
+
+    pub(super) fn deserialize<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Span, D::Error> {
+        u64::deserialize(from).map(Span)
+    }
+}
+
+/// The violations of a run, and the invariants that it tested.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
-    /// The first breach of each invariant in each way.
     violations: Vec<Violation>,
-    /// How often each invariant had something to be held against.
-    checked: [u64; Invariant::ALL.len()],
-    /// The writes of all clients, when the cluster had settled.
-    pub(crate) writes: WritesDone,
-    /// The longest time in which two masters served the same slots.
-    pub(crate) served_twice: Span,
+    /// The number of checks, indexed by invariant.
+    checked: Vec<u64>,
+    /// The invariants that are not satisfied yet, but whose deadline has not passed.
+    undecided: BTreeSet<Invariant>,
+    exemptions: BTreeSet<Exemption>,
+    pub(super) writes: WritesDone,
+    pub(super) harm: Harm,
 }
 
 impl Report {
-    /// An invariant had something to be held against.
-    pub(crate) fn checked(&mut self, invariant: Invariant) {
+    /// Counts one check of an invariant.
+    pub(super) fn checked(&mut self, invariant: Invariant) {
+        self.checked.resize(Invariant::ALL.len(), 0);
         self.checked[invariant as usize] += 1;
     }
 
-    /// An invariant was broken by what this record tells.
-    pub(crate) fn add_violation(
-        &mut self,
-        invariant: Invariant,
-        id: &'static str,
-        record: &Record<'_>,
-        nodes: Vec<NodeNo>,
-    ) {
-        self.add(invariant, id, record.at, record.event, nodes);
+    pub(super) fn exempt(&mut self, exemption: Exemption) {
+        self.exemptions.insert(exemption);
     }
 
-    /// What had to come has not come by this time.
-    pub(crate) fn add_missed_deadline(
-        &mut self,
-        invariant: Invariant,
-        id: &'static str,
-        at: Time,
-        nodes: Vec<NodeNo>,
-    ) {
-        self.add(invariant, id, at, EventId::OUTSIDE, nodes);
+    /// Adds a violation that was caused by the event in `record`.
+    pub(super) fn add_violation(&mut self, id: &str, record: &Record<'_>, nodes: Vec<NodeNo>) {
+        self.add(id, record.at, record.event, nodes);
     }
 
-    fn add(
-        &mut self,
-        invariant: Invariant,
-        id: &'static str,
-        at: Time,
-        event: EventId,
-        nodes: Vec<NodeNo>,
-    ) {
-        debug_assert!(violation_message(id).is_some(), "violation `{id}` has no message");
-        let way = violation_message(id).unwrap_or(id);
-        let is_known = |other: &Violation| (other.invariant, other.way) == (invariant, way);
-        if !self.violations.iter().any(is_known) {
-            self.violations.push(Violation { invariant, at, event, way, nodes });
+    /// Adds a violation that no single event caused, such as a missed deadline.
+    pub(super) fn add_outcome(&mut self, id: &str, at: Time, nodes: Vec<NodeNo>) {
+        self.add(id, at, EventId::OUTSIDE, nodes);
+    }
+
+    fn add(&mut self, id: &str, at: Time, event: EventId, nodes: Vec<NodeNo>) {
+        let (invariant, way) = messages::lookup(id).expect("the checks use only listed IDs");
+        self.push(Violation { invariant, at, event, way, nodes });
+    }
+
+    fn push(&mut self, violation: Violation) {
+        if self.violations.iter().all(|other| other.way != violation.way) {
+            self.violations.push(violation);
         }
     }
 
-    /// The first breach of each invariant in each way, in the order in which they were found.
+    /// Adds the violations of `other`, but not its counts.
+    pub(super) fn add_violations_of(&mut self, other: Report) {
+        other.violations.into_iter().for_each(|violation| self.push(violation));
+    }
+
+    /// Adds all results of `other`.
+    pub(super) fn merge(&mut self, mut other: Report) {
+        self.checked.resize(Invariant::ALL.len(), 0);
+        self.checked.iter_mut().zip(&other.checked).for_each(|(own, more)| *own += more);
+        self.undecided.append(&mut other.undecided);
+        self.exemptions.append(&mut other.exemptions);
+        self.writes.add(&other.writes);
+        self.harm = self.harm.max(other.harm);
+        self.add_violations_of(other);
+    }
+
+    /// Marks the violated invariants as undecided, because the cluster still has time to recover.
+    pub(super) fn defer(&mut self) {
+        for violation in std::mem::take(&mut self.violations) {
+            self.undecided.insert(violation.invariant);
+            self.undecided.extend(violation.property());
+        }
+    }
+
+    /// Removes the violations that occurred at or after `time`.
+    pub(super) fn retract_since(&mut self, time: Time) {
+        self.violations.retain(|violation| violation.at < time);
+    }
+
+    /// Returns the first violation of each kind.
     pub fn violations(&self) -> impl ExactSizeIterator<Item = &Violation> {
         self.violations.iter()
     }
 
-    /// What became of what clients have written, once the cluster had settled.
+    /// Returns the exemptions that applied in the final state of the run.
+    pub fn exemptions(&self) -> impl Iterator<Item = Exemption> {
+        self.exemptions.iter().copied()
+    }
+
+    /// Returns the write counts of all workloads.
     #[must_use]
     pub fn writes(&self) -> &WritesDone {
         &self.writes
     }
 
-    /// The longest time in which two masters served the same slots. The protocol does not promise that there is none.
+    /// Returns the damage that clients suffered, whether or not it violates an invariant.
     #[must_use]
-    pub fn served_twice(&self) -> Span {
-        self.served_twice
+    pub fn harm(&self) -> Harm {
+        self.harm
     }
 
-    /// Whether all invariants have held.
+    /// Returns the longest period during which two masters served the same slot.
+    #[must_use]
+    pub fn served_twice(&self) -> Span {
+        self.harm.served_twice
+    }
+
+    /// Returns true if no invariant was violated.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.violations.is_empty()
     }
 
-    /// The worst kind of promise that was broken.
+    /// Returns the most serious class of invariant that was violated.
     #[must_use]
     pub fn worst(&self) -> Option<InvariantKind> {
         self.violations.iter().map(|violation| violation.invariant.kind()).min()
     }
 
-    /// How often an invariant had something to be held against.
+    /// Returns true if an invariant is not satisfied yet, but its deadline has not passed.
+    #[must_use]
+    pub fn is_undecided(&self, invariant: Invariant) -> bool {
+        self.undecided.contains(&invariant) && !self.is_violated(invariant)
+    }
+
+    fn is_violated(&self, invariant: Invariant) -> bool {
+        self.violations.iter().any(|violation| violation.violates(invariant))
+    }
+
+    /// Returns how many times an invariant was checked. Zero means that the run did not test it.
     #[must_use]
     pub fn count(&self, invariant: Invariant) -> u64 {
-        self.checked[invariant as usize]
+        match self.checked.get(invariant as usize).copied().unwrap_or(0) {
+            0 => u64::from(self.is_violated(invariant)),
+            _ if self.is_undecided(invariant) => 0,
+            count => count,
+        }
     }
 }

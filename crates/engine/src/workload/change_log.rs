@@ -23,6 +23,9 @@ pub(crate) enum DataChange {
     Flushed,
     /// A process finished loading and started serving commands.
     Serving,
+    /// A replica lost its replication link, or started without one. Its data has not changed yet,
+    /// but a full resync may follow.
+    Unlinked,
 }
 
 /// A slot range received through an atomic migration.
@@ -57,5 +60,22 @@ impl Observer for DataChangeLog {
             _ => return,
         };
         self.0.push((record.at, node, change));
+    }
+}
+
+/// Adds [`DataChange::Unlinked`] to a change log. This needs view notices, which are expensive.
+pub(crate) struct UnlinkObserver(pub(crate) SharedChangeLog);
+
+impl Observer for UnlinkObserver {
+    fn wants(&self) -> Wants {
+        Wants { notices: true, beliefs: true, ..Wants::default() }
+    }
+
+    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        if let RecordPayload::Notice { node, notice } = record.what
+            && matches!(notice, Notice::MasterLink { up: false } | Notice::Serving)
+        {
+            self.0.borrow_mut().0.push((record.at, node, DataChange::Unlinked));
+        }
     }
 }

@@ -13,7 +13,7 @@ use crate::workload::history::{WriteAudit, WriteHistory};
 use crate::workload::outage::WriteOutages;
 use crate::workload::settings::Settings;
 use crate::workload::shared::Shared;
-use crate::workload::summary::{ClientTally, Summary};
+use crate::workload::summary::{AuditedWrites, ClientTally, Summary};
 use crate::workload::timers::Alarms;
 use crate::workload::transport::Transport;
 use crate::world::{ClientNotification, WorkloadClient, World};
@@ -184,6 +184,14 @@ impl Workload {
     #[must_use]
     pub fn summary(&self, world: &World) -> Summary {
         Summary::new(&self.shared, self.shared.history.audit(world), world.now())
+    }
+
+    /// Like [`Workload::summary`], but also finds the replicas that had received the lost writes.
+    #[must_use]
+    pub fn audited_writes(&self, world: &World) -> AuditedWrites {
+        let audit = self.shared.history.audit(world);
+        let holders = self.shared.history.holders(world, &audit);
+        AuditedWrites { summary: Summary::new(&self.shared, audit, world.now()), holders }
     }
 
     /// Returns the writes that real servers have acknowledged.

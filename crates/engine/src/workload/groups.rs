@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use crate::workload::Workload;
-use crate::workload::change_log::SharedChangeLog;
+use crate::workload::change_log::{SharedChangeLog, UnlinkObserver};
 use crate::world::{ClientNotification, WorkloadClient, World};
 use sim_store::time::Time;
 
@@ -26,6 +26,13 @@ impl ClientGroups {
             world.observe(Box::new(Rc::clone(&groups.changes)));
         }
         groups
+    }
+
+    /// Also records which writes each replica has received, as [`Workload::audited_writes`] needs.
+    pub fn track_replicas(&self, world: &mut World) {
+        if !self.workloads.is_empty() {
+            world.observe(Box::new(UnlinkObserver(Rc::clone(&self.changes))));
+        }
     }
 
     #[must_use]

@@ -12,6 +12,7 @@
 
 mod ancestry;
 mod audit;
+mod copies;
 mod key_history;
 mod lineage;
 mod owners;
@@ -19,6 +20,7 @@ mod owners;
 use crate::network::NodeNo;
 use crate::workload::change_log::{DataChange, SlotImport};
 use crate::workload::event::Cause;
+use crate::workload::history::copies::ReplicaCopy;
 use crate::workload::history::key_history::{AckedWrite, Element, KeyHistory, Origin, Tip};
 use crate::workload::history::lineage::{DatasetLineages, LineageNo};
 use crate::workload::history::owners::{
@@ -87,6 +89,8 @@ pub(crate) struct WriteHistory {
     last_owners: Owners<NodeNo>,
     incidents: Vec<LossCause>,
     resyncs: Vec<FullResyncRecord>,
+    /// The data of replicas that have lost their link, if replicas are being tracked.
+    copies: Vec<ReplicaCopy>,
     /// The number of data changes seen so far, used to invalidate each key's cached `Tip`.
     changes: u32,
     /// Whether the workload has ever been started. Before it starts, the history only tracks
@@ -107,6 +111,7 @@ impl WriteHistory {
             last_owners: Owners::new(),
             incidents: Vec::new(),
             resyncs: Vec::new(),
+            copies: Vec::new(),
             changes: 0,
             has_started: false,
             failovers: 0,
@@ -242,18 +247,24 @@ impl WriteHistory {
         node: NodeNo,
         record_change: DataChange,
     ) {
-        self.changes += 1;
+        self.changes += u32::from(record_change != DataChange::Unlinked);
         let Some(server) = world.node(node) else { return };
         let Some(bus) = bus_of(server) else { return };
         match record_change {
             DataChange::Promoted => self.promoted(world, at, node, server, bus),
-            DataChange::Loaded => self.loaded(world, at, node, server, bus),
+            DataChange::Loaded => {
+                self.discard_copy(node, at);
+                self.loaded(world, at, node, server, bus);
+            }
+            DataChange::Unlinked => self.record_copy(node, server),
             DataChange::Imported(import) => self.imported(world, (node, server), import),
             DataChange::Flushed => {
+                self.drop_copy(node);
                 let before = self.lineages.current(node);
                 self.data_changed(world, at, (node, server, bus), before, Cause::Flush(node));
             }
             DataChange::Serving => {
+                self.drop_copy(node);
                 let before = self.lineages.on_disk(server).or(self.lineages.current(node));
                 self.data_changed(world, at, (node, server, bus), before, Cause::Restart(node));
             }

@@ -41,5 +41,5 @@ pub use groups::ClientGroups;
 pub use history::Loss;
 pub use outage::Outage;
 pub use settings::{Library, Pace, Quorum, Settings, Write};
-pub use summary::{Figure, Summary};
+pub use summary::{AuditedWrites, Figure, Summary};
 pub use transport::Transport;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::network::NodeNo;
 use crate::workload::event::{Cause, Event};
 use crate::workload::history::{Loss, WriteAudit};
 use crate::workload::outage::Outage;
@@ -73,6 +74,14 @@ pub struct Summary {
     pub losses: Vec<Loss>,
     /// The periods during which writes were failing.
     pub outages: Vec<Outage>,
+}
+
+/// A workload's summary, with the evidence that the durability check needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AuditedWrites {
+    pub summary: Summary,
+    /// For each of the summary's losses, a surviving replica that had received the write.
+    pub holders: Vec<Option<NodeNo>>,
 }
 
 /// A numeric metric of a [`Summary`].

@@ -9,7 +9,7 @@ use crate::world::interception::MessageMatch;
 use crate::world::machine::Busy;
 use crate::world::points::{DeathKind, write_before_sending};
 use crate::world::{ClientOwner, Program, RecordPayload, World};
-use sim_node::effect::{Effect, Exit, LinkId};
+use sim_node::effect::{Effect, Exit, LinkId, Notice};
 use sim_node::table::PeerIx;
 use sim_node::wire::packet::Packet;
 use sim_store::id::Endpoint;
@@ -128,7 +128,8 @@ impl<P: Program> World<P> {
                 self.record(RecordPayload::Log { node, pid, wall, level, role, text: &text });
             }
             Effect::Notice(notice) => {
-                self.notices += u64::from(!notice.is_view_notice());
+                let is_unlinked = notice == Notice::MasterLink { up: false };
+                self.notices += u64::from(!notice.is_view_notice() || is_unlinked);
                 self.record(RecordPayload::Notice { node, notice });
             }
             Effect::Sleep(span) => return self.wait(node, Busy::Sleeping, span),

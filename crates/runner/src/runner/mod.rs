@@ -17,6 +17,7 @@ mod tests;
 use std::ops::ControlFlow;
 
 pub(crate) use crate::runner::simulator::describe_violation;
+pub use crate::runner::simulator::invariants::invariant_failure;
 pub use crate::runner::simulator::view::WorldView;
 
 use crate::runner::interpreter::WatchedCondition;

@@ -4,6 +4,8 @@
 //! and in the directory names of findings. The messages are persisted data, so they must not be
 //! reworded.
 
+use sim_engine::invariants::{violation_id, violation_message};
+
 /// Maps violation IDs to their legacy messages. If an ID has two entries, the more recent message
 /// comes first.
 const MESSAGES: &[(&str, &str)] = &[
@@ -170,6 +172,83 @@ const MESSAGES: &[(&str, &str)] = &[
     ("failover-reverted", "a failover is undone"),
 ];
 
+/// The IDs and messages of the kinds of violation that only earlier checkers reported.
+#[rustfmt::skip]
+const RETIRED: &[(&str, &str)] = &[
+    ("two-winners-one-by-minority", "two replicas won in the same epoch, one of them without a majority"),
+    ("winner-not-above-takeover", "the winner's epoch is no higher than that of a master promoted by TAKEOVER"),
+    ("master-unknown", "a replica does not know its master"),
+    ("follows-empty-master", "a replica follows a master that has lost all its slots"),
+    ("follows-own-old-id", "a node became a replica of its own former node ID"),
+    ("replication-cycle", "replicas follow each other in a cycle"),
+    ("master-seen-in-cycle", "a node sees a master as a replica of its own replica"),
+    ("cycle-not-resolved", "a node keeps seeing two nodes as replicas of each other"),
+    ("fail-message-without-quorum", "a node accepted a FAIL message from a sender that had no quorum"),
+    ("serves-with-stale-master-set", "an isolated master keeps serving because it computes its majority from an outdated \
+            set of masters"),
+    ("isolation-detected-late", "an isolated master did not stop serving in time"),
+    ("served-early-after-stall", "a master that had stalled skipped the rejoin delay"),
+    ("foreign-node-gossiped", "a node added a member of another cluster through gossip"),
+    ("lost-to-takeover", "a write was lost when a TAKEOVER reclaimed its migrated slot"),
+    ("dropped-by-winner", "the elected replica had received a write but no longer has it"),
+    ("migrated-to-replaced-master", "a key was migrated to a master that was being replaced"),
+    ("slot-migrated-without-write", "a slot was migrated without one of its acknowledged writes"),
+    ("successor-died-unannounced", "a replaced master kept accepting writes because its successor died before \
+            announcing the failover"),
+    ("paused-master-kept-writing", "a master that was replaced while paused kept accepting writes"),
+    ("election-delay-skipped", "the winner skipped its election delay before another replica had learned of the \
+            failure"),
+    ("pfail-with-single-master", "a dead node stays in PFAIL because only one master can report it"),
+    ("replica-data-too-old", "the replicas do not start an election because their data counts as too old"),
+    ("replicas-unaware-of-failure", "the replicas do not learn that their master has failed"),
+    ("election-retry-pending", "a replica is still waiting to retry an earlier election"),
+    ("no-election", "no replica requests votes"),
+    ("repeated-split-vote", "two replicas split the vote repeatedly"),
+    ("no-votes", "a replica requests votes, but too few arrive"),
+    ("denied-old-epoch", "votes are denied because the request has an old epoch"),
+    ("denied-already-voted", "votes are denied because the masters already voted in this epoch"),
+    ("denied-master-unknown", "votes are denied because the voters do not know the replica's master"),
+    ("denied-master-up", "votes are denied because the voters have not marked the master as FAIL"),
+    ("denied-just-started", "votes are denied because the voters have just started"),
+    ("denied-too-soon", "votes are denied because the masters recently voted for this shard"),
+    ("denied-newer-slot-owner", "votes are denied because a slot has an owner with a higher epoch"),
+    ("slots-assigned-without-import", "nodes disagree about slots that were reassigned without being imported"),
+    ("unassigned-on-replicas", "some replicas have no owner for slots that the masters agree on"),
+    ("owner-differs-on-replicas", "some replicas disagree with the masters about a slot owner"),
+    ("stale-config-epoch", "a node has an outdated configEpoch for a master"),
+    ("master-not-recognised", "a node does not see a master as a master"),
+    ("replica-seen-as-master", "a node sees a replica as a master"),
+    ("replica-master-differs", "nodes disagree about which master a replica follows"),
+    ("migration-candidate-dead", "the replica chosen to migrate is dead"),
+    ("migration-candidate-unaware", "the replica chosen to migrate does not know that the orphaned master ever had \
+            replicas"),
+    ("live-master-in-fail", "a reachable master is still marked as FAIL"),
+    ("live-replica-in-fail", "a reachable replica is still marked as FAIL"),
+    ("addresses-changed-together", "nodes changed addresses at the same time and cannot find each other"),
+    ("forgotten-node-returned", "a node is back after all others had forgotten it"),
+    ("slot-reverted-by-takeover", "a TAKEOVER reclaimed a slot that had moved"),
+    ("slot-reverted-by-force", "a forced failover reclaimed a migrated slot"),
+    ("slot-moved-by-replaced-master", "a slot migrated by a replaced master is back in its old shard"),
+    ("atomic-migration-reverted", "a failover reverted an atomic slot migration"),
+    ("slot-reverted-by-failover", "a failover reclaimed a migrated slot"),
+    ("unimported-slot-reverted", "a slot that was reassigned without being imported did not stay with its new owner"),
+    ("moved-slot-disowned", "two masters each list the other as the owner of a migrated slot"),
+    ("moved-slot-elsewhere", "a migrated slot ended up in a third shard"),
+    ("takeover-reverted", "a TAKEOVER was reverted"),
+    ("failover-reverted-by-epoch-bump", "a failover was reverted by an epoch that was bumped without a vote"),
+    ("forced-failover-reverted", "a forced failover was reverted"),
+];
+
+/// Returns the message for a current or retired kind of violation.
+pub(super) fn message(id: &str) -> Option<&'static str> {
+    violation_message(id).or(RETIRED.iter().find(|it| it.0 == id).map(|it| it.1))
+}
+
+/// Returns the ID for the message of a current or retired kind of violation.
+pub(super) fn id_of(message: &str) -> &str {
+    RETIRED.iter().find(|it| it.1 == message).map_or_else(|| violation_id(message), |it| it.0)
+}
+
 /// Returns the violation ID that corresponds to a legacy message.
 pub(super) fn id(message: &str) -> Option<&'static str> {
     MESSAGES.iter().find(|(_, former)| *former == message).map(|(id, _)| *id)
@@ -184,14 +263,13 @@ pub(crate) fn messages(id: &str) -> impl Iterator<Item = &'static str> {
 mod tests {
     use super::*;
     use crate::fuzz::Signature;
-    use sim_engine::invariants::violation_message;
 
     #[test]
     fn former_messages_parse_as_current_signatures() {
         for &(id, former) in MESSAGES {
             let signature = Signature::parse(&format!("nodes-come-to-agree: {former}")).unwrap();
             assert_eq!(signature.id(), id);
-            assert_eq!(Some(&*signature.way), violation_message(id));
+            assert_eq!(Some(&*signature.way), message(id));
         }
     }
 }

@@ -8,7 +8,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::fuzz::legacy;
-use sim_engine::invariants::{Invariant, Violation, violation_id, violation_message};
+use sim_engine::invariants::{Invariant, Violation};
 
 /// Identifies a violation by its invariant and kind, ignoring times and nodes.
 ///
@@ -30,14 +30,14 @@ impl Signature {
     /// Returns the stable ID of this kind of violation, such as `voted-twice`.
     #[must_use]
     pub fn id(&self) -> &str {
-        violation_id(&self.way)
+        legacy::id_of(&self.way)
     }
 
     /// Parses `invariant: id`. The violation's current or legacy message is accepted in place of
     /// the ID.
     pub(super) fn parse(text: &str) -> Option<Signature> {
         let (invariant, kind) = text.split_once(": ")?;
-        let message = violation_message(legacy::id(kind).unwrap_or(kind));
+        let message = legacy::message(legacy::id(kind).unwrap_or(kind));
         let way = message.map_or_else(|| kind.to_owned().into(), Cow::Borrowed);
         Some(Signature { invariant: Invariant::named(invariant)?, way })
     }

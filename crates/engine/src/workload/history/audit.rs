@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use crate::network::NodeNo;
 use crate::workload::event::{Cause, Event};
 use crate::workload::history::ancestry::{BranchPoint, KeyAncestry};
+use crate::workload::history::copies::WritePosition;
 use crate::workload::history::key_history::{AckedWrite, KeyHistory, WriteRun};
 use crate::workload::history::owners::{bus_of, find_by_id, importers, owners};
 use crate::workload::history::{FullResyncRecord, Loss, WriteHistory};
@@ -30,6 +31,8 @@ pub(crate) struct WriteAudit {
     pub(crate) events: Vec<Event>,
     /// The lost writes, grouped by event. The writes to each key are ordered from newest to oldest.
     pub(crate) losses: Vec<Loss>,
+    /// The position of each lost write in the history, in the same order.
+    pub(super) positions: Vec<WritePosition>,
 }
 
 /// The cause of a lost write.
@@ -106,10 +109,10 @@ impl<'a> WriteAuditor<'a> {
         let mut present = 0;
         for entry in key_history.recent.iter().rev() {
             let run = WriteRun { first: entry.value, last: *entry };
-            present += self.audit_run(key_history, run, count, node, Some((entry.at, entry.by)));
+            present += self.audit_run(key, run, count, node, Some((entry.at, entry.by)));
         }
         for run in key_history.older.iter().rev() {
-            present += self.audit_run(key_history, *run, count, node, None);
+            present += self.audit_run(key, *run, count, node, None);
         }
         match count {
             None => self.result.unknown += present,
@@ -145,12 +148,13 @@ impl<'a> WriteAuditor<'a> {
     /// Audits a `WriteRun`. Records the lost writes and returns the number that survived.
     fn audit_run(
         &mut self,
-        key_history: &KeyHistory,
+        key: usize,
         WriteRun { first, last }: WriteRun,
         count: Option<u32>,
         holder: Option<NodeNo>,
         acknowledged: Option<(Time, NodeNo)>,
     ) -> u64 {
+        let key_history = &self.history.keys[key];
         let limit = self.ancestry.limit(last.branch as usize).min(count.unwrap_or(u32::MAX));
         // A write only returns 0 if another client overwrote the key. Never count such a write as
         // kept.
@@ -162,6 +166,7 @@ impl<'a> WriteAuditor<'a> {
             let (since, count) = self.blames.entry(blame).or_insert((last.at, 0));
             *since = last.at.min(*since);
             *count += 1;
+            self.result.positions.push(WritePosition { key, branch: last.branch as usize, value });
             let key = String::from_utf8_lossy(&key_history.name).into_owned();
             self.result.losses.push(Loss { key, value, acknowledged, event: 0 });
             self.blamed.push(blame);
@@ -296,7 +301,10 @@ impl<'a> WriteAuditor<'a> {
         for (loss, blame) in self.result.losses.iter_mut().zip(&self.blamed) {
             loss.event = indices[blame];
         }
-        self.result.losses.sort_by_key(|loss| loss.event);
+        let WriteAudit { losses, positions, .. } = &mut self.result;
+        let mut sorted: Vec<_> = losses.drain(..).zip(positions.drain(..)).collect();
+        sorted.sort_by_key(|(loss, _)| loss.event);
+        (*losses, *positions) = sorted.into_iter().unzip();
         self.result.events = events.into_iter().map(|(_, _, event)| event).collect();
         self.result
     }

@@ -104,9 +104,12 @@ impl Runner<'_> {
     /// invariant checker can then determine the final result early.
     fn is_stalled(&self, judge: &mut InvariantChecker) -> bool {
         let longest_pause = self.stage.max_idle_interval() + judge.clock_rollback();
-        self.stage.now().since(judge.last_event_at()) >= longest_pause
-            && self.stage.may_be_stable()
-            && judge.skip_to_deadlines()
+        let is_stalled = self.stage.now().since(judge.last_event_at()) >= longest_pause
+            && self.stage.may_be_stable();
+        if is_stalled {
+            judge.skip_to_deadlines();
+        }
+        is_stalled
     }
 
     fn is_quiescent_with_clients(&mut self) -> bool {

@@ -1,13 +1,14 @@
 //! Invariant checking during a simulated run.
 
 use std::cell::RefCell;
+use std::ops::Range;
 use std::rc::Rc;
 
 use crate::runner::interpreter::Backend;
 use crate::runner::record::{Ending, RecordEvent};
 use crate::runner::simulator::Runner;
 use crate::runner::{Halt, Options, RunResult};
-use sim_engine::invariants::{Invariant, InvariantChecker, Violation};
+use sim_engine::invariants::{Invariant, InvariantChecker, Report, Violation};
 use sim_engine::world::World;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
@@ -29,27 +30,48 @@ pub(crate) fn judge(
 impl Runner<'_> {
     /// Executes `expect invariants hold`.
     pub(crate) fn check_invariants(&mut self, which: &[Invariant], text: &str) -> RunResult {
-        match self.first_violation(which) {
+        let failure = self.judge.as_ref().and_then(|judge| {
+            let mut judge = judge.borrow_mut();
+            let report = judge.report(&self.stage.world, &self.stage.crew);
+            invariant_failure(report, which, self.plan, self.script.span.clone())
+        });
+        match failure {
             None => self.emit(RecordEvent::Met(text.to_owned())),
-            Some(violation) => {
-                let message = format!("invariant `{}` was violated", violation.invariant);
-                let diagnostic = Diagnostic::new(
-                    message,
-                    self.script.span.clone(),
-                    describe_violation(&violation, self.plan),
-                );
-                let diagnostic =
-                    diagnostic.hint(format!("invariant: {}", violation.invariant.description()));
-                Err(Halt::Failed(Ending::Unexpected, diagnostic))
-            }
+            Some(diagnostic) => Err(Halt::Failed(Ending::Unexpected, diagnostic)),
         }
     }
+}
 
-    fn first_violation(&self, which: &[Invariant]) -> Option<Violation> {
-        let mut judge = self.judge.as_ref()?.borrow_mut();
-        let mut violations = judge.report(&self.stage.world, &self.stage.crew).violations();
-        violations.find(|violation| which.contains(&violation.invariant)).cloned()
-    }
+/// Returns the error for an `expect` step at `span` that checks the invariants in `which`, or `None`
+/// if it passes. A step that names one invariant also fails if the run has not tested it.
+#[must_use]
+pub fn invariant_failure(
+    report: &Report,
+    which: &[Invariant],
+    plan: &Plan,
+    span: Range<usize>,
+) -> Option<Diagnostic> {
+    let violated = report.violations().find_map(|violation| {
+        let own = which.iter().find(|&&it| it == violation.invariant);
+        Some((violation, *own.or(which.iter().find(|&&it| violation.violates(it)))?))
+    });
+    let (invariant, problem, detail) = match (violated, which) {
+        (Some((violation, invariant)), _) => {
+            (invariant, "violated", describe_violation(violation, plan))
+        }
+        (None, &[only]) if report.is_undecided(only) => (
+            only,
+            "not tested",
+            "the cluster has not recovered yet, but still has time; wait longer".to_owned(),
+        ),
+        (None, &[only]) if report.count(only) == 0 => {
+            (only, "not tested", "the run never reached a state in which it applies".to_owned())
+        }
+        (None, _) => return None,
+    };
+    let diagnostic =
+        Diagnostic::new(format!("invariant `{invariant}` was {problem}"), span, detail);
+    Some(diagnostic.hint(format!("invariant: {}", invariant.description())))
 }
 
 /// Describes a violation, with its time and the nodes involved.

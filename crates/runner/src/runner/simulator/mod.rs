@@ -3,7 +3,7 @@
 mod backend;
 mod early_exit;
 mod faults;
-mod invariants;
+pub(super) mod invariants;
 mod logs;
 mod machines;
 mod memory;
@@ -106,6 +106,9 @@ impl<'a> Runner<'a> {
             world.make_remote(NodeNo(node));
         }
         runner.stage.crew = ClientGroups::new(setup::workloads(plan, seed), world);
+        if runner.judge.is_some() {
+            runner.stage.crew.track_replicas(world);
+        }
         runner.stage.external = ExternalClients::recorded(plan.recording.clone());
         runner
     }

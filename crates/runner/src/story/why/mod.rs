@@ -110,7 +110,7 @@ pub fn answer(
         Question::Refusal => explainer.refused(None, "", at),
         Question::Broken(invariant) => {
             let violations = story.breaches.iter();
-            match violations.clone().find(|violation| violation.invariant == *invariant) {
+            match violations.clone().find(|violation| violation.violates(*invariant)) {
                 Some(violation) => Ok(explainer.violated(violation)),
                 None => {
                     let broken: Vec<String> = violations

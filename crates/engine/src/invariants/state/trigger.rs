@@ -1,38 +1,34 @@
-//! What a node has handled of which it tells now: its notices alone do not say.
+//! Links each notice to the command or process start that caused it.
 
 use crate::invariants::per_node::PerNode;
 use crate::world::observe::RecordPayload;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::AdminCommand;
 
-/// What a node has handled of which it tells now.
+/// The cause of a batch of notices.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct NoticeTrigger {
-    /// What an administrator has told it to do.
+    /// The administrative command that the node is executing.
     pub(crate) order: Option<AdminCommand>,
-    /// It has just started, and tells what it has found on its disk.
+    /// Whether the notices describe the state that the node loaded at startup.
     pub(crate) is_start: bool,
 }
 
-/// The same for each node.
+/// The trigger of each node's current batch.
 #[derive(Debug, Default)]
 pub(super) struct NoticeTriggers(PerNode<NoticeTrigger>);
 
 impl NoticeTriggers {
-    /// What this record comes of.
+    /// Returns the trigger of a record. Must be called for every record.
     pub(super) fn of(&mut self, what: &RecordPayload<'_>) -> NoticeTrigger {
         match *what {
             RecordPayload::Started { node, .. } => *self.0.of(node) = NoticeTrigger::default(),
             RecordPayload::Notice { node, notice } => {
                 let current = self.0.of(node);
-                let trigger = *current;
                 match notice {
                     Notice::Ordered(order) => current.order = Some(order),
                     Notice::Myself(_) if current.order.is_none() => current.is_start = true,
-                    Notice::AllTold => {
-                        *current = NoticeTrigger::default();
-                        return trigger;
-                    }
+                    Notice::AllTold => return std::mem::take(current),
                     _ => {}
                 }
                 return *current;

@@ -1,0 +1,113 @@
+//! Availability: a core with a quorum serves every shard that it has a copy of.
+
+use crate::invariants::properties::core::Core;
+use crate::invariants::{Exemption, Invariant, Report};
+use crate::network::NodeNo;
+use crate::world::view::NodeView;
+use sim_store::id::NodeIx;
+use sim_store::slot::owners::{OwnedRun, Owners};
+use sim_store::slot::{SLOTS, Slot};
+use sim_store::time::Time;
+
+pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
+    if !core.has_quorum() {
+        return;
+    }
+    let mut is_covered = true;
+    for run in core.owners.runs() {
+        is_covered &= check_owner(core, run, deadline, report);
+    }
+    for gap in gaps(&core.owners) {
+        is_covered = false;
+        let ownership = &core.state.ownership;
+        let is_own =
+            |id| core.masters.iter().any(|&it| ownership.cluster(it) == ownership.cluster(id));
+        match ownership.assigned().owner(gap.0).filter(|&id| is_own(id)) {
+            None => report.exempt(Exemption::UnassignedSlot),
+            Some(_) if core.state.operator.are_open(gap.0, gap.1) => {
+                report.exempt(Exemption::OpenSlot)
+            }
+            Some(id) => {
+                let nodes = Vec::from_iter(core.state.view.named(id));
+                report.add_outcome("slots-without-owner", deadline, nodes);
+            }
+        }
+    }
+    for (_, node, view) in core.members() {
+        if is_covered || !view.settings().require_full_coverage {
+            check_state(core, node, view, deadline, report);
+        }
+    }
+}
+
+/// Checks that a slot range has a working master, and returns true if it has.
+fn check_owner(
+    core: &Core<'_>,
+    run: &OwnedRun<NodeIx>,
+    deadline: Time,
+    report: &mut Report,
+) -> bool {
+    let ownership = &core.state.ownership;
+    let claims = |id| ownership.slots_of(id).iter().any(|it| it.0 <= run.first && run.last <= it.1);
+    // The owner may have died before it announced its claim, leaving the old master in place.
+    if core.contains(run.owner)
+        || core.service.is_served(run.first, run.last)
+        || core.members().any(|(id, ..)| claims(id))
+    {
+        return true;
+    }
+    let copy = core.members().find(|&(_, node, view)| {
+        !view.settings().replica_no_failover
+            && ownership
+                .shard(run.owner)
+                .is_some_and(|it| ownership.has_copy(node, it, core.quiet_since))
+    });
+    match copy {
+        None => report.exempt(Exemption::NoCopy),
+        Some(_) if core.state.operator.are_open(run.first, run.last) => {
+            report.exempt(Exemption::OpenSlot);
+        }
+        Some((_, node, _)) => report.add_outcome("master-not-replaced", deadline, vec![node]),
+    }
+    false
+}
+
+/// Checks that a member accepts commands.
+fn check_state(
+    core: &Core<'_>,
+    node: NodeNo,
+    view: &NodeView,
+    deadline: Time,
+    report: &mut Report,
+) {
+    report.checked(Invariant::Availability);
+    report.checked(Invariant::ClustersComeBack);
+    if view.state_ok() {
+        return;
+    }
+    let operator = &core.state.operator;
+    let runs = view.slots().runs().iter();
+    let failing: Vec<_> =
+        runs.filter(|it| view.marks_failed(it.owner) || view.suspects(it.owner)).collect();
+    let is_unfinished = |run: &&OwnedRun<NodeIx>| {
+        run.first.up_to(run.last).all(|it| operator.is_partly_assigned(it))
+    };
+    let id = match failing.is_empty() {
+        false if failing.iter().all(is_unfinished) => return report.exempt(Exemption::OpenSlot),
+        false => "down-owner-failing",
+        true if gaps(view.slots()).is_empty() => "down-without-reason",
+        true => "down-slots-unassigned",
+    };
+    report.add_outcome(id, deadline, vec![node]);
+}
+
+/// Returns the unassigned slot ranges.
+fn gaps<T: Copy + Eq>(owners: &Owners<T>) -> Vec<(Slot, Slot)> {
+    let ends = owners.runs().iter().map(|run| run.last.number() + 1);
+    let starts = owners.runs().iter().map(|run| run.first.number());
+    let ranges = std::iter::once(0).chain(ends).zip(starts.chain([SLOTS]));
+    ranges
+        .filter(|(from, to)| from < to)
+        .filter_map(|(from, to)| Slot::new(from).zip(Slot::new(to - 1)))
+        .collect()
+}

@@ -1,0 +1,149 @@
+//! Convergence: the members of the core agree on slots, roles, failures and membership.
+
+use std::collections::BTreeMap;
+
+use crate::invariants::properties::core::Core;
+use crate::invariants::{Exemption, Invariant, Report};
+use sim_node::effect::notice::NodeRole;
+use sim_store::id::NodeIx;
+use sim_store::slot::owners::Owners;
+use sim_store::time::Time;
+
+pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
+    check_membership(core, deadline, report);
+    if core.members().nth(1).is_none() {
+        return;
+    }
+    report.checked(Invariant::Convergence);
+    // Only its owner announces a slot (§5.8), so claims from outside the core are not compared.
+    let claims = core.state.ownership.owners(|id| core.contains(id));
+    check_slots(core, &claims, deadline, report);
+    check_moves(core, &claims, deadline, report);
+    check_peers(core, deadline, report);
+    check_epochs(core, deadline, report);
+}
+
+fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report: &mut Report) {
+    for (_, node, view) in core.members() {
+        report.checked(Invariant::NodesComeToAgree);
+        for run in claims.changes(view.slots()) {
+            let id = match run.owner {
+                (None, Some(listed)) if !core.contains(listed) => continue,
+                _ if core.state.ownership.assigned().owner(run.first).is_none() => {
+                    report.exempt(Exemption::UnassignedSlot);
+                    continue;
+                }
+                _ if core.state.operator.are_open(run.first, run.last) => {
+                    report.exempt(Exemption::OpenSlot);
+                    continue;
+                }
+                (None, _) => "slots-disowned",
+                (_, None) => "unassigned-on-some-nodes",
+                _ => "owner-differs",
+            };
+            report.add_outcome(id, deadline, vec![node]);
+        }
+    }
+}
+
+/// Checks that each migrated slot is still in the shard that it was moved to.
+fn check_moves(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report: &mut Report) {
+    let ownership = &core.state.ownership;
+    for (slot, target) in core.state.operator.confirmed_moves() {
+        let owner = claims.owner(slot);
+        let id = match owner {
+            Some(owner) if ownership.shard(owner) == ownership.shard(target) => None,
+            _ if core.owners.owner(slot).is_some_and(|it| !core.contains(it)) => continue,
+            Some(_) => Some("moved-slot-reverted"),
+            None if core.contains(target) => Some("moved-slot-unassigned"),
+            None => continue,
+        };
+        report.checked(Invariant::MovedSlotsStayMoved);
+        if let Some(id) = id {
+            let nodes =
+                owner.into_iter().chain([target]).filter_map(|it| core.state.view.named(it));
+            report.add_outcome(id, deadline, nodes.collect());
+        }
+    }
+}
+
+/// Checks that each member has the right role and no failure flag for every other member.
+fn check_peers(core: &Core<'_>, deadline: Time, report: &mut Report) {
+    // A node cannot learn the ID of a master that it has never met (§3.8).
+    let comparable = |role| match role {
+        NodeRole::Replica(master) => NodeRole::Replica(master.filter(|&it| core.contains(it))),
+        role => role,
+    };
+    for (id, node, own) in core.members() {
+        report.checked(Invariant::FailIsCleared);
+        let role = comparable(own.role());
+        for (_, peer, view) in core.members().filter(|it| it.0 != id) {
+            let listed = comparable(view.role_of(id));
+            let is_same = listed == role
+                || role == NodeRole::Replica(None) && matches!(listed, NodeRole::Replica(_));
+            let problems = [
+                (!is_same, "roles-differ"),
+                (view.suspects(id), "live-node-in-pfail"),
+                (view.marks_failed(id), "live-node-in-fail"),
+            ];
+            for (_, kind) in problems.into_iter().filter(|it| it.0) {
+                report.add_outcome(kind, deadline, vec![node, peer]);
+            }
+        }
+    }
+}
+
+fn check_epochs(core: &Core<'_>, deadline: Time, report: &mut Report) {
+    let mut epochs = BTreeMap::new();
+    for (_, node, view) in core.members().filter(|it| core.masters.contains(&it.0)) {
+        report.checked(Invariant::EpochsComeToDiffer);
+        if let Some(other) = epochs.insert(view.config_epoch(), node) {
+            report.add_outcome("epoch-collision", deadline, vec![other, node]);
+        }
+    }
+}
+
+/// Checks that a member and a healthy node that it is connected to know each other, or neither does.
+fn check_membership(core: &Core<'_>, deadline: Time, report: &mut Report) {
+    let state = core.state;
+    for (peer, peer_view) in state.view.nodes() {
+        let is_healthy = peer_view.is_responsive() && state.faults.is_healthy(peer);
+        let Some(peer_id) = peer_view.name().filter(|_| is_healthy) else { continue };
+        if core.contains(peer_id) {
+            report.checked(Invariant::MembershipIsMutual);
+            continue;
+        }
+        for (id, node, view) in core.members() {
+            if view.knows(peer_id) == peer_view.knows(id) || !state.faults.is_connected(node, peer)
+            {
+                continue;
+            }
+            match state.operator.is_removed(id) || state.operator.is_removed(peer_id) {
+                true => report.exempt(Exemption::RemovedNode),
+                false => report.add_outcome("one-sided-membership", deadline, vec![node, peer]),
+            }
+        }
+    }
+}
+
+/// Checks that a core with a quorum marks every unreachable node as FAIL.
+pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &mut Report) {
+    let Some((_, first, view)) = core.members().next().filter(|_| core.has_quorum()) else {
+        return;
+    };
+    let reachable = core.reachable_from(first);
+    for peer in view.known().filter(|&it| !core.contains(it)) {
+        let peer_node = core.state.view.named(peer);
+        // Only nodes that know a peer can report it, so the quorum must know it.
+        if peer_node.is_some_and(|it| reachable.contains(&it))
+            || !core.members().all(|(.., view)| view.knows(peer))
+        {
+            continue;
+        }
+        report.checked(Invariant::DeadNodesAreDetected);
+        for (_, node, view) in core.members().filter(|it| !it.2.marks_failed(peer)) {
+            let id = if view.suspects(peer) { "stuck-in-pfail" } else { "never-pfail" };
+            report.add_outcome(id, deadline, peer_node.into_iter().chain([node]).collect());
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Durability: a write that a surviving replica received is not lost.
+//!
+//! The write audit names the replica that held each lost write, so nothing is inferred from timing.
+
+use std::collections::BTreeSet;
+
+use crate::invariants::properties::failovers::{FailoverLog, Promotion};
+use crate::invariants::properties::handover_bound;
+use crate::invariants::state::ObservedState;
+use crate::invariants::{Exemption, Invariant, Report};
+use crate::network::NodeNo;
+use crate::workload::{AuditedWrites, Cause, Event, Loss};
+use sim_store::time::{Span, Time};
+
+pub(super) fn check(audits: &[AuditedWrites], log: &FailoverLog, state: &ObservedState) -> Report {
+    let mut report = Report::default();
+    let promotions = &log.promotions;
+    for AuditedWrites { summary, holders } in audits.iter().filter(|it| it.summary.acknowledged > 0)
+    {
+        report.checked(Invariant::Durability);
+        report.checked(Invariant::ReplicatedWritesSurvive);
+        if promotions.iter().any(|it| it.is_coordinated) {
+            report.checked(Invariant::ManualFailoversLoseNothing);
+        }
+        report.writes.acknowledged += summary.acknowledged;
+        for event in summary.events.iter().filter(|event| event.lost > 0) {
+            *report.writes.lost.entry(event.cause.word().to_owned()).or_default() += event.lost;
+        }
+        let keys: BTreeSet<&str> = summary.losses.iter().map(|loss| &*loss.key).collect();
+        report.harm.lost_keys += keys.len() as u64;
+        report.harm.lost_writes += summary.losses.len() as u64;
+        for (loss, &holder) in summary.losses.iter().zip(holders) {
+            let event = &summary.events[loss.event];
+            match classify(loss, event, holder, promotions) {
+                Some((id, node)) => {
+                    let holder = holder.filter(|&it| it != node);
+                    report.add_outcome(id, event.at, [node].into_iter().chain(holder).collect());
+                }
+                None if matches!(event.cause, Cause::Flush(_)) => {}
+                None => report.exempt(Exemption::UnreplicatedWrite),
+            }
+            if let Some(nodes) =
+                late_writer(loss, promotions, handover_bound(state.faults.timeout()))
+            {
+                report.add_outcome("replaced-master-kept-writing", event.at, nodes);
+            }
+        }
+    }
+    report
+}
+
+/// Returns the kind of violation that a lost write represents, and the node that lacked the write.
+fn classify(
+    loss: &Loss,
+    event: &Event,
+    holder: Option<NodeNo>,
+    promotions: &[Promotion],
+) -> Option<(&'static str, NodeNo)> {
+    let writer = loss.acknowledged.map(|(_, by)| by);
+    match event.cause {
+        Cause::Flush(_) => None,
+        Cause::Unseen(node) => Some(("unexplained-loss", node)),
+        Cause::Restart(node) => holder.map(|_| ("master-restarted-without-write", node)),
+        Cause::Merge { master, heir, .. } if writer.is_some_and(|it| it != master) => {
+            holder.map(|_| ("lost-after-migration", heir))
+        }
+        Cause::Merge { heir, .. } => holder.map(|_| ("stale-side-discarded", heir)),
+        Cause::Failover { heir, .. } => {
+            let earlier = &promotions[..promotions.partition_point(|it| it.at <= event.at)];
+            let index = earlier.iter().rposition(|it| it.winner == heir);
+            let id = match index.map(|index| (&earlier[index], &earlier[..index])) {
+                Some((promotion, before)) if was_promised(loss, promotion, before) => {
+                    "new-master-lacks-writes"
+                }
+                Some((promotion, _)) if promotion.was_empty => "empty-replica-promoted",
+                _ => holder.map(|_| "winner-lacked-write")?,
+            };
+            Some((id, heir))
+        }
+    }
+}
+
+/// Returns true if a coordinated failover had to hand a write over. This holds if the old master
+/// acknowledged it, and has neither restarted nor been replaced since (§8.5).
+fn was_promised(loss: &Loss, promotion: &Promotion, earlier: &[Promotion]) -> bool {
+    loss.acknowledged.is_some_and(|(at, by)| {
+        promotion.is_coordinated
+            && promotion.old_master == Some(by)
+            && (promotion.old_master_started..=promotion.at).contains(&at)
+            && last_involving(earlier, by, promotion.at)
+                .is_none_or(|it| it.winner == by && it.at <= at)
+    })
+}
+
+/// Returns a master that acknowledged a lost write more than `bound` after a replica was elected in
+/// its place, along with that replica. This violates the single owner property.
+fn late_writer(loss: &Loss, promotions: &[Promotion], bound: Span) -> Option<Vec<NodeNo>> {
+    let (at, by) = loss.acknowledged?;
+    let promotion = last_involving(promotions, by, at)?;
+    (promotion.winner != by && promotion.is_automatic && promotion.at + bound < at)
+        .then(|| vec![by, promotion.winner])
+}
+
+/// Returns the last promotion until `until` in which a node won or was replaced.
+fn last_involving(promotions: &[Promotion], node: NodeNo, until: Time) -> Option<&Promotion> {
+    let earlier = &promotions[..promotions.partition_point(|it| it.at <= until)];
+    earlier.iter().rfind(|it| it.winner == node || it.old_master == Some(node))
+}

@@ -1,0 +1,242 @@
+//! The four end-to-end properties.
+//!
+//! A *quiet period* starts with each fault, repair or administrative command. Availability and
+//! convergence must hold once a quiet period has lasted longer than their bounds. They apply to the
+//! healthy [core](Core) of each cluster, so other faults may be permanent.
+
+mod availability;
+mod convergence;
+mod core;
+mod durability;
+mod failovers;
+mod replicas;
+mod service;
+
+use crate::invariants::properties::core::Core;
+use crate::invariants::properties::failovers::FailoverLog;
+use crate::invariants::properties::service::SlotService;
+use crate::invariants::state::ObservedState;
+use crate::invariants::{Invariant, Report};
+use crate::network::NodeNo;
+use crate::network::graph::Paths;
+use crate::workload::AuditedWrites;
+use crate::world::observe::RecordPayload;
+use sim_node::config::Config;
+use sim_node::effect::notice::{Coverage, Notice};
+use sim_store::time::{Span, Time};
+
+/// The sum of the delays that do not depend on the node timeout, such as the 5 s before a replica
+/// migrates (§8.7) and before a master rejoins (§6.6.6).
+const FIXED_DELAYS: Span = Span::secs(15);
+/// The longest gap between two cron ticks that is not a stall. The minimum `hz` is 1.
+const LONGEST_TICK: Span = Span::millis(1_500);
+
+/// Returns the time after the last fault within which all slots must be served again.
+///
+/// This allows 3 T to detect a failure (§6.1, §6.3), one failed election (§8.2.4), and 10 s for
+/// election and rejoin delays.
+#[must_use]
+pub fn recovery_bound(node_timeout: Span) -> Span {
+    node_timeout.times(3) + node_timeout.times(4).max(Span::secs(4)) + Span::secs(10)
+}
+
+/// Returns the time after the last fault by which all four properties are decided.
+#[must_use]
+pub fn settling_bound(node_timeout: Span) -> Span {
+    recovery_bound(node_timeout) + node_timeout.half() + FIXED_DELAYS
+}
+
+/// Returns the longest time for which a master may keep serving in a minority or after it has been
+/// replaced. It needs up to 2 T to notice a one-way cut (§3.7, §6.1).
+fn handover_bound(node_timeout: Span) -> Span {
+    node_timeout.times(2) + Span::secs(2)
+}
+
+/// Checks durability, availability, convergence and single owner.
+#[derive(Debug)]
+pub struct PropertyChecker {
+    pub(super) state: ObservedState,
+    service: SlotService,
+    failovers: FailoverLog,
+    /// The start of the current quiet period.
+    quiet_since: Time,
+    /// The last time at which any node changed its view of roles or slot owners.
+    last_change: Time,
+    /// Whether availability has been checked since the last change in service.
+    is_availability_checked: bool,
+    /// The results that do not depend on the current state.
+    history: Report,
+}
+
+/// A check of a cluster's core, which adds its violations at the given deadline.
+type CoreCheck = fn(&Core<'_>, Time, &mut Report);
+
+impl PropertyChecker {
+    /// Creates a checker. `configs` lists the initial configuration of each node.
+    #[must_use]
+    pub fn new<'a>(
+        now: Time,
+        paths: Paths,
+        configs: impl Iterator<Item = &'a Config>,
+    ) -> PropertyChecker {
+        PropertyChecker {
+            state: ObservedState::new(paths, configs),
+            service: SlotService::default(),
+            failovers: FailoverLog::default(),
+            quiet_since: now,
+            last_change: now,
+            is_availability_checked: false,
+            history: Report::default(),
+        }
+    }
+
+    /// Processes a record. Each batch of a node's notices must end with [`Notice::AllTold`].
+    pub fn record(&mut self, at: Time, what: &RecordPayload<'_>) {
+        if let RecordPayload::Notice { node, notice: Notice::Stalled(stall) } = *what {
+            self.handle_stall(at, node, stall.span());
+        }
+        if !self.is_availability_checked && self.recovery_deadline() < at {
+            let deadline = self.recovery_deadline().max(self.service.changed_at());
+            if deadline < at {
+                self.is_availability_checked = true;
+                self.history.add_violations_of(self.run(availability::check, deadline));
+            }
+        }
+        let is_disturbance = self.state.faults.is_disturbance(what);
+        if is_disturbance {
+            self.end_quiet_period(at);
+        }
+        if let RecordPayload::Notice { node, notice } = *what {
+            self.handle_notice(at, node, notice);
+        }
+        self.failovers.record(at, what, is_disturbance, &self.state, &mut self.history);
+        if self.state.apply(at, what) {
+            self.service.update(at, &self.state, &mut self.history);
+            self.is_availability_checked = false;
+        }
+    }
+
+    fn handle_notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
+        match notice {
+            Notice::Role { .. } | Notice::Slots { .. } => self.last_change = at,
+            Notice::Asleep(span) => {
+                self.quiet_since = self.quiet_since.max(at + span);
+                self.service.restart_overlaps(node, at + span);
+            }
+            // These events test an invariant even if the final state shows no trace of them.
+            Notice::Fail { .. } => self.history.checked(Invariant::DeadNodesAreDetected),
+            Notice::Migrated { .. } => self.history.checked(Invariant::OrphansGetReplicas),
+            Notice::State { ok: false, why: Coverage::Minority { .. } } => {
+                self.history.checked(Invariant::MinoritiesStopServing);
+            }
+            _ => {}
+        }
+    }
+
+    /// Handles a process that was blocked, for example in MIGRATE. It could not serve clients, but
+    /// reports this only afterwards, so the violations during the stall are retracted.
+    fn handle_stall(&mut self, at: Time, node: NodeNo, stall: Span) {
+        let began = Time(at.0.saturating_sub(stall.0));
+        if stall > LONGEST_TICK && self.state.faults.has_steady_clock(node, began) {
+            self.history.retract_since(began);
+            self.service.restart_overlaps(node, at);
+            self.quiet_since = self.quiet_since.max(at);
+        }
+    }
+
+    /// Records the violations of the quiet period that ends at `at`, and starts a new one.
+    fn end_quiet_period(&mut self, at: Time) {
+        for (check, deadline) in self.deadlines() {
+            if deadline <= at {
+                self.history.add_violations_of(self.run(check, deadline));
+            }
+        }
+        self.quiet_since = self.quiet_since.max(at);
+        self.is_availability_checked = false;
+    }
+
+    fn recovery_deadline(&self) -> Time {
+        self.quiet_since + recovery_bound(self.state.faults.timeout())
+    }
+
+    /// Returns each check of the core with its deadline in the current quiet period.
+    fn deadlines(&self) -> [(CoreCheck, Time); 5] {
+        let timeout = self.state.faults.timeout();
+        // A FAIL flag lasts for 2 T, plus the T/2 until the next ping (§6.5). Each later change
+        // needs T/2 to reach all nodes.
+        let last_change = self.last_change.max(self.quiet_since + timeout.times(2));
+        let converged = (last_change + timeout.half() + FIXED_DELAYS)
+            .min(self.quiet_since + settling_bound(timeout));
+        [
+            (service::check_minorities, self.quiet_since + handover_bound(timeout)),
+            (availability::check, self.recovery_deadline()),
+            (convergence::check_failure_detection, self.recovery_deadline()),
+            (convergence::check, converged),
+            (replicas::check, converged),
+        ]
+    }
+
+    pub(super) fn last_deadline(&self) -> Time {
+        self.deadlines().into_iter().fold(Time::ZERO, |last, (_, deadline)| last.max(deadline))
+    }
+
+    fn cores(&self) -> Vec<Core<'_>> {
+        Core::all(&self.state, &self.service, &self.failovers, self.quiet_since)
+    }
+
+    /// Runs a check on the current state, as if its deadline had passed.
+    fn run(&self, check: CoreCheck, deadline: Time) -> Report {
+        let mut report = Report::default();
+        self.cores().iter().for_each(|core| check(core, deadline, &mut report));
+        report
+    }
+
+    /// Checks the current state. Also returns whether any deadline is still needed for a verdict.
+    fn check_state(&self, now: Time, is_stalled: bool) -> (Report, bool) {
+        let (cores, mut total) = (self.cores(), Report::default());
+        let mut is_pending = self.service.check_overlaps(now, &self.state, &mut total);
+        for (check, deadline) in self.deadlines() {
+            let mut report = Report::default();
+            cores.iter().for_each(|core| check(core, deadline, &mut report));
+            if now < deadline || is_stalled {
+                is_pending |= !report.is_clean();
+                report.defer();
+            }
+            total.merge(report);
+        }
+        (total, is_pending)
+    }
+
+    /// Returns true if the cluster has recovered and converged, or if all deadlines have passed.
+    #[must_use]
+    pub fn is_settled(&self, now: Time) -> bool {
+        self.last_deadline() <= now || !self.check_state(now, false).1
+    }
+
+    /// Evaluates the four properties at `now`, given the write audit of each workload.
+    #[must_use]
+    pub fn report(&self, now: Time, audits: &[AuditedWrites]) -> Report {
+        self.report_unless_stalled(now, audits, false)
+    }
+
+    /// Like [`PropertyChecker::report`], but leaves the current state undecided if `is_stalled` is
+    /// true, because the view of a blocked process is out of date.
+    pub(super) fn report_unless_stalled(
+        &self,
+        now: Time,
+        audits: &[AuditedWrites],
+        is_stalled: bool,
+    ) -> Report {
+        let (current, is_pending) = self.check_state(now, is_stalled);
+        let mut writes = durability::check(audits, &self.failovers, &self.state);
+        if is_pending && now < self.last_deadline() {
+            // A write can reappear until the cluster has settled.
+            writes.defer();
+        }
+        let mut report = self.history.clone();
+        report.merge(writes);
+        report.merge(current);
+        self.service.add_harm(now, &mut report.harm);
+        report
+    }
+}

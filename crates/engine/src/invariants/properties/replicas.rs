@@ -1,0 +1,76 @@
+//! Convergence of the replication topology: each member of the core ends up in the right role.
+
+use std::collections::BTreeMap;
+
+use crate::invariants::properties::core::Core;
+use crate::invariants::{Invariant, Report};
+use crate::world::view::NodeView;
+use sim_node::effect::notice::NodeRole;
+use sim_store::id::NodeIx;
+use sim_store::time::Time;
+
+pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
+    let ownership = &core.state.ownership;
+    let mut replicas: BTreeMap<NodeIx, Vec<&NodeView>> = BTreeMap::new();
+    for (id, node, view) in core.members() {
+        if core.failovers.was_replaced(id) {
+            report.checked(Invariant::OldMastersBecomeReplicas);
+            if view.role() == NodeRole::Master && ownership.slots_of(id).is_empty() {
+                report.add_outcome("stays-empty-master", deadline, vec![node]);
+            }
+        }
+        let NodeRole::Replica(Some(master)) = view.role() else { continue };
+        report.checked(Invariant::ReplicasFollowMasters);
+        let is_successor =
+            |&it: &NodeIx| core.contains(it) && ownership.shard(it) == ownership.shard(master);
+        match core.member(master) {
+            Some((_, own)) if own.role() == NodeRole::Master => {
+                replicas.entry(master).or_default().push(view);
+            }
+            Some(_) => report.add_outcome("follows-replica", deadline, vec![node]),
+            None if !core.masters.contains(&master) && core.masters.iter().any(is_successor) => {
+                report.add_outcome("follows-dead-node", deadline, vec![node]);
+            }
+            None => {}
+        }
+    }
+    check_orphans(core, &replicas, deadline, report);
+    core.failovers.check_manual_failovers(core, deadline, report);
+}
+
+/// Checks that a master that has lost all its replicas gets a spare one (§8.7).
+fn check_orphans(
+    core: &Core<'_>,
+    replicas: &BTreeMap<NodeIx, Vec<&NodeView>>,
+    deadline: Time,
+    report: &mut Report,
+) {
+    let most = replicas.values().map(Vec::len).max().unwrap_or(0);
+    let can_migrate = |view: &&NodeView| {
+        let settings = view.settings();
+        settings.allow_replica_migration
+            && most > settings.migration_barrier.max(1) as usize
+            && view.state_ok()
+    };
+    let mut spares = replicas.values().filter(|it| it.len() == most).flatten().copied().peekable();
+    let Some(spare) = spares.peek().copied() else { return };
+    if !spares.all(|it| can_migrate(&it)) {
+        return;
+    }
+    for &master in core.masters.iter().filter(|it| !replicas.contains_key(it)) {
+        let Some((node, view)) = core.member(master) else { continue };
+        let listed: Vec<NodeIx> = view
+            .known()
+            .filter(|&it| view.role_of(it) == NodeRole::Replica(Some(master)))
+            .collect();
+        // A master that never had a replica is not an orphan, unless it was one itself (§2.3).
+        let is_orphan = match listed.is_empty() {
+            true => core.failovers.lost_its_old_master(master, core),
+            false => listed.iter().all(|&it| spare.marks_failed(it) || !spare.knows(it)),
+        };
+        if is_orphan {
+            report.checked(Invariant::OrphansGetReplicas);
+            report.add_outcome("no-replica-migrates", deadline, vec![node]);
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! Checks the quorum behind each FAIL flag, and the delays before a master serves (§6.3, §6.6).
+
+use std::collections::BTreeMap;
+
+use crate::invariants::per_node::PerNode;
+use crate::invariants::safety::EventContext;
+use crate::invariants::{Invariant, Report};
+use crate::network::NodeNo;
+use crate::world::observe::{Fault, RecordPayload};
+use sim_node::effect::notice::{Coverage, FailEvidence, NodeRole, Notice};
+use sim_store::id::NodeIx;
+use sim_store::rules::{Rule, majority};
+use sim_store::time::{Span, Time};
+
+/// The time for a report to travel, plus the second to which Valkey rounds its timestamp.
+const REPORT_SLACK: Span = Span::millis(1_500);
+
+#[derive(Debug, Default)]
+pub(super) struct FailureChecks {
+    /// The time at which each reporter stopped flagging each peer.
+    cleared_at: BTreeMap<(NodeIx, NodeIx), Time>,
+    nodes: PerNode<ServingDelays>,
+    has_address_changed: bool,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct ServingDelays {
+    started: Time,
+    /// The time at which the node stopped serving because it was in a minority.
+    entered_minority: Option<Time>,
+    /// The time at which its state became `ok`, if that is part of the current batch.
+    resumed: Option<Time>,
+}
+
+impl FailureChecks {
+    pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
+        let at = ctx.record.at;
+        match ctx.record.what {
+            RecordPayload::Started { node, .. } => {
+                *self.nodes.of(node) = ServingDelays { started: at, ..ServingDelays::default() };
+            }
+            RecordPayload::Fault(Fault::Move(..)) => self.has_address_changed = true,
+            RecordPayload::Notice { node, notice } => match notice {
+                Notice::State { ok: false, why: Coverage::Minority { .. } } => {
+                    self.nodes.of(node).entered_minority = Some(at);
+                }
+                // A formed cluster is already serving when the run begins.
+                Notice::State { ok: true, .. } if at == Time::ZERO => {}
+                Notice::State { ok, .. } => self.nodes.of(node).resumed = ok.then_some(at),
+                // The node was still a replica when it resumed, and replicas do not wait (§6.6.6).
+                Notice::Promoted { .. } => self.nodes.of(node).resumed = None,
+                Notice::AllTold => self.check_delays(ctx, report, node),
+                Notice::Fail { about, by: FailEvidence::Majority { reporters, .. } } => {
+                    self.check_quorum(ctx, report, node, about, ctx.ids.group(reporters));
+                }
+                Notice::PfailCleared(about) | Notice::FailCleared(about) => {
+                    self.cleared_at.extend(ctx.view(node).name().map(|id| ((id, about), at)));
+                }
+                _ => {}
+            },
+            _ => {}
+        }
+    }
+
+    /// Checks that a majority of the slot owners has recently flagged `about` (§6.3, §6.4).
+    fn check_quorum(
+        &self,
+        ctx: &EventContext<'_>,
+        report: &mut Report,
+        node: NodeNo,
+        about: NodeIx,
+        reporters: &[NodeIx],
+    ) {
+        let (view, state) = (ctx.view(node), ctx.state);
+        let is_replaced = self.has_address_changed || state.view.named(about).is_none();
+        if is_replaced && view.settings().version.has(Rule::OtherIdMeansFail) {
+            return;
+        }
+        report.checked(Invariant::FailNeedsAMajority);
+        let validity = view.timing().report_validity().span() + REPORT_SLACK;
+        let since = Time(ctx.record.at.0.saturating_sub(validity.0));
+        let is_fresh = |&reporter: &NodeIx| {
+            let own = state.view.named(reporter).map(|it| ctx.view(it));
+            own.is_none_or(|own| own.suspects(about) || own.marks_failed(about))
+                || self.cleared_at.get(&(reporter, about)).is_none_or(|&at| at >= since)
+        };
+        let voters = || reporters.iter().copied().filter(|&it| ctx.may_vote(node, it, since));
+        let (valid, quorum) = (voters().filter(is_fresh).count(), ctx.quorum(node));
+        let is_replica = |&it: &NodeIx| {
+            matches!(view.role_of(it), NodeRole::Replica(_)) && state.ownership.claim(it).is_none()
+        };
+        let first_update = self.nodes.get(node).started + view.timing().writable_delay().span();
+        let id = if valid >= quorum {
+            return;
+        } else if voters().count() >= quorum {
+            "expired-reports-counted"
+        } else if reporters.len() >= quorum && reporters.iter().any(is_replica) {
+            "replica-reports-counted"
+        } else if reporters.len() >= quorum {
+            "non-owner-reports-counted"
+        } else if ctx.record.at < first_update + REPORT_SLACK {
+            "fail-before-cluster-size"
+        } else if valid >= majority(view.voters().len()) {
+            "fail-with-stale-master-set"
+        } else {
+            "fail-by-minority"
+        };
+        report.add_violation(
+            id,
+            ctx.record,
+            [node].into_iter().chain(state.view.named(about)).collect(),
+        );
+    }
+
+    /// Checks that a master waited after starting or leaving a minority (§6.6.2, §6.6.6).
+    fn check_delays(&mut self, ctx: &EventContext<'_>, report: &mut Report, node: NodeNo) {
+        let delays = self.nodes.of(node);
+        let Some(resumed) = delays.resumed.take() else { return };
+        let (entered_minority, view) = (delays.entered_minority.take(), ctx.view(node));
+        if view.role() != NodeRole::Master {
+            return;
+        }
+        report.checked(Invariant::RejoiningMastersWait);
+        let timing = view.timing();
+        for (id, since, delay) in [
+            ("served-early-after-start", Some(delays.started), timing.writable_delay()),
+            ("served-early-after-minority", entered_minority, timing.rejoin_delay()),
+        ] {
+            // The node's clock may drift by up to 1 %, and it counts whole milliseconds.
+            let shortest = Span(delay.span().0 / 100 * 98);
+            if since.is_some_and(|it| {
+                resumed < it + shortest && ctx.state.faults.has_steady_clock(node, it)
+            }) {
+                report.add_violation(id, ctx.record, vec![node]);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::invariants::safety::mock_cluster::{MockCluster, state};
+
+    #[test]
+    fn fail_needs_fresh_reports_from_a_majority_of_masters() {
+        for (reporters, age, expected) in [
+            (&[1, 2][..], 1, None),
+            (&[1, 2], 10, Some("expired-reports-counted")),
+            (&[1, 4], 1, Some("replica-reports-counted")),
+            (&[1], 1, Some("fail-by-minority")),
+        ] {
+            let mut mock = MockCluster::new();
+            mock.emit(2, [Notice::PfailCleared(NodeIx(0))]);
+            mock.advance(Span::secs(age));
+            let by = FailEvidence::Majority { reporters: mock.group(reporters), needed: 2 };
+            mock.emit(1, [Notice::Fail { about: NodeIx(0), by }]);
+            assert_eq!(mock.violations(), Vec::from_iter(expected));
+        }
+    }
+
+    #[test]
+    fn master_waits_after_starting_or_leaving_a_minority() {
+        let minority =
+            Notice::State { ok: false, why: Coverage::Minority { reachable: 1, masters: 3 } };
+        for (node, restarts, millis, expected) in [
+            (0, true, 1_000, Some("served-early-after-start")),
+            (0, true, 2_000, None),
+            (0, false, 900, Some("served-early-after-minority")),
+            (0, false, 1_000, None),
+            (3, false, 0, None),
+        ] {
+            let mut mock = MockCluster::new();
+            match restarts {
+                true => mock.start(node),
+                false => mock.emit(node, [minority]),
+            }
+            mock.advance(Span::millis(millis));
+            mock.emit(node, [state(true)]);
+            assert_eq!(mock.violations(), Vec::from_iter(expected));
+        }
+    }
+}

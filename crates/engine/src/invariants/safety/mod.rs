@@ -1,0 +1,85 @@
+//! Exact checks of individual protocol rules. Each is evaluated at the event that could violate it.
+
+mod candidates;
+mod epochs;
+mod failure;
+mod membership;
+#[cfg(test)]
+mod mock_cluster;
+mod slots;
+mod votes;
+
+pub(super) use epochs::epoch_before;
+pub(super) use slots::check_key_copies;
+
+use std::collections::BTreeSet;
+
+use crate::invariants::Report;
+use crate::invariants::state::ObservedState;
+use crate::network::NodeNo;
+use crate::world::observe::Record;
+use crate::world::view::NodeView;
+use sim_node::wire::packet::Epoch;
+use sim_store::id::{Ids, NodeIx};
+use sim_store::rules::majority;
+use sim_store::time::Time;
+
+/// A record, and the state after it was applied.
+pub(super) struct EventContext<'a> {
+    pub(super) record: &'a Record<'a>,
+    pub(super) ids: &'a Ids,
+    /// The previous value, if the record changes an epoch.
+    pub(super) epoch_before: Epoch,
+    pub(super) state: &'a ObservedState,
+}
+
+impl EventContext<'_> {
+    fn view(&self, node: NodeNo) -> &NodeView {
+        self.state.view.node(node)
+    }
+
+    /// Returns the quorum that a node should apply. It counts the masters in the node's view, plus
+    /// the true owners of any slots that the node has lost track of.
+    fn quorum(&self, node: NodeNo) -> usize {
+        let view = self.view(node);
+        let mut masters: BTreeSet<NodeIx> = view.voters().into_iter().collect();
+        let owners =
+            view.name().map(|id| self.state.ownership.cluster_owners(id)).unwrap_or_default();
+        for run in owners.changes(view.slots()) {
+            if let (Some(owner), listed) = run.owner
+                && listed.is_none_or(|it| !masters.contains(&it))
+                && !self.state.operator.is_removed(owner)
+            {
+                masters.insert(owner);
+            }
+        }
+        majority(masters.len())
+    }
+
+    /// Returns true if `voter` counts towards a node's quorum. It must own slots in the node's
+    /// view, or have claimed some since `since`.
+    fn may_vote(&self, node: NodeNo, voter: NodeIx, since: Time) -> bool {
+        self.view(node).owns_slots(voter) || self.state.ownership.had_slots_since(voter, since)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct SafetyChecks {
+    votes: votes::VoteChecks,
+    candidates: candidates::CandidateChecks,
+    epochs: epochs::EpochChecks,
+    slots: slots::SlotChecks,
+    failure: failure::FailureChecks,
+    membership: membership::MembershipChecks,
+}
+
+impl SafetyChecks {
+    pub(super) fn record(&mut self, ctx: &EventContext<'_>, report: &mut Report) {
+        self.votes.record(ctx, report);
+        self.candidates.record(ctx, report);
+        self.epochs.record(ctx, report);
+        self.slots.record(ctx, report);
+        self.failure.record(ctx, report);
+        self.membership.record(ctx, report);
+    }
+}

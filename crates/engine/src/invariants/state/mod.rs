@@ -1,0 +1,69 @@
+//! The global state of a run, which all checks share.
+
+mod faults;
+mod operator;
+mod ownership;
+mod trigger;
+
+pub(super) use ownership::ShardNo;
+
+use crate::invariants::state::faults::ActiveFaults;
+use crate::invariants::state::operator::OperatorActions;
+use crate::invariants::state::ownership::Ownership;
+use crate::invariants::state::trigger::{NoticeTrigger, NoticeTriggers};
+use crate::network::NodeNo;
+use crate::network::graph::Paths;
+use crate::world::View;
+use crate::world::observe::RecordPayload;
+use sim_node::config::Config;
+use sim_node::effect::notice::NodeRole;
+use sim_store::time::Time;
+
+/// The state of all nodes and faults, reconstructed from records.
+#[derive(Debug)]
+pub(super) struct ObservedState {
+    pub(super) view: View,
+    pub(super) faults: ActiveFaults,
+    pub(super) ownership: Ownership,
+    pub(super) operator: OperatorActions,
+    /// The cause of the last record, if it was a notice.
+    pub(super) trigger: NoticeTrigger,
+    triggers: NoticeTriggers,
+}
+
+impl ObservedState {
+    pub(super) fn new<'a>(
+        paths: Paths,
+        configs: impl Iterator<Item = &'a Config>,
+    ) -> ObservedState {
+        ObservedState {
+            view: View::default(),
+            faults: ActiveFaults::new(paths),
+            ownership: Ownership::new(configs),
+            operator: OperatorActions::default(),
+            trigger: NoticeTrigger::default(),
+            triggers: NoticeTriggers::default(),
+        }
+    }
+
+    /// Applies a record. Returns true if the slots that some node serves may have changed.
+    pub(super) fn apply(&mut self, at: Time, what: &RecordPayload<'_>) -> bool {
+        self.view.absorb(what);
+        self.trigger = self.triggers.of(what);
+        self.faults.apply(at, what);
+        self.operator.apply(what, &self.view);
+        self.ownership.apply(at, what, self.trigger, &self.view)
+    }
+
+    /// Returns true if a node is a master that accepts commands.
+    pub(super) fn is_serving(&self, node: NodeNo) -> bool {
+        let view = self.view.node(node);
+        view.is_responsive() && view.state_ok() && view.role() == NodeRole::Master
+    }
+
+    /// Returns true if each of two nodes has the other in its node table.
+    pub(super) fn know_each_other(&self, one: NodeNo, other: NodeNo) -> bool {
+        let knows = |a, b| self.view.node(b).name().is_some_and(|id| self.view.node(a).knows(id));
+        knows(one, other) && knows(other, one)
+    }
+}
