@@ -6,7 +6,6 @@ use crate::cli::args::ScenarioArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::examples;
 use crate::cli::input::{ScenarioFiles, is_stdin, note, read, warn};
-use sim_scenario::file::ScenarioFile;
 use sim_scenario::listing::Origin;
 use sim_scenario::plan::{Plan, ServerChoice};
 use sim_store::rules::Version;
@@ -67,11 +66,6 @@ pub(super) fn version_of(nodes: &Path, listing: &[u8], conf: Option<&Path>) -> &
 /// Prints notes on stderr.
 pub(super) fn print_notes(notes: &[String]) {
     notes.iter().for_each(|text| note(text));
-}
-
-/// Parses a scenario file without validating it, so that it can be edited.
-pub(super) fn parse(path: &Path) -> CliResult<ScenarioFile> {
-    sim_scenario::parse(&name(path), &text(path)?, &[]).map_err(CliError::Rejected)
 }
 
 /// Returns the name of a file for use in messages.

@@ -80,10 +80,14 @@ pub(in crate::cli) enum FuzzAction {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SearchArgs {
-    /// A scenario that provides the cluster, settings and workloads. The fuzzer generates only the
-    /// faults.
+    /// A scenario that provides the cluster, settings and workloads. The fuzzer generates the
+    /// faults, and also searches for schedules that fail one of the scenario's `expect` steps.
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) scenario: Option<PathBuf>,
+
+    /// Override a setting of the scenario, for example `config.cluster-node-timeout=5000`.
+    #[arg(long, value_name = "KEY=VALUE", requires = "scenario")]
+    pub(in crate::cli) set: Vec<String>,
 
     /// The profile used to generate test cases: `default`, `partitions`, or a file (see `sim man
     /// fuzz`).

@@ -1,5 +1,6 @@
 //! `sim fuzz`: searches for fault schedules that violate an invariant, and shrinks them.
 
+mod base;
 mod directory;
 mod part;
 #[cfg(unix)]
@@ -30,7 +31,7 @@ use sim_tools::fuzz::campaign::{Campaign, Finding};
 use sim_tools::fuzz::cause::RuleChange;
 use sim_tools::fuzz::kind::FaultKind;
 use sim_tools::fuzz::profile::{Profile, VariedSetting};
-use sim_tools::fuzz::{BaseScenario, Signature, shrink, trial};
+use sim_tools::fuzz::{embed_files, shrink, trial};
 use sim_tools::report::fuzz::{FuzzReport, effects, page, replay};
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
@@ -160,17 +161,11 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     if let Some(name) = &args.version {
         profile.version = Some(versions::named(name)?.0);
     }
-    let base = args.scenario.as_ref().map(|path| {
-        let file = load::parse(path)?;
-        BaseScenario::of(file).map_err(|error| {
-            let message =
-                format!("cannot use {} as the base scenario for fuzzing", load::name(path));
-            CliError::Usage(message, error.to_string())
-        })
-    });
-    for change in profile.rules.iter().filter(|change| change.rule.is_retired()) {
-        input::warn(&change.rule.retirement_warning());
+    // A stored campaign keeps the generator that it was started with.
+    if args.out.as_deref().and_then(directory::profile).is_some_and(|it| it.is_first_generator()) {
+        profile.use_first_generator();
     }
+    let base = args.scenario.as_ref().map(|path| base::load(path, &args.set, &profile));
     let mut campaign = Campaign { profile, ground: base.transpose()? };
     if args.without.is_some() {
         enable_known_fixes(&mut campaign)?;
@@ -264,14 +259,15 @@ fn incomplete(gaps: &[Gap]) -> CliError {
 /// Runs `sim fuzz shrink`.
 fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
     let name = load::name(&args.file);
-    let file = load::parse(&args.file)?;
+    let text = load::text(&args.file)?;
+    load::load_quietly(&args.file, &text, &[])?;
+    let file = sim_scenario::parse(&name, &text, &[]).map_err(CliError::Rejected)?;
+    let file = embed_files(file.clone(), &input::ScenarioFiles::of(&args.file)).unwrap_or(file);
     let plan = trial::load(&file).map_err(CliError::Rejected)?;
-    let verdict = trial::judge(&plan);
-    let expected = trial::expected(&plan);
-    let is_expected = |broken: &&Signature| expected.contains(&broken.invariant);
-    let Some(target) = verdict.broken.iter().find(is_expected) else {
-        let hint = "to be shrunk, a scenario must violate an invariant that its last `expect invariants` step checks";
-        return Err(CliError::usage(format!("{name} does not violate any invariant"), hint));
+    let Some(target) = &trial::first_failure(&plan) else {
+        let message = format!("{name} does not violate any invariant or expectation");
+        let hint = "to be shrunk, a scenario must fail an `expect` step, or violate an invariant that its last `expect invariants` step checks";
+        return Err(CliError::usage(message, hint));
     };
     // If shrinking fails, retry without the injected defects.
     let shrunk = jobs::pool(&args.jobs)?.install(|| {

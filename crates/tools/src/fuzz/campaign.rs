@@ -13,7 +13,7 @@ use crate::fuzz::generate::{self, BaseScenario, TestCase};
 use crate::fuzz::kind::{FaultKind, Kinds};
 use crate::fuzz::known::Weakness;
 use crate::fuzz::profile::Profile;
-use crate::fuzz::shrink::{self, Shrunk};
+use crate::fuzz::shrink::Shrunk;
 use crate::fuzz::signature::Signature;
 use crate::fuzz::tally::{Hits, Tally};
 use crate::fuzz::triage::{self, TriageRuns};
@@ -152,12 +152,13 @@ impl Campaign {
         // On failure, reload the test case from its text to get errors with source locations.
         let plan =
             case.plan().map_err(|error| trial::load(&self.plan(seed)).err().unwrap_or(error))?;
-        let mut verdict = trial::judge(&plan);
+        let mut verdict = trial::judge_with_promises(&plan);
+        self.drop_foreign(seed, &plan, &mut verdict.broken);
         if !verdict.broken.is_empty()
             && let Some(settings) = trial::without_defects(&case.settings)
         {
             // Ignore violations that also occur without the injected defects.
-            let baseline = trial::judge(&TestCase { settings, ..case }.plan()?);
+            let baseline = trial::judge_with_promises(&case.with_settings(settings).plan()?);
             verdict.broken.retain(|signature| !baseline.broken.contains(signature));
         }
         let kinds: Kinds = plan.steps.iter().filter_map(|step| FaultKind::of(&step.text)).collect();
@@ -216,7 +217,7 @@ impl Campaign {
                 if !may_continue() {
                     break;
                 }
-                cache.shrunk.insert(hit.clone(), shrink::shrink(&self.plan(seed), signature));
+                cache.shrunk.insert(hit.clone(), self.shrink(seed, signature));
             }
             if let Some(Some(shrunk)) = cache.shrunk.get(&hit) {
                 let is_new = found.add(Finding::new(signature, seed, shrunk));
@@ -257,7 +258,7 @@ impl Campaign {
             let shrunk = cache
                 .shrunk
                 .entry(hit)
-                .or_insert_with(|| shrink::shrink(&self.plan(violation.seed), violation.signature));
+                .or_insert_with(|| self.shrink(violation.seed, violation.signature));
             if let Some(shrunk) =
                 shrunk.as_ref().filter(|it| matches!(it.cause, ViolationCause::Altered(_)))
             {

@@ -163,6 +163,8 @@ impl FaultKind {
         };
         Some(match words {
             ["partition", ..] => FaultKind::Partition,
+            // A bridged partition is written as a cut in each direction.
+            ["cut", paths @ ..] if paths.contains(&"and") => FaultKind::Partition,
             ["cut", ..] => FaultKind::OneWay,
             ["flap", ..] => FaultKind::Flap,
             ["swizzle", ..] => FaultKind::Swizzle,
@@ -193,7 +195,8 @@ impl FaultKind {
             ["redis-cli", "--cluster", "del-node", ..] => FaultKind::RemoveNode,
             ["redis-cli", "--cluster", "reshard", ..] => FaultKind::Reshard,
             ["abort", ..] => FaultKind::AbortReshard,
-            ["redis-cli", "-p", _, "cluster", command @ ..] => match command {
+            ["redis-cli", "-p", _, "cluster", command @ ..]
+            | ["redis-cli", "-h", _, "-p", _, "cluster", command @ ..] => match command {
                 ["failover"] => FaultKind::Failover,
                 ["failover", "force"] => FaultKind::Force,
                 ["failover", ..] => FaultKind::Takeover,

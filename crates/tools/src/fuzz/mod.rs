@@ -29,11 +29,15 @@ pub mod known;
 pub(crate) mod legacy;
 mod names;
 pub mod profile;
+mod promise;
 pub mod shrink;
 mod signature;
 pub mod tally;
 mod triage;
 pub mod trial;
+mod upgrades;
 
-pub use generate::{BaseScenario, InvalidBaseScenario};
+pub use generate::{
+    BaseScenario, InvalidBaseScenario, Topology, TopologyShard, embed_files, two_way_cut,
+};
 pub use signature::Signature;

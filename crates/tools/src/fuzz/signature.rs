@@ -8,11 +8,12 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::fuzz::legacy;
-use sim_engine::invariants::{Invariant, Violation};
+use sim_engine::invariants::{Invariant, Violation, violation_property};
 
 /// Identifies a violation by its invariant and kind, ignoring times and nodes.
 ///
-/// A signature is displayed as `invariant: message` and stored as `invariant: id`.
+/// A signature is displayed as `invariant: message` and stored as `invariant: id`. A broken promise
+/// has [`Invariant::Promise`], and the text of its `expect` step as both message and ID.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Signature {
     pub invariant: Invariant,
@@ -27,6 +28,24 @@ impl Signature {
         Signature { invariant: violation.invariant, way: violation.way.into() }
     }
 
+    /// Returns the signature of a failed `expect` step, given the step's text.
+    #[must_use]
+    pub fn of_promise(step: &str) -> Signature {
+        Signature { invariant: Invariant::Promise, way: step.to_owned().into() }
+    }
+
+    /// Returns the text of the `expect` step if this is a broken promise.
+    #[must_use]
+    pub fn promise(&self) -> Option<&str> {
+        (self.invariant == Invariant::Promise).then_some(&self.way)
+    }
+
+    /// Returns true if the violation makes `expect invariant` fail for `invariant`.
+    #[must_use]
+    pub fn violates(&self, invariant: Invariant) -> bool {
+        self.invariant == invariant || violation_property(self.id()) == Some(invariant)
+    }
+
     /// Returns the stable ID of this kind of violation, such as `voted-twice`.
     #[must_use]
     pub fn id(&self) -> &str {
@@ -37,6 +56,9 @@ impl Signature {
     /// the ID.
     pub(super) fn parse(text: &str) -> Option<Signature> {
         let (invariant, kind) = text.split_once(": ")?;
+        if invariant == Invariant::Promise.name() {
+            return Some(Signature::of_promise(kind));
+        }
         let message = legacy::message(legacy::id(kind).unwrap_or(kind));
         let way = message.map_or_else(|| kind.to_owned().into(), Cow::Borrowed);
         Some(Signature { invariant: Invariant::named(invariant)?, way })
@@ -105,6 +127,14 @@ mod tests {
             assert_eq!(stored.as_str(), Some(&*format!("one-vote-per-epoch: {id}")));
             assert_eq!(stored.try_into::<Signature>().unwrap(), signature(id));
         }
+    }
+
+    #[test]
+    fn promises_are_stored_by_their_text() {
+        let promise = Signature::of_promise("expect on 7000 get a = \"b: c\"");
+        let stored = toml::Value::try_from(&promise).unwrap();
+        assert_eq!(stored.as_str(), Some("promise: expect on 7000 get a = \"b: c\""));
+        assert_eq!(stored.try_into::<Signature>().unwrap(), promise);
     }
 
     #[test]

@@ -5,10 +5,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use crate::fuzz::coverage::Reached;
+pub use crate::fuzz::promise::broken_promises;
+use crate::fuzz::promise::is_promise;
 use crate::fuzz::signature::Signature;
 use sim_engine::invariants::{Invariant, Report};
 use sim_engine::world::Observer;
-use sim_runner::runner::record::{Ending, Silence};
+use sim_runner::runner::record::{Ending, Silence, Summary};
 use sim_runner::runner::{self, LateSeed, Options};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
@@ -39,6 +41,23 @@ pub(super) fn text(file: &ScenarioFile) -> String {
 
 pub(super) fn read(text: &str) -> Result<Plan, Box<Rejected>> {
     sim_scenario::load("plan.toml", text.as_bytes(), &[])
+}
+
+pub(super) fn parse(text: &str) -> Option<ScenarioFile> {
+    sim_scenario::parse("plan.toml", text.as_bytes(), &[]).ok()
+}
+
+/// Validates the settings of a scenario, ignoring its steps, workloads and lesson.
+pub(super) fn load_nodes(file: &ScenarioFile) -> Option<Plan> {
+    let settings = ScenarioFile { workload: Vec::new(), lesson: None, ..file.clone() };
+    sim_scenario::load_settings(settings).ok()
+}
+
+/// Returns a copy of `plan` that does not stop at a violated invariant.
+pub(super) fn without_invariant_steps(plan: &Plan) -> Plan {
+    let mut plan = plan.clone();
+    plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
+    plan
 }
 
 /// Returns the invariants named by the last `expect invariants` step, or all invariants if there is
@@ -75,13 +94,45 @@ pub(super) fn without_changed_rules(file: &ScenarioFile) -> Option<ScenarioFile>
 /// Runs a test case, stopping early once the cluster is quiescent.
 #[must_use]
 pub fn judge(plan: &Plan) -> TrialResult {
-    run(plan, true)
+    run(plan, true).0
+}
+
+/// Like [`judge`], but also reports each failed `expect` step as a broken promise. A test case with
+/// promises never stops early, because they must see the same state as in `sim run`.
+#[must_use]
+pub fn judge_with_promises(plan: &Plan) -> TrialResult {
+    if !plan.steps.iter().any(|planned| is_promise(&planned.step)) {
+        return judge(plan);
+    }
+    let mut last = None;
+    let promises = broken_promises(plan, |plan| {
+        let (result, summary) = run(plan, false);
+        last = Some(result);
+        summary
+    });
+    let mut result = last.expect("`broken_promises` runs the plan at least once");
+    result.broken.extend(promises);
+    result
+}
+
+/// Returns the promise at which `sim run` stops, or else the first violation of an [`expected`]
+/// invariant.
+#[must_use]
+pub fn first_failure(plan: &Plan) -> Option<Signature> {
+    let (result, summary) = run(plan, false);
+    let failure = summary.failure.filter(|_| summary.ending == Ending::Unexpected);
+    let failed = failure.and_then(|failure| plan.steps.iter().find(|it| it.span == failure.span));
+    if let Some(promise) = failed.filter(|planned| is_promise(&planned.step)) {
+        return Some(Signature::of_promise(&promise.text));
+    }
+    let expected = expected(plan);
+    result.broken.into_iter().find(|it| expected.iter().any(|&invariant| it.violates(invariant)))
 }
 
 /// Runs a test case to the end of its script, as `sim run` does.
 #[must_use]
 pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
-    run(plan, false)
+    run(plan, false).0
 }
 
 /// Returns the `targets` that [`judge`] would report. Stops early once all of them have occurred.
@@ -102,12 +153,15 @@ pub(super) fn violates(plan: &Plan, target: &Signature, until: Option<Time>) -> 
     let early = run(true);
     // Both runs are identical until the first one stops early. If the violation occurred before
     // then, skip the second run.
-    !early.broken.is_empty() && (early.is_cut_short || !run(false).broken.is_empty())
+    !early.broken.is_empty() && (early.is_final || !run(false).broken.is_empty())
 }
 
 /// Returns when `plan` triggers `target`, or `None` if it never does. Returns `Some(None)` if the
 /// violation is a missed deadline rather than a specific event.
 pub(super) fn violation_time(plan: &Plan, target: &Signature) -> Option<Option<Time>> {
+    if target.promise().is_some() {
+        return violates(plan, target, None).then_some(None);
+    }
     let is_broken = |report: &Report| report.violations().any(|it| target.is_of(it));
     let report = runner::run_until_violation(plan, &options(true), None, &is_broken).report?;
     let violation = report.violations().find(|violation| target.is_of(violation))?;
@@ -123,8 +177,8 @@ pub(super) fn event_count(plan: &Plan) -> u64 {
 struct TargetedRun {
     /// The target violations that occurred.
     broken: BTreeSet<Signature>,
-    /// Whether the run stopped early because all targets had occurred.
-    is_cut_short: bool,
+    /// Whether a run to the end of the script would report the same targets.
+    is_final: bool,
 }
 
 fn run_for(
@@ -133,6 +187,18 @@ fn run_for(
     options: Options,
     late_seed: Option<LateSeed>,
 ) -> TargetedRun {
+    if targets.iter().any(|target| target.promise().is_some()) {
+        let options = Options { ends_at_rest: false, ..options };
+        let mut report = None;
+        let mut broken = broken_promises(plan, |plan| {
+            let finished = runner::run_until_violation(plan, &options, late_seed, &|_| false);
+            report = finished.report;
+            finished.summary
+        });
+        broken.extend(report.iter().flat_map(Report::violations).map(Signature::of));
+        broken.retain(|signature| targets.contains(&signature));
+        return TargetedRun { broken, is_final: true };
+    }
     let is_broken =
         |report: &Report, target: &Signature| report.violations().any(|it| target.is_of(it));
     let is_enough = |report: &Report| targets.iter().all(|target| is_broken(report, target));
@@ -141,7 +207,7 @@ fn run_for(
     let broken = targets.iter().copied().filter(|target| is_broken(&report, target));
     TargetedRun {
         broken: broken.cloned().collect(),
-        is_cut_short: finished.summary.ending == Ending::Unheard,
+        is_final: finished.summary.ending == Ending::Unheard,
     }
 }
 
@@ -155,14 +221,15 @@ pub(super) fn watch(plan: &Plan, observer: Box<dyn Observer>) -> Report {
     finished.report.unwrap_or_default()
 }
 
-fn run(plan: &Plan, ends_at_rest: bool) -> TrialResult {
+fn run(plan: &Plan, ends_at_rest: bool) -> (TrialResult, Summary) {
     let options = options(ends_at_rest);
     let reached = Rc::new(RefCell::new(Reached::default()));
     let observer = Some(Box::new(Rc::clone(&reached)) as Box<dyn Observer>);
     let finished = runner::run_watched(plan, &options, &mut Silence, observer);
     let report = finished.report.unwrap_or_default();
     let broken = report.violations().map(Signature::of).collect();
-    TrialResult { ending: finished.summary.ending, broken, report, reached: reached.take() }
+    let ending = finished.summary.ending;
+    (TrialResult { ending, broken, report, reached: reached.take() }, finished.summary)
 }
 
 #[cfg(test)]

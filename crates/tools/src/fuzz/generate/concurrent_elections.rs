@@ -30,12 +30,13 @@ impl RivalPicker {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fuzz::Topology;
 
     #[test]
     fn rival_is_a_replica_of_another_shard() {
         let drawn = |masters, percent| {
-            let (mut rivals, nodes) =
-                (RivalPicker::new(Seed(1), percent), CaseNodes::new(masters, 1));
+            let mut rivals = RivalPicker::new(Seed(1), percent);
+            let nodes = CaseNodes::of(&Topology::even(masters, 1).into());
             let all = (0..50).filter_map(|_| rivals.pick(&nodes, 0));
             Vec::from_iter(all.collect::<std::collections::BTreeSet<u32>>())
         };

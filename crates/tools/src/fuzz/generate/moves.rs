@@ -56,12 +56,7 @@ impl ScheduleBuilder<'_> {
         let Some(command) = self.moves.filter(|_| self.upgrade.is_none()) else { return };
         self.moves_slots = true;
         let (from, to) = (self.shard, self.other_master());
-        let Some(range) =
-            sim_store::slot::split_evenly(self.nodes.masters as usize).nth(from as usize)
-        else {
-            return;
-        };
-        let (first, last) = range.into_inner();
+        let Some((first, last)) = self.nodes.slots(from) else { return };
         let last = if self.rng.below(2) == 0 { last } else { first + 99 };
         if self.rng.below(2) == 0 {
             self.emit(self.command(from, argv!["config", "set", "rdb-key-save-delay", 20_000]));

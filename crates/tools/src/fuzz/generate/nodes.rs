@@ -1,9 +1,11 @@
 //! Tracks the nodes of a test case during generation.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
+use crate::fuzz::generate::topology::Topology;
 use sim_engine::network::NodeNo;
-use sim_scenario::file::{ClusterTable, NodeTable, ScenarioFile};
+use sim_scenario::file::NodeTable;
 use sim_scenario::located::Located;
 use sim_scenario::roster::DEFAULT_IP;
 
@@ -17,14 +19,11 @@ const BUS_PORT: u32 = 10_000;
 /// any further replicas, and then the nodes that the test case adds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct CaseNodes {
-    first_port: u32,
+    topology: Arc<Topology>,
+    /// The number of shards. A shard has the same index as its original master.
     pub(super) masters: u32,
-    pub(super) replicas: u32,
-    /// The ports used by the scenario's `[[node]]` tables.
-    taken: Vec<u32>,
-    /// The number of scenario nodes that are not cluster members. They precede the added nodes in
-    /// the roster.
-    outsiders: u32,
+    /// The roster number and shard of each initial member.
+    initial: Vec<(NodeNo, u32)>,
     added: Vec<AddedNode>,
     removed: Vec<u32>,
 }
@@ -38,42 +37,76 @@ struct AddedNode {
 }
 
 impl CaseNodes {
-    pub(super) fn new(masters: u32, replicas: u32) -> CaseNodes {
-        let (taken, added, removed) = (Vec::new(), Vec::new(), Vec::new());
-        CaseNodes { first_port: FIRST_PORT, masters, replicas, taken, outsiders: 0, added, removed }
-    }
-
-    pub(super) fn of(file: &ScenarioFile, table: &ClusterTable) -> CaseNodes {
-        let replicas = table.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);
+    pub(super) fn of(topology: &Arc<Topology>) -> CaseNodes {
+        let shards = &topology.shards;
+        let rounds = shards.iter().map(|shard| shard.nodes.len()).max().unwrap_or(0);
+        let round = |round| {
+            shards
+                .iter()
+                .zip(0..)
+                .filter_map(move |(it, shard)| Some((*it.nodes.get(round)?, shard)))
+        };
         CaseNodes {
-            first_port: table.first_port.as_ref().map_or(FIRST_PORT, |port| port.value.into()),
-            taken: file.node.iter().map(|node| node.value.port.value.into()).collect(),
-            outsiders: file.node.iter().filter(|node| is_outsider(node)).count() as u32,
-            ..CaseNodes::new(table.masters.value, replicas)
+            topology: Arc::clone(topology),
+            masters: shards.len() as u32,
+            initial: (0..rounds).flat_map(round).collect(),
+            added: Vec::new(),
+            removed: Vec::new(),
         }
     }
 
     /// Returns the initial number of nodes in the cluster.
     pub(super) fn count(&self) -> u32 {
-        self.masters * (1 + self.replicas)
+        self.initial.len() as u32
     }
 
-    pub(super) fn port(&self, node: u32) -> u32 {
-        self.added(node).map_or(self.first_port + node, |added| added.port)
-    }
-
+    /// Returns a node's address. An added node shares the IP address of its shard's master.
     pub(super) fn address(&self, node: u32) -> SocketAddr {
-        SocketAddr::new(DEFAULT_IP, self.port(node) as u16)
+        match self.added(node) {
+            Some(added) => SocketAddr::new(self.address(added.shard).ip(), added.port as u16),
+            None => self.topology.roster[self.number(node).index()].1,
+        }
     }
 
     /// Returns the placeholder for a node's ID, which is only known during the run.
     pub(super) fn id_of(&self, node: u32) -> String {
-        format!("{{{}.id}}", self.port(node))
+        match self.added(node) {
+            Some(added) => format!("{{{}.id}}", added.port),
+            None => format!("{{{}.id}}", self.topology.roster[self.number(node).index()].0),
+        }
     }
 
-    /// Returns a node's number in the roster.
+    /// Returns a node's number in the roster, where the added nodes come last.
     pub(super) fn number(&self, node: u32) -> NodeNo {
-        NodeNo(if node < self.count() { node } else { node + self.outsiders })
+        match node.checked_sub(self.count()) {
+            Some(index) => NodeNo(self.topology.roster.len() as u32 + index),
+            None => self.initial[node as usize].0,
+        }
+    }
+
+    /// Returns the longest range of slots that a shard owns initially.
+    pub(super) fn slots(&self, shard: u32) -> Option<(u16, u16)> {
+        let runs = self.topology.shards[shard as usize].slots.runs();
+        let runs = runs.map(|(first, last)| (first.number(), last.number()));
+        runs.max_by_key(|(first, last)| last - first)
+    }
+
+    /// Returns the hosts and zones that contain several nodes, but not all of them.
+    pub(super) fn domains(&self) -> Vec<Vec<u32>> {
+        let Topology { hosts, zones, .. } = &*self.topology;
+        let index = |number: &NodeNo| (0..self.count()).find(|&node| self.number(node) == *number);
+        let is_proper = |group: &&Vec<NodeNo>| (2..self.initial.len()).contains(&group.len());
+        let groups = hosts.iter().chain(zones).filter(is_proper);
+        groups.map(|group| group.iter().filter_map(index).collect()).collect()
+    }
+
+    /// Returns true if a shard has at least as many nodes as it had initially.
+    pub(super) fn is_complete(&self, shard: u32) -> bool {
+        self.shard(shard).len() >= self.topology.shards[shard as usize].nodes.len()
+    }
+
+    pub(super) fn has_removed(&self) -> bool {
+        !self.removed.is_empty()
     }
 
     pub(super) fn numbers(&self, nodes: &[u32]) -> Vec<NodeNo> {
@@ -82,14 +115,13 @@ impl CaseNodes {
 
     /// Returns the current members of a shard, starting with its original master.
     pub(super) fn shard(&self, shard: u32) -> Vec<u32> {
-        let first = (0..=self.replicas).map(|round| round * self.masters + shard);
-        let added = self.added.iter().zip(self.count()..);
-        let added = added.filter(|(added, _)| added.shard == shard).map(|(_, node)| node);
-        first.chain(added).filter(|node| !self.removed.contains(node)).collect()
+        let mut nodes = self.members();
+        nodes.retain(|&node| self.shard_of(node) == shard);
+        nodes
     }
 
     pub(super) fn shard_of(&self, node: u32) -> u32 {
-        self.added(node).map_or(node % self.masters, |added| added.shard)
+        self.added(node).map_or_else(|| self.initial[node as usize].1, |added| added.shard)
     }
 
     /// Returns all nodes that have not been removed.
@@ -107,8 +139,10 @@ impl CaseNodes {
     /// Adds a node to `shard`. Returns `None` if no port is available.
     pub(super) fn add(&mut self, shard: u32) -> Option<u32> {
         let node = self.count() + self.added.len() as u32;
-        let after = self.added.last().map_or(self.first_port + self.count(), |last| last.port + 1);
-        let is_free = |port: &u32| self.taken.iter().all(|&taken| !ports_collide(taken, *port));
+        let highest = self.all().into_iter().map(|node| self.address(node).port()).max()?;
+        let after = u32::from(highest) + 1;
+        let taken = || self.topology.roster.iter().map(|(_, address)| u32::from(address.port()));
+        let is_free = |port: &u32| taken().all(|taken| !ports_collide(taken, *port));
         let port = (after..=LAST_PORT).find(is_free)?;
         self.added.push(AddedNode { port, shard, slots: 0 });
         Some(node)
@@ -137,12 +171,16 @@ impl CaseNodes {
     /// Returns a `[[node]]` table for each added node. The IDs are fixed so that steps can refer to
     /// a node that was never started.
     pub(super) fn tables(&self) -> impl Iterator<Item = Located<NodeTable>> {
-        let table = |added: &AddedNode| NodeTable {
-            port: Located::new(added.port as u16),
-            id: Some(Located::new(id(added.port))),
-            ..NodeTable::default()
+        let table = |node| {
+            let address = self.address(node);
+            NodeTable {
+                port: Located::new(address.port()),
+                ip: (address.ip() != DEFAULT_IP).then(|| Located::new(address.ip().to_string())),
+                id: Some(Located::new(id(address.port().into()))),
+                ..NodeTable::default()
+            }
         };
-        self.added.iter().map(move |added| Located::new(table(added)))
+        (self.count()..).take(self.added.len()).map(move |node| Located::new(table(node)))
     }
 }
 
@@ -169,10 +207,13 @@ mod tests {
 
     #[test]
     fn added_node_gets_a_free_port() {
-        let mut nodes = CaseNodes { taken: vec![7006, 17_007], ..CaseNodes::new(3, 1) };
+        let mut topology = Topology::even(3, 1);
+        let outsider = |port: u16| (port.to_string(), SocketAddr::new(DEFAULT_IP, port));
+        topology.roster.extend([7006, 17_007].map(outsider));
+        let mut nodes = CaseNodes::of(&Arc::new(topology));
         let added = [nodes.add(2), nodes.add(0)].map(Option::unwrap);
         assert_eq!(added, [6, 7]);
-        assert_eq!(added.map(|node| nodes.port(node)), [7008, 7009]);
+        assert_eq!(added.map(|node| nodes.address(node).port()), [7008, 7009]);
         assert_eq!(nodes.shard(2), [2, 5, 6]);
         nodes.remove(5);
         assert_eq!(nodes.shard(2), [2, 6]);

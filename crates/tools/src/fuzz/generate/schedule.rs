@@ -53,6 +53,10 @@ pub(super) struct ScheduleBuilder<'a> {
     /// The nodes that were killed permanently, and the time at which each was killed.
     dead: Vec<(u32, Span)>,
     dead_max: u32,
+    /// Whether the first permanent kill may take a shard's only node or the majority of masters.
+    /// This tests failure detection in generated clusters, but would break a user's promises
+    /// trivially.
+    pub(super) may_lose_core: bool,
     /// The end of the current maintenance operation (adding, removing or restarting nodes).
     maintained_until: Span,
     /// The possible upgrades for this cluster.
@@ -85,6 +89,7 @@ impl ScheduleBuilder<'_> {
             end: Span::ZERO,
             dead: Vec::new(),
             dead_max,
+            may_lose_core: false,
             maintained_until: Span::ZERO,
             upgrades,
             upgrade: None,
@@ -178,11 +183,16 @@ impl ScheduleBuilder<'_> {
 
     /// Builds a `redis-cli -p PORT ...` invocation for `node`.
     pub(super) fn command(&self, node: u32, command: Vec<String>) -> RedisCli {
-        RedisCli::new([argv!["-p", self.nodes.port(node)], command].concat(), CliRunMode::Whole)
+        let address = self.nodes.address(node);
+        if address.ip() != DEFAULT_IP {
+            return RedisCli::to(address, command);
+        }
+        RedisCli::new([argv!["-p", address.port()], command].concat(), CliRunMode::Whole)
     }
 
     fn meet(&self, node: u32, other: u32) -> RedisCli {
-        self.command(node, argv!["cluster", "meet", DEFAULT_IP, self.nodes.port(other)])
+        let address = self.nodes.address(other);
+        self.command(node, argv!["cluster", "meet", address.ip(), address.port()])
     }
 
     /// Extends the schedule to at least `time` after the start of the current fault.
@@ -336,10 +346,11 @@ impl ScheduleBuilder<'_> {
         if self.dead.len() >= self.dead_max as usize || self.is_dead(node) {
             return false;
         }
-        let shard = self.nodes.shard(self.nodes.shard_of(node));
-        if self.dead.is_empty() && shard.len() as u32 > self.nodes.replicas {
+        let shard = self.nodes.shard_of(node);
+        if self.may_lose_core && self.dead.is_empty() && self.nodes.is_complete(shard) {
             return true;
         }
+        let shard = self.nodes.shard(shard);
         let has_survivor = shard.iter().any(|&other| other != node && !self.is_dead(other));
         // A failover needs votes from a majority of masters.
         let replaced_after = self.timeout.times(3) + Span::secs(2);
@@ -347,8 +358,9 @@ impl ScheduleBuilder<'_> {
             dead < self.nodes.masters && self.now < at + replaced_after
         };
         let unreplaced = self.dead.iter().filter(is_unreplaced).count() as u32;
-        let voters = self.nodes.masters.saturating_sub(unreplaced + 1);
-        has_survivor && (node >= self.nodes.masters || voters >= majority(self.nodes.masters))
+        let size = (0..self.nodes.masters).filter_map(|it| self.nodes.slots(it)).count() as u32;
+        let voters = size.saturating_sub(unreplaced + 1);
+        has_survivor && (node >= self.nodes.masters || voters >= majority(size))
     }
 
     pub(super) fn is_dead(&self, node: u32) -> bool {
@@ -460,8 +472,7 @@ impl ScheduleBuilder<'_> {
     /// the source, then the other masters.
     fn set_slot(&mut self) {
         let (from, to) = (self.shard, self.other_master());
-        let range = sim_store::slot::split_evenly(self.nodes.masters as usize).nth(from as usize);
-        let slot = range.map_or(0, |range| *range.start());
+        let slot = self.nodes.slots(from).map_or(0, |(first, _)| first);
         let others = (0..self.nodes.masters).filter(|&other| other != from && other != to);
         for (index, node) in [to, from].into_iter().chain(others).enumerate() {
             let assign = argv!["cluster", "setslot", slot, "node", self.nodes.id_of(to)];

@@ -4,10 +4,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::fuzz::cause::RuleChange;
-use crate::fuzz::generate::TIMEOUT_MAX;
+use crate::fuzz::generate::{ORDINARY_TIMEOUTS, TIMEOUT_MAX};
 use crate::fuzz::kind::FaultKind;
-use crate::fuzz::profile::Profile;
 use crate::fuzz::profile::settings::{self, SettingTable};
+use crate::fuzz::profile::{GENERATOR, Profile};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{Directive, Directives};
 use sim_scenario::located::Located;
@@ -25,6 +25,8 @@ const STEPS_MAX: u64 = 100;
 const CLIENTS_MAX: u64 = 100;
 const WEIGHT_MAX: u64 = 1_000;
 const DEAD_MAX: u64 = 100;
+/// The maximum duration of a cut, in node timeouts.
+const CUT_MAX: u64 = 300;
 /// The maximum quiet period, which is far longer than any recovery.
 const REST_MAX: Span = Span::secs(3_600);
 
@@ -52,6 +54,18 @@ struct ProfileFile {
     dead_for_good: Option<Located<u32>>,
     /// The percentage of manual failovers that run at the same time as a failover in another shard.
     failovers_together: Option<Located<u32>>,
+    /// The percentage of cuts that last longer than four node timeouts.
+    long_cuts: Option<Located<u32>>,
+    /// The maximum duration of a long cut, in node timeouts.
+    longest_cut: Option<Located<u32>>,
+    /// The percentage of two-sided partitions in which one node still reaches both sides.
+    bridged_cuts: Option<Located<u32>>,
+    /// The percentage of test cases with a cut that never heals.
+    permanent_cuts: Option<Located<u32>>,
+    /// The percentage of kills, power failures and partitions that affect a whole host or zone.
+    domain_faults: Option<Located<u32>>,
+    /// The revision of the generator. Revision 1 reproduces the test cases of older campaigns.
+    generator: Option<Located<u32>>,
     /// The version of all nodes, such as `valkey-9.1`.
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<Located<String>>,
@@ -108,6 +122,12 @@ pub(super) fn write(profile: &Profile) -> String {
         rest: Some(Located::new(profile.rest.to_string())),
         dead_for_good: Some(Located::new(profile.dead_for_good)),
         failovers_together: Some(Located::new(profile.failovers_together)),
+        long_cuts: Some(Located::new(profile.long_cuts)),
+        longest_cut: Some(Located::new(profile.longest_cut)),
+        bridged_cuts: Some(Located::new(profile.bridged_cuts)),
+        permanent_cuts: Some(Located::new(profile.permanent_cuts)),
+        domain_faults: Some(Located::new(profile.domain_faults)),
+        generator: Some(Located::new(profile.generator)),
         settings: SettingTable::of(&profile.settings),
         version: profile.version.map(|name| Located::new(name.to_owned())),
         rules: list(profile.rules.iter().map(RuleChange::to_string).collect())
@@ -152,6 +172,16 @@ impl ProfileReader<'_> {
         if is_generated(file) {
             profile.disable_newer_features();
         }
+        self.ranged(&mut profile.generator, file.generator.as_ref(), 1, GENERATOR.into());
+        if profile.is_first_generator() || is_generated(file) && file.generator.is_none() {
+            profile.use_first_generator();
+        }
+        self.number(&mut profile.long_cuts, file.long_cuts.as_ref(), 100);
+        let shortest = ORDINARY_TIMEOUTS.into();
+        self.ranged(&mut profile.longest_cut, file.longest_cut.as_ref(), shortest, CUT_MAX);
+        self.number(&mut profile.bridged_cuts, file.bridged_cuts.as_ref(), 100);
+        self.number(&mut profile.permanent_cuts, file.permanent_cuts.as_ref(), 100);
+        self.number(&mut profile.domain_faults, file.domain_faults.as_ref(), 100);
         self.count(&mut profile.masters, file.masters.as_ref(), 1, MASTERS_MAX);
         self.count(&mut profile.replicas, file.replicas_per_master.as_ref(), 0, REPLICAS_MAX);
         self.count(&mut profile.steps, file.steps.as_ref(), 1, STEPS_MAX);
@@ -192,8 +222,12 @@ impl ProfileReader<'_> {
     }
 
     fn number(&mut self, number: &mut u32, given: Option<&Located<u32>>, max: u64) {
+        self.ranged(number, given, 0, max);
+    }
+
+    fn ranged(&mut self, number: &mut u32, given: Option<&Located<u32>>, min: u64, max: u64) {
         if let Some(given) = given {
-            let checked = units::count(&given.value.to_string(), 0, max);
+            let checked = units::count(&given.value.to_string(), min, max);
             *number = self.check(checked, &given.span).unwrap_or_default() as u32;
         }
     }
@@ -334,6 +368,9 @@ mod tests {
             ("defects = [\"no-rank\"]", "did you mean `no-ranks`?"),
             ("defects = [\"no-ranks\", \"no-ranks\"]", "duplicate defect `no-ranks`"),
             ("failovers-together = 101", "must be between 0 and 100"),
+            ("permanent-cuts = 101", "must be between 0 and 100"),
+            ("longest-cut = 3", "must be between 4 and 300"),
+            ("generator = 3", "must be between 1 and 2"),
             ("dead-for-good = 1000", "must be between 0 and 100"),
             ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
             ("[settings]\nappendonly = [\"no\", \"maybe\"]", "invalid value `maybe`"),

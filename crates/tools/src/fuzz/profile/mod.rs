@@ -11,6 +11,9 @@ use sim_scenario::diagnostic::Rejected;
 use sim_store::rules::Defect;
 use sim_store::time::Span;
 
+/// The current revision of the generator.
+const GENERATOR: u32 = 2;
+
 /// The parameters for generating test cases. All ranges are inclusive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Profile {
@@ -31,6 +34,18 @@ pub struct Profile {
     pub dead_for_good: u32,
     /// The percentage of manual failovers that coincide with a manual failover in another shard.
     pub failovers_together: u32,
+    /// The percentage of cuts that last longer than four node timeouts.
+    pub long_cuts: u32,
+    /// The maximum duration of a long cut, in node timeouts.
+    pub longest_cut: u32,
+    /// The percentage of two-sided partitions in which one node still reaches both sides.
+    pub bridged_cuts: u32,
+    /// The percentage of test cases with a cut that never heals.
+    pub permanent_cuts: u32,
+    /// The percentage of kills, power failures and partitions that affect a whole host or zone.
+    pub domain_faults: u32,
+    /// The revision of the generator. A stored campaign keeps its revision, and so its test cases.
+    generator: u32,
     /// The server settings to randomise.
     pub settings: Vec<VariedSetting>,
     /// The defects to inject into all nodes.
@@ -59,6 +74,12 @@ impl Default for Profile {
             rest: Span::secs(90),
             dead_for_good: 3,
             failovers_together: 20,
+            long_cuts: 10,
+            longest_cut: 30,
+            bridged_cuts: 15,
+            permanent_cuts: 10,
+            domain_faults: 50,
+            generator: GENERATOR,
             settings: vec![
                 VariedSetting::new("cluster-require-full-coverage", ["yes", "yes", "yes", "no"]),
                 VariedSetting::new("cluster-replica-validity-factor", ["10", "10", "10", "0"]),
@@ -103,7 +124,21 @@ impl Profile {
     pub fn first_default() -> Profile {
         let mut profile = Profile::default();
         profile.disable_newer_features();
+        profile.use_first_generator();
         profile
+    }
+
+    /// Selects the generator of the first releases. It has only short cuts and faults of single
+    /// nodes, and it ignores the script of the base scenario.
+    pub fn use_first_generator(&mut self) {
+        self.generator = 1;
+        (self.long_cuts, self.bridged_cuts, self.permanent_cuts) = (0, 0, 0);
+        self.domain_faults = 0;
+    }
+
+    #[must_use]
+    pub fn is_first_generator(&self) -> bool {
+        self.generator == 1
     }
 
     /// Disables the features added after the first 0.1.0 release, so that each seed generates the

@@ -2,17 +2,15 @@
 
 use crate::fuzz::generate::{FIRST_PORT, id_of_added, is_outsider};
 use crate::fuzz::shrink::candidate::ParsedCase;
-use crate::fuzz::shrink::nodes::ClusterSize;
 use crate::fuzz::shrink::renumber;
 use sim_engine::network::NodeNo;
-use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::step::{Entry, Step};
 
 /// Returns candidates that each make one change: remove an added node and its steps, compact the
 /// added nodes' ports, or drop one node from an upgrade.
 pub(super) fn fewer(plan: &ParsedCase) -> Vec<ParsedCase> {
-    let nodes = ExtraNodes::of(&plan.settings);
+    let nodes = ExtraNodes::of(plan);
     let without = nodes.indices.iter().enumerate().filter_map(|(number, &index)| {
         let mut settings = plan.settings.clone();
         settings.node.remove(index);
@@ -35,14 +33,13 @@ struct ExtraNodes {
 }
 
 impl ExtraNodes {
-    fn of(settings: &ScenarioFile) -> ExtraNodes {
-        let cluster = settings.cluster.as_ref().map(|cluster| &cluster.value);
-        let first = cluster.map_or(0, |cluster| ClusterSize::of(cluster).nodes());
-        let first_port = cluster.and_then(|cluster| cluster.first_port.as_ref());
-        let first_port = first_port.map_or(FIRST_PORT as u16, |port| port.value);
-        let places = settings.node.iter().enumerate();
-        let places = places.filter(|(_, node)| is_outsider(node)).map(|(index, _)| index).collect();
-        ExtraNodes { first, port: first_port.saturating_add(first as u16), indices: places }
+    fn of(plan: &ParsedCase) -> ExtraNodes {
+        let tables = plan.settings.node.iter().enumerate();
+        let indices: Vec<_> = tables.filter(|(_, it)| is_outsider(it)).map(|(at, _)| at).collect();
+        let first = (plan.roster.len() - indices.len()) as u32;
+        let ports = (0..first).map(|node| plan.roster.address(NodeNo(node)).port());
+        let port = ports.max().map_or(FIRST_PORT as u16, |port| port.saturating_add(1));
+        ExtraNodes { first, port, indices }
     }
 
     /// Returns a candidate in which the extra nodes use the ports directly after the cluster's

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::fuzz::trial;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
 use sim_scenario::plan::Plan;
@@ -46,6 +47,14 @@ impl ParsedStep {
         Some(ParsedStep { written, entry: Some(entry) })
     }
 
+    /// Returns the line as it was written, or an empty string for a `repeat` block.
+    pub(super) fn text(&self) -> &str {
+        match &self.written {
+            ScriptStep::Line(line) => line,
+            ScriptStep::Repeat(_) => "",
+        }
+    }
+
     pub(super) fn step(&self) -> Option<&Step> {
         match &self.entry {
             Some(Entry::Step { step, .. }) => Some(step),
@@ -75,7 +84,7 @@ impl ParsedCase {
     pub(super) fn new(file: &ScenarioFile) -> Option<ParsedCase> {
         let mut settings = file.clone();
         let steps = std::mem::take(&mut settings.script.value.steps);
-        let Plan { mut roster, header, .. } = without_steps(&settings)?;
+        let Plan { mut roster, header, .. } = trial::load_nodes(&settings)?;
         let read = |step: Located<_>| ParsedStep::new(step.value, &mut roster, header.start);
         let steps = steps.into_iter().map(read).collect();
         Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
@@ -95,7 +104,7 @@ impl ParsedCase {
         settings: ScenarioFile,
         change: impl Fn(&ParsedStep, &Roster) -> Option<ParsedStep>,
     ) -> Option<ParsedCase> {
-        let mut roster = without_steps(&settings)?.roster;
+        let mut roster = trial::load_nodes(&settings)?.roster;
         let change = |step| Some(change(step, &roster)?.register_addresses(&mut roster));
         let steps = self.steps.iter().filter_map(change).collect();
         Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
@@ -111,21 +120,5 @@ impl ParsedCase {
 
     pub(super) fn with_steps(&self, steps: Vec<ParsedStep>) -> ParsedCase {
         ParsedCase { settings: self.settings.clone(), steps, roster: Arc::clone(&self.roster) }
-    }
-}
-
-/// Validates the settings of a scenario, ignoring its workloads and lesson.
-fn without_steps(settings: &ScenarioFile) -> Option<Plan> {
-    let settings = ScenarioFile { workload: Vec::new(), lesson: None, ..settings.clone() };
-    sim_scenario::load_settings(settings).ok()
-}
-
-#[cfg(test)]
-impl ParsedStep {
-    pub(super) fn text(&self) -> &str {
-        match &self.written {
-            ScriptStep::Line(line) => line,
-            ScriptStep::Repeat(_) => panic!("expected a single line, found a `repeat` block"),
-        }
     }
 }

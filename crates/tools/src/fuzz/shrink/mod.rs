@@ -24,6 +24,9 @@
 //! A candidate must also preserve the original cause. If the violation depended on an injected
 //! defect or a rule override, the candidate must pass when the defect or override is removed.
 //!
+//! A promise is a statement about one cluster, so its size and settings are kept. `promise` rejects
+//! the candidates that break it trivially.
+//!
 //! Candidates run in parallel, but the first successful candidate in proposal order is always
 //! chosen, so the result is deterministic.
 
@@ -32,6 +35,7 @@ mod candidate;
 mod nodes;
 #[cfg(all(feature = "servers", unix))]
 mod predicate;
+mod promise;
 mod renumber;
 mod settings;
 mod times;
@@ -46,7 +50,9 @@ use crate::fuzz::cause::{ViolationCause, ViolationOrigin};
 use crate::fuzz::change::custom_override_reverts;
 use crate::fuzz::evidence::own_seed_and_others;
 use crate::fuzz::find_first::find_first;
+use crate::fuzz::promise::is_promise;
 use crate::fuzz::shrink::candidate::{ParsedCase, ParsedStep};
+use crate::fuzz::shrink::promise::PromiseGuard;
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
 use sim_engine::invariants::Invariant;
@@ -78,15 +84,22 @@ pub struct Shrunk {
 /// defects but triggers `target` even without them.
 #[must_use]
 pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
-    let goal =
-        ShrinkGoal { target, until: None, needs_changed_rules: false, tried: &Mutex::default() };
+    let tried = Mutex::default();
+    let goal = ShrinkGoal::new(target, &tried);
     let file = goal.with_some_seed(file)?;
+    let guard = trial::load(&file).ok().and_then(|plan| PromiseGuard::of(&plan, target));
     let needs_changed_rules =
         has_changed_rules(&file) && goal.passes_without(&file, trial::without_changed_rules);
     let violated_at =
         trial::load(&file).ok().and_then(|plan| trial::violation_time(&plan, target)?);
     let until = violated_at.map(|at| at + DEADLINE_SLACK);
-    ShrinkGoal { until, needs_changed_rules, tried: &Mutex::default(), ..goal }.shrink(file)
+    let (guard, tried) = (guard.as_ref(), &Mutex::default());
+    ShrinkGoal { target, until, needs_changed_rules, guard, tried }.shrink(file)
+}
+
+/// Returns true if `file` triggers `target` with its own seed or one of a few others.
+pub(super) fn reproduces(file: &ScenarioFile, target: &Signature) -> bool {
+    ShrinkGoal::new(target, &Mutex::default()).with_some_seed(file).is_some()
 }
 
 fn has_changed_rules(file: &ScenarioFile) -> bool {
@@ -102,12 +115,18 @@ struct ShrinkGoal<'a> {
     until: Option<Time>,
     /// If true, a candidate is only accepted if the violation depends on its rule overrides.
     needs_changed_rules: bool,
+    /// The extra conditions that apply if the target is a promise.
+    guard: Option<&'a PromiseGuard<'a>>,
     /// Caches whether each candidate triggered the violation, keyed by its text. Later passes
     /// propose many of the same candidates again.
     tried: &'a Mutex<BTreeMap<String, bool>>,
 }
 
-impl ShrinkGoal<'_> {
+impl<'a> ShrinkGoal<'a> {
+    fn new(target: &'a Signature, tried: &'a Mutex<BTreeMap<String, bool>>) -> ShrinkGoal<'a> {
+        ShrinkGoal { target, until: None, needs_changed_rules: false, guard: None, tried }
+    }
+
     /// Runs the passes to a fixed point, then determines the cause of the result.
     fn shrink(self, file: ScenarioFile) -> Option<Shrunk> {
         let plan = ParsedCase::new(&file)?;
@@ -170,8 +189,10 @@ impl ShrinkGoal<'_> {
         known.unwrap_or_else(|| {
             // An invalid candidate counts as passing. `trial::violates` also checks a full-length
             // run, because that is how `sim run` will replay the result.
-            let breaks = trial::read(&text)
-                .is_ok_and(|plan| trial::violates(&plan, self.target, self.until));
+            let breaks = trial::read(&text).is_ok_and(|plan| match self.guard {
+                Some(guard) => guard.accepts(&plan),
+                None => trial::violates(&plan, self.target, self.until),
+            });
             tried().insert(text, breaks);
             breaks
         })
@@ -195,11 +216,13 @@ impl ShrinkSearch<'_> {
     /// Runs each pass once. The passes that save the most simulation time go first. Returns true if
     /// any candidate was accepted.
     fn pass(&mut self) -> bool {
-        let mut is_smaller = self.accept_first(settings::without_clients(&self.plan));
+        let may_change_cluster = self.goal.guard.is_none();
+        let mut is_smaller = self.accept_first(without_other_checks(&self.plan, self.goal.target));
+        is_smaller |= self.accept_first(settings::without_clients(&self.plan));
         is_smaller |= self.drop_steps();
-        is_smaller |= self.accept_repeatedly(nodes::smaller);
+        is_smaller |= may_change_cluster && self.accept_repeatedly(nodes::smaller);
         is_smaller |= self.accept_repeatedly(added::fewer);
-        is_smaller |= self.accept_repeatedly(settings::simpler);
+        is_smaller |= may_change_cluster && self.accept_repeatedly(settings::simpler);
         is_smaller
     }
 
@@ -238,8 +261,9 @@ impl ShrinkSearch<'_> {
                 let (before, after) = (&steps[..from], &steps[from + size..]);
                 self.plan.with_steps([before, after].concat())
             };
-            // Always keep the last step, which checks the invariants.
-            let proposals = (0..steps.len().saturating_sub(size)).step_by(size).map(without);
+            // If the target is an invariant, keep the last step, which checks it.
+            let end = steps.len() + usize::from(self.goal.guard.is_some());
+            let proposals = (0..end.saturating_sub(size)).step_by(size).map(without);
             if self.accept_first(proposals.collect()) {
                 is_smaller = true;
             } else {
@@ -256,6 +280,18 @@ impl ShrinkSearch<'_> {
         }
         is_smaller
     }
+}
+
+/// Returns a candidate without the `expect` steps that do not check `target`, if there are any.
+fn without_other_checks(plan: &ParsedCase, target: &Signature) -> Vec<ParsedCase> {
+    let is_other = |step: &ParsedStep| match (step.step(), target.promise()) {
+        (Some(Step::ExpectInvariants(_)), promise) => promise.is_some(),
+        (Some(other), promise) => is_promise(other) && promise != Some(step.text()),
+        (None, _) => false,
+    };
+    let steps: Vec<_> = plan.steps.iter().filter(|step| !is_other(step)).cloned().collect();
+    let is_smaller = (1..plan.steps.len()).contains(&steps.len());
+    is_smaller.then(|| plan.with_steps(steps)).into_iter().collect()
 }
 
 /// Returns candidates with simpler durations in the step at index `at`.

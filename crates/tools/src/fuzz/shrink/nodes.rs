@@ -16,18 +16,18 @@ const MASTERS_MIN: u32 = 3;
 
 /// The number of masters, and the number of replicas per master.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct ClusterSize {
+struct ClusterSize {
     masters: u32,
     replicas: u32,
 }
 
 impl ClusterSize {
-    pub(super) fn of(table: &ClusterTable) -> ClusterSize {
+    fn of(table: &ClusterTable) -> ClusterSize {
         let replicas = table.replicas_per_master.as_ref().map_or(0, |replicas| replicas.value);
         ClusterSize { masters: table.masters.value, replicas }
     }
 
-    pub(super) fn nodes(self) -> u32 {
+    fn nodes(self) -> u32 {
         self.masters * (1 + self.replicas)
     }
 }

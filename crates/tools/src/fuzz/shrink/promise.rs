@@ -1,0 +1,114 @@
+//! Keeps the shrinker from breaking a promise in a trivial way.
+//!
+//! An invariant checks its own preconditions, but an `expect` step does not. `expect cluster ok`
+//! fails if it runs during a fault, and `expect on 7000 dbsize = 100` fails if no step writes keys.
+
+use crate::fuzz::promise::{broken_promises, is_fault, is_promise};
+use crate::fuzz::signature::Signature;
+use sim_engine::invariants::settling_bound;
+use sim_runner::runner::interpreter::ClusterView;
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Options, WorldView};
+use sim_scenario::plan::Plan;
+use sim_scenario::step::{Pattern, Step};
+use sim_store::time::Span;
+
+/// The circumstances of the original failure, which every candidate must preserve.
+pub(super) struct PromiseGuard<'a> {
+    target: &'a Signature,
+    original: PromiseFailure,
+    /// The minimum time between the end of the last fault and the promise.
+    recovery: Span,
+    /// Whether the promise holds once the faults are removed.
+    needs_faults: bool,
+}
+
+struct PromiseFailure {
+    /// The value that the failed step observed.
+    observed: String,
+    /// The number of nodes that are down and paths that are impaired at that time.
+    open_faults: usize,
+}
+
+impl<'a> PromiseGuard<'a> {
+    /// Returns `None` unless `target` is a promise that `plan` breaks.
+    pub(super) fn of(plan: &Plan, target: &'a Signature) -> Option<PromiseGuard<'a>> {
+        target.promise()?;
+        let timeout = plan.nodes.iter().map(|node| node.config.node_timeout.span()).max()?;
+        Some(PromiseGuard {
+            target,
+            original: failure(plan, target)?,
+            recovery: recovery_time(plan, target).min(settling_bound(timeout)),
+            needs_faults: failure(&without_faults(plan), target).is_none(),
+        })
+    }
+
+    /// Returns true if `plan` breaks the promise for the same kind of reason as the original.
+    pub(super) fn accepts(&self, plan: &Plan) -> bool {
+        let is_alike = |found: PromiseFailure| {
+            found.open_faults <= self.original.open_faults
+                && match self.needs_faults {
+                    true => failure(&without_faults(plan), self.target).is_none(),
+                    false => found.observed == self.original.observed,
+                }
+        };
+        recovery_time(plan, self.target) >= self.recovery
+            && failure(plan, self.target).is_some_and(is_alike)
+    }
+}
+
+fn failure(plan: &Plan, target: &Signature) -> Option<PromiseFailure> {
+    let options = Options { without_logs: true, ..Options::default() };
+    let mut found = None;
+    broken_promises(plan, |plan| {
+        let finished = runner::run(plan, &options, &mut Silence);
+        let failed = finished.summary.failure.as_ref().filter(|failure| {
+            let mut steps = plan.steps.iter();
+            steps.any(|step| step.span == failure.span && target.promise() == Some(&step.text))
+        });
+        if let Some(failure) = failed.filter(|_| found.is_none()) {
+            let view = WorldView(&finished.world);
+            let down = plan.roster.all().filter(|&node| !view.is_up(node)).count();
+            let open_faults = down + view.paths().impaired().count();
+            found = Some(PromiseFailure { observed: failure.label.clone(), open_faults });
+        }
+        finished.summary
+    })
+    .get(target)?;
+    found
+}
+
+/// Removes the faults, and the later waits for a condition that they may have brought about.
+fn without_faults(plan: &Plan) -> Plan {
+    let mut plan = Plan { strict: false, ..plan.clone() };
+    let mut has_fault = false;
+    plan.steps.retain(|planned| {
+        has_fault |= is_fault(planned);
+        let awaits_fault = has_fault && planned.step.is_assertion() && !is_promise(&planned.step);
+        !is_fault(planned) && !awaits_fault
+    });
+    plan
+}
+
+/// Returns the time from the end of the last fault to the promise, counting only fixed waits.
+fn recovery_time(plan: &Plan, target: &Signature) -> Span {
+    let (mut now, mut faults_end) = (Span::ZERO, Span::ZERO);
+    let last = plan.steps.iter().rposition(|step| target.promise() == Some(&step.text));
+    for planned in &plan.steps[..last.unwrap_or(0)] {
+        now = now.max(planned.at.map_or(Span::ZERO, |at| Span(at.0)));
+        let takes = match &planned.step {
+            Step::Wait(range) => range.low,
+            Step::Pattern(Pattern::Flap { lasts, .. }) => *lasts,
+            Step::Pattern(Pattern::Swizzle { nodes, every }) => every.times(2 * nodes.len() as u64),
+            _ => Span::ZERO,
+        };
+        if is_fault(planned) {
+            let start = now + planned.after.unwrap_or(Span::ZERO);
+            faults_end = faults_end.max(start + planned.lasts.unwrap_or(takes));
+        }
+        if planned.after.is_none() {
+            now = now + takes;
+        }
+    }
+    Span(now.0.saturating_sub(faults_end.0))
+}
