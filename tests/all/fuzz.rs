@@ -4,6 +4,7 @@ mod causes;
 mod defects;
 mod generation;
 mod removed_rules;
+mod report;
 mod stored;
 
 use std::collections::BTreeSet;

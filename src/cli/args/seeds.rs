@@ -72,7 +72,7 @@ pub(in crate::cli) struct FuzzArgs {
 pub(in crate::cli) enum FuzzAction {
     /// Merge the results of several campaigns or shards.
     Merge(MergeArgs),
-    /// Shrink a scenario that violates an invariant.
+    /// Shrink a scenario that violates an invariant, and report whether its cause is known.
     Shrink(ShrinkArgs),
     /// Write an HTML report of a campaign's findings.
     Report(ReportArgs),
@@ -94,9 +94,14 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "PROFILE", default_value = "default")]
     pub(in crate::cli) profile: String,
 
-    /// Print this seed's test case as a scenario and exit.
-    #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "time", "out", "shard"])]
-    pub(in crate::cli) show: Option<u64>,
+    /// Print the test case of a seed, or the shrunk scenario of a finding, and exit. With `--out`,
+    /// the campaign is read from that directory.
+    #[arg(long, value_name = "SEED|ID", conflicts_with_all = ["seeds", "time", "shard"])]
+    pub(in crate::cli) show: Option<String>,
+
+    /// Print every finding and the complete coverage, instead of one screen.
+    #[arg(long, conflicts_with_all = ["show", "with_each"])]
+    pub(in crate::cli) full: bool,
 
     /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
     /// `sim versions`).
@@ -151,6 +156,10 @@ pub(in crate::cli) struct MergeArgs {
     /// The directory for the merged campaign.
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) out: Option<PathBuf>,
+
+    /// Print every finding and the complete coverage, instead of one screen.
+    #[arg(long)]
+    pub(in crate::cli) full: bool,
 
     #[command(flatten)]
     pub(in crate::cli) jobs: JobsArgs,

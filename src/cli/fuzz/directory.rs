@@ -14,6 +14,7 @@ use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::seeds::{self, Gap, TriedSeeds};
 use crate::cli::output;
+use sim_engine::invariants::Harm;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_store::rng::Seed;
@@ -23,7 +24,7 @@ use sim_tools::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
 use sim_tools::fuzz::profile::Profile;
 use sim_tools::fuzz::shrink::Shrunk;
 use sim_tools::fuzz::tally::Tally;
-use sim_tools::fuzz::{BaseScenario, Signature};
+use sim_tools::fuzz::{BaseScenario, Signature, harm};
 use sim_tools::report::fuzz::directory_name_in;
 use sim_tools::report::fuzz::replay::{self, Replay};
 
@@ -116,6 +117,9 @@ struct StoredShrink {
     cause: Option<ViolationCause>,
     #[serde(default)]
     versions: Vec<String>,
+    /// Missing in files written by older builds, in which case the scenario is run again.
+    #[serde(default)]
+    harm: Option<Harm>,
 }
 
 impl StoredShrink {
@@ -130,7 +134,8 @@ impl StoredShrink {
             }
             None => ViolationOrigin::of(&file, &self.breaks),
         };
-        Shrunk { file, proposals: self.proposals, cause, versions }
+        let harm = self.harm.unwrap_or_else(|| harm::of_scenario(&file));
+        Shrunk { file, proposals: self.proposals, cause, versions, harm }
     }
 }
 
@@ -164,6 +169,7 @@ impl From<&CampaignState> for CampaignFile {
             breaks: breaks.clone(),
             left: shrunk.as_ref().map(|shrunk| replay::text(&shrunk.file)),
             proposals: shrunk.as_ref().map_or(0, |shrunk| shrunk.proposals),
+            harm: shrunk.as_ref().map(|shrunk| shrunk.harm),
             cause: shrunk.as_ref().map(|shrunk| shrunk.cause.clone()),
             versions: shrunk
                 .iter()
@@ -286,6 +292,10 @@ impl CampaignDir {
         Ok(dir)
     }
 
+    pub(super) fn path(&self) -> &Path {
+        &self.0
+    }
+
     pub(super) fn findings(&self) -> PathBuf {
         self.0.join(FINDINGS)
     }
@@ -296,7 +306,7 @@ impl CampaignDir {
     }
 
     /// Writes a file atomically, creating its parent directories.
-    fn write(&self, name: &str, text: &str) -> CliResult<()> {
+    pub(super) fn write(&self, name: &str, text: &str) -> CliResult<()> {
         let path = self.0.join(name);
         let named = |error: io::Error| CliError::Create(path.display().to_string(), error);
         if let Some(parent) = path.parent() {

@@ -7,6 +7,7 @@ mod part;
 mod real;
 mod search;
 mod seeds;
+mod show;
 
 use std::cell::Cell;
 use std::io;
@@ -31,8 +32,8 @@ use sim_tools::fuzz::campaign::{Campaign, Finding};
 use sim_tools::fuzz::cause::RuleChange;
 use sim_tools::fuzz::kind::FaultKind;
 use sim_tools::fuzz::profile::{Profile, VariedSetting};
-use sim_tools::fuzz::{embed_files, shrink, trial};
-use sim_tools::report::fuzz::{FuzzReport, effects, page, replay};
+use sim_tools::fuzz::{Signature, embed_files, shrink, trial};
+use sim_tools::report::fuzz::{FuzzReport, ReplayCommand, ReportContext, effects, page, replay};
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 10_000;
@@ -40,6 +41,9 @@ const DEFAULT_CASES: u64 = 10_000;
 const WITH_EACH: u64 = 200;
 /// The exit code for a campaign that is merged from shards with untried seeds.
 const INCOMPLETE: u8 = 4;
+
+const TEXT_REPORT: &str = "report.txt";
+const HTML_REPORT: &str = "report.html";
 
 const REPORTS: OutputKind = OutputKind {
     name: "a `sim fuzz` report",
@@ -59,11 +63,10 @@ pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
 }
 
 fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-    let campaign = campaign(args)?;
-    if let Some(seed) = args.show {
-        out.write_all(replay::text(&campaign.plan(Seed(seed))).as_bytes())?;
-        return Ok(ExitStatus::Success);
+    if let Some(id) = &args.show {
+        return show::run(id, args, out);
     }
+    let campaign = campaign(args)?;
     if args.with_each {
         return with_each(&campaign, args, out);
     }
@@ -93,7 +96,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     };
     let mut run = CampaignRun { campaign, state, dir, jobs: jobs::pool(&args.jobs)?, signals };
     let (findings, interruption) = run.search(&limits, err)?;
-    let outcome = report(&run.state, &findings, run.dir.as_ref(), out)?;
+    let outcome = report(&run, &findings, show::command(args), args.full, out)?;
     #[cfg(unix)]
     if let Some(folder) = run.dir.as_ref().filter(|_| !servers.is_empty()) {
         out.flush()?;
@@ -194,15 +197,39 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
     Ok(())
 }
 
+/// Prints the report, and saves the full one in the campaign's directory.
 fn report(
-    state: &CampaignState,
+    run: &CampaignRun,
     findings: &[Finding],
-    dir: Option<&CampaignDir>,
+    replay: ReplayCommand,
+    is_full: bool,
     out: &mut dyn io::Write,
 ) -> CliResult {
-    let report = FuzzReport { tally: &state.tally, findings };
-    report.write(dir.map(CampaignDir::findings).as_deref(), out)?;
-    Ok(report.worst_new().map_or(ExitStatus::Success, ExitStatus::from))
+    let report = FuzzReport { tally: &run.state.tally, findings };
+    let details = run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT));
+    let context = ReportContext { replay, details, ..context(&run.campaign, &run.state) };
+    let folder = run.dir.as_ref().map(CampaignDir::findings);
+    if let Some(dir) = &run.dir {
+        let mut text = Vec::new();
+        report.write_full(&context, folder.as_deref(), &mut text)?;
+        dir.write(TEXT_REPORT, &String::from_utf8_lossy(&text))?;
+        dir.write(HTML_REPORT, &page::page_in(report.tally, findings, &context))?;
+    }
+    match is_full {
+        true => report.write_full(&context, folder.as_deref(), out)?,
+        false => report.write_screen(&context, out)?,
+    }
+    Ok(match context.failed_promises.is_empty() {
+        true => report.worst_new().map_or(ExitStatus::Success, ExitStatus::from),
+        false => ExitStatus::Failure,
+    })
+}
+
+/// Returns the context that all forms of the report share.
+fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
+    let is_promised = |it: &&Signature| campaign.ground.iter().any(|base| base.promises(it));
+    let failed_promises = state.tally.broken.keys().filter(is_promised).cloned().collect();
+    ReportContext { notes: Vec::new(), failed_promises, ..ReportContext::default() }
 }
 
 /// Runs `sim fuzz merge`.
@@ -212,7 +239,9 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     let jobs = jobs::pool(&args.jobs)?;
     let mut search = CampaignRun { campaign, state, dir, jobs, signals: Signals::watch() };
     let (findings, cuts) = search.shrink_failures()?;
-    let outcome = report(&search.state, &findings, search.dir.as_ref(), out)?;
+    // Any shard can rebuild a finding, because they all have the same settings.
+    let replay = show::command_for_dir(args.out.as_ref().unwrap_or(&args.from[0]));
+    let outcome = report(&search, &findings, replay, args.full, out)?;
     let gaps = search.state.gaps();
     match cuts {
         Some(interruption) => Err(interruption.error(false)),
@@ -224,7 +253,7 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
 /// Runs `sim fuzz report`.
 fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
     let (campaign, mut state) = directory::merged(std::slice::from_ref(&args.from))?;
-    let path = args.output.clone().unwrap_or_else(|| args.from.join("report.html"));
+    let path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
     let output = OutputFile::at(&path, REPORTS)?;
     state.begin_shrinking();
     let is_complete = Cell::new(true);
@@ -232,7 +261,7 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
         is_complete.set(false);
         false
     });
-    let text = page::page(&state.tally, &findings);
+    let text = page::page_in(&state.tally, &findings, &context(&campaign, &state));
     output.write(|file| file.write_all(text.as_bytes()))?;
     writeln!(out, "{}", path.display())?;
     if !is_complete.get() {
@@ -274,7 +303,10 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
         let without_defects = || shrink::shrink(&trial::without_defects(&file)?, target);
         shrink::shrink(&file, target).or_else(without_defects)
     });
-    let file = shrunk.map_or(file, |shrunk| shrunk.file);
-    out.write_all(replay::annotated(&file, target).as_bytes())?;
+    let text = match shrunk {
+        Some(shrunk) => replay::diagnosed(&shrunk, target),
+        None => replay::annotated(&file, target),
+    };
+    out.write_all(text.as_bytes())?;
     Ok(ExitStatus::Success)
 }

@@ -86,7 +86,7 @@ fn resuming_reuses_existing_finding_directories() {
         fs::write(findings.join(name).join(file), "").unwrap();
     }
 
-    let stdout = report(&root, "--seeds 0..11 --shard 1/2 --out shard1");
+    let stdout = report(&root, "--seeds 0..11 --shard 1/2 --out shard1 --full");
     assert!(stdout.contains(name), "{stdout}");
     assert!(findings.join(name).join("notes.txt").exists());
     assert_eq!(fs::read_dir(findings).unwrap().count(), 1);

@@ -75,7 +75,7 @@ pub struct Finding {
 }
 
 impl Finding {
-    fn new(signature: &Signature, seed: Seed, shrunk: &Shrunk) -> Finding {
+    pub(crate) fn new(signature: &Signature, seed: Seed, shrunk: &Shrunk) -> Finding {
         Finding {
             signature: signature.clone(),
             also: Vec::new(),

@@ -24,6 +24,7 @@ pub mod effects;
 mod evidence;
 mod find_first;
 pub(crate) mod generate;
+pub mod harm;
 pub mod kind;
 pub mod known;
 pub(crate) mod legacy;

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::fuzz::coverage::RuleHit;
+use crate::fuzz::harm::{CaseHarm, HarmCount, HarmKind};
 use crate::fuzz::kind::{FaultKind, Kinds};
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial::TrialResult;
-use sim_engine::invariants::{Invariant, WritesDone};
+use sim_engine::invariants::{Exemption, Invariant, WritesDone};
 use sim_store::rng::Seed;
 
 /// The combined results of a set of test cases. Merging is associative and commutative, so the
@@ -29,6 +30,14 @@ pub struct Tally {
     pub reached: BTreeMap<RuleHit, u64>,
     /// How many times each invariant was checked.
     pub examined: BTreeMap<Invariant, u64>,
+    /// The number of test cases that exercised each of the four properties.
+    #[serde(default)]
+    pub tested: BTreeMap<Invariant, u64>,
+    /// The number of test cases in which each exemption applied.
+    #[serde(default)]
+    pub exemptions: BTreeMap<Exemption, u64>,
+    #[serde(default)]
+    pub harm: BTreeMap<HarmKind, HarmCount>,
     pub broken: BTreeMap<Signature, Hits>,
     /// The violations in `broken` that only occur with the profile's rule overrides.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -60,6 +69,9 @@ pub struct Hits {
     /// The lowest failing seed. Missing in campaigns written by older builds.
     #[serde(default)]
     pub first: Option<u64>,
+    /// The most harmful test case. Missing in campaigns written by older builds.
+    #[serde(default)]
+    pub worst: Option<CaseHarm>,
 }
 
 impl Hits {
@@ -72,6 +84,7 @@ impl Hits {
     fn merge(&mut self, other: &Hits) {
         self.count += other.count;
         self.note_first(other.first);
+        self.worst = CaseHarm::worse([self.worst, other.worst]);
         for (&kinds, &seed) in &other.simplest {
             self.add(kinds, seed);
         }
@@ -115,9 +128,25 @@ impl Tally {
         for invariant in Invariant::ALL {
             *self.examined.entry(invariant).or_default() += verdict.report.count(invariant);
         }
-        for signature in &verdict.broken {
-            self.broken.entry(signature.clone()).or_default().count_plan(kinds, seed);
+        for property in Invariant::PROPERTIES {
+            *self.tested.entry(property).or_default() += verdict.report.count(property).min(1);
         }
+        for exemption in verdict.report.exemptions() {
+            *self.exemptions.entry(exemption).or_default() += 1;
+        }
+        for (kind, max) in HarmKind::of(&verdict.report) {
+            self.count_harm(kind, HarmCount { cases: 1, max, seed: seed.0 });
+        }
+        let case = CaseHarm { seed: seed.0, harm: verdict.report.harm() };
+        for signature in &verdict.broken {
+            let hits = self.broken.entry(signature.clone()).or_default();
+            hits.count_plan(kinds, seed);
+            hits.worst = CaseHarm::worse([hits.worst, Some(case)]);
+        }
+    }
+
+    fn count_harm(&mut self, kind: HarmKind, count: HarmCount) {
+        self.harm.entry(kind).and_modify(|total| total.merge(count)).or_insert(count);
     }
 
     pub fn merge(&mut self, other: &Tally) {
@@ -132,6 +161,15 @@ impl Tally {
         }
         for (&invariant, count) in &other.examined {
             *self.examined.entry(invariant).or_default() += count;
+        }
+        for (&property, count) in &other.tested {
+            *self.tested.entry(property).or_default() += count;
+        }
+        for (&exemption, count) in &other.exemptions {
+            *self.exemptions.entry(exemption).or_default() += count;
+        }
+        for (&kind, &count) in &other.harm {
+            self.count_harm(kind, count);
         }
         for (signature, hits) in &other.broken {
             self.broken.entry(signature.clone()).or_default().merge(hits);

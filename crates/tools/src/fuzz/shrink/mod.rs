@@ -50,12 +50,13 @@ use crate::fuzz::cause::{ViolationCause, ViolationOrigin};
 use crate::fuzz::change::custom_override_reverts;
 use crate::fuzz::evidence::own_seed_and_others;
 use crate::fuzz::find_first::find_first;
+use crate::fuzz::harm;
 use crate::fuzz::promise::is_promise;
 use crate::fuzz::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::fuzz::shrink::promise::PromiseGuard;
 use crate::fuzz::signature::Signature;
 use crate::fuzz::trial;
-use sim_engine::invariants::Invariant;
+use sim_engine::invariants::{Harm, Invariant};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_scenario::step::{Entry, Step};
@@ -76,6 +77,8 @@ pub struct Shrunk {
     pub cause: ViolationCause,
     /// The versions affected by the violation.
     pub versions: Vec<&'static str>,
+    /// The harm of running `file` to its end.
+    pub harm: Harm,
 }
 
 /// Shrinks `file` as far as possible while it still triggers `target`.
@@ -149,7 +152,8 @@ impl<'a> ShrinkGoal<'a> {
         let ShrinkSearch { mut plan, proposals, .. } = search;
         let ViolationOrigin { cause, versions } = ViolationOrigin::of(&plan.file(), self.target);
         name_the_invariant(&mut plan, self.target);
-        Some(Shrunk { file: plan.file(), proposals, cause, versions })
+        let file = plan.file();
+        Some(Shrunk { harm: harm::of_scenario(&file), file, proposals, cause, versions })
     }
 
     /// Tries a few seeds, and returns a copy of `file` with the first one that triggers the

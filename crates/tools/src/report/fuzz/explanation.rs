@@ -7,8 +7,11 @@ use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::why::WhyReport;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::{Story, Timeline, why};
+use sim_runner::story::timeline::RowContent;
+use sim_runner::story::why::{self, Question, Reason};
+use sim_runner::story::{Act, Story, Timeline};
 use sim_scenario::plan::Plan;
+use sim_store::time::Time;
 
 /// The explanation and timeline of a failing test case.
 #[derive(Debug, Default)]
@@ -25,18 +28,58 @@ impl ViolationExplanation {
             Options { judged: true, without_logs: true, ends_at_rest: true, ..Options::default() };
         let story = Story::of(plan, &options, &mut Silence);
         let violation = story.breaches.iter().find(|violation| Signature::of(violation) == *broken);
-        let why = violation.map(|violation| {
-            let question = &format!("broken {}", violation.invariant);
-            let answer = &why::of_violation(&story, violation);
-            plain(|out| WhyReport { question, answer }.text(out))
-        });
         let timeline = &Timeline::of(&story);
+        let answer = match violation {
+            Some(violation) => Some((why::of_violation(&story, violation), violation.at)),
+            // A failed promise is not a violation, but lost writes are its most common cause.
+            None if broken.promise().is_some() => {
+                let answer = why::answer(&story, &Question::Lost(None), None);
+                answer.ok().map(|answer| (answer, story.ended))
+            }
+            None => None,
+        };
+        let why = answer.map(|(mut answer, until)| {
+            add_steps(&mut answer.reasons, &story, timeline, until);
+            let question = &format!("broken {}", broken.invariant);
+            plain(|out| WhyReport { question, answer: &answer }.text(out))
+        });
         let report = TimelineReport { story: &story, timeline, from: None, to: None };
         ViolationExplanation {
             why: why.unwrap_or_default(),
             timeline: plain(|out| report.text(out)),
         }
     }
+}
+
+/// Adds the faults and commands up to `until` that the chain of causes does not mention.
+///
+/// The chain only follows direct causes, and is limited in length. It misses a step that merely
+/// prepares the violation, but every step that survived shrinking is needed.
+fn add_steps(reasons: &mut Vec<Reason>, story: &Story<'_>, timeline: &Timeline, until: Time) {
+    let rows = timeline.lines.iter().filter(|line| {
+        use RowContent::{Back, Disturbed, Gone, Moves, MovesAtOnce, Told};
+        matches!(
+            line.plot,
+            Told(..) | Disturbed(_) | Gone(..) | Back(..) | Moves { .. } | MovesAtOnce { .. }
+        )
+    });
+    // The timeline leaves out commands that have no immediate effect.
+    let commands = story.turns.iter().filter_map(|event| match &event.act {
+        Act::Typed(text) => Some((event.at, event.at, text)),
+        _ => None,
+    });
+    let steps = commands.chain(rows.map(|line| (line.at, line.until, &line.text)));
+    // The chain abbreviates long commands.
+    let is_same = |reason: &str, step: &str| step.starts_with(reason.trim_end_matches("..."));
+    let mut missing: Vec<Reason> = steps
+        .filter(|&(at, ..)| (story.began..=until).contains(&at))
+        .filter(|&(at, _, text)| !reasons.iter().any(|it| it.at == at && is_same(&it.text, text)))
+        .map(|(at, until, text)| Reason { at, until, text: text.clone(), after: Vec::new() })
+        .collect();
+    missing.dedup_by(|next, previous| next.text == previous.text);
+    // The sort is stable, so a step comes before its immediate effects.
+    reasons.splice(..0, missing);
+    reasons.sort_by_key(|reason| reason.at);
 }
 
 /// Captures the output of `print` with ANSI colours stripped.

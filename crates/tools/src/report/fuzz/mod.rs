@@ -1,28 +1,45 @@
 //! Formats the results of a fuzzing campaign as text.
 
+mod command;
+mod details;
 pub mod effects;
 mod explanation;
+mod figures;
 pub mod page;
+mod ranking;
 pub mod replay;
+mod screen;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+pub use command::{ReplayCommand, finding_id};
+
+use crate::fuzz::Signature;
 use crate::fuzz::campaign::Finding;
 use crate::fuzz::cause::{RuleChange, ViolationCause};
-use crate::fuzz::coverage::RuleHit;
-use crate::fuzz::kind::FaultKind;
 use crate::fuzz::known::Weakness;
 use crate::fuzz::legacy;
 use crate::fuzz::tally::Tally;
 use sim_engine::invariants;
-use sim_scenario::units::{human, plural};
-use sim_store::time::Span;
+use sim_scenario::units::plural;
 
 #[derive(Debug)]
 pub struct FuzzReport<'a> {
     pub tally: &'a Tally,
     pub findings: &'a [Finding],
+}
+
+/// Describes how a campaign was run, which its results do not record.
+#[derive(Debug, Clone, Default)]
+pub struct ReportContext {
+    /// Sentences to print below the summary, such as the verdict of an exhaustive search.
+    pub notes: Vec<String>,
+    /// The failures that contradict an `expect` step of the user's scenario.
+    pub failed_promises: Vec<Signature>,
+    pub replay: ReplayCommand,
+    /// The file that contains the full report, if it is saved.
+    pub details: Option<PathBuf>,
 }
 
 impl FuzzReport<'_> {
@@ -33,95 +50,39 @@ impl FuzzReport<'_> {
         new.map(|finding| finding.signature.invariant.kind()).min()
     }
 
-    /// Writes the report. Each finding is followed by the path of its scenario in `folder`, or by
-    /// the scenario itself if `folder` is `None`.
+    /// Writes the full report. Each finding is followed by the path of its scenario in `folder`, or
+    /// by the scenario itself if `folder` is `None`.
     ///
     /// # Errors
     /// Fails if writing to `out` fails.
     pub fn write(&self, folder: Option<&Path>, out: &mut dyn io::Write) -> io::Result<()> {
-        writeln!(out, "{}", summary(self.tally, self.findings))?;
-        for finding in self.findings {
-            writeln!(out)?;
-            self.finding(finding, folder, out)?;
-        }
-        writeln!(out)?;
-        self.writes(out)?;
-        self.split_brain(out)?;
-        self.coverage_gaps(out)
+        details::write(self, None, folder, out)
     }
 
-    /// Reports lost writes. Replication is asynchronous, so a lost write is not always a violation.
-    fn writes(&self, out: &mut dyn io::Write) -> io::Result<()> {
-        let writes = &self.tally.writes;
-        if writes.acknowledged == 0 {
-            return Ok(());
-        }
-        let lost: u64 = writes.lost.values().sum();
-        let causes: Vec<String> =
-            writes.lost.iter().map(|(cause, lost)| format!("{cause} {lost}")).collect();
-        let causes = if lost == 0 { String::new() } else { format!(" ({})", causes.join(", ")) };
-        writeln!(out, "{} acknowledged writes, {lost} lost{causes}", writes.acknowledged)
-    }
-
-    /// Reports how long two masters served the same slots. The protocol does not prevent this.
-    fn split_brain(&self, out: &mut dyn io::Write) -> io::Result<()> {
-        let twice = self.tally.served_twice;
-        if twice.plans == 0 {
-            return Ok(());
-        }
-        let longest = human(Span(twice.longest_us));
-        let plans = plural(twice.plans as usize, "test case");
-        writeln!(out, "two masters served the same slots in {plans}, for up to {longest}")
-    }
-
-    fn finding(
+    /// Like [`FuzzReport::write`], but adds the notes and a replay command for each finding.
+    ///
+    /// # Errors
+    /// Fails if writing to `out` fails.
+    pub fn write_full(
         &self,
-        finding: &Finding,
+        context: &ReportContext,
         folder: Option<&Path>,
         out: &mut dyn io::Write,
     ) -> io::Result<()> {
-        let hits = self.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
-        let hits = plural(hits as usize, "test case");
-        writeln!(out, "{} ({hits})", finding.signature)?;
-        for line in origin(finding) {
-            writeln!(out, "  {line}")?;
-        }
-        writeln!(out, "  faults: {} (shrunk from seed {})", finding.kinds, finding.seed.0)?;
-        match folder {
-            Some(folder) => {
-                let path = folder.join(directory_name_in(folder, finding)).join("scenario.toml");
-                writeln!(out, "  sim run {}", path.display())
-            }
-            None => {
-                let text = replay::annotated(&finding.shrunk.file, &finding.signature);
-                text.lines()
-                    .try_for_each(|line| writeln!(out, "{}", format!("    {line}").trim_end()))
-            }
-        }
+        details::write(self, Some(context), folder, out)
     }
 
-    /// Reports coverage gaps, so that a lack of findings is not mistaken for proof of correctness.
-    fn coverage_gaps(&self, out: &mut dyn io::Write) -> io::Result<()> {
-        let done = |kind: &FaultKind| self.tally.kinds.contains_key(&kind.in_a_script());
-        let never: Vec<&str> =
-            FaultKind::all().filter(|kind| !done(kind)).map(FaultKind::name).collect();
-        if !never.is_empty() {
-            writeln!(out, "faults never injected: {}", never.join(", "))?;
-        }
-        let reached = |hit: &RuleHit| self.tally.reached.contains_key(hit);
-        for hit in RuleHit::ALL.iter().filter(|hit| !reached(hit)) {
-            writeln!(out, "never reached: {hit}")?;
-        }
-        let untested: Vec<&str> = self.tally.untested().map(|invariant| invariant.name()).collect();
-        if !untested.is_empty() {
-            writeln!(out, "invariants never exercised: {}", untested.join(", "))?;
-        }
-        Ok(())
+    /// Writes the most important results, in at most 22 lines of 80 columns.
+    ///
+    /// # Errors
+    /// Fails if writing to `out` fails.
+    pub fn write_screen(&self, context: &ReportContext, out: &mut dyn io::Write) -> io::Result<()> {
+        screen::lines(self, context).iter().try_for_each(|line| writeln!(out, "{line}"))
     }
 }
 
 /// Returns the summary line with the counts of test cases and findings.
-fn summary(tally: &Tally, findings: &[Finding]) -> String {
+fn summary(tally: &Tally, findings: &[Finding], context: &ReportContext) -> String {
     let plans = plural(tally.plans as usize, "test case");
     let all = plural(findings.len(), "finding");
     let new = findings.iter().filter(|finding| is_new(finding)).count();
@@ -130,7 +91,13 @@ fn summary(tally: &Tally, findings: &[Finding]) -> String {
         0 => String::new(),
         others => format!(", {others} caused by fixes"),
     };
-    format!("{plans}, {all}: {new} new, {known} known{side_effects}")
+    let promises = if context.failed_promises.is_empty() { "" } else { "; an expectation FAILED" };
+    let is_open = |signature: &&Signature| !findings.iter().any(|it| it.covers(signature));
+    let open = match tally.broken.keys().filter(is_open).count() {
+        0 => String::new(),
+        count => format!("; {} not shrunk", plural(count, "violation")),
+    };
+    format!("{plans}, {all}: {new} new, {known} known{side_effects}{promises}{open}")
 }
 
 /// Returns true if the finding is neither a known weakness nor a side effect of the known fixes.

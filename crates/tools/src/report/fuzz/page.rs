@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use crate::fuzz::campaign::Finding;
 use crate::fuzz::tally::Tally;
+use crate::report::fuzz::ranking::{RankedResult, ranked};
 use crate::report::fuzz::replay::{self, Replay};
-use crate::report::fuzz::{is_new, origin, summary};
-use sim_engine::invariants::InvariantKind;
+use crate::report::fuzz::{ReportContext, details, summary};
 use sim_runner::report::xml::Escaped;
 use sim_scenario::units::plural;
 
@@ -20,10 +20,15 @@ polyline { fill: none; stroke: currentColor; stroke-width: 2; }
 text { fill: currentColor; font-size: 12px; }
 ";
 
-/// Renders the page. Safety violations come before liveness violations, and new findings before
-/// known ones.
+/// Renders the page, with the most harmful findings first.
 #[must_use]
 pub fn page(tally: &Tally, findings: &[Finding]) -> String {
+    page_in(tally, findings, &ReportContext::default())
+}
+
+/// Like [`page`], but adds the notes and marks the failed promises.
+#[must_use]
+pub fn page_in(tally: &Tally, findings: &[Finding], context: &ReportContext) -> String {
     let mut out = String::new();
     // Writing to a string cannot fail.
     let _ = write!(
@@ -31,43 +36,36 @@ pub fn page(tally: &Tally, findings: &[Finding]) -> String {
         "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width\"><title>sim fuzz report</title>\
          <style>{STYLE}</style></head><body>\n<h1>sim fuzz report</h1>\n\
-         <p>{}</p>\n{}",
-        summary(tally, findings),
-        growth(tally)
+         <p>{}</p>\n",
+        summary(tally, findings, context)
     );
-    for (kind, heading) in [
-        (InvariantKind::Safety, "Safety violations"),
-        (InvariantKind::Liveness, "Liveness violations"),
-    ] {
-        let mut section: Vec<&Finding> =
-            findings.iter().filter(|finding| finding.signature.invariant.kind() == kind).collect();
-        section.sort_by_key(|finding| !is_new(finding));
-        if !section.is_empty() {
-            let _ = writeln!(out, "<h2>{heading}</h2>");
-            section.into_iter().for_each(|finding| entry(&mut out, tally, finding));
-        }
+    for note in &context.notes {
+        let _ = writeln!(out, "<p>{}</p>", Escaped(note));
     }
-    out.push_str("</body></html>\n");
-    out
+    ranked(tally, findings, context).iter().for_each(|result| entry(&mut out, tally, result));
+    out.push_str("<h2>All test cases</h2>\n<ul>\n");
+    for line in details::totals(tally) {
+        let _ = writeln!(out, "<li>{}</li>", Escaped(&line));
+    }
+    out + "</ul>\n" + &growth(tally) + "</body></html>\n"
 }
 
-/// Renders a finding as a collapsible section with its scenario and timeline.
-fn entry(out: &mut String, tally: &Tally, finding: &Finding) {
+/// Renders a result. A finding is a collapsible section with its scenario and timeline.
+fn entry(out: &mut String, tally: &Tally, result: &RankedResult<'_>) {
+    let mut heading = format!("<strong>{}</strong>", Escaped(&details::title(result)));
+    for line in details::facts(tally, result) {
+        let _ = write!(heading, "<br>{}", Escaped(&line));
+    }
+    let Some(finding) = result.finding else {
+        let _ = writeln!(out, "<p>{heading}</p>");
+        return;
+    };
     let hits = tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
     let Replay { scenario, timeline } = replay::explained(finding, (hits, tally.plans));
-    let _ = write!(
-        out,
-        "<details><summary><strong>{}</strong> ({}, shrunk from seed {})",
-        Escaped(&finding.signature.to_string()),
-        plural(hits as usize, "test case"),
-        finding.seed.0
-    );
-    for line in origin(finding) {
-        let _ = write!(out, "<br>{}", Escaped(&line));
-    }
     let _ = writeln!(
         out,
-        "</summary>\n<pre tabindex=\"0\">{}</pre>\n<pre tabindex=\"0\">{}</pre></details>",
+        "<details><summary>{heading}</summary>\n\
+         <pre tabindex=\"0\">{}</pre>\n<pre tabindex=\"0\">{}</pre></details>",
         Escaped(&scenario),
         Escaped(&timeline)
     );

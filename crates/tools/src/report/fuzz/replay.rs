@@ -2,10 +2,14 @@
 
 use crate::fuzz::Signature;
 use crate::fuzz::campaign::Finding;
+use crate::fuzz::shrink::Shrunk;
 use crate::fuzz::trial;
 use crate::report::fuzz::explanation::ViolationExplanation;
 use crate::report::fuzz::origin;
+use crate::report::fuzz::ranking::describe_harm;
+use crate::report::words::capitalize;
 use sim_scenario::file::ScenarioFile;
+use sim_store::rng::Seed;
 
 /// The contents of the files in a finding's directory.
 #[derive(Debug)]
@@ -32,6 +36,20 @@ pub fn annotated(file: &ScenarioFile, broken: &Signature) -> String {
     header(broken, &explain(file, broken)) + &text(file)
 }
 
+/// Like [`annotated`], but also states the harm, and whether the cause is a known weakness.
+#[must_use]
+pub fn diagnosed(shrunk: &Shrunk, broken: &Signature) -> String {
+    let finding = Finding::new(broken, Seed(0), shrunk);
+    header(broken, &explain(&shrunk.file, broken)) + &diagnosis(&finding) + &text(&shrunk.file)
+}
+
+/// Returns comment lines that state the harm, the cause and the affected versions.
+fn diagnosis(finding: &Finding) -> String {
+    let harm = format!("harm: {}", describe_harm(finding.shrunk.harm));
+    let lines = std::iter::once(harm).chain(origin(finding));
+    lines.map(|line| format!("# {}.\n", capitalize(&line))).collect()
+}
+
 /// Returns comment lines that state the invariant, the violation and the events that led to it.
 fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
     let invariant = broken.invariant;
@@ -53,10 +71,7 @@ pub fn explained(finding: &Finding, (hits, plans): (u64, u64)) -> Replay {
     scenario.push_str(&format!(
         "# Found in {hits} of {plans} test cases. Shrunk from seed {seed} (first.toml).\n"
     ));
-    for line in origin(finding) {
-        let (first, rest) = line.split_at(1);
-        scenario.push_str(&format!("# {}{rest}.\n", first.to_uppercase()));
-    }
+    scenario.push_str(&diagnosis(finding));
     scenario.push_str(&text(file));
     Replay { scenario, timeline: explanation.timeline }
 }

@@ -1,0 +1,75 @@
+//! Describes the totals of a campaign: its harm, its coverage and its exemptions.
+
+use std::cmp::Reverse;
+
+use crate::fuzz::coverage::RuleHit;
+use crate::fuzz::harm::{HarmCount, HarmKind};
+use crate::fuzz::kind::FaultKind;
+use crate::fuzz::tally::Tally;
+use crate::report::fuzz::ranking::rounded;
+use sim_engine::invariants::{Exemption, Invariant};
+use sim_scenario::units::plural;
+use sim_store::time::Span;
+
+/// Returns a line for each kind of harm that occurred, with the seed of its worst test case.
+pub(super) fn harm(tally: &Tally) -> Vec<String> {
+    let line = |(kind, &HarmCount { cases, max, seed }): (&HarmKind, &HarmCount)| {
+        let (what, worst) = match kind {
+            HarmKind::AllowedLoss => {
+                ("write loss that Redis allows", plural(max as usize, "write"))
+            }
+            HarmKind::TwoMasters => ("two masters served a slot", rounded(Span(max))),
+            HarmKind::EndedDown => ("still down at the end", rounded(Span(max))),
+        };
+        format!("{what}: {}, up to {worst} (--show {seed})", plural(cases as usize, "case"))
+    };
+    let mut lines: Vec<String> = tally.harm.iter().map(line).collect();
+    let twice = tally.served_twice;
+    // Older campaigns have the count, but no seed.
+    if twice.plans > 0 && !tally.harm.contains_key(&HarmKind::TwoMasters) {
+        let (cases, longest) = (plural(twice.plans as usize, "case"), Span(twice.longest_us));
+        lines.push(format!("two masters served a slot: {cases}, up to {}", rounded(longest)));
+    }
+    lines
+}
+
+/// States how many test cases exercised each of the four properties.
+pub(super) fn properties(tally: &Tally) -> String {
+    if tally.tested.is_empty() && tally.plans > 0 {
+        return "tested: this campaign predates the four properties".to_owned();
+    }
+    let count = |property: &Invariant| {
+        format!("{property} {}", tally.tested.get(property).copied().unwrap_or(0))
+    };
+    format!("tested: {}", Invariant::PROPERTIES.iter().map(count).collect::<Vec<_>>().join(", "))
+}
+
+/// The parts of the protocol that a campaign never exercised. They are reported so that a lack of
+/// findings is not mistaken for a proof of correctness.
+pub(super) struct CoverageGaps {
+    /// The four properties come first.
+    pub(super) invariants: Vec<&'static str>,
+    pub(super) faults: Vec<&'static str>,
+    pub(super) paths: Vec<RuleHit>,
+}
+
+impl CoverageGaps {
+    pub(super) fn of(tally: &Tally) -> CoverageGaps {
+        let mut invariants: Vec<Invariant> = tally.untested().collect();
+        invariants.sort_by_key(|invariant| !Invariant::PROPERTIES.contains(invariant));
+        let faults = FaultKind::all().filter(|kind| !tally.kinds.contains_key(&kind.in_a_script()));
+        let paths = RuleHit::ALL.into_iter().filter(|hit| !tally.reached.contains_key(hit));
+        CoverageGaps {
+            invariants: invariants.into_iter().map(Invariant::name).collect(),
+            faults: faults.map(FaultKind::name).collect(),
+            paths: paths.collect(),
+        }
+    }
+}
+
+/// Returns the exemptions that applied and their numbers of test cases, most frequent first.
+pub(super) fn exemptions(tally: &Tally) -> Vec<(Exemption, u64)> {
+    let mut all: Vec<_> = tally.exemptions.iter().map(|(&it, &cases)| (it, cases)).collect();
+    all.sort_by_key(|&(_, cases)| Reverse(cases));
+    all
+}

@@ -1,0 +1,255 @@
+//! Tests the fuzzer's report: its size, its order, its replay commands and the time limit.
+
+use redis_cluster_sim::fuzz::Signature;
+use redis_cluster_sim::fuzz::campaign::Finding;
+use redis_cluster_sim::fuzz::cause::ViolationCause;
+use redis_cluster_sim::fuzz::harm::{CaseHarm, HarmCount, HarmKind};
+use redis_cluster_sim::fuzz::kind::Kinds;
+use redis_cluster_sim::fuzz::known::Weakness;
+use redis_cluster_sim::fuzz::shrink::Shrunk;
+use redis_cluster_sim::fuzz::tally::{Hits, Tally};
+use redis_cluster_sim::fuzz::trial;
+use redis_cluster_sim::invariants::{Exemption, Harm, Invariant};
+use redis_cluster_sim::report::fuzz::{FuzzReport, ReplayCommand, ReportContext, replay};
+use redis_cluster_sim::rng::Seed;
+use redis_cluster_sim::scenario::{self, file::ScenarioFile};
+use redis_cluster_sim::time::Span;
+use textwrap::core::display_width;
+
+use crate::common;
+use crate::support::project::Project;
+
+fn found(name: &str) -> ScenarioFile {
+    let bytes = std::fs::read(common::path(&format!("scenarios/found/{name}.toml"))).unwrap();
+    scenario::parse("found.toml", &bytes, &[]).unwrap()
+}
+
+/// Results that are made up, so that the layout can be tested without searching.
+struct Results {
+    tally: Tally,
+    findings: Vec<Finding>,
+    file: ScenarioFile,
+}
+
+impl Results {
+    fn new() -> Results {
+        let count = HarmCount { cases: 1_000_000, max: 123_456_789, seed: 987_654_321 };
+        let kinds = [HarmKind::AllowedLoss, HarmKind::TwoMasters, HarmKind::EndedDown];
+        let tally = Tally {
+            plans: 1_000_000,
+            tested: Invariant::PROPERTIES.into_iter().map(|it| (it, 1_000_000)).collect(),
+            exemptions: Exemption::ALL.into_iter().map(|it| (it, 1_000)).collect(),
+            harm: kinds.into_iter().map(|kind| (kind, count)).collect(),
+            ..Tally::default()
+        };
+        Results { tally, findings: Vec::new(), file: found("restarted_master_is_empty") }
+    }
+
+    fn add_unshrunk(&mut self, signature: Signature, seed: u64, harm: Harm) {
+        let hits = Hits { count: 1, worst: Some(CaseHarm { seed, harm }), ..Hits::default() };
+        self.tally.broken.insert(signature, hits);
+    }
+
+    fn add(&mut self, seed: u64, cause: ViolationCause, lost_keys: u64, downtime: u64) {
+        let way = format!("violation {seed} {}", "with a long description ".repeat(9)).into();
+        let signature = Signature { invariant: Invariant::Durability, way };
+        let harm = Harm { lost_keys, downtime: Span::secs(downtime), ..Harm::default() };
+        self.add_unshrunk(signature.clone(), seed, harm);
+        let (file, versions) = (self.file.clone(), Vec::new());
+        let shrunk = Shrunk { file, proposals: 0, cause: cause.clone(), versions, harm };
+        let (kinds, seed) = (Kinds::of(&shrunk.file), Seed(seed));
+        self.findings.push(Finding { signature, also: Vec::new(), kinds, seed, shrunk, cause });
+    }
+
+    fn report(&self) -> FuzzReport<'_> {
+        FuzzReport { tally: &self.tally, findings: &self.findings }
+    }
+
+    fn screen(&self, context: &ReportContext) -> String {
+        let mut text = Vec::new();
+        self.report().write_screen(context, &mut text).unwrap();
+        String::from_utf8(text).unwrap()
+    }
+}
+
+fn known() -> ViolationCause {
+    ViolationCause::Known(Weakness::all().iter().max_by_key(|it| it.name.len()).unwrap())
+}
+
+/// Returns the seeds of the replay commands, in order.
+fn seeds(screen: &str) -> Vec<u64> {
+    let commands = screen.split("\n  sim fuzz ").skip(1);
+    let id = commands.map(|command| command.split_once("--show ").unwrap().1);
+    id.map(|id| id.split(['-', ' ', '\n']).next().unwrap().parse().unwrap()).collect()
+}
+
+#[track_caller]
+fn assert_fits(screen: &str) {
+    assert!(screen.lines().count() <= 22, "{screen}");
+    assert!(screen.lines().all(|line| display_width(line) <= 80), "{screen}");
+}
+
+#[test]
+fn the_screen_fits_and_known_findings_never_displace_new_ones() {
+    let promise = Signature::of_promise(&format!("expect on 7000 get {} = 1", "키".repeat(90)));
+    for (known_count, new_count) in [(0, 0), (1, 0), (200, 0), (200, 1), (200, 200)] {
+        let mut results = Results::new();
+        (0..known_count).for_each(|seed| results.add(1_000 + seed, known(), 1_000_000, 600));
+        (0..new_count).for_each(|seed| results.add(2_000 + seed, ViolationCause::Unknown, 0, 0));
+        if new_count > 0 {
+            results.add_unshrunk(promise.clone(), u64::MAX, Harm::default());
+        }
+        for (path_length, notes) in [(1, 0), (20, 1), (200, 4), (2_000, 0), (2_000, 20)] {
+            let path = "경/".repeat(path_length);
+            let context = ReportContext {
+                failed_promises: vec![promise.clone()],
+                notes: vec!["a note ".repeat(20); notes],
+                details: Some(format!("{path}report.txt").into()),
+                replay: ReplayCommand { fuzz_args: vec!["--out".into(), path], run_args: vec![] },
+            };
+            let screen = results.screen(&context);
+            assert_fits(&screen);
+            for part in ["durability 1000000", "never tested: ", "exemptions: ", "987654321"] {
+                assert!(screen.contains(part), "{screen}");
+            }
+            let shown = seeds(&screen);
+            assert!(!shown.is_empty(), "{screen}");
+            assert_eq!(shown.contains(&u64::MAX), new_count > 0, "{screen}");
+            let new_shown = shown.iter().filter(|seed| (2_000..3_000).contains(*seed)).count();
+            let hidden = new_count as usize - new_shown;
+            if hidden > 0 {
+                assert!(
+                    screen.contains(&format!("not shown: {hidden} NEW, 200 known")),
+                    "{screen}"
+                );
+                assert!(!screen.contains("Known: "), "{screen}");
+            }
+        }
+    }
+}
+
+#[test]
+fn findings_are_sorted_by_lost_keys_and_then_by_downtime() {
+    let mut results = Results::new();
+    results.tally.harm.clear();
+    results.add(1, ViolationCause::Unknown, 0, 5);
+    results.add(2, known(), 0, 90);
+    results.add(3, known(), 7, 0);
+    results.add(4, known(), 7, 1);
+    let screen = results.screen(&ReportContext::default());
+    assert_eq!(seeds(&screen), [4, 3, 2, 1], "{screen}");
+    assert!(screen.contains("\n7 keys lost, down for 1s. Known: "), "{screen}");
+}
+
+#[test]
+fn failures_that_were_not_shrunk_are_listed() {
+    let mut results = Results::new();
+    let signature = Signature { invariant: Invariant::Durability, way: "a write is lost".into() };
+    results.add_unshrunk(signature, 17, Harm { lost_keys: 3, ..Harm::default() });
+    let screen = results.screen(&ReportContext::default());
+    let entry = "3 keys lost, no downtime. Not shrunk: durability: a write is lost\n  \
+                 sim fuzz --show 17 | sim run -\n";
+    assert!(screen.contains(entry), "{screen}");
+    assert_eq!(results.report().worst_new(), None);
+    assert!(screen.contains("0 new, 0 known; 1 violation not shrunk\n"), "{screen}");
+}
+
+#[test]
+fn the_worst_test_case_does_not_depend_on_the_order_of_merging() {
+    let tally = |(seed, size): (u64, u64)| {
+        let mut results = Results::new();
+        let count = HarmCount { cases: 1, max: size, seed };
+        results.tally.harm = [(HarmKind::AllowedLoss, count)].into();
+        let harm = Harm { lost_keys: size, ..Harm::default() };
+        results.add_unshrunk(Signature::of_promise("expect cluster ok"), seed, harm);
+        results.tally
+    };
+    let mut parts = [(1, 2), (9, 5), (4, 5)].map(tally);
+    for _ in 0..parts.len() {
+        parts.rotate_left(1);
+        let mut total = Tally::default();
+        parts.iter().for_each(|part| total.merge(part));
+        assert_eq!(total.harm[&HarmKind::AllowedLoss], HarmCount { cases: 3, max: 5, seed: 4 });
+        assert_eq!(total.broken.values().next().unwrap().worst.unwrap().seed, 4);
+    }
+}
+
+#[test]
+fn the_explanation_includes_steps_that_only_prepare_the_violation() {
+    let file = found("forgotten_master_is_not_replaced");
+    let broken = trial::judge(&trial::load(&file).unwrap()).broken;
+    let text = replay::annotated(&file, broken.first().unwrap());
+    let header: String = text.lines().take_while(|line| line.starts_with('#')).collect();
+    for step in ["is killed", "cluster forget"] {
+        assert!(header.to_lowercase().contains(step), "{text}");
+    }
+}
+
+#[test]
+fn reaching_the_time_limit_is_a_normal_end() {
+    let project = Project::with(&[]);
+    let finished = project.sim("fuzz --for 200ms --jobs 1 --out hunt");
+    assert!(matches!(finished.code, Some(0 | 1 | 3)), "{finished:?}");
+    assert_eq!(finished.stderr.lines().count(), 1, "{finished:?}");
+    assert_fits(&finished.assert_lacks("error").stdout);
+    assert!(project.read("hunt/report.txt").contains("faults never injected"));
+    assert!(project.has("hunt/report.html"));
+}
+
+#[test]
+#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn a_failed_promise_is_reported_even_if_its_cause_is_known() {
+    let scenario = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
+                    config.cluster-node-timeout = 2000\n\
+                    script.steps = ['expect invariant durability holds']";
+    let profile = "base = 'partitions'\nsettings.appendonly = ['no']\nweights.kill = 1000";
+    let project = Project::with(&[("mine.toml", scenario), ("kills.toml", profile)]);
+    let finished = project.sim("fuzz mine.toml --profile kills.toml --seeds 0..19");
+    finished.assert(1, &["; an expectation FAILED", "FAILED: replicated-writes-survive"]);
+}
+
+#[test]
+fn show_rejects_what_it_cannot_replay() {
+    let project = Project::with(&[]);
+    project.sim("fuzz --show seven").assert(2, &["invalid `--show seven`"]);
+    project.sim("fuzz --show 0-nothing").assert(2, &["no finding `0-nothing`"]);
+    project.sim("fuzz --show 0 --out missing").assert(2, &["missing is not a campaign"]);
+    project.sim("fuzz --show 0 --out hunt --as redis-8.10").assert(2, &["remove either"]);
+    assert!(!project.has("missing"));
+}
+
+#[cfg(unix)]
+#[test]
+#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn printed_commands_replay_their_findings() {
+    let profile =
+        "steps = '1..2'\nmasters = 3\nreplicas-per-master = 1\ndefects = ['pfail-is-fail']\n";
+    let project = Project::with(&[("my profile.toml", profile)]);
+    let program = std::path::Path::new(env!("CARGO_BIN_EXE_sim"));
+    let shell = |script: &str| {
+        let path = format!("{}:/usr/bin:/bin", program.parent().unwrap().display());
+        let mut shell = std::process::Command::new("/bin/sh");
+        shell.args(["-c", script]).env("PATH", path).current_dir(project.path(""));
+        crate::support::project::Finished::of(&mut shell)
+    };
+    let long = format!("--out 'a hunt/{}'", "x".repeat(100));
+    let mut transcripts = Vec::new();
+    for out in ["", &long] {
+        let search = "sim fuzz --as redis-8.10 --profile 'my profile.toml' --seeds 0..9";
+        let screen = shell(&format!("{search} {out}")).stdout;
+        assert_fits(&screen);
+        let command = screen.split_once("\n  sim fuzz ").expect("a finding").1;
+        let command = command.split_inclusive("| sim run -").next().unwrap();
+        let replayed = shell(&format!("sim fuzz {command}"));
+        replayed.assert(1, &["violated"]);
+        transcripts.push(replayed.stdout);
+    }
+    assert_eq!(transcripts[0], transcripts[1]);
+}
+
+#[test]
+#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn shrink_states_the_harm_and_the_known_weakness() {
+    let shrunk = Project::with(&[]).sim("fuzz shrink @found/restarted_master_is_empty");
+    shrunk.assert(0, &["\n# Harm: ", " keys lost", "\n# Known: "]);
+}
