@@ -164,6 +164,9 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     if let Some(name) = &args.version {
         profile.version = Some(versions::named(name)?.0);
     }
+    for change in profile.rules.iter().filter(|change| change.rule.is_retired()) {
+        input::warn(&change.rule.retirement_warning());
+    }
     // A stored campaign keeps the generator that it was started with.
     if args.out.as_deref().and_then(directory::profile).is_some_and(|it| it.is_first_generator()) {
         profile.use_first_generator();
