@@ -67,9 +67,22 @@ impl ViolationCause {
 
 impl Weakness {
     renamed_methods! {
-        fn that_always_breaks(signature: &Signature) -> Option<&'static Weakness> = certain_limitation_for;
-        fn that_breaks(signature: &Signature) -> Option<&'static Weakness> = limitation_for;
         fn that_ends(change: RuleChange) -> Option<&'static Weakness> = fixed_by;
+    }
+
+    /// Returns the first protocol limitation that can cause `signature`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn that_breaks(signature: &Signature) -> Option<&'static Weakness> {
+        let property = sim_engine::invariants::violation_property(signature.id());
+        Weakness::all().iter().find(|it| it.ends.is_none() && it.can_cause(signature, property))
+    }
+
+    /// Returns `None`, because no signature identifies its cause without a trigger.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn that_always_breaks(_: &Signature) -> Option<&'static Weakness> {
+        None
     }
 }
 

@@ -301,11 +301,7 @@ fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
         let hint = "to be shrunk, a scenario must fail an `expect` step, or violate an invariant that its last `expect invariants` step checks";
         return Err(CliError::usage(message, hint));
     };
-    // If shrinking fails, retry without the injected defects.
-    let shrunk = jobs::pool(&args.jobs)?.install(|| {
-        let without_defects = || shrink::shrink(&trial::without_defects(&file)?, target);
-        shrink::shrink(&file, target).or_else(without_defects)
-    });
+    let shrunk = jobs::pool(&args.jobs)?.install(|| shrink::shrink(&file, target));
     let text = match shrunk {
         Some(shrunk) => replay::diagnosed(&shrunk, target),
         None => replay::annotated(&file, target),

@@ -6,7 +6,7 @@ use crate::fuzz::known::Weakness;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::rng::Seed;
-use sim_store::rules::{Defect, Defects, Rule, Version};
+use sim_store::rules::{Rule, Version};
 
 /// An override that enables or disables one version rule.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,19 +64,22 @@ impl RuleChange {
         })
     }
 
+    /// Returns true if a release that the nodes of `plan` run, or are upgraded to, lacks this change.
+    /// Rule overrides are not taken into account.
+    pub(super) fn is_missing_from_release(self, plan: &Plan) -> bool {
+        let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
+            Step::Upgrade(_, version) => Some(version),
+            _ => None,
+        });
+        let mut versions = plan.nodes.iter().map(|node| node.config.version).chain(upgrades);
+        versions.any(|version| self.rule.is_in(version.release()) != self.has)
+    }
+
     /// Returns the names of the versions that already include this change.
     #[must_use]
     pub fn versions(self) -> Vec<&'static str> {
         let having = Version::ALL.iter().filter(|(_, version)| version.has(self.rule) == self.has);
         having.map(|(name, _)| *name).collect()
-    }
-
-    /// Returns true if `versions` are the only versions that lack this change, and at least one
-    /// version has it.
-    pub(super) fn is_in_all_but(self, versions: &[&str]) -> bool {
-        let names = Version::ALL.iter().map(|(name, _)| *name);
-        let others: Vec<&str> = names.filter(|name| !versions.contains(name)).collect();
-        !others.is_empty() && self.versions() == others
     }
 }
 
@@ -84,23 +87,6 @@ impl fmt::Display for RuleChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", if self.has { '+' } else { '-' }, self.rule.name())
     }
-}
-
-/// Returns the changes that revert all rule overrides in `plan`.
-pub(super) fn override_reverts(plan: &Plan) -> impl Iterator<Item = RuleChange> {
-    let changes = || plan.nodes.iter().flat_map(|node| node.config.version.changes());
-    let changed = move |&rule: &Rule| changes().find(|(it, _)| *it == rule);
-    Rule::ALL.iter().filter_map(changed).map(|(rule, has)| RuleChange { rule, has: !has })
-}
-
-/// Like `override_reverts`, but leaves the known fixes in place if the plan enables all of them.
-pub(super) fn custom_override_reverts(plan: &Plan) -> Vec<RuleChange> {
-    // Fast path: this runs for every failing test case, and most have no overrides.
-    if plan.nodes.iter().all(|node| node.config.version.changes().next().is_none()) {
-        return Vec::new();
-    }
-    let fixes = known_fix_reverts(plan).unwrap_or_default();
-    override_reverts(plan).filter(|it| !fixes.contains(it)).collect()
 }
 
 /// Returns the changes that revert the known fixes. Returns `None` unless the plan enables every
@@ -157,17 +143,6 @@ fn apply_change(plan: &mut Plan, change: RuleChange) -> bool {
         }
     }
     is_changed
-}
-
-/// Returns a copy of `plan` without the given injected defect.
-pub(super) fn without_defect(plan: &Plan, defect: Defect) -> Plan {
-    let mut fixed = plan.clone();
-    for node in &mut fixed.nodes {
-        let others = Defect::ALL.iter().copied();
-        let others = others.filter(|other| *other != defect && node.config.defects.has(*other));
-        node.config.defects = others.collect::<Defects>();
-    }
-    fixed
 }
 
 #[cfg(test)]

@@ -7,7 +7,10 @@ use serde::Deserialize;
 use crate::fuzz::campaign::Finding;
 use crate::fuzz::cause::{RuleChange, ViolationCause};
 use crate::fuzz::signature::Signature;
+use crate::fuzz::triage::property;
+use crate::fuzz::trigger::Triggers;
 use sim_engine::invariants::Invariant;
+use sim_scenario::plan::Plan;
 
 /// A weakness of the real protocol that has been reported upstream or analysed here.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
@@ -21,37 +24,10 @@ pub struct Weakness {
     pub link: String,
     /// The rule change that fixes the weakness, or `None` for a protocol limitation.
     pub ends: Option<RuleChange>,
-    /// The violations that this weakness can cause. Any other violation that its fix removes is
-    /// either timing-sensitive or caused by a new weakness.
-    #[serde(default)]
-    can_break: Vec<SignaturePattern>,
-    /// Whether the weakness is only triggered by a rare event. These weaknesses are checked first.
-    #[serde(default)]
-    is_special: bool,
-    /// Signatures to attribute to this protocol limitation when no rule change fixes the violation.
-    #[serde(default)]
-    breaks: Vec<Signature>,
-    /// Signatures to attribute to this protocol limitation even when an unrelated rule change
-    /// removes the violation.
-    #[serde(default)]
-    always: Vec<Signature>,
-}
-
-/// Matches either all violations of an invariant or a single signature.
-#[derive(Debug, PartialEq, Eq, Deserialize)]
-#[serde(untagged)]
-enum SignaturePattern {
-    AnyWay(Invariant),
-    OneWay(Signature),
-}
-
-impl SignaturePattern {
-    fn includes(&self, signature: &Signature) -> bool {
-        match self {
-            SignaturePattern::AnyWay(invariant) => *invariant == signature.invariant,
-            SignaturePattern::OneWay(own) => own == signature,
-        }
-    }
+    /// The events that set the weakness off. One of them is enough.
+    pub triggers: Triggers,
+    /// The invariants and properties that the weakness can violate.
+    violates: Vec<Invariant>,
 }
 
 /// All known weaknesses in priority order.
@@ -61,7 +37,7 @@ static ALL: LazyLock<Vec<Weakness>> = LazyLock::new(|| {
         weakness: Vec<Weakness>,
     }
     let file: Result<KnownFile, _> = toml::from_str(include_str!("known.toml"));
-    file.map_or_else(|_| Vec::new(), |file| file.weakness)
+    file.expect("a test checks that known.toml is valid").weakness
 });
 
 impl Weakness {
@@ -82,33 +58,37 @@ impl Weakness {
         ALL.iter().filter_map(|weakness| weakness.ends)
     }
 
-    /// Returns the fixes for the weaknesses that can cause `signature`.
-    pub(super) fn fixes_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
-        Weakness::candidates_for(signature).filter_map(|weakness| weakness.ends)
+    /// Returns the weaknesses that may have caused `signature` in a run of `plan` in which
+    /// `triggers` occurred, in priority order.
+    ///
+    /// A weakness that the release has fixed is left out, so that a regression counts as new.
+    pub(super) fn suspects(
+        plan: &Plan,
+        signature: &Signature,
+        triggers: &Triggers,
+    ) -> Vec<&'static Weakness> {
+        let property = property(plan, signature);
+        let is_suspect = |weakness: &&Weakness| {
+            !weakness.triggers.is_disjoint(triggers)
+                && weakness.can_cause(signature, property)
+                && weakness.ends.is_none_or(|fix| fix.is_missing_from_release(plan))
+        };
+        ALL.iter().filter(is_suspect).collect()
     }
 
-    /// Like `fixes_for`, but limited to weaknesses that are triggered by a rare event.
-    pub(super) fn special_fixes_for(signature: &Signature) -> impl Iterator<Item = RuleChange> {
-        let special = Weakness::candidates_for(signature).filter(|weakness| weakness.is_special);
-        special.filter_map(|weakness| weakness.ends)
-    }
-
-    fn candidates_for(signature: &Signature) -> impl Iterator<Item = &'static Weakness> {
-        ALL.iter().filter(|weakness| weakness.can_break.iter().any(|it| it.includes(signature)))
-    }
-
-    /// Returns the protocol limitation that explains `signature`.
-    #[must_use]
-    pub fn limitation_for(signature: &Signature) -> Option<&'static Weakness> {
-        let breaks = |it: &&Weakness| it.breaks.contains(signature);
-        Weakness::certain_limitation_for(signature).or_else(|| ALL.iter().find(breaks))
-    }
-
-    /// Returns the protocol limitation that always explains `signature`, even if a rule change
-    /// removes the violation.
-    #[must_use]
-    pub fn certain_limitation_for(signature: &Signature) -> Option<&'static Weakness> {
-        ALL.iter().find(|weakness| weakness.always.contains(signature))
+    /// Returns true if the weakness can cause `signature`, which belongs to `property`.
+    pub(crate) fn can_cause(&self, signature: &Signature, property: Option<Invariant>) -> bool {
+        if self.violates.is_empty() {
+            return signature.promise().is_some() && property == Some(Invariant::Durability);
+        }
+        let matches = |&listed: &Invariant| {
+            listed == signature.invariant
+                || Some(listed) == property
+                || signature.promise().is_some()
+                    && property.is_some()
+                    && listed.property() == property
+        };
+        self.violates.iter().any(matches)
     }
 
     /// Returns the known weakness that caused a finding. If there are several, returns the first.
@@ -131,32 +111,14 @@ mod tests {
 
     #[test]
     fn known_toml_is_valid() {
-        let file: toml::Table = include_str!("known.toml").parse().unwrap();
-        assert_eq!(ALL.len(), file["weakness"].as_array().unwrap().len());
         let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-        for (index, weakness) in ALL.iter().enumerate() {
-            let Weakness { link, ends, can_break, breaks, always, .. } = weakness;
-            assert_eq!(ends.is_some(), !can_break.is_empty(), "{link}");
-            assert!(link.starts_with("https://") || root.join(link).exists(), "{link}");
-            assert_eq!(ends.is_none(), !breaks.is_empty() || !always.is_empty(), "{link}");
-            let is_new = ends.is_none() || ALL[..index].iter().all(|before| before.ends != *ends);
-            assert!(is_new, "{ends:?} is listed twice");
-        }
-    }
-
-    #[test]
-    fn ids_are_consistent() {
-        for weakness in Weakness::all() {
-            let Weakness { id, name, can_break, breaks, always, .. } = weakness;
+        for (index, Weakness { id, name, link, ends, triggers, .. }) in ALL.iter().enumerate() {
             assert!(id.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{id}");
             assert!(ALL.iter().all(|other| (other.id == *id) == (other.name == *name)), "{id}");
-            let specific = can_break.iter().filter_map(|breakable| match breakable {
-                SignaturePattern::AnyWay(_) => None,
-                SignaturePattern::OneWay(signature) => Some(signature),
-            });
-            for signature in specific.chain(breaks).chain(always) {
-                assert_ne!(signature.id(), signature.way, "unknown violation ID in {id}");
-            }
+            assert!(link.starts_with("https://") || root.join(link).exists(), "{link}");
+            assert!(!triggers.is_empty() && ends.is_none_or(|fix| !fix.rule.is_retired()), "{id}");
+            let is_same = |other: &Weakness| (&other.id, other.ends) == (id, *ends);
+            assert!(!ALL[..index].iter().any(is_same), "{id} is listed twice");
         }
     }
 

@@ -6,11 +6,11 @@
 //! 1. `generate` generates a test case from a seed and a [`profile`].
 //! 2. [`trial`] runs it under the invariant checker. Each violation is reduced to a [`Signature`],
 //!    which omits times and nodes so that it can be compared across runs.
-//! 3. [`tally`] groups the failing seeds by signature and keeps those with the fewest fault kinds.
+//! 3. [`tally`] counts the failing seeds, and [`triage`] groups them by their likely cause.
 //! 4. [`shrink`] removes clients, steps, nodes and settings from a failing test case and rounds its
 //!    durations, keeping each change only if the same signature still occurs.
-//! 5. [`cause`] reruns the shrunk test case with one version rule changed at a time. The rule that
-//!    removes the violation identifies the finding as a [`known`] weakness or a new one.
+//! 5. [`cause`] names the finding after a [`known`] weakness if that weakness's [`trigger`] occurs
+//!    in the shrunk run and its fix ends the violation. Otherwise the finding is new.
 //!
 //! *Architecture invariant:* results depend only on the profile and the seeds, never on the number
 //! of threads or machines.
@@ -19,7 +19,7 @@ pub mod campaign;
 pub mod cause;
 mod change;
 pub mod coverage;
-mod divergence;
+mod dedup;
 pub mod effects;
 mod evidence;
 mod find_first;
@@ -34,8 +34,9 @@ mod promise;
 pub mod shrink;
 mod signature;
 pub mod tally;
-mod triage;
+pub mod triage;
 pub mod trial;
+pub mod trigger;
 mod upgrades;
 
 pub use generate::{

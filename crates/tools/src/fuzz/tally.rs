@@ -8,6 +8,7 @@ use crate::fuzz::coverage::RuleHit;
 use crate::fuzz::harm::{CaseHarm, HarmCount, HarmKind};
 use crate::fuzz::kind::{FaultKind, Kinds};
 use crate::fuzz::signature::Signature;
+use crate::fuzz::triage::FailureIndex;
 use crate::fuzz::trial::TrialResult;
 use sim_engine::invariants::{Exemption, Invariant, WritesDone};
 use sim_store::rng::Seed;
@@ -39,7 +40,11 @@ pub struct Tally {
     #[serde(default)]
     pub harm: BTreeMap<HarmKind, HarmCount>,
     pub broken: BTreeMap<Signature, Hits>,
-    /// The violations in `broken` that only occur with the profile's rule overrides.
+    /// The test cases in `broken`, grouped by their likely cause.
+    #[serde(default)]
+    pub failures: FailureIndex,
+    /// The violations that only occur with the profile's rule overrides. Only older campaigns
+    /// contain any.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub altered: BTreeMap<Signature, Hits>,
 }
@@ -81,7 +86,7 @@ impl Hits {
         self.add(kinds, seed.0);
     }
 
-    fn merge(&mut self, other: &Hits) {
+    pub(super) fn merge(&mut self, other: &Hits) {
         self.count += other.count;
         self.note_first(other.first);
         self.worst = CaseHarm::worse([self.worst, other.worst]);
@@ -174,6 +179,7 @@ impl Tally {
         for (signature, hits) in &other.broken {
             self.broken.entry(signature.clone()).or_default().merge(hits);
         }
+        self.failures.merge(&other.failures);
         for (signature, hits) in &other.altered {
             self.altered.entry(signature.clone()).or_default().merge(hits);
         }

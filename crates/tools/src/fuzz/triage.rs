@@ -1,121 +1,158 @@
-//! Triage: a cheap search for the fix that removes a violation, run before shrinking.
+//! Triage: groups failing test cases by their likely cause, so that few of them need shrinking.
+//!
+//! Test cases with the same signature can have different causes. They are therefore also grouped
+//! by the known triggers that occurred in them. A new bug then shows as a group without triggers,
+//! however common the known weaknesses with its signature are.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use crate::fuzz::change::{
-    RuleChange, custom_override_reverts, with_change, with_changes, with_seed,
-};
-use crate::fuzz::evidence::own_seed_and_others;
+use serde::{Deserialize, Serialize};
+
+use crate::fuzz::change::{RuleChange, with_change};
+use crate::fuzz::kind::Kinds;
 use crate::fuzz::known::Weakness;
 use crate::fuzz::signature::Signature;
+use crate::fuzz::tally::Hits;
 use crate::fuzz::trial;
-use sim_scenario::file::ScenarioFile;
+use crate::fuzz::trigger::{EventLog, Triggers};
+use sim_engine::invariants::{Harm, Invariant, Report, violation_property};
+use sim_engine::workload::Figure;
 use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
+use sim_store::rng::Seed;
 
-/// The number of extra seeds that must also pass before a rule change counts as the likely fix.
-const OTHER_SEEDS: u64 = 4;
-
-/// Reruns a test case with known fixes applied, using its own seed and a few others.
-///
-/// [`ViolationOrigin`](super::cause::ViolationOrigin) does a more thorough analysis after shrinking.
-pub(super) struct TriageRuns<'a> {
-    /// `None` if the test case fails to load.
-    plan: Option<Plan>,
-    /// The known fixes that affect this test case.
-    changes: Vec<RuleChange>,
-    targets: &'a [&'a Signature],
-    /// Caches the violations found in each run, keyed by the indices of the applied changes and the
-    /// seed. The cache is shared by all targets.
-    broken: BTreeMap<(Vec<usize>, u64), BTreeSet<Signature>>,
+/// A coarse measure of the harm that a violation stands for. Shrinking never lowers it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum HarmClass {
+    #[default]
+    Minor,
+    /// Availability is violated, and slots are still down at the end of the run.
+    StaysDown,
+    /// Durability is violated, and the number of keys that lose writes is at least ten to this
+    /// power, which is not zero.
+    LosesKeys(u32),
 }
 
-impl<'a> TriageRuns<'a> {
-    pub(super) fn of(file: &ScenarioFile, targets: &'a [&'a Signature]) -> TriageRuns<'a> {
-        let plan = trial::load(file).ok();
-        let is_applicable = |change: &RuleChange| {
-            plan.as_ref().is_some_and(|plan| with_change(plan, *change).is_some())
-        };
-        let changes = Weakness::fixes().filter(is_applicable).collect();
-        TriageRuns { plan, changes, targets, broken: BTreeMap::new() }
-    }
-
-    /// Returns true if applying all `fixes` together removes the violation. This check runs often,
-    /// so it only tries the original seed. A weakness that is missed here usually shows up in other
-    /// test cases.
-    pub(super) fn is_fixed_by(&mut self, fixes: &[RuleChange], target: &Signature) -> bool {
-        let indices = self.indices_of(fixes);
-        !indices.is_empty() && self.is_fixed(&indices, 0, target)
-    }
-
-    /// Returns the indices of `fixes` in `self.changes`.
-    fn indices_of(&self, fixes: &[RuleChange]) -> Vec<usize> {
-        (0..self.changes.len()).filter(|&at| fixes.contains(&self.changes[at])).collect()
-    }
-
-    /// Returns a fix that appears to remove the violation on its own.
-    pub(super) fn likely_fix(&mut self, target: &Signature) -> Option<RuleChange> {
-        let own = self.plan.as_ref()?.header.seed.0;
-        let fitting: Vec<RuleChange> = Weakness::fixes_for(target).collect();
-        let all = self.indices_of(&fitting);
-        // Use bisection to find the shortest prefix of the fixes that removes the violation. The
-        // last fix in that prefix is usually sufficient on its own.
-        let last = bisect_fixes(all.len(), |count| !self.violates(&all[..count], own, target))?;
-        let mut likely = std::iter::once(all[last]).chain(all);
-        likely.find(|&at| self.is_fixed(&[at], OTHER_SEEDS, target)).map(|at| self.changes[at])
-    }
-
-    /// Returns true if `changes` remove the violation for the original seed and for `others`
-    /// additional seeds.
-    fn is_fixed(&mut self, changes: &[usize], others: u64, target: &Signature) -> bool {
-        let Some(own) = self.plan.as_ref().map(|plan| plan.header.seed.0) else { return false };
-        !own_seed_and_others(own, others).any(|seed| self.violates(changes, seed, target))
-    }
-
-    fn violates(&mut self, changes: &[usize], seed: u64, target: &Signature) -> bool {
-        let (plan, all, targets) = (&self.plan, &self.changes, self.targets);
-        let run = || {
-            let Some(plan) = plan else { return BTreeSet::new() };
-            let changed = with_changes(plan, changes.iter().map(|&at| all[at]));
-            trial::triggered(&with_seed(changed, seed), targets)
-        };
-        self.broken.entry((changes.to_vec(), seed)).or_insert_with(run).contains(target)
-    }
-}
-
-/// Returns the violations in `broken` that are caused by rule overrides. The plan is rerun without
-/// the overrides, using the original seed and a few others. Violations that still occur are
-/// excluded.
-pub(super) fn caused_by_overrides(
-    plan: &Plan,
-    mut broken: BTreeSet<Signature>,
-) -> BTreeSet<Signature> {
-    let reverts = if broken.is_empty() { Vec::new() } else { custom_override_reverts(plan) };
-    if reverts.is_empty() {
-        return BTreeSet::new();
-    }
-    let baseline = with_changes(plan, reverts.into_iter());
-    for seed in own_seed_and_others(plan.header.seed.0, OTHER_SEEDS) {
-        let targets: Vec<&Signature> = broken.iter().collect();
-        broken = &broken - &trial::triggered(&with_seed(baseline.clone(), seed), &targets);
-        if broken.is_empty() {
-            break;
+impl HarmClass {
+    /// Classifies the part of `harm` that a violation of `property` can account for.
+    pub(super) fn of(harm: Harm, property: Option<Invariant>) -> HarmClass {
+        match property {
+            Some(Invariant::Durability) if harm.lost_keys >= 10 => {
+                HarmClass::LosesKeys(harm.lost_keys.ilog10())
+            }
+            Some(Invariant::Availability) if harm.is_down => HarmClass::StaysDown,
+            _ => HarmClass::Minor,
         }
     }
-    broken
 }
 
-/// Bisects a list of `all` changes to find the shortest prefix that removes a violation. Returns
-/// the index of the last change in that prefix, or `None` if even the full list does not help.
-///
-/// `is_fixed(n)` must return true if the first `n` changes remove the violation.
-pub(super) fn bisect_fixes(all: usize, mut is_fixed: impl FnMut(usize) -> bool) -> Option<usize> {
-    if !is_fixed(all) {
-        return None;
+/// Returns the end-to-end property that a violation or a user's promise in `plan` concerns.
+pub(super) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> {
+    let Some(promise) = signature.promise() else { return violation_property(signature.id()) };
+    match &plan.steps.iter().find(|step| step.text == promise)?.step {
+        Step::ExpectWorkload(_, assertion) => match assertion.figure {
+            Figure::Kept
+            | Figure::Lost
+            | Figure::LostByFailover
+            | Figure::LostByMerge
+            | Figure::NoticedLost => Some(Invariant::Durability),
+            Figure::Unknown | Figure::SlotSeconds | Figure::LongestOutage => {
+                Some(Invariant::Availability)
+            }
+            _ => None,
+        },
+        Step::Expect(_) => Some(Invariant::Availability),
+        _ => None,
     }
-    let (mut too_few, mut enough) = (0, all);
-    while enough - too_few > 1 {
-        let middle = usize::midpoint(too_few, enough);
-        *if is_fixed(middle) { &mut enough } else { &mut too_few } = middle;
+}
+
+/// The features by which failures with the same signature are told apart.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct FailureClass {
+    /// The triggers of the known weaknesses that may have caused the failure.
+    pub(super) triggers: Triggers,
+    pub(super) harm: HarmClass,
+}
+
+impl FailureClass {
+    /// Runs `plan` and classifies its violation of `signature`.
+    pub(super) fn of(plan: &Plan, signature: &Signature) -> FailureClass {
+        let (result, log) = trial::judge_and_log(plan);
+        FailureClass::of_run(plan, signature, &result.report, &log)
     }
-    (all > 0).then_some(too_few)
+
+    /// Classifies the first violation of `signature` in a run. A promise is judged on the whole run.
+    pub(super) fn of_run(
+        plan: &Plan,
+        signature: &Signature,
+        report: &Report,
+        log: &EventLog,
+    ) -> FailureClass {
+        let violation = report.violations().find(|violation| signature.is_of(violation));
+        let property = property(plan, signature);
+        // These violations name the nodes that observe a problem, which may be in any shard.
+        let is_local = property != Some(Invariant::Convergence)
+            && signature.invariant != Invariant::ClustersComeBack;
+        let nodes = violation.filter(|_| is_local).map_or(&[][..], |violation| &violation.nodes);
+        let mut triggers = log.triggers(plan.nodes.len(), violation.map(|it| it.at), nodes);
+        let suspects = Weakness::suspects(plan, signature, &triggers);
+        triggers.retain(|trigger| suspects.iter().any(|it| it.triggers.contains(trigger)));
+        FailureClass { triggers, harm: HarmClass::of(report.harm(), property) }
+    }
+
+    /// Returns true if `candidate` may replace a test case of this class during shrinking. It must
+    /// be as harmful, and must not bring in another known weakness with the same signature.
+    pub(super) fn admits(&self, candidate: &Plan, target: &Signature) -> bool {
+        let class = FailureClass::of(candidate, target);
+        class.harm >= self.harm && class.triggers.is_subset(&self.triggers)
+    }
+}
+
+/// Returns the fix of the first suspect that ends the violation with the test case's own seed.
+pub(super) fn likely_fix(
+    plan: &Plan,
+    target: &Signature,
+    suspects: &[&Weakness],
+) -> Option<RuleChange> {
+    suspects.iter().filter_map(|weakness| weakness.ends).find(|&fix| {
+        with_change(plan, fix).is_some_and(|fixed| trial::triggered(&fixed, &[target]).is_empty())
+    })
+}
+
+/// The failing test cases of a campaign, grouped by signature and class.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<FailureGroup>", into = "Vec<FailureGroup>")]
+pub struct FailureIndex(pub(super) BTreeMap<(Signature, FailureClass), Hits>);
+
+type FailureGroup = ((Signature, FailureClass), Hits);
+
+impl FailureIndex {
+    pub(super) fn add(
+        &mut self,
+        signature: Signature,
+        class: FailureClass,
+        kinds: Kinds,
+        seed: Seed,
+    ) {
+        self.0.entry((signature, class)).or_default().count_plan(kinds, seed);
+    }
+
+    pub(super) fn merge(&mut self, other: &FailureIndex) {
+        for (group, hits) in &other.0 {
+            self.0.entry(group.clone()).or_default().merge(hits);
+        }
+    }
+}
+
+impl From<Vec<FailureGroup>> for FailureIndex {
+    fn from(groups: Vec<FailureGroup>) -> FailureIndex {
+        FailureIndex(groups.into_iter().collect())
+    }
+}
+
+impl From<FailureIndex> for Vec<FailureGroup> {
+    fn from(index: FailureIndex) -> Vec<FailureGroup> {
+        index.0.into_iter().collect()
+    }
 }

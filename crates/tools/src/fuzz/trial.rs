@@ -8,14 +8,16 @@ use crate::fuzz::coverage::Reached;
 pub use crate::fuzz::promise::broken_promises;
 use crate::fuzz::promise::is_promise;
 use crate::fuzz::signature::Signature;
+use crate::fuzz::trigger::EventLog;
 use sim_engine::invariants::{Invariant, Report};
-use sim_engine::world::Observer;
+use sim_engine::world::observe::{Observer, Record, Wants};
 use sim_runner::runner::record::{Ending, Silence, Summary};
-use sim_runner::runner::{self, LateSeed, Options};
+use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
+use sim_store::id::Ids;
 use sim_store::time::{EventId, Time};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,13 +86,6 @@ pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
     (fixed != *file).then_some(fixed)
 }
 
-/// Returns a copy of `file` without rule overrides, or `None` if it has none.
-pub(super) fn without_changed_rules(file: &ScenarioFile) -> Option<ScenarioFile> {
-    let mut baseline = file.clone();
-    baseline.cluster.as_mut()?.value.rules.take()?;
-    Some(baseline)
-}
-
 /// Runs a test case, stopping early once the cluster is quiescent.
 #[must_use]
 pub fn judge(plan: &Plan) -> TrialResult {
@@ -101,25 +96,31 @@ pub fn judge(plan: &Plan) -> TrialResult {
 /// promises never stops early, because they must see the same state as in `sim run`.
 #[must_use]
 pub fn judge_with_promises(plan: &Plan) -> TrialResult {
+    judge_and_log(plan).0
+}
+
+/// Like [`judge_with_promises`], but also returns the events of the run.
+pub(super) fn judge_and_log(plan: &Plan) -> (TrialResult, EventLog) {
     if !plan.steps.iter().any(|planned| is_promise(&planned.step)) {
-        return judge(plan);
+        let (result, _, log) = run(plan, true);
+        return (result, log);
     }
     let mut last = None;
     let promises = broken_promises(plan, |plan| {
-        let (result, summary) = run(plan, false);
-        last = Some(result);
+        let (result, summary, log) = run(plan, false);
+        last = Some((result, log));
         summary
     });
-    let mut result = last.expect("`broken_promises` runs the plan at least once");
+    let (mut result, log) = last.expect("`broken_promises` runs the plan at least once");
     result.broken.extend(promises);
-    result
+    (result, log)
 }
 
 /// Returns the promise at which `sim run` stops, or else the first violation of an [`expected`]
 /// invariant.
 #[must_use]
 pub fn first_failure(plan: &Plan) -> Option<Signature> {
-    let (result, summary) = run(plan, false);
+    let (result, summary, _) = run(plan, false);
     let failure = summary.failure.filter(|_| summary.ending == Ending::Unexpected);
     let failed = failure.and_then(|failure| plan.steps.iter().find(|it| it.span == failure.span));
     if let Some(promise) = failed.filter(|planned| is_promise(&planned.step)) {
@@ -137,19 +138,13 @@ pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
 
 /// Returns the `targets` that [`judge`] would report. Stops early once all of them have occurred.
 pub(super) fn triggered(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
-    run_for(plan, targets, options(true), None).broken
-}
-
-/// Returns true if `plan` triggers `target` when it is reseeded partway through the run.
-pub(super) fn violates_with(plan: &Plan, target: &Signature, late_seed: LateSeed) -> bool {
-    !run_for(plan, &[target], options(true), Some(late_seed)).broken.is_empty()
+    run_for(plan, targets, options(true)).broken
 }
 
 /// Returns true if both [`judge`] and [`judge_to_the_end`] would report `target` by the time
 /// `until`.
 pub(super) fn violates(plan: &Plan, target: &Signature, until: Option<Time>) -> bool {
-    let run =
-        |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) }, None);
+    let run = |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) });
     let early = run(true);
     // Both runs are identical until the first one stops early. If the violation occurred before
     // then, skip the second run.
@@ -168,11 +163,6 @@ pub(super) fn violation_time(plan: &Plan, target: &Signature) -> Option<Option<T
     Some((violation.event != EventId::OUTSIDE).then_some(violation.at))
 }
 
-/// Returns the number of events in a run of `plan`.
-pub(super) fn event_count(plan: &Plan) -> u64 {
-    runner::run(plan, &options(true), &mut Silence).summary.stats.events
-}
-
 /// The result of a run that looks only for specific violations.
 struct TargetedRun {
     /// The target violations that occurred.
@@ -181,17 +171,12 @@ struct TargetedRun {
     is_final: bool,
 }
 
-fn run_for(
-    plan: &Plan,
-    targets: &[&Signature],
-    options: Options,
-    late_seed: Option<LateSeed>,
-) -> TargetedRun {
+fn run_for(plan: &Plan, targets: &[&Signature], options: Options) -> TargetedRun {
     if targets.iter().any(|target| target.promise().is_some()) {
         let options = Options { ends_at_rest: false, ..options };
         let mut report = None;
         let mut broken = broken_promises(plan, |plan| {
-            let finished = runner::run_until_violation(plan, &options, late_seed, &|_| false);
+            let finished = runner::run_until_violation(plan, &options, None, &|_| false);
             report = finished.report;
             finished.summary
         });
@@ -202,7 +187,7 @@ fn run_for(
     let is_broken =
         |report: &Report, target: &Signature| report.violations().any(|it| target.is_of(it));
     let is_enough = |report: &Report| targets.iter().all(|target| is_broken(report, target));
-    let finished = runner::run_until_violation(plan, &options, late_seed, &is_enough);
+    let finished = runner::run_until_violation(plan, &options, None, &is_enough);
     let report = finished.report.unwrap_or_default();
     let broken = targets.iter().copied().filter(|target| is_broken(&report, target));
     TargetedRun {
@@ -215,21 +200,31 @@ fn options(ends_at_rest: bool) -> Options {
     Options { judged: true, without_logs: true, ends_at_rest, ..Options::default() }
 }
 
-/// Runs `plan` with an extra observer and returns the invariant report.
-pub(super) fn watch(plan: &Plan, observer: Box<dyn Observer>) -> Report {
-    let finished = runner::run_watched(plan, &options(true), &mut Silence, Some(observer));
-    finished.report.unwrap_or_default()
+/// Counts the protocol decisions of a run and logs its events.
+#[derive(Default)]
+struct TrialObserver(Reached, EventLog);
+
+impl Observer for TrialObserver {
+    fn wants(&self) -> Wants {
+        self.0.wants().or(self.1.wants())
+    }
+
+    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        self.0.record(record, ids);
+        self.1.record(record, ids);
+    }
 }
 
-fn run(plan: &Plan, ends_at_rest: bool) -> (TrialResult, Summary) {
+fn run(plan: &Plan, ends_at_rest: bool) -> (TrialResult, Summary, EventLog) {
     let options = options(ends_at_rest);
-    let reached = Rc::new(RefCell::new(Reached::default()));
-    let observer = Some(Box::new(Rc::clone(&reached)) as Box<dyn Observer>);
-    let finished = runner::run_watched(plan, &options, &mut Silence, observer);
+    let observer = Rc::new(RefCell::new(TrialObserver::default()));
+    let finished =
+        runner::run_watched(plan, &options, &mut Silence, Some(Box::new(Rc::clone(&observer))));
+    let TrialObserver(reached, log) = observer.take();
     let report = finished.report.unwrap_or_default();
     let broken = report.violations().map(Signature::of).collect();
     let ending = finished.summary.ending;
-    (TrialResult { ending, broken, report, reached: reached.take() }, finished.summary)
+    (TrialResult { ending, broken, report, reached }, finished.summary, log)
 }
 
 #[cfg(test)]

@@ -21,8 +21,9 @@
 //! that seed and the loop restarts. Otherwise, shrinking is done, and [`cause`](super::cause)
 //! analyses the result.
 //!
-//! A candidate must also preserve the original cause. If the violation depended on an injected
-//! defect or a rule override, the candidate must pass when the defect or override is removed.
+//! A candidate must also stay in the class of the original failure (`FailureClass`). Otherwise, a
+//! rare bug could shrink to a common weakness with the same signature, or a lost shard to one lost
+//! write.
 //!
 //! A promise is a statement about one cluster, so its size and settings are kept. `promise` rejects
 //! the candidates that break it trivially.
@@ -47,7 +48,6 @@ use std::sync::{Mutex, PoisonError};
 pub(crate) use predicate::shrink_while;
 
 use crate::fuzz::cause::{ViolationCause, ViolationOrigin};
-use crate::fuzz::change::custom_override_reverts;
 use crate::fuzz::evidence::own_seed_and_others;
 use crate::fuzz::find_first::find_first;
 use crate::fuzz::harm;
@@ -55,6 +55,7 @@ use crate::fuzz::promise::is_promise;
 use crate::fuzz::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::fuzz::shrink::promise::PromiseGuard;
 use crate::fuzz::signature::Signature;
+use crate::fuzz::triage::FailureClass;
 use crate::fuzz::trial;
 use sim_engine::invariants::{Harm, Invariant};
 use sim_scenario::file::ScenarioFile;
@@ -83,30 +84,22 @@ pub struct Shrunk {
 
 /// Shrinks `file` as far as possible while it still triggers `target`.
 ///
-/// Returns `None` if `file` does not trigger `target`. Also returns `None` if `file` has injected
-/// defects but triggers `target` even without them.
+/// Returns `None` if `file` does not trigger `target`.
 #[must_use]
 pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
     let tried = Mutex::default();
     let goal = ShrinkGoal::new(target, &tried);
     let file = goal.with_some_seed(file)?;
-    let guard = trial::load(&file).ok().and_then(|plan| PromiseGuard::of(&plan, target));
-    let needs_changed_rules =
-        has_changed_rules(&file) && goal.passes_without(&file, trial::without_changed_rules);
-    let violated_at =
-        trial::load(&file).ok().and_then(|plan| trial::violation_time(&plan, target)?);
-    let until = violated_at.map(|at| at + DEADLINE_SLACK);
-    let (guard, tried) = (guard.as_ref(), &Mutex::default());
-    ShrinkGoal { target, until, needs_changed_rules, guard, tried }.shrink(file)
+    let plan = trial::load(&file).ok()?;
+    let (guard, class) = (PromiseGuard::of(&plan, target), FailureClass::of(&plan, target));
+    let until = trial::violation_time(&plan, target).flatten().map(|at| at + DEADLINE_SLACK);
+    let (guard, class, tried) = (guard.as_ref(), Some(&class), &Mutex::default());
+    ShrinkGoal { target, until, class, guard, tried }.shrink(file)
 }
 
 /// Returns true if `file` triggers `target` with its own seed or one of a few others.
 pub(super) fn reproduces(file: &ScenarioFile, target: &Signature) -> bool {
     ShrinkGoal::new(target, &Mutex::default()).with_some_seed(file).is_some()
-}
-
-fn has_changed_rules(file: &ScenarioFile) -> bool {
-    trial::load(file).is_ok_and(|plan| !custom_override_reverts(&plan).is_empty())
 }
 
 /// The conditions that every accepted candidate must satisfy.
@@ -116,8 +109,8 @@ struct ShrinkGoal<'a> {
     /// When to stop running a candidate. `None` if the violation is a missed deadline rather than a
     /// specific event.
     until: Option<Time>,
-    /// If true, a candidate is only accepted if the violation depends on its rule overrides.
-    needs_changed_rules: bool,
+    /// The class of the original failure.
+    class: Option<&'a FailureClass>,
     /// The extra conditions that apply if the target is a promise.
     guard: Option<&'a PromiseGuard<'a>>,
     /// Caches whether each candidate triggered the violation, keyed by its text. Later passes
@@ -127,7 +120,7 @@ struct ShrinkGoal<'a> {
 
 impl<'a> ShrinkGoal<'a> {
     fn new(target: &'a Signature, tried: &'a Mutex<BTreeMap<String, bool>>) -> ShrinkGoal<'a> {
-        ShrinkGoal { target, until: None, needs_changed_rules: false, guard: None, tried }
+        ShrinkGoal { target, until: None, class: None, guard: None, tried }
     }
 
     /// Runs the passes to a fixed point, then determines the cause of the result.
@@ -157,33 +150,9 @@ impl<'a> ShrinkGoal<'a> {
     }
 
     /// Tries a few seeds, and returns a copy of `file` with the first one that triggers the
-    /// violation. Returns `None` if none does, or if that seed triggers it for a different reason.
+    /// violation.
     fn with_some_seed(self, file: &ScenarioFile) -> Option<ScenarioFile> {
-        let found = with_few_seeds(file).find(|file| self.violates(file))?;
-        self.keeps_its_cause(&found).then_some(found)
-    }
-
-    fn accepts(self, file: &ScenarioFile) -> bool {
-        self.violates(file) && self.keeps_its_cause(file)
-    }
-
-    /// Returns true if the violation still depends on the injected defects or rule overrides.
-    /// Unmodified nodes can produce the same signature through an unrelated race.
-    fn keeps_its_cause(self, file: &ScenarioFile) -> bool {
-        self.passes_without(file, trial::without_defects)
-            && (!self.needs_changed_rules
-                || self.passes_without(file, trial::without_changed_rules))
-    }
-
-    /// Applies `without` to `file`, and returns true if the result passes with several seeds. Also
-    /// returns true if there was nothing to remove.
-    fn passes_without(
-        self,
-        file: &ScenarioFile,
-        without: fn(&ScenarioFile) -> Option<ScenarioFile>,
-    ) -> bool {
-        without(file)
-            .is_none_or(|baseline| !with_few_seeds(&baseline).any(|file| self.violates(&file)))
+        with_few_seeds(file).find(|file| self.violates(file))
     }
 
     fn violates(self, file: &ScenarioFile) -> bool {
@@ -193,9 +162,12 @@ impl<'a> ShrinkGoal<'a> {
         known.unwrap_or_else(|| {
             // An invalid candidate counts as passing. `trial::violates` also checks a full-length
             // run, because that is how `sim run` will replay the result.
-            let breaks = trial::read(&text).is_ok_and(|plan| match self.guard {
-                Some(guard) => guard.accepts(&plan),
-                None => trial::violates(&plan, self.target, self.until),
+            let breaks = trial::read(&text).is_ok_and(|plan| {
+                let violates = match self.guard {
+                    Some(guard) => guard.accepts(&plan),
+                    None => trial::violates(&plan, self.target, self.until),
+                };
+                violates && self.class.is_none_or(|class| class.admits(&plan, self.target))
             });
             tried().insert(text, breaks);
             breaks
@@ -237,7 +209,7 @@ impl ShrinkSearch<'_> {
             let file = plan.file();
             let found = match self.with_other_seeds {
                 true => self.goal.with_some_seed(&file)?,
-                false => self.goal.accepts(&file).then_some(file)?,
+                false => self.goal.violates(&file).then_some(file)?,
             };
             let mut plan = plan.clone();
             plan.settings.seed = found.seed;

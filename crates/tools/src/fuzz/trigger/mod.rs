@@ -1,0 +1,180 @@
+//! Detects the events that trigger known weaknesses.
+//!
+//! An [`EventLog`] records the faults and notices of a run. After a violation, the log is replayed
+//! up to that moment (`history`), and three sets of detectors (`elections`, `slots` and `members`)
+//! report which triggers occurred, and in which shard. The detectors see only the log, so they
+//! cannot tell which defects or rules a scenario declares.
+
+mod elections;
+mod history;
+mod log;
+mod members;
+mod slots;
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+pub use log::EventLog;
+
+pub type Triggers = BTreeSet<WeaknessTrigger>;
+
+/// An event without which a known weakness cannot show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WeaknessTrigger {
+    /// A node votes in the epoch in which it has requested votes itself.
+    CandidateVotes,
+    /// A replica needs an election less than four node timeouts after its previous one.
+    SecondElection,
+    /// A replica counts a vote that it has not requested in its current election.
+    UnrequestedVote,
+    /// Two replicas of one shard request votes in the same epoch.
+    SplitVote,
+    /// A vote is denied because another election or an epoch bump has used up the epoch.
+    EpochTaken,
+    /// A vote for a manual failover is denied because of another failover.
+    ManualFailoverDenied,
+    /// A vote is denied because the replica claims a slot with an outdated config epoch.
+    DeniedForStaleEpoch,
+    /// A vote is denied because of a recent vote for the same shard.
+    DeniedTooSoon,
+    /// A vote is denied by a master that is wrong about the replica's role or master.
+    DeniedForStaleRole,
+    /// A vote request arrives before the FAIL message, or while the voter is unreachable or starting.
+    RequestMistimed,
+    /// A node that was unreachable during a FAIL broadcast has still not marked the master as FAIL.
+    MissedFail,
+    /// A master votes after it has been replaced.
+    ReplacedMasterVotes,
+    /// A replica skips the election delay although a sibling has not marked the master as FAIL.
+    DelaySkipped,
+    /// A replica is elected before it has received a sibling's final offset.
+    SiblingUnheard,
+    /// A replica is elected although it knows of a sibling with a higher offset.
+    LowerRankWins,
+    /// A replica is elected without an administrative command.
+    AutomaticFailover,
+    /// A replica is promoted by FORCE or TAKEOVER.
+    ForcedFailover,
+    /// A TAKEOVER and another promotion replace the same master.
+    RivalTakeover,
+    /// A replica that has restarted is promoted by TAKEOVER.
+    TakeoverAfterRestart,
+    /// Two manual failovers in one shard overlap.
+    OverlappingFailovers,
+    /// A master that paused for a manual failover becomes a replica.
+    PausedMasterDemoted,
+    /// A manual failover completes while the replication link is down.
+    FailoverWithoutLink,
+    /// A replica that has not synced since it started is promoted.
+    PromotedSinceStart,
+    /// A former master is promoted before it has synced with its successor.
+    PromotedSinceDemotion,
+    /// A replica is promoted after CLUSTER REPLICATE, before it has synced with the new master.
+    PromotedSinceReplicate,
+    /// A replica is promoted after replica migration, before it has synced with the new master.
+    PromotedSinceMigration,
+    /// A former master that has not synced with its successor finds its data too old.
+    DemotedDataTooOld,
+    /// A replica that has not synced with its current master finds its data too old.
+    UnsyncedDataTooOld,
+    /// A replica that has been disconnected from its master finds its data too old.
+    DisconnectedDataTooOld,
+    /// A master fails before its predecessor has synced with it.
+    SuccessorFailsEarly,
+    /// A master dies or is replaced before a peer has learned its config epoch.
+    EpochUnannounced,
+    /// A replica is promoted with an epoch no higher than one that it missed, and one of the two
+    /// epochs was taken without a vote.
+    PromotedWithLowEpoch,
+    /// A master bumps its epoch while it is being replaced.
+    BumpDuringFailover,
+    /// A master has the same config epoch as a dead master of its shard.
+    EpochTiesWithDead,
+    /// An election winner restarts as a master, and its predecessor does not know of the election.
+    UnannouncedWinnerRestarts,
+    /// A master resumes after it was replaced while paused.
+    ReplacedWhilePaused,
+    /// At least three healthy, reachable masters are replaced without a command.
+    RepeatedFailovers,
+
+    /// CLUSTER SETSLOT assigns a slot to a replica.
+    SlotGivenToReplica,
+    /// A replica executes CLUSTER ADDSLOTS or DELSLOTS.
+    ReplicaChangesSlots,
+    /// CLUSTER SETSLOT assigns a slot to a node that is not importing it.
+    SlotGivenWithoutImport,
+    /// The old owner of a reassigned slot has a config epoch at least as high as the new owner's.
+    OldOwnerHasHigherEpoch,
+    /// The old owner of an imported slot bumps its epoch, and some node assigns the slot back.
+    ImportedSlotReverts,
+    /// Two migrations with different sources or targets overlap.
+    ConcurrentMigrations,
+    /// A slot is reassigned on a node that cannot reach a majority of masters.
+    MigrationInMinority,
+    /// The source or target of a migration is replaced.
+    FailoverAfterMigration,
+    /// Slots are migrated away from a master whose successor does not know of the migration.
+    MigrationFromReplaced,
+    /// Slots are migrated to a master that is replaced before its successor knows of the migration.
+    MigrationToReplaced,
+    /// An atomic migration completes after the source's write pause has expired.
+    SlowAtomicMigration,
+    /// A node assigns a migrated slot to a successor of its old owner.
+    MigratedSlotHandedOver,
+    /// A node unassigns the slots of a master that it now sees as a replica.
+    DemotionUnassignsSlots,
+    /// A node that knows no peers claims slots without a command.
+    LoneNodeClaimsSlots,
+
+    /// A node adopts a role or epoch that is already outdated.
+    StaleMessage,
+    /// A node sees a replica that was once promoted as a master again.
+    SuccessorSeenAsMaster,
+    /// A replica follows a node that is itself a replica.
+    FollowsReplica,
+    /// A master without slots fails while it has a replica.
+    EmptyMasterFails,
+    /// A master with slots has no running replica.
+    OrphanedMaster,
+    /// A replica migrates away from a master that is dead or unreachable.
+    LeavesDeadMaster,
+    /// A replica syncs from a node other than the master that it is configured to follow.
+    SyncsFromStranger,
+    /// A master has just restarted, or a replica does a full resync because its master restarted.
+    RestartLosesData,
+    /// A node restarts as a master.
+    MasterRestarts,
+    /// A node restarts with older slots or an older epoch than it had before.
+    ConfigRolledBack,
+    /// A peer still flags a node that is running again after a power failure.
+    FlaggedAfterReboot,
+    /// A node's clock jumps.
+    ClockJumps,
+    /// A node starts at another address.
+    AddressChanges,
+    /// At least two nodes change their address.
+    SeveralAddressesChange,
+    /// A node restarts or is reset with a new ID.
+    IdChanges,
+    /// A report from a master without slots, or from a former master, counts towards a quorum.
+    SlotlessReport,
+    /// The only master with slots flags a node as PFAIL.
+    SoleMasterSuspects,
+    /// A node that has not yet been in the `ok` state marks a peer as FAIL with too small a quorum.
+    NewcomerMarksFail,
+    /// A healthy, reachable node is marked as FAIL after a partition or a stall.
+    HealthyNodeFails,
+    /// A node computes a majority from an outdated set of masters during a partition.
+    OutdatedMasterSet,
+    /// A node is forgotten while it owns slots, or takes over slots after it was forgotten.
+    OwnerForgotten,
+    /// A forgotten node is added back after its blacklist entry has expired, or is still known to
+    /// a peer that did not receive the command.
+    ForgetIncomplete,
+    /// A node adds a forgotten node back after a restart.
+    ForgetLostInRestart,
+    /// A running node knows a running peer that does not know it.
+    OneSidedMembership,
+}

@@ -1,0 +1,157 @@
+//! Detects the triggers that concern slot ownership and migrations.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::fuzz::trigger::WeaknessTrigger as Trigger;
+use crate::fuzz::trigger::history::ClusterState;
+use sim_engine::network::NodeNo;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_store::id::NodeIx;
+use sim_store::slot::Slot;
+use sim_store::time::{Span, Time};
+
+/// How long the source of an atomic migration pauses writes.
+const WRITE_PAUSE: Span = Span::secs(10);
+
+/// The source and the target of a migration.
+type Route = (NodeNo, NodeNo);
+
+#[derive(Debug, Clone, Copy)]
+struct SlotTransfer {
+    route: Route,
+    /// True once a node has assigned the slot to the target.
+    is_assigned: bool,
+}
+
+#[derive(Default)]
+pub(super) struct MigrationHistory {
+    /// The latest migration of each slot. An atomic migration is listed under its first slot.
+    transfers: BTreeMap<Slot, SlotTransfer>,
+    /// The time of the latest step on each route.
+    routes: BTreeMap<Route, Time>,
+    /// The start of the latest atomic migration from each source.
+    started: BTreeMap<NodeIx, Time>,
+    /// The nodes that have raised their config epoch during the run.
+    bumped: BTreeSet<NodeNo>,
+}
+
+impl MigrationHistory {
+    pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: Notice) {
+        let view = cluster.view.node(node);
+        let owner = |slot| view.slots().owner(slot).and_then(|name| cluster.view.named(name));
+        // A replica executes SETSLOT only to mirror its master.
+        let is_replica = cluster.is_replica(node);
+        match notice {
+            Notice::Obeyed(AdminCommand::ChangeSlots) => {
+                cluster.fire_everywhere(Trigger::ReplicaChangesSlots, is_replica);
+            }
+            Notice::Obeyed(AdminCommand::Import(slot)) if !is_replica => {
+                if let Some(from) = owner(slot) {
+                    self.step(
+                        cluster,
+                        slot,
+                        SlotTransfer { route: (from, node), is_assigned: false },
+                    );
+                }
+            }
+            Notice::Obeyed(AdminCommand::GiveSlot(slot, name)) if !is_replica => {
+                let Some(to) = cluster.view.named(name) else { return };
+                let open =
+                    self.transfers.get(&slot).map(|it| it.route).filter(|route| route.1 == to);
+                let route = open.or(owner(slot).filter(|&from| from != to).map(|from| (from, to)));
+                let to_replica =
+                    cluster.is_replica(to) || matches!(view.role_of(name), NodeRole::Replica(_));
+                cluster.fire_everywhere(Trigger::SlotGivenToReplica, to_replica);
+                let Some(route) = route else { return };
+                fire_on(cluster, Trigger::SlotGivenWithoutImport, route, open.is_none());
+                self.assign(cluster, node, slot, route);
+            }
+            Notice::SlotMigration { from, begins: true, .. } => {
+                self.started.insert(from, cluster.now);
+            }
+            Notice::Imported { from: name, first, .. } => {
+                let Some(from) = cluster.view.named(name) else { return };
+                let is_slow =
+                    self.started.get(&name).is_some_and(|&at| cluster.now.since(at) >= WRITE_PAUSE);
+                fire_on(cluster, Trigger::SlowAtomicMigration, (from, node), is_slow);
+                self.assign(cluster, node, first, (from, node));
+            }
+            Notice::Promoted { over, .. } => self.promote(cluster, node, over),
+            Notice::ConfigEpoch { of, epoch } if view.name() == Some(of) => {
+                self.bumped.insert(node);
+                for &(from, to) in self.routes.keys().filter(|(from, _)| *from == node) {
+                    let is_higher = epoch >= cluster.view.node(to).config_epoch();
+                    fire_on(cluster, Trigger::OldOwnerHasHigherEpoch, (from, to), is_higher);
+                }
+            }
+            Notice::Slots { from: Some(old), to: None, .. } => {
+                let is_demoted = matches!(view.role_of(old), NodeRole::Replica(_));
+                cluster.fire_everywhere(Trigger::DemotionUnassignsSlots, is_demoted);
+            }
+            Notice::Slots { first, last, to: Some(name), .. } => {
+                let Some(new) = cluster.view.named(name) else { return };
+                for (_, &SlotTransfer { route, is_assigned }) in self.transfers.range(first..=last)
+                {
+                    if is_assigned && new != route.1 && cluster.shard(new) == cluster.shard(route.0)
+                    {
+                        let reverts = new == route.0 && self.bumped.contains(&new);
+                        fire_on(cluster, Trigger::ImportedSlotReverts, route, reverts);
+                        fire_on(cluster, Trigger::MigratedSlotHandedOver, route, new != route.0);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Records a step of a migration.
+    fn step(&mut self, cluster: &mut ClusterState, slot: Slot, transfer: SlotTransfer) {
+        let route @ (from, to) = transfer.route;
+        let window = cluster.node_timeout(to);
+        for (&other, &at) in &self.routes {
+            let overlaps = other != route && cluster.now.since(at) <= window;
+            fire_on(cluster, Trigger::ConcurrentMigrations, route, overlaps);
+            fire_on(cluster, Trigger::ConcurrentMigrations, other, overlaps);
+        }
+        let is_replaced = |node| cluster.node(node).successor.is_some() || cluster.is_replica(node);
+        let (from_replaced, to_replaced) =
+            (is_replaced(from), cluster.node(to).successor.is_some());
+        fire_on(cluster, Trigger::MigrationFromReplaced, route, from_replaced);
+        fire_on(cluster, Trigger::MigrationToReplaced, route, to_replaced);
+        self.routes.insert(route, cluster.now);
+        self.transfers.insert(slot, transfer);
+    }
+
+    /// Records that `node` has assigned a slot to the target of `route`.
+    fn assign(&mut self, cluster: &mut ClusterState, node: NodeNo, slot: Slot, route: Route) {
+        self.step(cluster, slot, SlotTransfer { route, is_assigned: true });
+        let owners = cluster.owners();
+        let reachable = owners.iter().filter(|&&owner| cluster.are_connected(node, owner)).count();
+        fire_on(cluster, Trigger::MigrationInMinority, route, reachable * 2 <= owners.len());
+        let [old, new] = [route.0, route.1].map(|node| cluster.view.node(node).config_epoch());
+        fire_on(cluster, Trigger::OldOwnerHasHigherEpoch, route, old >= new);
+    }
+
+    fn promote(&self, cluster: &mut ClusterState, node: NodeNo, over: NodeIx) {
+        let Some(old) = cluster.view.named(over) else { return };
+        for (&slot, &SlotTransfer { route, is_assigned }) in &self.transfers {
+            let inherits = cluster.view.node(node).slots().owner(slot) == Some(over);
+            let (is_source, is_target) = (route.0 == old, route.1 == old);
+            fire_on(cluster, Trigger::FailoverAfterMigration, route, is_source || is_target);
+            fire_on(
+                cluster,
+                Trigger::MigrationFromReplaced,
+                route,
+                is_source && is_assigned && inherits,
+            );
+            fire_on(cluster, Trigger::MigrationToReplaced, route, is_target && !inherits);
+        }
+    }
+}
+
+/// Records a trigger in the shards of the source and the target.
+fn fire_on(cluster: &mut ClusterState, trigger: Trigger, route: Route, condition: bool) {
+    cluster.fire(trigger, route.0, condition);
+    cluster.fire(trigger, route.1, condition);
+}
