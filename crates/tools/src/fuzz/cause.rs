@@ -18,7 +18,6 @@ use crate::fuzz::signature::Signature;
 use crate::fuzz::triage::{FailureClass, property};
 use crate::fuzz::trial;
 use sim_scenario::file::ScenarioFile;
-use sim_scenario::plan::Plan;
 use sim_store::rules::{Defect, Version};
 
 /// The keys under which older campaigns stored some weaknesses, and the IDs of those weaknesses.
