@@ -126,6 +126,14 @@ pub(super) fn replace(
     }
 }
 
+/// Moves a file or directory. Fails instead of replacing anything at `to`.
+pub(super) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    match fs::symlink_metadata(to) {
+        Ok(_) => Err(io::ErrorKind::AlreadyExists.into()),
+        Err(_) => fs::rename(from, to),
+    }
+}
+
 /// Checks that a directory for results is empty or does not exist.
 #[cfg(unix)]
 pub(super) fn check_unused(directory: &Path) -> CliResult<()> {

@@ -2,6 +2,7 @@
 
 mod causes;
 mod defects;
+mod exhaustive;
 mod generation;
 mod removed_rules;
 mod report;

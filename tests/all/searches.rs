@@ -72,7 +72,7 @@ fn campaign_of_an_earlier_release_resumes() {
     let again = fuzz(&dir, &search).output().unwrap();
     let (stdout, stderr) = assert_exit(&again, &DONE);
     assert!(stdout.starts_with("3 test cases, "), "{stdout}");
-    assert!(stderr.starts_with("1 test case in "), "{stderr}");
+    assert!(stderr.contains("\n3 test cases in "), "all are checked again: {stderr}");
     let report = fuzz(&dir, &["report", "hunt"]).output().unwrap();
     assert_eq!(assert_exit(&report, &[0]).0, "hunt/report.html\n");
     let page = std::fs::read_to_string(dir.join("hunt/report.html")).unwrap();

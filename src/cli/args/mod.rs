@@ -22,7 +22,8 @@ pub(super) use scenario::{
     TimelineFormat, WatchArgs, WhyArgs, WhyFormat, version_key,
 };
 pub(super) use seeds::{
-    FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs, SweepArgs, SweepFormat,
+    ExhaustiveArgs, FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs, SweepArgs,
+    SweepFormat,
 };
 
 #[cfg(unix)]

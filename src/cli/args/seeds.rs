@@ -7,6 +7,9 @@ use clap::{Subcommand, ValueEnum};
 use crate::cli::args::JobsArgs;
 use crate::cli::servers::ServerArgs;
 use sim_runner::sweep::Seeds;
+use sim_tools::fuzz::exhaustive::{
+    PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
+};
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SweepArgs {
@@ -145,6 +148,49 @@ pub(in crate::cli) struct SearchArgs {
     /// JOB_COMPLETION_INDEX.
     #[arg(long, value_name = "I/N")]
     pub(in crate::cli) shard: Option<String>,
+
+    #[command(flatten)]
+    pub(in crate::cli) schedules: ExhaustiveArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct ExhaustiveArgs {
+    /// Run every schedule of up to K partitions instead of random faults. Without a scenario, the
+    /// cluster has three masters with one replica each.
+    #[arg(
+        long,
+        value_name = "K",
+        value_parser = clap::value_parser!(u8).range(1..=i64::from(PARTITIONS_MAX)),
+        conflicts_with_all = ["seeds", "with_each"]
+    )]
+    pub(in crate::cli) exhaustive: Option<u8>,
+
+    /// The durations of a partition, in multiples of the node timeout T [default:
+    /// 0.5T,1T,1.5T,2T,5T,30T,forever for a single partition, otherwise 1.5T,5T,forever].
+    #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "exhaustive")]
+    pub(in crate::cli) durations: Vec<PartitionDuration>,
+
+    /// How long the network is healed between two partitions. With `overlap`, the next partition is
+    /// added to the current one [default: 0T,overlap].
+    #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "exhaustive")]
+    pub(in crate::cli) gaps: Vec<PartitionGap>,
+
+    /// The shapes of a partition [default: two-way,one-way,bridged].
+    #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "exhaustive")]
+    pub(in crate::cli) shapes: Vec<PartitionShape>,
+
+    /// Partition the cluster between `nodes`, `hosts` or `zones` [default: nodes].
+    #[arg(long, value_name = "UNITS", requires = "exhaustive")]
+    pub(in crate::cli) between: Option<PartitionUnit>,
+
+    /// The number of seeds per schedule [default: 3 for a single partition, otherwise 1].
+    #[arg(
+        long,
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..),
+        requires = "exhaustive"
+    )]
+    pub(in crate::cli) runs: Option<u32>,
 }
 
 #[derive(Debug, clap::Args)]

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::seeds::{self, Gap, TriedSeeds};
+use crate::cli::fuzz::{HTML_REPORT, TEXT_REPORT};
 use crate::cli::output;
 use sim_engine::invariants::Harm;
 use sim_scenario::file::ScenarioFile;
@@ -21,6 +22,7 @@ use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_tools::fuzz::campaign::{Campaign, Finding, Hit, ShrinkCache};
 use sim_tools::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
+use sim_tools::fuzz::exhaustive::SearchBounds;
 use sim_tools::fuzz::profile::Profile;
 use sim_tools::fuzz::shrink::Shrunk;
 use sim_tools::fuzz::tally::Tally;
@@ -28,9 +30,10 @@ use sim_tools::fuzz::{BaseScenario, Signature, harm};
 use sim_tools::report::fuzz::directory_name_in;
 use sim_tools::report::fuzz::replay::{self, Replay};
 
-/// The format version of [`STATE`]. Version 1, which is still accepted, identifies violations by
-/// message instead of by ID.
-const VERSION: u32 = 2;
+/// The format version of [`STATE`]. Increase it whenever the checker's verdicts change: older
+/// versions are still accepted, but their results are kept apart (see [`super::earlier`]). Version 1
+/// identifies violations by message instead of by ID.
+const VERSION: u32 = 3;
 /// The program version. Seeds and results are not comparable across versions.
 const PROGRAM: &str = env!("CARGO_PKG_VERSION");
 
@@ -38,9 +41,15 @@ const STATE: &str = "campaign.json";
 const PROFILE: &str = "profile.toml";
 const BASE_SCENARIO: &str = "ground.toml";
 const FINDINGS: &str = "findings";
+/// The results of an earlier checker, which form a campaign directory of their own.
+const EARLIER: &str = "earlier-checker";
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct CampaignState {
+    /// The format version of the build that produced the results.
+    version: u32,
+    /// The bounds of an exhaustive search, whose test cases are numbered like seeds.
+    exhaustive: Option<SearchBounds>,
     tried: Vec<TriedSeeds>,
     pub(super) tally: Tally,
     pub(super) cut: ShrinkCache,
@@ -49,9 +58,30 @@ pub(super) struct CampaignState {
 impl CampaignState {
     /// Creates the state for a new campaign. `last` is the last seed, or `None` if the campaign has
     /// only a time limit.
-    pub(super) fn new(part: SeedShard, first: u64, last: Option<u64>) -> CampaignState {
+    pub(super) fn new(
+        campaign: &Campaign,
+        part: SeedShard,
+        first: u64,
+        last: Option<u64>,
+    ) -> CampaignState {
         let tried = vec![TriedSeeds { first, part, count: 0, last }];
-        CampaignState { tried, tally: Tally::default(), cut: ShrinkCache::new() }
+        CampaignState {
+            version: VERSION,
+            exhaustive: campaign.profile.exhaustive.as_ref().map(|it| it.bounds().clone()),
+            tried,
+            tally: Tally::default(),
+            cut: ShrinkCache::new(),
+        }
+    }
+
+    /// Returns true if the results come from an earlier version of the invariant checker.
+    pub(super) fn is_of_earlier_checker(&self) -> bool {
+        self.version < VERSION
+    }
+
+    /// Returns true if the campaign has a fixed range of seeds.
+    pub(super) fn is_bounded(&self) -> bool {
+        self.tried.iter().all(|tried| tried.last.is_some())
     }
 
     /// Returns up to `count` untried seeds of this shard, none greater than `last`.
@@ -76,7 +106,7 @@ impl CampaignState {
     /// A time-limited campaign keeps its findings. A campaign with a fixed seed range rebuilds them
     /// from the cached results, so that an interruption does not change the outcome.
     pub(super) fn begin_shrinking(&mut self) {
-        if self.tried.iter().all(|tried| tried.last.is_some()) {
+        if self.is_bounded() {
             self.cut.found.clear();
         }
     }
@@ -93,6 +123,8 @@ impl CampaignState {
 struct CampaignFile {
     v: u32,
     program: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exhaustive: Option<SearchBounds>,
     tried: Vec<TriedSeeds>,
     tally: Tally,
     cut: Vec<StoredShrink>,
@@ -183,8 +215,10 @@ impl From<&CampaignState> for CampaignFile {
             also: also.clone(),
         });
         CampaignFile {
-            v: VERSION,
+            // Violations are always written as IDs, which version 1 lacks.
+            v: state.version.max(2),
             program: PROGRAM.to_owned(),
+            exhaustive: state.exhaustive.clone(),
             tried: state.tried.clone(),
             tally: state.tally.clone(),
             cut: cut.collect(),
@@ -221,7 +255,13 @@ impl From<CampaignFile> for CampaignState {
         };
         let found = written.found.into_iter().map(|it| ((it.breaks, it.seed), it.also)).collect();
         let cut = ShrinkCache { shrunk, likely, explained, found };
-        CampaignState { tried: written.tried, tally: written.tally, cut }
+        CampaignState {
+            version: written.v,
+            exhaustive: written.exhaustive,
+            tried: written.tried,
+            tally: written.tally,
+            cut,
+        }
     }
 }
 
@@ -236,6 +276,7 @@ impl CampaignDir {
         path: &Path,
         campaign: &Campaign,
         new: CampaignState,
+        err: &mut dyn io::Write,
     ) -> CliResult<(Option<CampaignDir>, CampaignState)> {
         if !path.join(STATE).exists() {
             let dir = CampaignDir::create(path, campaign)?;
@@ -247,6 +288,12 @@ impl CampaignDir {
             let message = format!("{} contains a campaign with a different {what}", path.display());
             CliError::usage(message, "use a new `--out` directory for this campaign")
         };
+        if state.exhaustive != new.exhaustive {
+            return Err(differs("`--exhaustive` setting or different bounds"));
+        }
+        if before.ground != campaign.ground {
+            return Err(differs("scenario"));
+        }
         if before.profile != campaign.profile {
             let message =
                 format!("{} contains a campaign with a different profile", path.display());
@@ -257,14 +304,23 @@ impl CampaignDir {
             );
             return Err(CliError::Usage(message, hint));
         }
-        if before.ground != campaign.ground {
-            return Err(differs("scenario"));
-        }
         let key = |state: &CampaignState| {
             state.tried.iter().map(|one| (one.first, one.part)).collect::<Vec<_>>()
         };
         if key(&state) != key(&new) {
             return Err(differs("first seed or shard"));
+        }
+        if state.is_of_earlier_checker() {
+            let (kept, dir) = (set_aside(path)?, CampaignDir(path.to_owned()));
+            dir.save(&new)?;
+            // The message is only informational, so ignore write errors.
+            let _ = writeln!(
+                err,
+                "the invariant checker has changed, so all test cases run again; the earlier \
+                 results are now in {}",
+                kept.display()
+            );
+            return Ok((Some(dir), new));
         }
         // A resumed campaign may have a different last seed.
         for (tried, new) in state.tried.iter_mut().zip(&new.tried) {
@@ -366,6 +422,29 @@ impl CampaignDir {
     }
 }
 
+/// Moves an earlier checker's results from `dir` to a subdirectory, and returns its path.
+///
+/// The state file is copied and stays in place until the caller replaces it, so an interrupted move
+/// is simply repeated.
+fn set_aside(dir: &Path) -> CliResult<PathBuf> {
+    let kept = dir.join(EARLIER);
+    let named = |error: io::Error| CliError::Create(kept.display().to_string(), error);
+    fs::create_dir_all(&kept).map_err(named)?;
+    for name in [STATE, PROFILE, BASE_SCENARIO].into_iter().filter(|it| dir.join(it).exists()) {
+        let (bytes, copy) = (fs::read(dir.join(name)).map_err(named)?, kept.join(name));
+        if fs::read(&copy).is_ok_and(|existing| existing != bytes) {
+            let message = format!("{} contains another campaign", kept.display());
+            return Err(CliError::usage(message, "move it elsewhere, then resume again"));
+        }
+        output::replace(&copy, |file| file.write_all(&bytes)).map_err(named)?;
+    }
+    for name in [FINDINGS, HTML_REPORT, TEXT_REPORT].into_iter().filter(|it| dir.join(it).exists())
+    {
+        output::rename(&dir.join(name), &kept.join(name)).map_err(named)?;
+    }
+    Ok(kept)
+}
+
 /// Returns the profile of the campaign in `path`, if there is one.
 pub(super) fn profile(path: &Path) -> Option<Profile> {
     let bytes = fs::read(path.join(PROFILE)).ok()?;
@@ -404,7 +483,11 @@ fn read(path: &Path) -> CliResult<(Campaign, CampaignState)> {
         }
         Err(_) => None,
     };
-    Ok((Campaign { profile: profile.map_err(CliError::Rejected)?, ground: base }, written.into()))
+    let mut campaign = Campaign { profile: profile.map_err(CliError::Rejected)?, ground: base };
+    if let Some(bounds) = written.exhaustive.clone() {
+        campaign = campaign.exhaustive(bounds).map_err(|error| invalid(error.to_string()))?;
+    }
+    Ok((campaign, written.into()))
 }
 
 /// Merges the shards in `folders` into one campaign.
@@ -420,6 +503,23 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
             let message = format!("{} {what}", path.display());
             Err(CliError::usage(message, hint))
         };
+        if state.is_of_earlier_checker() != joint.is_of_earlier_checker() {
+            let earlier = if state.is_of_earlier_checker() { path } else { &folders[0] };
+            let message = format!(
+                "{} has results of an earlier invariant checker, which cannot be merged with new ones",
+                earlier.display()
+            );
+            return Err(CliError::usage(
+                message,
+                "rerun the command of that shard, then merge again",
+            ));
+        }
+        if state.exhaustive != joint.exhaustive {
+            return fail(
+                "has a different `--exhaustive` setting or different bounds",
+                "only shards of the same campaign can be merged",
+            );
+        }
         if (&campaign.profile, &campaign.ground) != (&first.profile, &first.ground) {
             return fail(
                 "has a different profile or scenario",
@@ -437,7 +537,11 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
         joint.tally.merge(&state.tally);
         joint.cut.shrunk.extend(state.cut.shrunk);
         joint.cut.likely.extend(state.cut.likely);
-        joint.cut.reset_findings();
+        match joint.is_of_earlier_checker() {
+            // These findings cannot be rebuilt, because that would run the current checker.
+            true => joint.cut.found.extend(state.cut.found),
+            false => joint.cut.reset_findings(),
+        }
     }
     let mut all = all.ok_or_else(|| {
         CliError::usage("no campaigns to merge", "pass one or more campaign directories")

@@ -2,6 +2,8 @@
 
 mod base;
 mod directory;
+mod earlier;
+mod exhaustive;
 mod part;
 #[cfg(unix)]
 mod real;
@@ -33,13 +35,14 @@ use sim_tools::fuzz::cause::RuleChange;
 use sim_tools::fuzz::kind::FaultKind;
 use sim_tools::fuzz::profile::{Profile, VariedSetting};
 use sim_tools::fuzz::{Signature, embed_files, shrink, trial};
+use sim_tools::report::fuzz::exhaustive::verdict;
 use sim_tools::report::fuzz::{FuzzReport, ReplayCommand, ReportContext, effects, page, replay};
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 10_000;
 /// The default number of test cases for `--with-each`, which reruns every test case once per rule.
 const WITH_EACH: u64 = 200;
-/// The exit code for a campaign that is merged from shards with untried seeds.
+/// The exit code for a merged campaign or an exhaustive search that has untried test cases.
 const INCOMPLETE: u8 = 4;
 
 const TEXT_REPORT: &str = "report.txt";
@@ -80,21 +83,24 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
             CliError::Usage(message, error.hint.unwrap_or_default())
         })
     });
+    let last_case = exhaustive::last_case(&campaign);
     let limits = Limits {
         time: time.transpose()?,
-        last: match (args.seeds, &args.time) {
-            (Some(seeds), _) => seeds.last().0,
+        last: match (last_case.or(args.seeds.map(|seeds| seeds.last().0)), &args.time) {
+            (Some(last), _) => last,
             (None, Some(_)) => u64::MAX,
             (None, None) => DEFAULT_CASES - 1,
         },
     };
     let signals = Signals::watch();
-    let new = CampaignState::new(part, first, limits.time.is_none().then_some(limits.last));
+    let last = last_case.or(limits.time.is_none().then_some(limits.last));
+    let new = CampaignState::new(&campaign, part, first, last);
     let (dir, state) = match &args.out {
-        Some(path) => CampaignDir::open(path, &campaign, new)?,
+        Some(path) => CampaignDir::open(path, &campaign, new, err)?,
         None => (None, new),
     };
     let mut run = CampaignRun { campaign, state, dir, jobs: jobs::pool(&args.jobs)?, signals };
+    exhaustive::announce(&run, err)?;
     let (findings, interruption) = run.search(&limits, err)?;
     let outcome = report(&run, &findings, show::command(args), args.full, out)?;
     #[cfg(unix)]
@@ -110,6 +116,9 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     }
     match interruption {
         Some(interruption) => Err(interruption.error(run.dir.is_some())),
+        None if outcome == ExitStatus::Success => {
+            exhaustive::check_finished(&run).map(|()| outcome)
+        }
         None => Ok(outcome),
     }
 }
@@ -176,7 +185,7 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     if args.without.is_some() {
         enable_known_fixes(&mut campaign)?;
     }
-    Ok(campaign)
+    exhaustive::apply(&args.schedules, campaign)
 }
 
 /// Turns on AOF and the fixes for all known weaknesses. Explicit rule overrides take precedence.
@@ -232,7 +241,12 @@ fn report(
 fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
     let is_promised = |it: &&Signature| campaign.ground.iter().any(|base| base.promises(it));
     let failed_promises = state.tally.broken.keys().filter(is_promised).cloned().collect();
-    ReportContext { notes: Vec::new(), failed_promises, ..ReportContext::default() }
+    let notes = match &campaign.profile.exhaustive {
+        _ if state.is_of_earlier_checker() => earlier::NOTE.map(str::to_owned).into(),
+        Some(space) => verdict(space, &state.tally),
+        None => Vec::new(),
+    };
+    ReportContext { notes, failed_promises, ..ReportContext::default() }
 }
 
 /// Runs `sim fuzz merge`.
@@ -258,11 +272,13 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
     let (campaign, mut state) = directory::merged(std::slice::from_ref(&args.from))?;
     let path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
     let output = OutputFile::at(&path, REPORTS)?;
-    state.begin_shrinking();
     let is_complete = Cell::new(true);
-    let findings = campaign.findings(&state.tally, &mut state.cut, || {
-        is_complete.set(false);
-        false
+    let findings = earlier::findings(&state).unwrap_or_else(|| {
+        state.begin_shrinking();
+        campaign.findings(&state.tally, &mut state.cut, || {
+            is_complete.set(false);
+            false
+        })
     });
     let text = page::page_in(&state.tally, &findings, &context(&campaign, &state));
     output.write(|file| file.write_all(text.as_bytes()))?;

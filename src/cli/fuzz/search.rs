@@ -9,11 +9,14 @@ use std::time::Duration;
 
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::directory::{CampaignDir, CampaignState};
+use crate::cli::fuzz::earlier;
 use crate::cli::progress::{Progress, Stopwatch};
 use crate::cli::signal::{Signal, Signals};
 use sim_scenario::units::plural;
+use sim_store::rng::Seed;
 use sim_tools::fuzz::Signature;
 use sim_tools::fuzz::campaign::{Campaign, Finding, ShrinkProgress};
+use sim_tools::fuzz::tally::Tally;
 
 /// The maximum number of test cases to run between checks of the clock and signals.
 const BATCH_MAX: usize = 256;
@@ -62,7 +65,7 @@ impl CampaignRun {
             let began = Stopwatch::start();
             let signal = self.run_plans(&Limits { time, ..*limits })?;
             searching += began.elapsed();
-            if limits.time.is_none() && self.state.tally.plans > before {
+            if self.state.is_bounded() && self.state.tally.plans > before {
                 // Extending a campaign must give the same findings as running the full range at
                 // once.
                 self.state.cut.reset_findings();
@@ -112,8 +115,8 @@ impl CampaignRun {
                 break Some(signal);
             }
             let (size, began) = (batch.len(), Stopwatch::start());
-            let tally = self.jobs.install(|| self.campaign.run(batch));
-            self.state.record_batch(size, &tally.map_err(CliError::Rejected)?);
+            let tally = self.run_batch(batch)?;
+            self.state.record_batch(size, &tally);
             let speed = size as f64 / began.elapsed().as_secs_f64();
             let next = BATCH_DURATION.min(left.saturating_sub(began.elapsed()));
             count = ((speed * next.as_secs_f64()) as usize).max(self.jobs.current_num_threads());
@@ -127,6 +130,11 @@ impl CampaignRun {
         drop(progress);
         self.save()?;
         Ok(signal)
+    }
+
+    /// Runs the test cases of `seeds` without recording them.
+    pub(super) fn run_batch(&self, seeds: Vec<Seed>) -> CliResult<Tally> {
+        self.jobs.install(|| self.campaign.run(seeds)).map_err(CliError::Rejected)
     }
 
     /// Starts the progress line. Also returns the counter of distinct violations that it displays.
@@ -241,6 +249,9 @@ impl CampaignRun {
         limit: Option<Duration>,
         should_continue: impl Fn(ShrinkProgress) -> bool + Send + Sync + 'static,
     ) -> Vec<Finding> {
+        if let Some(stored) = earlier::findings(&self.state) {
+            return stored;
+        }
         self.state.begin_shrinking();
         let CampaignState { tally, cut, .. } = &mut self.state;
         let (campaign, copy, mut cache) = (self.campaign.clone(), tally.clone(), cut.clone());

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
-use crate::cli::fuzz::directory;
+use crate::cli::fuzz::{directory, exhaustive};
 use crate::cli::jobs;
 use sim_store::rng::Seed;
 use sim_tools::fuzz::campaign::{Campaign, ShrinkCache};
@@ -29,6 +29,10 @@ pub(super) fn run(id: &str, args: &SearchArgs, out: &mut dyn io::Write) -> CliRe
             return Err(CliError::usage(message, "remove either `--out` or the other arguments"));
         }
     };
+    if let Some(last) = exhaustive::last_case(&campaign).filter(|&last| seed.0 > last) {
+        let hint = format!("this search has the test cases 0 to {last}");
+        return Err(CliError::Usage(format!("invalid `--show {id}`"), hint));
+    }
     let text = match hash {
         None => replay::text(&campaign.plan(seed)),
         Some(_) => jobs::pool(&args.jobs)?.install(|| finding(&campaign, &cache, seed, id))?,
@@ -79,8 +83,11 @@ fn campaign_args(args: &SearchArgs) -> Vec<String> {
         ("--without", args.without.clone()),
     ];
     let set = args.set.iter().map(|setting| ("--set", Some(setting.clone())));
-    let options =
-        options.into_iter().chain(set).filter_map(|(name, value)| Some([name.to_owned(), value?]));
+    let options = options
+        .into_iter()
+        .chain(set)
+        .chain(exhaustive::options(&args.schedules))
+        .filter_map(|(name, value)| Some([name.to_owned(), value?]));
     args.scenario.as_deref().map(text).into_iter().chain(options.flatten()).collect()
 }
 

@@ -1,8 +1,9 @@
-//! Tests that campaign directories in format 1 can still be resumed and merged. That format
-//! identifies violations by their message.
+//! Tests that campaign directories of the earlier invariant checker still open, and that their
+//! results are never mixed with new ones.
 //!
-//! The fixtures were written by a build without violation IDs, using
-//! `sim fuzz --seeds 0..11 --shard N/2 --out shardN`. They must not be regenerated.
+//! The fixtures must not be regenerated. Those in format 1, which identifies violations by their
+//! message, were written by `sim fuzz --seeds 0..11 --shard N/2 --out shardN`. The one in format 2
+//! was written by `sim fuzz --seeds 10..11 --out format2`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,25 +13,18 @@ use serde_json::Value;
 
 use crate::common;
 
-/// The findings of shard 0, in report order. Merging both shards yields the same findings.
-const FINDINGS: [&str; 6] = [
-    "elected-by-majority: elected-with-stale-master-set",
-    "owned-slots-stay-assigned: unassigned-before-new-claim",
-    "owned-slots-stay-assigned: unassigned-by-stale-message",
-    "fail-needs-a-majority: fail-before-cluster-size",
-    "replicated-writes-survive: master-restarted-without-write",
-    "nodes-come-to-agree: replica-seen-as-master",
-];
+const LABEL: &str = "stored results of an earlier version of the invariant checker";
 
-/// Copies both shards into a new temporary directory.
+/// Copies the campaigns into a new temporary directory.
 fn fixtures(name: &str) -> PathBuf {
     let root = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let _ = fs::remove_dir_all(&root);
-    for shard in ["shard0", "shard1"] {
-        fs::create_dir_all(root.join(shard)).unwrap();
+    for path in ["format1/shard0", "format1/shard1", "format2"] {
+        let source = common::path("tests/data/campaign").join(path);
+        let copy = root.join(source.file_name().unwrap());
+        fs::create_dir_all(&copy).unwrap();
         for file in ["campaign.json", "profile.toml"] {
-            let source = common::path("tests/data/campaign/format1").join(shard).join(file);
-            fs::copy(source, root.join(shard).join(file)).unwrap();
+            fs::copy(source.join(file), copy.join(file)).unwrap();
         }
     }
     root
@@ -53,71 +47,67 @@ fn state(campaign: &Path) -> Value {
     serde_json::from_slice(&fs::read(campaign.join("campaign.json")).unwrap()).unwrap()
 }
 
-/// Returns one field of each entry of a JSON array.
-fn column(entries: &Value, field: &str) -> Vec<Value> {
-    entries.as_array().unwrap().iter().map(|entry| entry[field].clone()).collect()
-}
-
 #[test]
-fn resuming_keeps_the_findings_and_stores_ids() {
-    let root = fixtures("format1-resume");
-    let before = state(&root.join("shard0"));
-    let first = report(&root, "--seeds 0..11 --shard 0/2 --out shard0");
-    assert!(first.starts_with("6 test cases, 6 findings: 0 new, 6 known\n"), "{first}");
+fn earlier_shards_merge_with_their_stored_findings() {
+    let root = fixtures("earlier-merge");
+    let merged = report(&root, "merge shard0 shard1 --out merged");
+    assert!(merged.starts_with("12 test cases, 6 findings: 0 new, 6 known\n"), "{merged}");
+    assert!(merged.contains(LABEL), "{merged}");
 
-    let after = state(&root.join("shard0"));
-    assert_eq!(after["v"], 2);
-    assert_eq!(column(&after["found"], "breaks"), FINDINGS);
-    assert_eq!(column(&after["found"], "seed"), column(&before["found"], "seed"));
-    for field in ["seed", "proposals", "cause", "versions"] {
-        assert_eq!(column(&after["cut"], field), column(&before["cut"], field), "{field}");
-    }
-    assert_eq!(report(&root, "--seeds 0..11 --shard 0/2 --out shard0"), first);
-}
-
-#[test]
-fn resuming_reuses_existing_finding_directories() {
-    let root = fixtures("format1-directories");
-    let name = "replicated-writes-survive-a-master-came-back-without-it-before-a-replica-took-over-\
-                kill-kill-for-good";
-    let findings = root.join("shard1/findings");
-    fs::create_dir_all(findings.join(name)).unwrap();
-    for file in ["scenario.toml", "notes.txt"] {
-        fs::write(findings.join(name).join(file), "").unwrap();
-    }
-
-    let stdout = report(&root, "--seeds 0..11 --shard 1/2 --out shard1 --full");
-    assert!(stdout.contains(name), "{stdout}");
-    assert!(findings.join(name).join("notes.txt").exists());
-    assert_eq!(fs::read_dir(findings).unwrap().count(), 1);
-}
-
-#[test]
-fn shards_in_different_formats_merge() {
-    let root = fixtures("format1-merge");
-    let both_old = report(&root, "merge shard0 shard1");
-    assert!(both_old.starts_with("12 test cases, 6 findings: 0 new, 6 known\n"), "{both_old}");
-
-    // Resuming converts shard 1 to the current format.
-    report(&root, "--seeds 0..11 --shard 1/2 --out shard1");
-    assert_eq!(report(&root, "merge shard0 shard1"), both_old);
-
-    report(&root, "merge shard0 shard1 --out merged");
-    let merged = state(&root.join("merged"));
-    assert_eq!(column(&merged["found"], "breaks"), FINDINGS);
-    assert_eq!(merged["tally"]["broken"][FINDINGS[4]]["count"], 2, "one hit in each shard");
+    let saved = state(&root.join("merged"));
+    let restart = "replicated-writes-survive: master-restarted-without-write";
+    assert_eq!(saved["tally"]["broken"][restart]["count"], 2, "one hit in each shard");
     let name = "replicated-writes-survive-master-restarted-without-write-kill";
     assert!(root.join("merged/findings").join(name).is_dir());
+    assert!(report(&root, "merge merged").contains(LABEL), "the merged results are still old");
+}
+
+#[test]
+fn earlier_campaign_is_reported_as_stored() {
+    let root = fixtures("earlier-report");
+    assert_eq!(report(&root, "report format2"), "format2/report.html\n");
+    let page = fs::read_to_string(root.join("format2/report.html")).unwrap();
+    assert!(page.contains("2 test cases, 1 finding: 0 new, 1 known"), "{page}");
+    assert!(page.contains(LABEL), "{page}");
+}
+
+#[test]
+fn resuming_moves_earlier_results_aside_and_starts_again() {
+    let root = fixtures("earlier-resume");
+    let before = state(&root.join("shard0"));
+    fs::create_dir_all(root.join("shard0/findings/one")).unwrap();
+    for file in ["scenario.toml", "notes.txt"] {
+        fs::write(root.join("shard0/findings/one").join(file), file).unwrap();
+    }
+    // The time limit expires before the first test case.
+    let resume = "--seeds 0..11 --shard 0/2 --out shard0 --for 1us";
+    let output = fuzz(&root, resume);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains("the earlier results are now in shard0"), "{stderr}");
+    let stdout = report(&root, resume);
+    assert!(stdout.starts_with("0 test cases, 0 findings") && !stdout.contains(LABEL), "{stdout}");
+
+    let kept = root.join("shard0/earlier-checker");
+    assert_eq!(state(&kept), before);
+    assert_eq!(fs::read_to_string(kept.join("findings/one/notes.txt")).unwrap(), "notes.txt");
+    assert!(kept.join("profile.toml").exists());
+
+    for mixed in ["merge shard0 shard1", "merge shard1 shard0"] {
+        let output = fuzz(&root, mixed);
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(2), "{stderr}");
+        assert!(stderr.contains("shard1 has results of an earlier invariant checker"), "{stderr}");
+    }
 }
 
 #[test]
 fn unknown_format_is_rejected() {
     let root = fixtures("format-unknown");
     let mut newer = state(&root.join("shard0"));
-    newer["v"] = 3.into();
+    newer["v"] = 99.into();
     fs::write(root.join("shard0/campaign.json"), newer.to_string()).unwrap();
 
     let output = fuzz(&root, "merge shard0");
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(!output.status.success() && stderr.contains("format version 3"), "{stderr}");
+    assert!(!output.status.success() && stderr.contains("format version 99"), "{stderr}");
 }

@@ -112,7 +112,10 @@ impl Campaign {
     }
 
     pub(super) fn case(&self, seed: Seed) -> TestCase {
-        generate::case(seed, &self.profile, self.ground.as_ref())
+        match &self.profile.exhaustive {
+            Some(schedules) => schedules.case(seed, &self.profile),
+            None => generate::case(seed, &self.profile, self.ground.as_ref()),
+        }
     }
 
     /// Runs the test cases for `seeds` in parallel on the current rayon pool.

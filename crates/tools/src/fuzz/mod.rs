@@ -22,6 +22,7 @@ pub mod coverage;
 mod dedup;
 pub mod effects;
 mod evidence;
+pub mod exhaustive;
 mod find_first;
 pub(crate) mod generate;
 pub mod harm;

@@ -119,6 +119,12 @@ impl BaseScenario {
         self.script.as_ref().is_some_and(|it| it.has(LineRole::Setup) || it.has(LineRole::Promise))
     }
 
+    /// Returns true if test cases check any `expect` step of the scenario.
+    #[must_use]
+    pub fn has_promises(&self) -> bool {
+        self.script.iter().any(|it| it.has(LineRole::Promise) || it.has(LineRole::Invariants))
+    }
+
     /// Returns true if an `expect` step of the scenario rules out `signature`.
     #[must_use]
     pub fn promises(&self, signature: &Signature) -> bool {

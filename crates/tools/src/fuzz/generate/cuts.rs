@@ -21,7 +21,7 @@ pub fn two_way_cut(one: &[NodeNo], other: &[NodeNo]) -> Fault {
     Fault::Cut([paths(one, other), paths(other, one)].concat())
 }
 
-fn paths(from: &[NodeNo], to: &[NodeNo]) -> Vec<(Site, Site)> {
+pub(in crate::fuzz) fn paths(from: &[NodeNo], to: &[NodeNo]) -> Vec<(Site, Site)> {
     from.iter().flat_map(|&from| to.iter().map(move |&to| (from.into(), to.into()))).collect()
 }
 

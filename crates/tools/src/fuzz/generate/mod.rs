@@ -8,7 +8,7 @@
 mod base;
 mod case;
 mod concurrent_elections;
-mod cuts;
+pub(super) mod cuts;
 mod domains;
 mod imports;
 mod members;

@@ -5,7 +5,10 @@ mod settings;
 
 pub use settings::VariedSetting;
 
+use std::sync::Arc;
+
 use crate::fuzz::cause::RuleChange;
+use crate::fuzz::exhaustive::ScheduleSpace;
 use crate::fuzz::kind::{FaultKind, FaultSource};
 use sim_scenario::diagnostic::Rejected;
 use sim_store::rules::Defect;
@@ -54,6 +57,10 @@ pub struct Profile {
     pub rules: Vec<RuleChange>,
     /// The version of all nodes, or `None` to use the base scenario's version.
     pub version: Option<&'static str>,
+    /// The schedules that replace the random faults in an exhaustive search. They are set by
+    /// [`Campaign::exhaustive`](crate::fuzz::campaign::Campaign::exhaustive), and are not part of a
+    /// profile file.
+    pub exhaustive: Option<Arc<ScheduleSpace>>,
     /// The relative frequency of each fault kind, indexed by `FaultKind`.
     weights: Vec<u32>,
 }
@@ -90,6 +97,7 @@ impl Default for Profile {
             defects: Vec::new(),
             rules: Vec::new(),
             version: None,
+            exhaustive: None,
             weights: FaultKind::all().map(FaultKind::default_weight).collect(),
         }
     }

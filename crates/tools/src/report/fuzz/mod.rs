@@ -3,6 +3,7 @@
 mod command;
 mod details;
 pub mod effects;
+pub mod exhaustive;
 mod explanation;
 mod figures;
 pub mod page;

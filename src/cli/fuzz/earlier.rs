@@ -1,0 +1,36 @@
+//! Handles campaigns whose results come from an earlier version of the invariant checker.
+//!
+//! Such results cannot be compared with new ones, so they are never extended. They can still be
+//! reported, and merged with each other. Resuming the campaign moves them aside and starts again.
+
+use crate::cli::fuzz::directory::CampaignState;
+use sim_store::rng::Seed;
+use sim_tools::fuzz::campaign::Finding;
+use sim_tools::fuzz::kind::Kinds;
+
+/// The note on a report of earlier results.
+pub(super) const NOTE: [&str; 2] = [
+    "These are the stored results of an earlier version of the invariant checker.",
+    "To check the test cases again, rerun the campaign's command.",
+];
+
+/// Returns the stored findings of an earlier checker, or `None` if the results are current.
+pub(super) fn findings(state: &CampaignState) -> Option<Vec<Finding>> {
+    let cache = state.is_of_earlier_checker().then_some(&state.cut)?;
+    let mut stored = cache.found.clone();
+    if stored.is_empty() {
+        // The first release stored only the shrunk test cases.
+        stored.extend(cache.shrunk.keys().map(|hit| (hit.clone(), Vec::new())));
+    }
+    let mut findings: Vec<Finding> = Vec::new();
+    for (hit, also) in stored {
+        let Some(Some(shrunk)) = cache.shrunk.get(&hit).cloned() else { continue };
+        let ((signature, seed), cause) = (hit, shrunk.cause.clone());
+        // Merged shards can list a finding several times.
+        if !findings.iter().any(|it| it.covers(&signature) && it.cause == cause) {
+            let kinds = Kinds::of(&shrunk.file);
+            findings.push(Finding { signature, also, kinds, seed: Seed(seed), shrunk, cause });
+        }
+    }
+    Some(findings)
+}

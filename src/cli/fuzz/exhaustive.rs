@@ -1,0 +1,128 @@
+//! `sim fuzz --exhaustive`: reads the bounds, and announces the size of the search.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use crate::cli::args::ExhaustiveArgs;
+use crate::cli::error::{CliError, CliResult};
+use crate::cli::fuzz::INCOMPLETE;
+use crate::cli::fuzz::search::CampaignRun;
+use crate::cli::progress::Stopwatch;
+use sim_scenario::units::plural;
+use sim_store::rng::Seed;
+use sim_tools::fuzz::campaign::Campaign;
+use sim_tools::fuzz::exhaustive::{InvalidSearch, SearchBounds};
+
+/// How long to run sample test cases for the time estimate.
+const SAMPLE_TIME: Duration = Duration::from_millis(250);
+/// The distance between sampled test cases. It is a prime larger than any search, so the sample
+/// does not follow a pattern in the numbering.
+const SAMPLE_STRIDE: u64 = 2_654_435_761;
+
+/// Turns `campaign` into an exhaustive search if `--exhaustive` is given.
+pub(super) fn apply(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Campaign> {
+    fn replace<T: Copy + Ord>(default: &mut BTreeSet<T>, given: &[T]) {
+        if !given.is_empty() {
+            *default = given.iter().copied().collect();
+        }
+    }
+    let Some(partitions) = args.exhaustive else { return Ok(campaign) };
+    let mut bounds = SearchBounds::up_to(partitions);
+    for grid in &mut bounds.grids {
+        replace(&mut grid.durations, &args.durations);
+        grid.runs = args.runs.unwrap_or(grid.runs);
+    }
+    replace(&mut bounds.shapes, &args.shapes);
+    replace(&mut bounds.gaps, &args.gaps);
+    bounds.unit = args.between.unwrap_or(bounds.unit);
+    campaign.exhaustive(bounds).map_err(|error| {
+        let hint = match error {
+            InvalidSearch::Rejected(rejected) => return CliError::Rejected(rejected),
+            InvalidSearch::Length | InvalidSearch::TooManyPartitions { .. } => {
+                "lower `--exhaustive`, pass `--shapes two-way`, or keep nodes together with \
+                 `--between hosts` or `--between zones`"
+            }
+            InvalidSearch::TooManyCases => "pass fewer `--durations`, `--gaps` or `--runs`",
+            InvalidSearch::NoTiming(_) => {
+                "only the last partition can be permanent, so add a finite value to `--durations`"
+            }
+            InvalidSearch::NoPartition(_) => "a partition needs two sides, and a bridge is a third",
+            InvalidSearch::Unassigned(_) => {
+                "set `host` or `zone` for every node in the scenario, or pass `--between nodes`"
+            }
+            InvalidSearch::Base(_) => "choose a different cluster size in the profile",
+        };
+        CliError::usage(error.to_string(), hint)
+    })
+}
+
+/// Prints the size of an exhaustive search, and an estimate of the time that this process needs for
+/// its remaining test cases.
+pub(super) fn announce(run: &CampaignRun, err: &mut dyn io::Write) -> CliResult<()> {
+    let Some(space) = &run.campaign.profile.exhaustive else { return Ok(()) };
+    let (cases, left) = (space.cases(), run.state.remaining(space.cases() - 1));
+    let own = if left < cases { format!(", {left} to run here") } else { String::new() };
+    let schedules = plural(space.schedules() as usize, "schedule");
+    // The messages are only informational, so ignore write errors.
+    let _ = writeln!(err, "{schedules} in {}{own}", plural(cases as usize, "test case"));
+    let (watch, threads) = (Stopwatch::start(), run.jobs.current_num_threads() as u64);
+    let mut sampled = 0;
+    while sampled < left.div_ceil(8) && watch.elapsed() < SAMPLE_TIME {
+        // Growing batches keep all threads busy, as they are during the search.
+        let size = threads.max(sampled / 2);
+        let sample = (sampled + 1..=sampled + size).map(|at| Seed(at * SAMPLE_STRIDE % cases));
+        run.run_batch(sample.collect())?;
+        sampled += size;
+    }
+    if sampled > 0 {
+        let time = rounded(watch.elapsed().as_secs_f64() / sampled as f64 * left as f64);
+        let jobs = plural(threads as usize, "job");
+        let _ = writeln!(err, "estimated time: {time} with {jobs}, plus shrinking");
+    }
+    Ok(())
+}
+
+/// Formats an estimate in the largest unit of which there are at least two.
+fn rounded(seconds: f64) -> String {
+    let units = [(86_400.0, "day"), (3_600.0, "hour"), (60.0, "minute")];
+    let (size, unit) =
+        units.into_iter().find(|it| seconds >= 2.0 * it.0).unwrap_or((1.0, "second"));
+    plural((seconds / size).round().max(1.0) as usize, unit)
+}
+
+/// Returns the options in `args` that were given, each with its value.
+pub(super) fn options(args: &ExhaustiveArgs) -> [(&'static str, Option<String>); 6] {
+    fn list(all: &[impl ToString]) -> Option<String> {
+        all.iter().map(ToString::to_string).reduce(|list, next| format!("{list},{next}"))
+    }
+    [
+        ("--exhaustive", list(args.exhaustive.as_slice())),
+        ("--durations", list(&args.durations)),
+        ("--gaps", list(&args.gaps)),
+        ("--shapes", list(&args.shapes)),
+        ("--between", list(args.between.as_slice())),
+        ("--runs", list(args.runs.as_slice())),
+    ]
+}
+
+/// Returns the number of the last test case, or `None` if the campaign is not exhaustive.
+pub(super) fn last_case(campaign: &Campaign) -> Option<u64> {
+    campaign.profile.exhaustive.as_ref().map(|space| space.cases() - 1)
+}
+
+/// Fails if the time limit has cut an exhaustive search short. Exiting with 0 would suggest that no
+/// schedule causes a violation.
+pub(super) fn check_finished(run: &CampaignRun) -> CliResult<()> {
+    let left = last_case(&run.campaign).map_or(0, |last| run.state.remaining(last));
+    if left == 0 {
+        return Ok(());
+    }
+    let message =
+        format!("the time limit expired with {} left", plural(left as usize, "test case"));
+    let hint = match run.dir {
+        Some(_) => "run the same command again to resume",
+        None => "pass `--out DIR` to make a search resumable",
+    };
+    Err(CliError::Partial(message, hint.to_owned(), INCOMPLETE))
+}
