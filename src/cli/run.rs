@@ -10,6 +10,7 @@ use crate::cli::nodes::named;
 use crate::cli::progress::{Progress, ProgressSink, Stopwatch};
 use crate::cli::servers::{RealServers, run_error};
 use crate::cli::terminal::width;
+use sim_engine::invariants::Report;
 use sim_runner::report::invariants::ViolationReport;
 use sim_runner::report::json::JsonLines;
 use sim_runner::report::stats::{RealStatsTable, StatsTable};
@@ -35,21 +36,28 @@ pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Wri
         out.flush()?;
         print_failure(err, &plan, failure);
     }
-    let mut outcome = summary.ending.into();
-    if let Some(report) = report.filter(|_| args.check) {
-        out.flush()?;
-        let _ = write!(err, "{}", ViolationReport { report: &report, plan: &plan });
-        // A failure of the run itself takes precedence over invariant violations.
-        if let Some(kind) = report.worst().filter(|_| outcome == ExitStatus::Success) {
-            outcome = kind.into();
-        }
-    }
+    out.flush()?;
+    let outcome = check(&plan, summary.ending, report.filter(|_| args.check), err);
     if args.stats {
         out.flush()?;
         // A write error here must not replace the run's exit code.
         let _ = write!(err, "{}", StatsTable { summary: &summary, wall_time });
     }
     Ok(outcome)
+}
+
+/// Prints the report of `--check`, if there is one, and returns the exit status of the run.
+fn check(
+    plan: &Plan,
+    ending: Ending,
+    report: Option<Report>,
+    err: &mut dyn io::Write,
+) -> ExitStatus {
+    let outcome = ending.into();
+    let Some(report) = report else { return outcome };
+    let _ = write!(err, "{}", ViolationReport { report: &report, plan });
+    // A failure of the run itself takes precedence over invariant violations.
+    report.worst().filter(|_| outcome == ExitStatus::Success).map_or(outcome, ExitStatus::from)
 }
 
 fn run_real(
@@ -63,7 +71,7 @@ fn run_real(
     let stop = args.gdb.as_ref().map(|value| debugger_stop(value, &plan)).transpose()?;
     let stopwatch = Stopwatch::start();
     let run = |sink: &mut dyn Sink| run_with_stop(&plan, real.servers(), &options, stop, sink);
-    let RealFinished { summary, crashed, recording, .. } =
+    let RealFinished { summary, crashed, recording, report, .. } =
         execute(args, &plan, &options, out, run)?.map_err(|error| run_error(&plan, error))?;
     let wall_time = stopwatch.elapsed();
     out.flush()?;
@@ -75,6 +83,7 @@ fn run_real(
         let _ =
             writeln!(err, "To replay the crash: {}", real.replay(&args.scenario, plan.header.seed));
     }
+    let outcome = check(&plan, summary.ending, report.filter(|_| args.check), err);
     if args.stats {
         let _ = write!(err, "{}", RealStatsTable(StatsTable { summary: &summary, wall_time }));
     }
@@ -103,7 +112,7 @@ fn run_real(
             }
         }
     }
-    Ok(summary.ending.into())
+    Ok(outcome)
 }
 
 /// Parses the value of `--gdb`.

@@ -28,8 +28,9 @@ pub(in crate::cli) struct RunArgs {
     #[arg(long, value_name = "NODE", value_delimiter = ',')]
     pub(in crate::cli) log: Vec<String>,
 
-    /// Check all invariants and print violations to stderr (see `sim help invariants`).
-    #[arg(long, conflicts_with = "server")]
+    /// Check all invariants and print violations to stderr (see `sim help invariants`). With
+    /// `--server`, only the four properties can be checked.
+    #[arg(long)]
     pub(in crate::cli) check: bool,
 
     /// The output format.

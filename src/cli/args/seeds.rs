@@ -140,8 +140,13 @@ pub(in crate::cli) struct SearchArgs {
     /// Replay each finding on this `redis-server` or `valkey-server`, and record the result in the
     /// finding's scenario file. Can be repeated.
     #[cfg(unix)]
-    #[arg(long, value_name = "PROGRAM", requires = "out")]
+    #[arg(long, value_name = "PROGRAM", requires = "out", conflicts_with = "on_server")]
     pub(in crate::cli) server: Vec<PathBuf>,
+
+    /// Search on this `redis-server` or `valkey-server` instead of the model, on virtual time
+    /// (Linux only). Findings are also shrunk on it.
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["version", "without", "with_each"])]
+    pub(in crate::cli) on_server: Option<PathBuf>,
 
     /// Split the seeds into shards and run only one, for example `0/4` for the first of four. If
     /// the index is omitted (`/4`), it is read from HQ_TASK_ID, SLURM_ARRAY_TASK_ID or
@@ -198,6 +203,10 @@ pub(in crate::cli) struct MergeArgs {
     /// The campaign directories to merge.
     #[arg(value_name = "DIR", required = true)]
     pub(in crate::cli) from: Vec<PathBuf>,
+
+    /// The server on which the campaigns ran. It is needed to shrink their failures.
+    #[arg(long, value_name = "PROGRAM")]
+    pub(in crate::cli) on_server: Option<PathBuf>,
 
     /// The directory for the merged campaign.
     #[arg(long, value_name = "DIR")]

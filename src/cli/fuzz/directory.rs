@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::error::{CliError, CliResult};
+use crate::cli::fuzz::on_server::{self, ServerRecord};
 use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::seeds::{self, Gap, TriedSeeds};
 use crate::cli::fuzz::{HTML_REPORT, TEXT_REPORT};
@@ -23,6 +24,7 @@ use sim_store::rules::Version;
 use sim_tools::fuzz::campaign::{Campaign, Finding, Hit, ShrinkCache};
 use sim_tools::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
 use sim_tools::fuzz::exhaustive::SearchBounds;
+use sim_tools::fuzz::on_server::ServerEvidence;
 use sim_tools::fuzz::profile::Profile;
 use sim_tools::fuzz::shrink::Shrunk;
 use sim_tools::fuzz::tally::Tally;
@@ -53,6 +55,8 @@ pub(super) struct CampaignState {
     tried: Vec<TriedSeeds>,
     pub(super) tally: Tally,
     pub(super) cut: ShrinkCache,
+    /// The real server on which the test cases ran, or `None` for the model.
+    pub(super) server: Option<ServerRecord>,
 }
 
 impl CampaignState {
@@ -71,6 +75,7 @@ impl CampaignState {
             tried,
             tally: Tally::default(),
             cut: ShrinkCache::new(),
+            server: None,
         }
     }
 
@@ -135,6 +140,8 @@ struct CampaignFile {
     explained: Option<Vec<StoredTriage<bool>>>,
     #[serde(default)]
     found: Vec<StoredFinding>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    server: Option<ServerRecord>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -152,6 +159,8 @@ struct StoredShrink {
     /// Missing in files written by older builds, in which case the scenario is run again.
     #[serde(default)]
     harm: Option<Harm>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    on_server: Option<ServerEvidence>,
 }
 
 impl StoredShrink {
@@ -167,7 +176,14 @@ impl StoredShrink {
             None => ViolationOrigin::of(&file, &self.breaks),
         };
         let harm = self.harm.unwrap_or_else(|| harm::of_scenario(&file));
-        Shrunk { file, proposals: self.proposals, cause, versions, harm }
+        Shrunk {
+            file,
+            proposals: self.proposals,
+            cause,
+            versions,
+            harm,
+            on_server: self.on_server.clone(),
+        }
     }
 }
 
@@ -202,6 +218,7 @@ impl From<&CampaignState> for CampaignFile {
             left: shrunk.as_ref().map(|shrunk| replay::text(&shrunk.file)),
             proposals: shrunk.as_ref().map_or(0, |shrunk| shrunk.proposals),
             harm: shrunk.as_ref().map(|shrunk| shrunk.harm),
+            on_server: shrunk.as_ref().and_then(|shrunk| shrunk.on_server.clone()),
             cause: shrunk.as_ref().map(|shrunk| shrunk.cause.clone()),
             versions: shrunk
                 .iter()
@@ -225,6 +242,7 @@ impl From<&CampaignState> for CampaignFile {
             likely: StoredTriage::list(&state.cut.likely),
             explained: Some(StoredTriage::list(&state.cut.explained)),
             found: found.collect(),
+            server: state.server.clone(),
         }
     }
 }
@@ -261,6 +279,7 @@ impl From<CampaignFile> for CampaignState {
             tried: written.tried,
             tally: written.tally,
             cut,
+            server: written.server,
         }
     }
 }
@@ -284,6 +303,8 @@ impl CampaignDir {
             return Ok((Some(dir), new));
         }
         let (before, mut state) = read(path)?;
+        on_server::check_same(path, state.server.as_ref(), new.server.as_ref())?;
+        state.server.clone_from(&new.server);
         let differs = |what: &str| {
             let message = format!("{} contains a campaign with a different {what}", path.display());
             CliError::usage(message, "use a new `--out` directory for this campaign")
@@ -499,6 +520,7 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
             all = Some((campaign, state));
             continue;
         };
+        on_server::check_same(path, state.server.as_ref(), joint.server.as_ref())?;
         let fail = |what: &str, hint: &str| {
             let message = format!("{} {what}", path.display());
             Err(CliError::usage(message, hint))

@@ -4,6 +4,7 @@ mod base;
 mod directory;
 mod earlier;
 mod exhaustive;
+mod on_server;
 mod part;
 #[cfg(unix)]
 mod real;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use crate::cli::args::{FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::directory::{CampaignDir, CampaignState};
+use crate::cli::fuzz::on_server::ServerRecord;
 use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::search::{CampaignRun, Limits};
 use crate::cli::fuzz::seeds::{GAPS_MAX, Gap};
@@ -33,6 +35,7 @@ use sim_store::rules::Version;
 use sim_tools::fuzz::campaign::{Campaign, Finding};
 use sim_tools::fuzz::cause::RuleChange;
 use sim_tools::fuzz::kind::FaultKind;
+use sim_tools::fuzz::on_server::FuzzedServer;
 use sim_tools::fuzz::profile::{Profile, VariedSetting};
 use sim_tools::fuzz::{Signature, embed_files, shrink, trial};
 use sim_tools::report::fuzz::exhaustive::verdict;
@@ -69,7 +72,8 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     if let Some(id) = &args.show {
         return show::run(id, args, out);
     }
-    let campaign = campaign(args)?;
+    let server = on_server::probe(args.on_server.as_ref())?;
+    let campaign = campaign(args, server.as_ref())?;
     if args.with_each {
         return with_each(&campaign, args, out);
     }
@@ -94,12 +98,14 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     };
     let signals = Signals::watch();
     let last = last_case.or(limits.time.is_none().then_some(limits.last));
-    let new = CampaignState::new(&campaign, part, first, last);
+    let mut new = CampaignState::new(&campaign, part, first, last);
+    new.server = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
     let (dir, state) = match &args.out {
         Some(path) => CampaignDir::open(path, &campaign, new, err)?,
         None => (None, new),
     };
-    let mut run = CampaignRun { campaign, state, dir, jobs: jobs::pool(&args.jobs)?, signals };
+    let mut run =
+        CampaignRun { campaign, server, state, dir, jobs: jobs::pool(&args.jobs)?, signals };
     exhaustive::announce(&run, err)?;
     let (findings, interruption) = run.search(&limits, err)?;
     let outcome = report(&run, &findings, show::command(args), args.full, out)?;
@@ -117,6 +123,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     match interruption {
         Some(interruption) => Err(interruption.error(run.dir.is_some())),
         None if outcome == ExitStatus::Success => {
+            on_server::check_completed(&run.state.tally)?;
             exhaustive::check_finished(&run).map(|()| outcome)
         }
         None => Ok(outcome),
@@ -148,7 +155,7 @@ fn uses_first_default(dir: &Path) -> bool {
 }
 
 /// Builds the campaign's profile and base scenario from the command-line arguments.
-fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
+fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campaign> {
     let mut profile = match Profile::named(&args.profile) {
         Some(_)
             if args.profile == "default" && args.out.as_deref().is_some_and(uses_first_default) =>
@@ -180,8 +187,14 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     if args.out.as_deref().and_then(directory::profile).is_some_and(|it| it.is_first_generator()) {
         profile.use_first_generator();
     }
+    if let Some(server) = server {
+        on_server::restrict(server, &mut profile)?;
+    }
     let base = args.scenario.as_ref().map(|path| base::load(path, &args.set, &profile));
     let mut campaign = Campaign { profile, ground: base.transpose()? };
+    if let Some(server) = server {
+        on_server::check(server, &campaign)?;
+    }
     if args.without.is_some() {
         enable_known_fixes(&mut campaign)?;
     }
@@ -213,11 +226,12 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
 fn report(
     run: &CampaignRun,
     findings: &[Finding],
-    replay: ReplayCommand,
+    mut replay: ReplayCommand,
     is_full: bool,
     out: &mut dyn io::Write,
 ) -> CliResult {
     let report = FuzzReport { tally: &run.state.tally, findings };
+    replay.run_args.extend(run.state.server.iter().flat_map(ServerRecord::run_args));
     let details = run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT));
     let context = ReportContext { replay, details, ..context(&run.campaign, &run.state) };
     let folder = run.dir.as_ref().map(CampaignDir::findings);
@@ -239,22 +253,29 @@ fn report(
 
 /// Returns the context that all forms of the report share.
 fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
-    let is_promised = |it: &&Signature| campaign.ground.iter().any(|base| base.promises(it));
+    let is_promised =
+        |it: &&Signature| it.is_crash() || campaign.ground.iter().any(|base| base.promises(it));
     let failed_promises = state.tally.broken.keys().filter(is_promised).cloned().collect();
     let notes = match &campaign.profile.exhaustive {
         _ if state.is_of_earlier_checker() => earlier::NOTE.map(str::to_owned).into(),
         Some(space) => verdict(space, &state.tally),
         None => Vec::new(),
     };
+    let notes =
+        [state.server.iter().flat_map(|it| it.notes(&state.tally)).collect(), notes].concat();
     ReportContext { notes, failed_promises, ..ReportContext::default() }
 }
 
 /// Runs `sim fuzz merge`.
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
-    let (campaign, state) = directory::merged(&args.from)?;
+    let (campaign, mut state) = directory::merged(&args.from)?;
+    let server = on_server::probe(args.on_server.as_ref())?;
+    let record = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
+    on_server::check_same(&args.from[0], state.server.as_ref(), record.as_ref())?;
+    state.server = record;
     let dir = args.out.as_ref().map(|path| CampaignDir::create(path, &campaign)).transpose()?;
     let jobs = jobs::pool(&args.jobs)?;
-    let mut search = CampaignRun { campaign, state, dir, jobs, signals: Signals::watch() };
+    let mut search = CampaignRun { campaign, server, state, dir, jobs, signals: Signals::watch() };
     let (findings, cuts) = search.shrink_failures()?;
     // Any shard can rebuild a finding, because they all have the same settings.
     let replay = show::command_for_dir(args.out.as_ref().unwrap_or(&args.from[0]));
@@ -262,6 +283,9 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
     let gaps = search.state.gaps();
     match cuts {
         Some(interruption) => Err(interruption.error(false)),
+        None if gaps.is_empty() && outcome == ExitStatus::Success => {
+            on_server::check_completed(&search.state.tally).map(|()| outcome)
+        }
         None if gaps.is_empty() => Ok(outcome),
         None => Err(incomplete(&gaps)),
     }
@@ -275,6 +299,11 @@ fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
     let is_complete = Cell::new(true);
     let findings = earlier::findings(&state).unwrap_or_else(|| {
         state.begin_shrinking();
+        if state.server.is_some() {
+            let (findings, are_all) = FuzzedServer::stored_findings(&state.tally, &mut state.cut);
+            is_complete.set(are_all);
+            return findings;
+        }
         campaign.findings(&state.tally, &mut state.cut, || {
             is_complete.set(false);
             false

@@ -11,6 +11,7 @@ use crate::cli::progress::Progress;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
 use sim_tools::fuzz::campaign::Finding;
+use sim_tools::fuzz::on_server::FuzzedServer;
 use sim_tools::fuzz::trial;
 use sim_tools::verify::{
     BackendKind, Experiment, RealReproduction, RealServer, RunBackend, Sample,
@@ -71,7 +72,7 @@ pub(super) fn try_all(
     Ok(())
 }
 
-/// Replays a finding on `server` and describes whether the violation's symptoms appeared.
+/// Replays a finding on `server` and describes whether the violation occurred.
 fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
     let mut plan = trial::load(&finding.shrunk.file).map_err(CliError::Rejected)?;
     skip_model_only_parts(&mut plan);
@@ -83,16 +84,23 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
         BackendKind::WallClock => (WALL_CLOCK_RUNS, format!("{} (wall clock)", server.program)),
         _ => (VIRTUAL_RUNS, server.program.to_string()),
     };
+    let target = &finding.signature;
+    if let RunBackend::VirtualTime(servers) = backend
+        && (target.invariant.property().is_some() || target.promise().is_some())
+    {
+        return Ok(match FuzzedServer::new(servers.clone()).reproductions(&plan, target, runs) {
+            Ok(seen) => describe_count(seen, runs, &server),
+            Err(error) => format!("skipped on {server}: {error}"),
+        });
+    }
+    // The exact safety checks need the internal state of the nodes, so compare their symptoms.
     let experiment = Experiment {
         plan: &plan,
         real: Sample { threads: NonZeroUsize::MIN, ..Sample::new(backend, plan.header.seed, runs) },
         reference: Sample::new(RunBackend::Model, Seed(1), SEEDS),
     };
     Ok(match experiment.sightings(finding.signature.invariant) {
-        Ok(RealReproduction::Seen(0, runs)) => format!("not reproduced on {server} in {runs} runs"),
-        Ok(RealReproduction::Seen(seen, runs)) => {
-            format!("reproduced on {server} in {seen} of {runs} runs")
-        }
+        Ok(RealReproduction::Seen(seen, runs)) => describe_count(seen, runs, &server),
         Ok(RealReproduction::EndedAlike(alike, runs)) => {
             format!("same final state as the simulator on {server} in {alike} of {runs} runs")
         }
@@ -105,4 +113,11 @@ fn replay(finding: &Finding, server: &RealServer) -> CliResult<String> {
         // Report the error and continue with the other findings.
         Err(error) => format!("skipped on {server}: {error}"),
     })
+}
+
+fn describe_count(seen: usize, runs: usize, server: &str) -> String {
+    match seen {
+        0 => format!("not reproduced on {server} in {runs} runs"),
+        _ => format!("reproduced on {server} in {seen} of {runs} runs"),
+    }
 }

@@ -16,6 +16,7 @@ use sim_scenario::units::plural;
 use sim_store::rng::Seed;
 use sim_tools::fuzz::Signature;
 use sim_tools::fuzz::campaign::{Campaign, Finding, ShrinkProgress};
+use sim_tools::fuzz::on_server::FuzzedServer;
 use sim_tools::fuzz::tally::Tally;
 
 /// The maximum number of test cases to run between checks of the clock and signals.
@@ -34,6 +35,8 @@ pub(super) struct Limits {
 
 pub(super) struct CampaignRun {
     pub(super) campaign: Campaign,
+    /// The real server that replaces the model.
+    pub(super) server: Option<FuzzedServer>,
     pub(super) state: CampaignState,
     pub(super) dir: Option<CampaignDir>,
     pub(super) jobs: rayon::ThreadPool,
@@ -89,11 +92,12 @@ impl CampaignRun {
         self.write_findings(&findings, true)?;
         let (plans, seconds) = (self.state.tally.plans - before, searching.as_secs_f64());
         let (speed, rest) = (plans as f64 / seconds, watch.elapsed().as_secs_f64() - seconds);
+        let digits = usize::from(self.server.is_some());
         let plans = plural(plans as usize, "test case");
         // The message is only informational, so ignore write errors.
         let _ = writeln!(
             err,
-            "{plans} in {seconds:.1} s, {speed:.0} per second; {rest:.1} s shrinking"
+            "{plans} in {seconds:.1} s, {speed:.digits$} per second; {rest:.1} s shrinking"
         );
         Ok((findings, interruption))
     }
@@ -134,7 +138,12 @@ impl CampaignRun {
 
     /// Runs the test cases of `seeds` without recording them.
     pub(super) fn run_batch(&self, seeds: Vec<Seed>) -> CliResult<Tally> {
-        self.jobs.install(|| self.campaign.run(seeds)).map_err(CliError::Rejected)
+        self.jobs
+            .install(|| match &self.server {
+                Some(server) => server.run(&self.campaign, seeds),
+                None => self.campaign.run(seeds),
+            })
+            .map_err(CliError::Rejected)
     }
 
     /// Starts the progress line. Also returns the counter of distinct violations that it displays.
@@ -254,6 +263,13 @@ impl CampaignRun {
         }
         self.state.begin_shrinking();
         let CampaignState { tally, cut, .. } = &mut self.state;
+        if let Some(server) = &self.server {
+            let (campaign, signals, watch) = (&self.campaign, &self.signals, Stopwatch::start());
+            let is_cancelled =
+                || signals.caught().is_some() || limit.is_some_and(|it| watch.elapsed() >= it);
+            let pass = || server.findings(campaign, tally, cut, should_continue, &is_cancelled);
+            return self.jobs.install(pass);
+        }
         let (campaign, copy, mut cache) = (self.campaign.clone(), tally.clone(), cut.clone());
         let (sender, receiver) = mpsc::channel();
         self.jobs.spawn(move || {

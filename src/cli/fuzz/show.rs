@@ -9,6 +9,7 @@ use crate::cli::fuzz::{directory, exhaustive};
 use crate::cli::jobs;
 use sim_store::rng::Seed;
 use sim_tools::fuzz::campaign::{Campaign, ShrinkCache};
+use sim_tools::fuzz::on_server::FuzzedServer;
 use sim_tools::report::fuzz::{ReplayCommand, finding_id, replay};
 
 /// Prints the test case of a seed, or the shrunk scenario of a finding ID.
@@ -18,10 +19,13 @@ pub(super) fn run(id: &str, args: &SearchArgs, out: &mut dyn io::Write) -> CliRe
         let hint = "expected a seed such as `42`, or the ID of a finding such as `42-9f3c`";
         CliError::usage(format!("invalid `--show {id}`"), hint)
     })?;
+    let server = super::on_server::probe(args.on_server.as_ref())?;
+    let mut is_stored_only = false;
     let (campaign, cache) = match &args.out {
-        None => (super::campaign(args)?, ShrinkCache::new()),
+        None => (super::campaign(args, server.as_ref())?, ShrinkCache::new()),
         Some(dir) if campaign_args(args).is_empty() => {
             let (campaign, state) = directory::merged(std::slice::from_ref(dir))?;
+            is_stored_only = state.server.is_some();
             (campaign, state.cut)
         }
         Some(_) => {
@@ -35,31 +39,49 @@ pub(super) fn run(id: &str, args: &SearchArgs, out: &mut dyn io::Write) -> CliRe
     }
     let text = match hash {
         None => replay::text(&campaign.plan(seed)),
-        Some(_) => jobs::pool(&args.jobs)?.install(|| finding(&campaign, &cache, seed, id))?,
+        Some(_) => match saved(&cache, id) {
+            None if !is_stored_only => {
+                jobs::pool(&args.jobs)?.install(|| rebuilt(&campaign, server.as_ref(), seed, id))?
+            }
+            saved => saved,
+        }
+        .ok_or_else(|| {
+            let hint =
+                "pass the scenario and the options of the search that reported it, or its `--out`";
+            CliError::usage(format!("this campaign has no finding `{id}`"), hint)
+        })?,
     };
     out.write_all(text.as_bytes())?;
     Ok(ExitStatus::Success)
 }
 
-/// Returns a finding's scenario. Shrinking is deterministic, so a finding that was not saved can be
-/// rebuilt from its seed.
-fn finding(campaign: &Campaign, cache: &ShrinkCache, seed: Seed, id: &str) -> CliResult<String> {
-    let mut saved = cache.shrunk.iter();
-    if let Some(((signature, _), Some(shrunk))) =
-        saved.find(|((signature, seed), _)| finding_id(Seed(*seed), signature) == id)
-    {
-        return Ok(replay::diagnosed(shrunk, signature));
-    }
-    let tally = campaign.run_one(seed).map_err(CliError::Rejected)?;
+fn saved(cache: &ShrinkCache, id: &str) -> Option<String> {
+    let mut all = cache.shrunk.iter();
+    let ((signature, _), shrunk) =
+        all.find(|((signature, seed), _)| finding_id(Seed(*seed), signature) == id)?;
+    Some(replay::diagnosed(shrunk.as_ref()?, signature))
+}
+
+/// Rebuilds a finding that was not saved from its seed. Shrinking is deterministic.
+fn rebuilt(
+    campaign: &Campaign,
+    server: Option<&FuzzedServer>,
+    seed: Seed,
+    id: &str,
+) -> CliResult<Option<String>> {
+    let tally = match server {
+        Some(server) => server.run(campaign, vec![seed]),
+        None => campaign.run_one(seed),
+    };
+    let tally = tally.map_err(CliError::Rejected)?;
     let signature = tally.broken.keys().find(|signature| finding_id(seed, signature) == id);
-    let text = signature.and_then(|signature| {
-        Some(replay::diagnosed(&campaign.shrink(seed, signature)?, signature))
-    });
-    text.ok_or_else(|| {
-        let hint =
-            "pass the scenario and the options of the search that reported it, or its `--out`";
-        CliError::usage(format!("this campaign has no finding `{id}`"), hint)
-    })
+    Ok(signature.and_then(|signature| {
+        let shrunk = match server {
+            Some(server) => server.shrink(&campaign.plan(seed), signature, &|| false),
+            None => campaign.shrink(seed, signature),
+        };
+        Some(replay::diagnosed(&shrunk?, signature))
+    }))
 }
 
 /// Returns the replay command for a campaign that is saved in `dir`.
@@ -80,6 +102,7 @@ fn campaign_args(args: &SearchArgs) -> Vec<String> {
     let options = [
         ("--profile", Some(args.profile.clone()).filter(|name| name != "default")),
         ("--as", args.version.clone()),
+        ("--on-server", args.on_server.as_deref().map(text)),
         ("--without", args.without.clone()),
     ];
     let set = args.set.iter().map(|setting| ("--set", Some(setting.clone())));

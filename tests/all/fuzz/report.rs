@@ -56,7 +56,8 @@ impl Results {
         let harm = Harm { lost_keys, downtime: Span::secs(downtime), ..Harm::default() };
         self.add_unshrunk(signature.clone(), seed, harm);
         let (file, versions) = (self.file.clone(), Vec::new());
-        let shrunk = Shrunk { file, proposals: 0, cause: cause.clone(), versions, harm };
+        let shrunk =
+            Shrunk { file, proposals: 0, cause: cause.clone(), versions, harm, on_server: None };
         let (kinds, seed) = (Kinds::of(&shrunk.file), Seed(seed));
         self.findings.push(Finding { signature, also: Vec::new(), kinds, seed, shrunk, cause });
     }

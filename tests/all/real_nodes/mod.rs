@@ -5,6 +5,7 @@
 mod catalogue;
 mod debugging;
 mod measure;
+mod properties;
 mod random;
 mod run;
 mod story;

@@ -13,7 +13,7 @@ use crate::support::served::wait_until;
 
 const FORMED: &str = "[cluster]\nmasters = 3\nformed = true\n";
 
-fn scenario(tables: &str, steps: &[&str]) -> String {
+pub fn scenario(tables: &str, steps: &[&str]) -> String {
     let steps: String = steps.iter().map(|step| format!("  {step:?},\n")).collect();
     format!("{tables}[script]\nsteps = [\n{steps}]\n")
 }
@@ -30,7 +30,7 @@ int main(int argc, char **argv) {
 "#;
 
 /// Creates a project with `a.toml` and the program `./fake`.
-fn with_fake_server(text: &str) -> Project {
+pub fn with_fake_server(text: &str) -> Project {
     let project = Project::with(&[("a.toml", text), ("fake.c", FAKE_SERVER)]);
     let mut cc = Command::new("cc");
     assert!(
@@ -40,7 +40,7 @@ fn with_fake_server(text: &str) -> Project {
 }
 
 /// Creates a project with `a.toml`, and links `./s0`, `./s1` and so on to the real servers.
-fn with_real_servers(text: &str) -> (Project, Vec<String>) {
+pub fn with_real_servers(text: &str) -> (Project, Vec<String>) {
     let project = Project::with(&[("a.toml", text)]);
     let links = servers().into_iter().enumerate().map(|(index, server)| {
         let name = format!("./s{index}");
@@ -59,7 +59,7 @@ fn unsupported_steps_and_keys_are_refused_with_their_lines() {
         "crash 7001 before fsync",
         "upgrade 7002 to valkey-9.1",
         "send on 7000 config set dir /",
-        "expect invariants hold",
+        "expect invariant one-vote-per-epoch holds",
     ];
     let finished = with_fake_server(&scenario(&tables, &steps)).sim("run a.toml --server ./fake");
     finished.assert(2, &["a.toml:4:", "`defects` is not supported", "--server valkey-9.1=PATH"]);
@@ -88,7 +88,6 @@ fn a_scenario_names_labels_and_never_paths() {
 fn conflicting_options_are_rejected() {
     let project = with_fake_server(&scenario(FORMED, &["wait 1s"]));
     for (args, text) in [
-        ("run a.toml --server ./fake --check", "--check"),
         ("run a.toml --server ./fake --as redis-7.0", "`--as` cannot be used"),
         ("run a.toml --server ./fake --server ./fake", "only one `--server`"),
         ("run a.toml --server a=./fake", "every `--server` has a label"),
@@ -109,8 +108,9 @@ fn a_server_that_does_not_start_is_quoted() {
 
 #[test]
 fn test_skips_an_unsupported_scenario_unless_it_is_named() {
-    let project = with_fake_server(&scenario(FORMED, &["expect invariants hold"]));
-    project.sim("test . --server ./fake").assert(0, &["ignored, line 6: `expect invariants`"]);
+    let project =
+        with_fake_server(&scenario(FORMED, &["expect invariant one-vote-per-epoch holds"]));
+    project.sim("test . --server ./fake").assert(0, &["ignored, line 6: `expect invariant one"]);
     project.sim("test a.toml --server ./fake").assert(2, &["a.toml:6:"]);
 }
 

@@ -30,6 +30,7 @@ pub mod kind;
 pub mod known;
 pub(crate) mod legacy;
 mod names;
+pub mod on_server;
 pub mod profile;
 mod promise;
 pub mod shrink;

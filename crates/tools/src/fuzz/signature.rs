@@ -10,6 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::fuzz::legacy;
 use sim_engine::invariants::{Invariant, Violation, violation_property};
 
+const CRASH_PREFIX: &str = "the server crashed: ";
+
 /// Identifies a violation by its invariant and kind, ignoring times and nodes.
 ///
 /// A signature is displayed as `invariant: message` and stored as `invariant: id`. A broken promise
@@ -32,6 +34,18 @@ impl Signature {
     #[must_use]
     pub fn of_promise(step: &str) -> Signature {
         Signature { invariant: Invariant::Promise, way: step.to_owned().into() }
+    }
+
+    /// Returns the signature of a real server's crash, such as a failed assertion. Every scenario
+    /// implicitly promises that no server crashes.
+    #[must_use]
+    pub fn of_crash(site: &str) -> Signature {
+        Signature::of_promise(&format!("{CRASH_PREFIX}{site}"))
+    }
+
+    #[must_use]
+    pub fn is_crash(&self) -> bool {
+        self.promise().is_some_and(|text| text.starts_with(CRASH_PREFIX))
     }
 
     /// Returns the text of the `expect` step if this is a broken promise.

@@ -39,6 +39,9 @@ pub struct Tally {
     pub exemptions: BTreeMap<Exemption, u64>,
     #[serde(default)]
     pub harm: BTreeMap<HarmKind, HarmCount>,
+    /// The error for each seed whose run on a real server had no result.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub incomplete: BTreeMap<u64, String>,
     pub broken: BTreeMap<Signature, Hits>,
     /// The test cases in `broken`, grouped by their likely cause.
     #[serde(default)]
@@ -154,7 +157,14 @@ impl Tally {
         self.harm.entry(kind).and_modify(|total| total.merge(count)).or_insert(count);
     }
 
+    /// Records a test case that neither passed nor failed.
+    pub fn add_incomplete(&mut self, seed: Seed, error: String) {
+        self.plans += 1;
+        self.incomplete.insert(seed.0, error);
+    }
+
     pub fn merge(&mut self, other: &Tally) {
+        self.incomplete.extend(other.incomplete.clone());
         self.plans += other.plans;
         for (&kind, count) in &other.kinds {
             *self.kinds.entry(kind).or_default() += count;

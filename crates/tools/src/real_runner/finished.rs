@@ -5,6 +5,7 @@ use std::{fmt, io};
 
 use crate::real_runner::view::{NodeSource, RealView};
 use crate::real_runner::{Trace, TurnRecording};
+use sim_engine::invariants::Report;
 use sim_engine::network::NodeNo;
 use sim_runner::runner::interpreter::ClusterView;
 use sim_runner::runner::record::{Ending, Summary};
@@ -37,6 +38,10 @@ pub struct RealFinished {
     /// The nodes that crashed although the scenario did not ask for it. The script continues after
     /// a crash, but the summary reports the first crash as the run's failure.
     pub crashed: Vec<NodeNo>,
+    /// Identifies the first crash across runs, for example by the failed assertion.
+    pub crash_site: Option<String>,
+    /// The results for the four properties, if the options or the script asked for them.
+    pub report: Option<Report>,
     /// How the script ended, regardless of any crashes.
     pub script_ending: Ending,
     pub recording: TurnRecording,

@@ -9,6 +9,7 @@ use crate::real_runner::Servers;
 use crate::real_runner::allowed::{
     Untranslated, in_file_order, not_allowed, refused, too_many_nodes,
 };
+use sim_engine::invariants::Invariant;
 use sim_engine::world::Fault;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::file::Directive;
@@ -94,8 +95,11 @@ fn of_step(planned: &PlannedStep, servers: &Servers) -> Option<Diagnostic> {
     let refuse = |what: &str, label| Some(refused(what, planned.span.clone(), label));
     let verb = planned.text.split_whitespace().next().unwrap_or_default();
     match &planned.step {
-        Step::ExpectInvariants(_) => {
-            refuse("expect invariants", "invariants need the internal state of simulated nodes")
+        Step::ExpectInvariants(which) if which.iter().all(|it| it.property().is_none()) => {
+            let refusal =
+                refuse(&planned.text, "this needs the internal state of simulated nodes")?;
+            let names = Invariant::PROPERTIES.map(Invariant::name).join(", ");
+            Some(refusal.hint(format!("real servers can be checked for {names}, and their views")))
         }
         Step::Upgrade(_, version) => {
             servers.of_version(*version).is_none().then(|| no_program_of(*version, &planned.span))

@@ -2,6 +2,7 @@
 //! are defined once for real and simulated nodes.
 
 use std::collections::BTreeSet;
+use std::ops::DerefMut;
 
 use crate::real_runner::events::{self, BUG_REPORT_START, EventSink};
 use crate::real_runner::{Trace, TraceEvent};
@@ -18,23 +19,18 @@ use sim_store::time::{EventId, Span, Time, Wall};
 impl Trace {
     /// Sends `observer` the [records](sim_engine::world::observe) of faults, commands and notices.
     pub fn replay(&self, plan: &Plan, observer: &mut dyn Observer) {
-        let (wants, start) = (observer.wants(), plan.header.start);
-        let crashed = BTreeSet::new();
-        events::read(
-            plan,
-            self,
-            &mut ObserverRecords { observer, wants, start, now: Time::ZERO, crashed },
-        );
+        events::read(plan, self, ObserverRecords::new(plan, observer));
     }
 
     /// Adds the events of the run to a story.
     pub fn add_to(&self, plan: &Plan, story: &mut ObservedStory<'_>) {
-        events::read(plan, self, &mut StoryEvents { story, is_in_script: false });
+        events::read(plan, self, StoryEvents { story, is_in_script: false });
     }
 }
 
-struct ObserverRecords<'o> {
-    observer: &'o mut dyn Observer,
+/// Converts events into the records of an observer, which `O` owns or borrows.
+pub(super) struct ObserverRecords<O> {
+    pub(super) observer: O,
     wants: Wants,
     start: Wall,
     now: Time,
@@ -42,7 +38,12 @@ struct ObserverRecords<'o> {
     crashed: BTreeSet<NodeNo>,
 }
 
-impl ObserverRecords<'_> {
+impl<O: DerefMut<Target: Observer>> ObserverRecords<O> {
+    pub(super) fn new(plan: &Plan, observer: O) -> Self {
+        let (wants, start) = (observer.wants(), plan.header.start);
+        ObserverRecords { observer, wants, start, now: Time::ZERO, crashed: BTreeSet::new() }
+    }
+
     fn record(&mut self, what: RecordPayload<'_>, ids: &Ids) {
         let is_repeated = match what {
             RecordPayload::Crashed { node } => !self.crashed.insert(node),
@@ -60,7 +61,7 @@ impl ObserverRecords<'_> {
     }
 }
 
-impl EventSink for ObserverRecords<'_> {
+impl<O: DerefMut<Target: Observer>> EventSink for ObserverRecords<O> {
     fn begin(&mut self, at: Time, event: &TraceEvent, ids: &Ids) {
         self.now = at;
         let what = match *event {
@@ -99,7 +100,18 @@ impl EventSink for StoryEvents<'_, '_> {
     fn push(&mut self, act: Act, is_found: bool, ids: &Ids) {
         // A timeline begins with the first action, and setting up the cluster does not count.
         let is_action = matches!(act, Act::Fault(_) | Act::Notice(_, Notice::Ordered(_)));
-        if self.is_in_script || !is_action {
+        let is_for_checker = matches!(
+            act,
+            Act::Notice(
+                _,
+                Notice::Obeyed(_)
+                    | Notice::MasterLink { .. }
+                    | Notice::Imported { .. }
+                    | Notice::Stalled(_)
+                    | Notice::Serving
+            )
+        );
+        if !is_for_checker && (self.is_in_script || !is_action) {
             self.story.push(act, is_found, ids);
         }
     }

@@ -51,6 +51,12 @@ impl Servers {
         self.default.server().to_string()
     }
 
+    /// Returns a hash that identifies the build of the default program.
+    #[must_use]
+    pub fn default_hash(&self) -> u64 {
+        self.default.hash()
+    }
+
     /// Returns the distinct versions that a plan's nodes start with, such as
     /// `Redis 7.0.15 and Valkey 9.1.2`.
     #[must_use]

@@ -4,6 +4,7 @@ use sim_node::wire::flags::Flags;
 use sim_runner::runner::interpreter::info_field;
 use sim_scenario::listing::NodeLine;
 use sim_store::resp::{Args, Reply, args};
+use sim_store::slot::Slot;
 
 /// The cluster state of one node.
 #[derive(Debug, Clone)]
@@ -41,6 +42,12 @@ impl NodeSnapshot {
     #[must_use]
     pub fn current_epoch(&self) -> Option<u64> {
         info_field(&self.info, "cluster_current_epoch")?.parse().ok()
+    }
+
+    /// Returns the slots that the node has in the IMPORTING state.
+    pub fn importing(&self) -> impl Iterator<Item = Slot> {
+        let entries = self.nodes.split('[').skip(1);
+        entries.filter_map(|entry| Slot::new(entry.split_once("-<-")?.0.parse().ok()?))
     }
 
     /// Returns the node's line for itself.

@@ -8,7 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_runner::runner::record::Outcome;
 use sim_store::resp::Args;
-use sim_store::time::Time;
+use sim_store::time::{Span, Time};
 
 /// Everything that was observed during a run, in time order. It includes the cluster's startup,
 /// which precedes the script.
@@ -33,6 +33,32 @@ pub enum TraceEvent {
     Exit(NodeNo, ExitStatus),
     /// A step or redis-cli sent a command to a node. The commands of workloads are not recorded.
     Command(NodeNo, Arc<Args>),
+    /// A node has executed a CLUSTER command without an error. The reply may never arrive.
+    Executed(NodeNo, Arc<Args>),
+    /// A replica's link to its master came up, after a sync, or went down.
+    MasterLink { node: NodeNo, up: bool },
+    /// A process has loaded its data.
+    Loaded(NodeNo),
+    /// A node replies again after it was blocked for this long, for example in MIGRATE.
+    Stalled(NodeNo, Span),
     /// A workload was stopped and audited.
     Workload(Box<Outcome>),
+}
+
+impl TraceEvent {
+    /// Returns the node that an observation is about. Faults and steps have none.
+    #[must_use]
+    pub fn node(&self) -> Option<NodeNo> {
+        match *self {
+            TraceEvent::Snapshot(node, _)
+            | TraceEvent::Log(node, _)
+            | TraceEvent::Exit(node, _)
+            | TraceEvent::Command(node, _)
+            | TraceEvent::Executed(node, _)
+            | TraceEvent::MasterLink { node, .. }
+            | TraceEvent::Loaded(node)
+            | TraceEvent::Stalled(node, _) => Some(node),
+            TraceEvent::Step(_) | TraceEvent::Fault(_) | TraceEvent::Workload(_) => None,
+        }
+    }
 }

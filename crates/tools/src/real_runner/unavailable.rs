@@ -30,6 +30,10 @@ impl Servers {
         match *self {}
     }
 
+    pub fn default_hash(&self) -> u64 {
+        match *self {}
+    }
+
     pub fn title(&self, _: &Plan) -> String {
         match *self {}
     }

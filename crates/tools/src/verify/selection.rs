@@ -13,8 +13,8 @@ use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 
-/// Prepares a plan for a comparison. Invariants need the internal state of every node, which real
-/// servers do not provide. Version rules stay in effect, but only on the simulated side.
+/// Prepares a plan for a comparison. Invariants are not compared, because real servers can only be
+/// checked for some of them. Version rules stay in effect, but only on the simulated side.
 pub fn skip_model_only_parts(plan: &mut Plan) {
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
     plan.model_keys.retain(|key| key.value != "rules");

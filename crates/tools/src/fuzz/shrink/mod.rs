@@ -34,7 +34,6 @@
 mod added;
 mod candidate;
 mod nodes;
-#[cfg(all(feature = "servers", unix))]
 mod predicate;
 mod promise;
 mod renumber;
@@ -44,6 +43,7 @@ mod times;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
+pub(super) use predicate::shrink_violation_while;
 #[cfg(all(feature = "servers", unix))]
 pub(crate) use predicate::shrink_while;
 
@@ -51,6 +51,7 @@ use crate::fuzz::cause::{ViolationCause, ViolationOrigin};
 use crate::fuzz::evidence::own_seed_and_others;
 use crate::fuzz::find_first::find_first;
 use crate::fuzz::harm;
+use crate::fuzz::on_server::ServerEvidence;
 use crate::fuzz::promise::is_promise;
 use crate::fuzz::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::fuzz::shrink::promise::PromiseGuard;
@@ -80,6 +81,8 @@ pub struct Shrunk {
     pub versions: Vec<&'static str>,
     /// The harm of running `file` to its end.
     pub harm: Harm,
+    /// The run of `file` on a real server, if it was shrunk there.
+    pub on_server: Option<ServerEvidence>,
 }
 
 /// Shrinks `file` as far as possible while it still triggers `target`.
@@ -146,7 +149,14 @@ impl<'a> ShrinkGoal<'a> {
         let ViolationOrigin { cause, versions } = ViolationOrigin::of(&plan.file(), self.target);
         name_the_invariant(&mut plan, self.target);
         let file = plan.file();
-        Some(Shrunk { harm: harm::of_scenario(&file), file, proposals, cause, versions })
+        Some(Shrunk {
+            harm: harm::of_scenario(&file),
+            file,
+            proposals,
+            cause,
+            versions,
+            on_server: None,
+        })
     }
 
     /// Tries a few seeds, and returns a copy of `file` with the first one that triggers the

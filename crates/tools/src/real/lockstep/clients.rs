@@ -36,6 +36,14 @@ pub enum ClientState {
     Closed,
 }
 
+/// The writes of a server to one connection, whether or not they have arrived.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ServerWrites {
+    pub count: u64,
+    /// True if the last write began with an error reply.
+    pub is_error: bool,
+}
+
 #[derive(Debug)]
 struct StreamClient {
     state: ClientState,
@@ -128,6 +136,13 @@ impl Cluster {
         let bytes = std::mem::take(&mut self.clients.get(client).received);
         self.net.consume(self.now(), client.0, bytes.len());
         bytes
+    }
+
+    /// Returns the writes of the node that the client is connected to.
+    #[must_use]
+    pub fn server_writes(&self, node: NodeNo, client: &ClientId) -> ServerWrites {
+        let running = self.nodes[node.index()].running.as_ref();
+        running.and_then(|it| it.sockets.writes(client.0.other())).unwrap_or_default()
     }
 
     /// Returns the outcome of a TCP keepalive probe sent now.

@@ -20,7 +20,7 @@ mod protocol;
 mod sockets;
 mod watchdog;
 
-pub use clients::{ClientId, ClientKey, ClientState};
+pub use clients::{ClientId, ClientKey, ClientState, ServerWrites};
 pub use cluster::{Cluster, LockstepSetup, MachineStatus, Stepped};
 pub use debugger::Breakpoint;
 pub use error::{Hang, LockstepError};

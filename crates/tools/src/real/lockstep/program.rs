@@ -70,6 +70,16 @@ impl ProbedProgram {
         &self.0.version_line
     }
 
+    /// Returns a hash of the version line and of the file. The line has a build ID, which also
+    /// covers the server behind a wrapper script, but a reproducible build keeps it after a patch.
+    #[must_use]
+    pub fn hash(&self) -> u64 {
+        let mut hash = Fingerprint::default();
+        hash.absorb_bytes(self.version_line().as_bytes());
+        hash.absorb_bytes(&std::fs::read(&self.server().path).unwrap_or_default());
+        hash.value()
+    }
+
     pub(super) fn library(&self) -> &Path {
         &self.0.library
     }

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use rustix::io::Errno;
 
+use crate::real::lockstep::ServerWrites;
 use crate::real::lockstep::protocol::{DriverRecord, MAX_SOCKETS, SocketCall, WINDOW};
 use sim_engine::network::streams::{DRAIN_STEP, StreamEvent, Streams};
 use sim_engine::network::{NodeNo, Site};
@@ -26,6 +27,7 @@ pub(super) enum SocketCallError {
 
 #[derive(Debug)]
 struct NodeConnection {
+    writes: ServerWrites,
     /// `None` after `shutdown`, and for the hidden connection.
     link: Option<LinkId>,
     /// Data that has arrived but has not been passed to the library.
@@ -38,7 +40,8 @@ struct NodeConnection {
 
 impl NodeConnection {
     fn new(link: Option<LinkId>) -> NodeConnection {
-        NodeConnection { link, inbox: VecDeque::new(), buffered: 0, end: None }
+        let writes = ServerWrites::default();
+        NodeConnection { writes, link, inbox: VecDeque::new(), buffered: 0, end: None }
     }
 
     fn has_input(&self) -> bool {
@@ -192,6 +195,10 @@ impl NodeSockets {
         std::mem::take(&mut self.hidden.received)
     }
 
+    pub(super) fn writes(&self, link: LinkId) -> Option<ServerWrites> {
+        Some(self.connections.get(self.by_link.get(&link)?)?.writes)
+    }
+
     /// Executes a call that the server has made.
     pub(super) fn call(
         &mut self,
@@ -215,6 +222,8 @@ impl NodeSockets {
             }
             (SocketCall::Send(bytes), Some(connection)) => {
                 if let Some(link) = connection.link {
+                    let (count, is_error) = (connection.writes.count + 1, bytes.starts_with(b"-"));
+                    connection.writes = ServerWrites { count, is_error };
                     net.send(now, link, bytes);
                 } else if self.hidden.socket == Some(socket) {
                     self.hidden.received.extend(bytes);

@@ -14,7 +14,7 @@ const REPORT_LINES_MAX: usize = 12;
 const TAIL_LINES: usize = 3;
 
 /// Returns the events for the exit of a process that wrote `log`.
-pub(super) fn acts(node: NodeNo, status: ExitStatus, log: &[&str]) -> Vec<Act> {
+pub(super) fn acts(node: NodeNo, status: ExitStatus, log: &[String]) -> Vec<Act> {
     let (status, exit) = match status.code() {
         Some(0) => return vec![Act::Ended(node, Some(Exit::Shutdown))],
         Some(code) => (AbortStatus::Code(code), Exit::Fatal),
@@ -38,8 +38,9 @@ fn signal(_: ExitStatus) -> i32 {
 
 /// Returns the head of the bug report, which names the signal or the failed assertion, or else the
 /// end of the log. The report's sections, such as the stack trace, are hundreds of lines long.
-fn excerpt(log: &[&str]) -> Vec<String> {
-    let lines: Vec<&str> = log.iter().copied().filter(|line| !line.trim().is_empty()).collect();
+fn excerpt(log: &[String]) -> Vec<String> {
+    let lines: Vec<&str> =
+        log.iter().map(String::as_str).filter(|line| !line.trim().is_empty()).collect();
     let report = lines.iter().rposition(|line| line.contains(BUG_REPORT_START));
     let head = report.map_or(&[][..], |start| &lines[start + 1..]);
     let is_heading = |line: &&str| line.starts_with("------ ") || line.contains(" BUG REPORT END");

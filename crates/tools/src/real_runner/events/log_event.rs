@@ -29,6 +29,7 @@ pub(super) enum LogEvent {
     FailoverTimedOut,
     TookOver,
     Migrating(NodeId),
+    Imported,
     FullResync,
     PartialResync,
 }
@@ -36,7 +37,7 @@ pub(super) enum LogEvent {
 type MessageParser = fn(&str) -> Option<LogEvent>;
 
 /// The start of each message, and the parser for the rest of it.
-const MESSAGES: [(&str, MessageParser); 18] = [
+const MESSAGES: [(&str, MessageParser); 20] = [
     ("Marking node ", |rest| {
         let about = id(rest).filter(|_| rest.contains(" as failing (quorum reached)"));
         about.map(LogEvent::QuorumReached)
@@ -70,6 +71,8 @@ const MESSAGES: [(&str, MessageParser); 18] = [
     ("Taking over the ", |_| Some(LogEvent::TookOver)),
     ("Migrating to orphaned master ", |rest| id(rest).map(LogEvent::Migrating)),
     ("Migrating to orphaned primary ", |rest| id(rest).map(LogEvent::Migrating)),
+    (" is ready to takeover slots: ", |_| Some(LogEvent::Imported)),
+    (" This node is now the owner of the slots", |_| Some(LogEvent::Imported)),
     (" <-> REPLICA sync: Finished with success", |_| Some(LogEvent::FullResync)),
     ("Successful partial resynchronization with ", |_| Some(LogEvent::PartialResync)),
 ];

@@ -1,7 +1,7 @@
 //! Converts the events in a node's log into notices.
 
 use crate::real_runner::events::log_event::LogEvent;
-use crate::real_runner::events::{RoleChange, TraceReader};
+use crate::real_runner::events::{EventSink, RoleChange, TraceReader};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
@@ -9,7 +9,7 @@ use sim_runner::story::{Act, Observation};
 use sim_store::rules::{Rule, majority};
 use sim_store::time::{Millis, Time};
 
-impl TraceReader<'_, '_> {
+impl<S: EventSink> TraceReader<'_, S> {
     pub(super) fn logged(&mut self, at: Time, node: NodeNo, event: LogEvent) {
         if let Some(act) = self.act_of(at, node, event) {
             self.act(act);
@@ -72,6 +72,10 @@ impl TraceReader<'_, '_> {
             }
             LogEvent::Migrating(to) => {
                 process.role_change = Some(RoleChange::Migrated(ids.intern(to)));
+                return None;
+            }
+            LogEvent::Imported => {
+                process.has_imported = true;
                 return None;
             }
             LogEvent::ElectionExpired => {

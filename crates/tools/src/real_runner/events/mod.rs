@@ -24,7 +24,7 @@ use sim_scenario::plan::Plan;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::resp::Args;
 use sim_store::text::number::micros_of_seconds;
-use sim_store::time::{Span, Time};
+use sim_store::time::{Millis, Span, Time};
 
 /// Part of the first line of a server's crash report.
 pub(super) const BUG_REPORT_START: &str = " BUG REPORT START";
@@ -38,24 +38,15 @@ pub(super) trait EventSink {
     fn push(&mut self, act: Act, is_found: bool, ids: &Ids);
 }
 
-pub(super) fn read(plan: &Plan, trace: &Trace, sink: &mut dyn EventSink) {
-    let mut reader = TraceReader {
-        plan,
-        sink,
-        ids: Ids::new(),
-        view: View::default(),
-        processes: BTreeMap::new(),
-        votes: BTreeMap::new(),
-    };
-    for (at, event) in &trace.events {
-        reader.read(*at, event);
-    }
+pub(super) fn read(plan: &Plan, trace: &Trace, sink: impl EventSink) {
+    let mut reader = TraceReader::new(plan, sink);
+    trace.events.iter().for_each(|(at, event)| reader.read(*at, event));
 }
 
 /// The state that is tracked for a running process.
 #[derive(Debug, Default)]
-struct TracedProcess<'t> {
-    log: Vec<&'t str>,
+struct TracedProcess {
+    log: Vec<String>,
     has_snapshot: bool,
     /// The temporary IDs of the handshakes in progress.
     handshakes: BTreeSet<NodeIx>,
@@ -70,6 +61,8 @@ struct TracedProcess<'t> {
     is_too_old: bool,
     /// A role change that was logged, and that the next snapshot should confirm.
     role_change: Option<RoleChange>,
+    /// True if the end of an atomic slot import was logged since the last snapshot.
+    has_imported: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -79,26 +72,31 @@ enum RoleChange {
     Migrated(NodeIx),
 }
 
-struct TraceReader<'t, 's> {
-    plan: &'t Plan,
-    sink: &'s mut dyn EventSink,
+pub(super) struct TraceReader<'p, S> {
+    plan: &'p Plan,
+    pub(super) sink: S,
     ids: Ids,
     /// The state that the events so far describe. Snapshots are compared with it.
     view: View,
-    processes: BTreeMap<NodeNo, TracedProcess<'t>>,
+    processes: BTreeMap<NodeNo, TracedProcess>,
     /// The masters that logged a vote, keyed by candidate and epoch.
     votes: BTreeMap<(NodeIx, Epoch), Vec<NodeIx>>,
 }
 
-impl<'t> TraceReader<'t, '_> {
-    fn read(&mut self, at: Time, event: &'t TraceEvent) {
+impl<'p, S: EventSink> TraceReader<'p, S> {
+    pub(super) fn new(plan: &'p Plan, sink: S) -> Self {
+        let (processes, votes) = (BTreeMap::new(), BTreeMap::new());
+        TraceReader { plan, sink, ids: Ids::new(), view: View::default(), processes, votes }
+    }
+
+    pub(super) fn read(&mut self, at: Time, event: &TraceEvent) {
         self.sink.begin(at, event, &self.ids);
         match event {
             TraceEvent::Fault(fault) => self.fault(fault),
             TraceEvent::Snapshot(node, snapshot) => self.snapshot(at, *node, snapshot),
             TraceEvent::Log(node, line) => {
                 let Some(process) = self.processes.get_mut(node) else { return };
-                process.log.push(line);
+                process.log.push(line.clone());
                 if let Some(event) = LogEvent::parse(line) {
                     self.logged(at, *node, event);
                 }
@@ -108,6 +106,18 @@ impl<'t> TraceReader<'t, '_> {
                 exit::acts(*node, *status, &process.log).into_iter().for_each(|act| self.act(act));
             }
             TraceEvent::Command(node, args) => self.command(*node, args),
+            TraceEvent::Executed(node, args) => {
+                if let Some(order) = self.admin_command(*node, args) {
+                    self.notice(*node, Notice::Obeyed(order));
+                }
+            }
+            TraceEvent::MasterLink { node, up } => {
+                self.notice(*node, Notice::MasterLink { up: *up })
+            }
+            TraceEvent::Loaded(node) => self.notice(*node, Notice::Serving),
+            TraceEvent::Stalled(node, span) => {
+                self.notice(*node, Notice::Stalled(Millis(span.as_millis() as i64)));
+            }
             TraceEvent::Step(_) | TraceEvent::Workload(_) => {}
         }
     }
@@ -127,10 +137,14 @@ impl<'t> TraceReader<'t, '_> {
         }
     }
 
-    fn command(&mut self, node: NodeNo, args: &Args) {
+    fn admin_command(&self, node: NodeNo, args: &Args) -> Option<AdminCommand> {
         let view = self.view.node(node);
         let is_listed = |name: &NodeIx| view.knows(*name) || view.name() == Some(*name);
-        if let Some(order) = AdminCommand::parse(args, |id| self.ids.find(id).filter(is_listed)) {
+        AdminCommand::parse(args, |id| self.ids.find(id).filter(is_listed))
+    }
+
+    fn command(&mut self, node: NodeNo, args: &Args) {
+        if let Some(order) = self.admin_command(node, args) {
             self.notice(node, Notice::Ordered(order));
         } else if let [name, subcommand, seconds] = args.as_slice()
             && name.eq_ignore_ascii_case(b"debug")

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::real_runner::NodeSnapshot;
-use crate::real_runner::events::{RoleChange, TraceReader};
+use crate::real_runner::events::{EventSink, RoleChange, TraceReader};
 use sim_engine::network::NodeNo;
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
@@ -124,7 +124,7 @@ fn flag_changes(view: &NodeView, about: NodeIx, flags: Flags) -> impl Iterator<I
     fail.into_iter().chain(pfail)
 }
 
-impl TraceReader<'_, '_> {
+impl<S: EventSink> TraceReader<'_, S> {
     pub(super) fn snapshot(&mut self, at: Time, node: NodeNo, snapshot: &NodeSnapshot) {
         let Some(mut table) = ListedTable::of(snapshot, &mut self.ids) else { return };
         let Some(process) = self.processes.get_mut(&node) else { return };
@@ -138,6 +138,7 @@ impl TraceReader<'_, '_> {
         }
         let is_first = !std::mem::replace(&mut process.has_snapshot, true);
         let (logged, election_epoch) = (process.role_change.take(), process.election_epoch);
+        let has_imported = std::mem::take(&mut process.has_imported);
         let handshakes = std::mem::replace(&mut process.handshakes, table.handshakes.clone());
         if is_first || self.view.node(node).name() != Some(table.myself) {
             self.push(Act::Notice(node, Notice::Myself(table.myself)), is_first);
@@ -151,7 +152,14 @@ impl TraceReader<'_, '_> {
         let view = self.view.node(node);
         notices.extend(handshakes.difference(&table.handshakes).copied().map(Notice::Forgotten));
         notices.extend(table.handshakes.difference(&handshakes).copied().map(Notice::Stranger));
-        notices.extend(table.changes(view));
+        let changes = table.changes(view);
+        notices.extend(changes.iter().filter_map(|change| match *change {
+            Notice::Slots { first, last, from: Some(from), to } if has_imported => {
+                (to == Some(table.myself)).then_some(Notice::Imported { from, first, last })
+            }
+            _ => None,
+        }));
+        notices.extend(changes);
         let epoch = snapshot.current_epoch().map(Epoch).filter(|&it| it != view.current_epoch());
         notices.extend(epoch.map(Notice::CurrentEpoch));
         let ok = snapshot.state_ok();

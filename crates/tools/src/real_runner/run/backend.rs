@@ -4,6 +4,7 @@ use crate::real_runner::TraceEvent;
 use crate::real_runner::run::VirtualRun;
 use crate::real_runner::view::{NodeSource as _, RealView};
 use sim_engine::admin::tools::{ToolTransport, Tools};
+use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Summary, Transport};
 use sim_engine::world::schedule::FaultPattern;
@@ -54,6 +55,7 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
             ScriptEvent::Reached(index) => {
                 self.net.nodes.refresh();
                 self.net.nodes.record(TraceEvent::Step(index));
+                self.properties.iter_mut().for_each(|it| it.reach(&self.plan.steps[index..]));
             }
             ScriptEvent::Starting => self.terminal_host().show_background()?,
             _ => {}
@@ -74,7 +76,15 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
     }
 
     fn advance(&mut self, time: Time) -> RunResult {
-        self.interpreter().advance_until(time, &mut |_| false)?;
+        let horizon = self.script.horizon;
+        while !self.can_end_early() {
+            if !self.next_event(time.min(horizon))? {
+                if time > horizon {
+                    return Err(Halt::TimeUp);
+                }
+                break;
+            }
+        }
         self.net.nodes.refresh();
         Ok(())
     }
@@ -117,6 +127,10 @@ impl<'a> Backend<'a> for VirtualRun<'a> {
 
     fn show_logs(&mut self, nodes: &[NodeNo]) -> RunResult {
         self.show_new_lines(nodes)
+    }
+
+    fn expect_invariants(&mut self, which: &[Invariant], text: &str) -> RunResult {
+        self.expect_properties(which, text)
     }
 
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {

@@ -15,9 +15,7 @@ use sim_engine::admin::tools::{ToolNo, ToolTransport};
 use sim_engine::codec::Replies;
 use sim_engine::network::{NodeNo, Probe, Site};
 use sim_engine::workload::{Cause, Transport};
-use sim_engine::world::{
-    ClientEvent, ClientNo, ClientNotification, ClientOwner, ProcessStatus, WorkloadClient,
-};
+use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, ClientOwner, WorkloadClient};
 use sim_store::resp::Args;
 use sim_store::resp3::{self, Frame};
 use sim_store::rules::version::Release;
@@ -31,6 +29,15 @@ pub(super) struct Connections {
     inbox: ClientInbox,
     opened: u32,
     commands: u64,
+    unanswered: Vec<UnansweredCommand>,
+}
+
+/// A CLUSTER command to which the node has not written a reply yet.
+struct UnansweredCommand {
+    client: ClientNo,
+    node: NodeNo,
+    command: Arc<Args>,
+    earlier_writes: u64,
 }
 
 struct StreamClient {
@@ -70,6 +77,7 @@ impl Connections {
             inbox: ClientInbox::default(),
             opened: 0,
             commands: 0,
+            unanswered: Vec::new(),
         }
     }
 
@@ -80,13 +88,31 @@ impl Connections {
 
     /// Processes one event of the driver. Returns false if there is none by `until`.
     pub(super) fn step(&mut self, until: Time) -> bool {
+        let position = self.nodes.trace.events.len();
         let stepped = self.nodes.step(until);
+        self.record_executions(position);
         if let Some(Stepped::Client(id)) = stepped
             && let Some(&client) = self.numbers.get(&id)
         {
             self.receive(client);
         }
         stepped.is_some()
+    }
+
+    /// Records the commands that have just succeeded. They are inserted at `position`, so that they
+    /// precede their effects.
+    fn record_executions(&mut self, position: usize) {
+        let Connections { nodes, open, unanswered, .. } = self;
+        unanswered.retain(|it| {
+            let Some(stream) = open.get(&it.client) else { return false };
+            let writes = nodes.with(|cluster| cluster.server_writes(it.node, &stream.id));
+            if writes.count > it.earlier_writes && !writes.is_error {
+                let event = (nodes.now(), TraceEvent::Executed(it.node, Arc::clone(&it.command)));
+                nodes.trace.events.insert(position, event);
+                nodes.refresh_node(it.node);
+            }
+            writes.count <= it.earlier_writes
+        });
     }
 
     pub(super) fn take_notification(&mut self) -> Option<(ClientOwner, ClientNotification)> {
@@ -142,7 +168,7 @@ impl Connections {
         if matches!(stream.owner, Some(ClientOwner::Workload(_))) {
             return;
         }
-        let Some(node) = self.node_at(stream.to) else { return };
+        let Some(node) = self.nodes.node_at(stream.to) else { return };
         let requested = &mut self.nodes.states[node.index()].requested;
         *requested = Requested::by(&command).max(*requested);
         if command.first().is_some_and(|name| !Allowlist::is_unrestricted(name)) {
@@ -152,13 +178,12 @@ impl Connections {
         if is(b"flushall") || is(b"flushdb") {
             self.nodes.data_changes.push(Cause::Flush(node));
         }
+        if is(b"cluster") {
+            let earlier_writes = self.nodes.with(|it| it.server_writes(node, &stream.id)).count;
+            let command = Arc::clone(&command);
+            self.unanswered.push(UnansweredCommand { client, node, command, earlier_writes });
+        }
         self.nodes.record(TraceEvent::Command(node, command));
-    }
-
-    /// Returns the node that has an address. A node that is down may share it with a running one.
-    fn node_at(&self, address: SocketAddr) -> Option<NodeNo> {
-        let nodes = self.nodes.all().filter(|&node| self.nodes.address(node) == address);
-        nodes.min_by_key(|&node| self.nodes.status(node) == ProcessStatus::Down)
     }
 
     fn disconnect(&mut self, client: ClientNo) {
@@ -210,7 +235,7 @@ impl ToolTransport for Connections {
     }
 
     fn release_at(&self, address: Option<SocketAddr>) -> Release {
-        let node = address.and_then(|address| self.node_at(address)).unwrap_or(NodeNo(0));
+        let node = address.and_then(|address| self.nodes.node_at(address)).unwrap_or(NodeNo(0));
         self.nodes.with(|cluster| release(cluster.program(node)))
     }
 

@@ -69,6 +69,23 @@ pub(super) struct Crash {
     log: String,
 }
 
+impl Crash {
+    /// Returns the failed assertion, the panic message or the signal, without times or process IDs.
+    pub(super) fn site(&self) -> String {
+        let report = self.log.rfind(REPORT_START).map_or("", |start| &self.log[start..]);
+        let after = |marker| Some(report.split_once(marker)?.1.lines().next()?.trim());
+        let assertion = report.lines().find(|line| line.ends_with(" is not true"));
+        let assertion = assertion.and_then(|line| Some(line.split_once("==> ")?.1));
+        let signal = after(" crashed by signal: ").and_then(|rest| rest.split(',').next());
+        match (assertion.or(after("Guru Meditation: ")), signal, self.end) {
+            (Some(message), ..) => message.to_owned(),
+            (_, Some(signal), _) => format!("signal {signal}"),
+            (.., CrashEnd::Exited(status)) => status.to_string(),
+            _ => "no crash report".to_owned(),
+        }
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum CrashEnd {
     /// The server is still writing its crash report.

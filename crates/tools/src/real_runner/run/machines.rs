@@ -33,6 +33,10 @@ impl MachineActions {
         self.patterns.iter().filter_map(FaultPattern::due).chain(self.schedule.next()).min()
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.next_fault().is_none() && self.after_exits.is_empty()
+    }
+
     pub(super) fn add_pattern(&mut self, nodes: &mut RealNodes, pattern: FaultPattern) {
         self.patterns.push(pattern);
         self.apply_due(nodes);

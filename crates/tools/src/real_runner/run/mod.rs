@@ -2,12 +2,14 @@
 
 mod backend;
 mod connections;
+mod copies;
 mod crashes;
 mod logs;
 mod losses;
 mod machines;
 mod nodes;
 mod polling;
+mod properties;
 mod recording;
 mod startup;
 mod workloads;
@@ -21,6 +23,7 @@ use connections::Connections;
 use logs::ShownLogs;
 use machines::MachineActions;
 use nodes::RealNodes;
+use properties::PropertyChecks;
 use sim_engine::admin::tools::Tools;
 use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
@@ -34,8 +37,8 @@ use workloads::WorkloadRuns;
 /// How often progress is reported, in virtual time.
 const PROGRESS: Span = Span::millis(500);
 
-/// Runs a plan on real servers and sends its records to `sink`. Of the options, only the seed, the
-/// stop time and the live logs apply.
+/// Runs a plan on real servers and sends its records to `sink`. Of the options, `without_logs` and
+/// `ends_despite_clients` do not apply.
 ///
 /// # Errors
 /// Fails if the plan does not pass [`preflight()`], or if a server cannot run on virtual time.
@@ -92,6 +95,7 @@ fn run_adjusted(
     let seed = options.seed.unwrap_or(plan.header.seed);
     let mut nodes = startup::prepare(plan, servers, seed)?;
     adjust(&mut nodes);
+    let paths = nodes.with(|cluster| cluster.paths().clone());
     let run = VirtualRun {
         plan,
         servers,
@@ -103,6 +107,7 @@ fn run_adjusted(
         workloads: WorkloadRuns::new(plan, seed),
         actions: MachineActions::default(),
         logs: ShownLogs::new(plan, options.live_logs.clone()),
+        properties: PropertyChecks::new(plan, options, paths),
         crash_step: None,
         began: Time::ZERO,
         next_progress: Time::ZERO,
@@ -122,6 +127,7 @@ struct VirtualRun<'a> {
     workloads: WorkloadRuns,
     actions: MachineActions,
     logs: ShownLogs,
+    properties: Option<PropertyChecks<'a>>,
     /// The step during which the first crash began.
     crash_step: Option<ByteSpan>,
     began: Time,
@@ -162,16 +168,24 @@ impl<'a> VirtualRun<'a> {
         let summary = Summary { ending, failure, stats, fingerprint };
         // Ignore cancellation by the sink, since the run is over anyway.
         let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
+        // This queries the nodes, so it must not count towards the fingerprint or the recording.
+        let recording = TurnRecording::of(&self.net.nodes);
+        let report = self.property_report();
+        if let Some(error) = self.net.nodes.take_error() {
+            return Err(error.into());
+        }
         let mut nodes = Box::new(self.net.nodes);
         let trace = std::mem::take(&mut nodes.trace);
         let crashed = nodes.crashes.iter().map(|exit| exit.node).collect();
-        let recording = TurnRecording::of(&nodes);
+        let crash_site = nodes.crashes.first().map(crashes::Crash::site);
         Ok(RealFinished {
             summary,
             began: self.began,
             ended,
             trace,
             crashed,
+            crash_site,
+            report,
             script_ending,
             recording,
             nodes,

@@ -53,7 +53,10 @@ pub(super) struct NodeState {
     pub(super) is_loading: bool,
     /// The time by which a crashing process must have exited.
     pub(super) kill_at: Option<Time>,
-    has_started: bool,
+    /// The node from which a replica has synced, while the link is up.
+    pub(super) master_link: Option<NodeNo>,
+    /// The number of processes that have been started.
+    pub(super) starts: u32,
 }
 
 impl RealNodes {
@@ -72,7 +75,8 @@ impl RealNodes {
             id: None,
             is_loading: false,
             kill_at: None,
-            has_started: false,
+            master_link: None,
+            starts: 0,
         });
         let states: Vec<NodeState> = states.collect();
         RealNodes {
@@ -115,6 +119,12 @@ impl RealNodes {
 
     pub(super) fn has_power(&self, node: NodeNo) -> bool {
         self.with(|cluster| cluster.status(node)) != MachineStatus::PoweredOff
+    }
+
+    /// Returns the node that has an address. A node that is down may share it with a running one.
+    pub(super) fn node_at(&self, address: SocketAddr) -> Option<NodeNo> {
+        let nodes = self.all().filter(|&node| self.address(node) == address);
+        nodes.min_by_key(|&node| self.status(node) == ProcessStatus::Down)
     }
 
     pub(super) fn record(&mut self, event: TraceEvent) {
@@ -191,7 +201,8 @@ impl RealNodes {
         match fault {
             Fault::Start(_) => {
                 (state.phase, state.requested) = (ProcessStatus::Starting, Requested::Nothing);
-                (state.has_started, state.is_loading, state.kill_at) = (true, true, None);
+                (state.master_link, state.is_loading, state.kill_at) = (None, true, None);
+                state.starts += 1;
             }
             Fault::Kill(_) | Fault::PowerOff(_) => state.snapshot = None,
             Fault::Terminate(_) => state.requested = state.requested.max(Requested::Shutdown),
@@ -211,6 +222,24 @@ impl RealNodes {
         });
         let lines: Vec<&str> = log.lines().filter(|line| !line.trim().is_empty()).collect();
         lines[lines.len().saturating_sub(count)..].join("\n")
+    }
+
+    /// Executes a batch that ends with `count` reads, and returns their replies. This also works on
+    /// a node that considers the cluster to be down.
+    pub(super) fn read_last(
+        &self,
+        node: NodeNo,
+        batch: &[Args],
+        count: usize,
+    ) -> Option<Vec<Reply>> {
+        let mut replies = self.call(node, batch)?;
+        if replies.iter().any(|it| it.error() == Some("CLUSTERDOWN The cluster is down")) {
+            // The server executes the whole batch at once, so no other client sees the setting.
+            let allow = |value| [args(["CONFIG", "SET", "cluster-allow-reads-when-down", value])];
+            replies = self.call(node, &[&allow("yes")[..], batch, &allow("no")].concat())?;
+            replies.pop();
+        }
+        Some(replies.split_off(replies.len().checked_sub(count)?))
     }
 
     fn text_of(&self, node: NodeNo, name: &str) -> Option<String> {
@@ -253,14 +282,14 @@ impl NodeSource for RealNodes {
     }
 
     fn file(&self, node: NodeNo, file: NodeFile) -> Option<String> {
-        let NodeState { files, has_started, .. } = &self.states[node.index()];
+        let NodeState { files, starts, .. } = &self.states[node.index()];
         match file {
             NodeFile::Config => {
                 let text = self.text_of(node, "redis.conf")?;
                 files.unchanged_config(&text).or(Some(text))
             }
             // Hide the stub nodes.conf that only exists to set the node's ID.
-            NodeFile::Nodes if files.has_id_only && !has_started => None,
+            NodeFile::Nodes if files.has_id_only && *starts == 0 => None,
             NodeFile::Nodes => self.text_of(node, "nodes.conf"),
             NodeFile::Log => Some(self.with(|cluster| cluster.log(node))),
         }
@@ -274,15 +303,7 @@ impl NodeSource for RealNodes {
         own_id(&self.text_of(node, "nodes.conf")?)
     }
 
-    /// Also reads from a node that considers the cluster to be down.
     fn read(&self, node: NodeNo, command: Args) -> Option<Reply> {
-        let read = read_batch(command);
-        let reply = self.call(node, &read)?.pop()?;
-        if reply.error() != Some("CLUSTERDOWN The cluster is down") {
-            return Some(reply);
-        }
-        // The server executes the whole batch at once, so no other client sees the setting.
-        let allow = |value| [args(["CONFIG", "SET", "cluster-allow-reads-when-down", value])];
-        self.call(node, &[&allow("yes")[..], &read, &allow("no")].concat())?.into_iter().nth_back(1)
+        self.read_last(node, &read_batch(command), 1)?.pop()
     }
 }

@@ -4,6 +4,7 @@
 //! is therefore queried after a turn, immediately if it has logged something, and otherwise at a
 //! limited rate. Polling is needed because some changes, such as PFAIL, are not logged.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::real_runner::run::nodes::{NodeState, RealNodes};
@@ -23,7 +24,7 @@ const ACTIVE_INTERVAL: Span = Span::millis(20);
 const QUIET_INTERVAL: Span = Span::secs(1);
 
 pub(super) struct Polling {
-    commands: [Args; 2],
+    commands: [Args; 3],
     nodes: Vec<NodePolling>,
     /// How long changes remain likely after a fault, an admin command or another change.
     aftermath: Span,
@@ -39,13 +40,15 @@ struct NodePolling {
     last_query: Time,
     /// True if the node has had a turn since its last query.
     is_stale: bool,
+    last_reply: Time,
 }
 
 impl Polling {
     pub(super) fn new(states: &[NodeState]) -> Polling {
         let timeout = states.iter().filter_map(|state| state.node_timeout).max();
+        let [info, nodes] = NodeSnapshot::commands();
         Polling {
-            commands: NodeSnapshot::commands(),
+            commands: [info, nodes, args(["ROLE"])],
             nodes: vec![NodePolling::default(); states.len()],
             // A silent peer is pinged after half a timeout, and flagged one timeout later.
             aftermath: timeout.unwrap_or_default().times(2) + QUIET_INTERVAL,
@@ -136,9 +139,19 @@ impl RealNodes {
         let replies = self.call(node, &self.polling.commands);
         let phase = &mut self.states[node.index()].phase;
         match replies.as_deref() {
-            Some([info, nodes]) => {
+            Some([info, nodes, role]) => {
                 *phase = Running;
+                let last = std::mem::replace(&mut self.polling.nodes[node.index()].last_reply, now);
+                if status == Blocked {
+                    self.record(TraceEvent::Stalled(node, now.since(last)));
+                }
+                // A link that is up must never appear to belong to another master.
+                let master = synced_master(role).and_then(|address| self.node_at(address));
+                if master != self.states[node.index()].master_link {
+                    self.set_master_link(node, None);
+                }
                 self.update_snapshot(node, info, nodes);
+                self.set_master_link(node, master);
                 if self.states[node.index()].is_loading {
                     self.check_loaded(node);
                 }
@@ -147,6 +160,12 @@ impl RealNodes {
             _ => {}
         }
         self.collect();
+    }
+
+    fn set_master_link(&mut self, node: NodeNo, master: Option<NodeNo>) {
+        if std::mem::replace(&mut self.states[node.index()].master_link, master) != master {
+            self.record(TraceEvent::MasterLink { node, up: master.is_some() });
+        }
     }
 
     fn update_snapshot(&mut self, node: NodeNo, info: &Reply, nodes: &Reply) {
@@ -199,9 +218,18 @@ impl RealNodes {
         if replies.first().is_some_and(|it| it.error().is_none_or(|it| !it.starts_with("LOADING")))
         {
             self.states[node.index()].is_loading = false;
+            self.record(TraceEvent::Loaded(node));
             self.data_changes.push(Cause::Restart(node));
         }
     }
+}
+
+/// Returns the master's address from a replica's reply to ROLE, if the replica has synced.
+fn synced_master(role: &Reply) -> Option<SocketAddr> {
+    let Reply::Array(fields) = role else { return None };
+    let [_, ip, Reply::Int(port), state, _] = &fields[..] else { return None };
+    let address = SocketAddr::new(ip.text()?.parse().ok()?, u16::try_from(*port).ok()?);
+    (state.text()? == "connected").then_some(address)
 }
 
 /// Compares two replies to CLUSTER NODES, except for the times of the last ping and pong. It also

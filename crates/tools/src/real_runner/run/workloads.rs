@@ -3,15 +3,16 @@
 use std::net::SocketAddr;
 
 use crate::real_runner::run::connections::Connections;
+use crate::real_runner::run::copies::ReplicaCopies;
 use crate::real_runner::run::losses::{DataDivergence, explain};
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Cause, Summary, Workload, Write};
+use sim_engine::workload::{Ack, AuditedWrites, Cause, Loss, Summary, Workload, Write};
 use sim_engine::world::{ClientNotification, WorkloadClient};
 use sim_runner::runner::setup;
 use sim_scenario::plan::Plan;
-use sim_store::resp::{Reply, args};
+use sim_store::resp::{Args, Reply, args};
 use sim_store::rng::Seed;
 use sim_store::slot::Slot;
 use sim_store::time::Time;
@@ -20,6 +21,7 @@ pub(super) struct WorkloadRuns {
     all: Vec<Workload>,
     /// For each workload that has been started, the events since then that may have lost writes.
     divergences: Vec<Option<Vec<DataDivergence>>>,
+    copies: ReplicaCopies,
 }
 
 impl WorkloadRuns {
@@ -27,6 +29,7 @@ impl WorkloadRuns {
         WorkloadRuns {
             all: setup::workloads(plan, seed),
             divergences: plan.workloads.iter().map(|_| None).collect(),
+            copies: ReplicaCopies::new(plan.nodes.len()),
         }
     }
 
@@ -64,6 +67,7 @@ impl WorkloadRuns {
 
     /// Reads the keys that recent promotions, restarts and flushes may have affected.
     pub(super) fn record_divergences(&mut self, nodes: &mut RealNodes) {
+        self.copies.update(nodes, &self.all);
         for cause in std::mem::take(&mut nodes.data_changes) {
             let (Cause::Failover { heir: node, .. }
             | Cause::Merge { heir: node, .. }
@@ -85,6 +89,22 @@ impl WorkloadRuns {
         }
     }
 
+    pub(super) fn any_running(&self) -> bool {
+        self.all.iter().any(|workload| workload.is_running() || !workload.is_idle())
+    }
+
+    /// Audits every workload, and finds the replicas that had received the lost writes.
+    pub(super) fn audit_all(&mut self, nodes: &mut RealNodes) -> Vec<AuditedWrites> {
+        self.record_divergences(nodes);
+        self.copies.read_linked_replicas(nodes, &self.all);
+        let audit = |(index, workload): (usize, &Workload)| {
+            let summary = self.audit(&workload.settings().name, nodes)?;
+            let holder = |loss: &Loss| self.copies.holder(index, loss, &summary.events[loss.event]);
+            Some(AuditedWrites { holders: summary.losses.iter().map(holder).collect(), summary })
+        };
+        self.all.iter().enumerate().filter_map(audit).collect()
+    }
+
     /// Compares the acknowledged writes with the data of each slot's owner. This takes no time.
     pub(super) fn audit(&self, name: &str, nodes: &RealNodes) -> Option<Summary> {
         let index = self.position(name)?;
@@ -98,10 +118,20 @@ impl WorkloadRuns {
                 .snapshot(node)
                 .is_some_and(|it| it.myself().is_some_and(|it| it.flags.is_replica()))
         };
+        // A slot can also change hands without a promotion, through a command or a higher epoch.
+        let conflict = |key: &str, ack: Ack| {
+            let slot = Slot::of_key(key.as_bytes());
+            let rival = self.copies.rival(slot, ack.by)?;
+            let heir = nodes.owner(slot).unwrap_or(rival);
+            let master = if heir == ack.by { rival } else { ack.by };
+            let epoch = nodes.snapshot(heir).and_then(|it| Some(it.myself()?.config_epoch));
+            let (epoch, over) = (epoch.unwrap_or_default(), is_replica(master));
+            Some((ack.at, Cause::Merge { master, heir, epoch, over }))
+        };
         acks.audit_with_causes(
             &mut summary,
             |key| count(nodes, nodes.owner(Slot::of_key(key.as_bytes()))?, workload, key),
-            |key, ack| explain(events, key, ack, is_replica),
+            |key, ack| explain(events, key, ack, is_replica).or_else(|| conflict(key, ack)),
         );
         Some(summary)
     }
@@ -109,14 +139,21 @@ impl WorkloadRuns {
 
 /// Returns a key's counter value or list length on a node, or on the target of its migration.
 fn count(nodes: &RealNodes, node: NodeNo, workload: &Workload, key: &str) -> Option<u32> {
-    let verb = if workload.settings().command == Write::Count { "GET" } else { "LLEN" };
-    let read = |node| nodes.read(node, args([verb, key]));
+    let read = |node| nodes.read(node, count_command(workload, key));
     let mut reply = read(node)?;
     if let Some(redirect) = reply.error().filter(|error| error.starts_with("ASK ")) {
         let target: SocketAddr = redirect.rsplit(' ').next()?.parse().ok()?;
         reply = nodes.all().filter(|&node| nodes.address(node) == target).find_map(read)?;
     }
-    let count = match reply {
+    parse_count(&reply)
+}
+
+pub(super) fn count_command(workload: &Workload, key: &str) -> Args {
+    args([if workload.settings().command == Write::Count { "GET" } else { "LLEN" }, key])
+}
+
+pub(super) fn parse_count(reply: &Reply) -> Option<u32> {
+    let count = match *reply {
         Reply::Nil => 0,
         Reply::Int(count) => count,
         Reply::Bulk(_) => reply.text()?.parse().ok()?,

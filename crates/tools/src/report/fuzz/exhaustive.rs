@@ -10,10 +10,11 @@ pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
     let all =
         format!("all {} within these bounds:", plural(space.schedules() as usize, "schedule"));
     let has_broken_promise = tally.broken.keys().any(|signature| space.base().promises(signature));
-    let headline = if tally.plans != space.cases() {
+    let completed = tally.plans - tally.incomplete.len() as u64;
+    let headline = if completed != space.cases() {
         format!(
             "Incomplete search: {} of {} test cases within these bounds:",
-            tally.plans,
+            completed,
             space.cases()
         )
     } else if tally.broken.is_empty() {

@@ -21,6 +21,7 @@ use crate::fuzz::campaign::Finding;
 use crate::fuzz::cause::{RuleChange, ViolationCause};
 use crate::fuzz::known::Weakness;
 use crate::fuzz::legacy;
+use crate::fuzz::on_server::ServerEvidence;
 use crate::fuzz::tally::Tally;
 use sim_engine::invariants;
 use sim_scenario::units::plural;
@@ -133,6 +134,7 @@ fn origin(finding: &Finding) -> Vec<String> {
             std::iter::once(known).chain(weaknesses.iter().map(describe)).chain([ends]).collect()
         }
         ViolationCause::Rule(change) => vec![format!("new: {}", rule(*change))],
+        ViolationCause::Unknown if shrunk.on_server.is_some() => vec!["new".to_owned()],
         ViolationCause::Unknown if shrunk.versions.is_empty() => {
             vec!["new: too rare to determine the cause".to_owned()]
         }
@@ -153,7 +155,13 @@ fn origin(finding: &Finding) -> Vec<String> {
             vec![format!("new: caused by {action} `{}`", change.rule.name())]
         }
     };
-    if !shrunk.versions.is_empty() {
+    if let Some(ServerEvidence { server, .. }) = &shrunk.on_server {
+        lines.push(match &shrunk.versions[..] {
+            _ if finding.signature.is_crash() => format!("found on {server}"),
+            [] => format!("found on {server}; the model does not reproduce it"),
+            versions => format!("found on {server}; the model reproduces it in {}", list(versions)),
+        });
+    } else if !shrunk.versions.is_empty() {
         lines.push(format!("seen in {}", list(&shrunk.versions)));
     }
     if !also.is_empty() {

@@ -30,6 +30,13 @@ fn explain(file: &ScenarioFile, broken: &Signature) -> ViolationExplanation {
     trial::load(file).map(|plan| ViolationExplanation::of(&plan, broken)).unwrap_or_default()
 }
 
+fn explain_shrunk(shrunk: &Shrunk, broken: &Signature) -> ViolationExplanation {
+    match shrunk.on_server.clone() {
+        Some(it) => ViolationExplanation { why: it.failure, timeline: it.timeline },
+        None => explain(&shrunk.file, broken),
+    }
+}
+
 /// Serialises a failing test case with a comment header that explains the violation.
 #[must_use]
 pub fn annotated(file: &ScenarioFile, broken: &Signature) -> String {
@@ -40,7 +47,7 @@ pub fn annotated(file: &ScenarioFile, broken: &Signature) -> String {
 #[must_use]
 pub fn diagnosed(shrunk: &Shrunk, broken: &Signature) -> String {
     let finding = Finding::new(broken, Seed(0), shrunk);
-    header(broken, &explain(&shrunk.file, broken)) + &diagnosis(&finding) + &text(&shrunk.file)
+    header(broken, &explain_shrunk(shrunk, broken)) + &diagnosis(&finding) + &text(&shrunk.file)
 }
 
 /// Returns comment lines that state the harm, the cause and the affected versions.
@@ -65,7 +72,7 @@ fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
 #[must_use]
 pub fn explained(finding: &Finding, (hits, plans): (u64, u64)) -> Replay {
     let file = &finding.shrunk.file;
-    let explanation = explain(file, &finding.signature);
+    let explanation = explain_shrunk(&finding.shrunk, &finding.signature);
     let mut scenario = header(&finding.signature, &explanation);
     let seed = finding.seed.0;
     scenario.push_str(&format!(

@@ -1,0 +1,131 @@
+//! Checks the four properties, which need only what can be observed from outside the servers.
+
+use crate::real_runner::events::TraceReader;
+use crate::real_runner::replay::ObserverRecords;
+use crate::real_runner::run::VirtualRun;
+use crate::real_runner::{Trace, TraceEvent};
+use sim_engine::invariants::{Invariant, PropertyChecker, Report};
+use sim_engine::network::graph::Paths;
+use sim_engine::stage::NEVER;
+use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
+use sim_node::effect::Notice;
+use sim_runner::runner::interpreter::Backend as _;
+use sim_runner::runner::record::{Ending, RecordEvent};
+use sim_runner::runner::{Halt, Options, RunResult, invariant_failure};
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::Step;
+use sim_store::id::Ids;
+use sim_store::time::{Span, Time};
+
+/// How often a run that may end early asks the checker whether the cluster has settled.
+const SETTLE_CHECK_INTERVAL: Span = Span::millis(500);
+
+pub(super) struct PropertyChecks<'p> {
+    reader: TraceReader<'p, ObserverRecords<Box<CheckerFeed>>>,
+    /// The number of trace events that the checker has received.
+    position: usize,
+    may_end_early: bool,
+    /// True during a `wait` step that only expectations follow.
+    is_in_last_wait: bool,
+    next_settle_check: Time,
+}
+
+struct CheckerFeed(PropertyChecker);
+
+impl Observer for CheckerFeed {
+    fn wants(&self) -> Wants {
+        Wants { faults: true, notices: true, beliefs: true, ..Wants::default() }
+    }
+
+    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        self.0.record(record.at, &record.what);
+    }
+}
+
+impl<'p> PropertyChecks<'p> {
+    /// Returns `None` unless the options or a step ask for the checks.
+    pub(super) fn new(plan: &'p Plan, options: &Options, paths: Paths) -> Option<Self> {
+        let is_check = |planned: &PlannedStep| matches!(planned.step, Step::ExpectInvariants(_));
+        (options.judged || plan.steps.iter().any(is_check)).then(|| {
+            let configs = plan.nodes.iter().map(|node| &node.config);
+            let feed = CheckerFeed(PropertyChecker::new(Time::ZERO, paths, configs));
+            PropertyChecks {
+                reader: TraceReader::new(plan, ObserverRecords::new(plan, Box::new(feed))),
+                position: 0,
+                may_end_early: options.ends_at_rest,
+                is_in_last_wait: false,
+                next_settle_check: Time::ZERO,
+            }
+        })
+    }
+
+    /// Notes that the script has reached the first of the `remaining` steps.
+    pub(super) fn reach(&mut self, remaining: &[PlannedStep]) {
+        let is_expectation = |it: &PlannedStep| it.step.is_assertion() && it.at.is_none();
+        self.is_in_last_wait = remaining.split_first().is_some_and(|(first, later)| {
+            matches!(first.step, Step::Wait(_)) && later.iter().all(is_expectation)
+        });
+    }
+
+    /// Sends the new events of the trace to the checker, and returns the checker.
+    fn catch_up(&mut self, trace: &Trace) -> &mut PropertyChecker {
+        let is_same_batch = |one: &(Time, TraceEvent), other: &(Time, TraceEvent)| {
+            (one.0, one.1.node()) == (other.0, other.1.node())
+        };
+        for batch in trace.events[self.position..].chunk_by(is_same_batch) {
+            for (at, event) in batch {
+                // The checker expects a command in the same batch as its effects.
+                if let TraceEvent::Executed(node, args) = event {
+                    self.reader.read(*at, &TraceEvent::Command(*node, args.clone()));
+                }
+                self.reader.read(*at, event);
+            }
+            if let Some(node) = batch[0].1.node() {
+                let end_of_batch = RecordPayload::Notice { node, notice: Notice::AllTold };
+                self.reader.sink.observer.0.record(batch[0].0, &end_of_batch);
+            }
+        }
+        self.position = trace.events.len();
+        &mut self.reader.sink.observer.0
+    }
+}
+
+impl VirtualRun<'_> {
+    pub(super) fn property_report(&mut self) -> Option<Report> {
+        let (checks, nodes) = (self.properties.as_mut()?, &mut self.net.nodes);
+        let audits = self.workloads.audit_all(nodes);
+        Some(checks.catch_up(&nodes.trace).report(nodes.now(), &audits))
+    }
+
+    /// Executes `expect invariants`.
+    pub(super) fn expect_properties(&mut self, which: &[Invariant], text: &str) -> RunResult {
+        let report = self.property_report().expect("the step has enabled the checks");
+        self.check()?;
+        if let Some(failure) =
+            invariant_failure(&report, which, self.plan, self.script.span.clone())
+        {
+            return Err(Halt::Failed(Ending::Unexpected, failure));
+        }
+        self.emit(RecordEvent::Met(text.to_owned()))?;
+        let untested = which.iter().filter(|&&it| report.count(it) == 0).map(|it| it.name());
+        match untested.collect::<Vec<_>>().join(", ").as_str() {
+            "" => Ok(()),
+            names => self.emit(RecordEvent::Note(format!("not tested: {names}"))),
+        }
+    }
+
+    /// Returns true if the rest of the script's last `wait` cannot change the results.
+    pub(super) fn can_end_early(&mut self) -> bool {
+        let now = self.now();
+        let Some(checks) = &mut self.properties else { return false };
+        if !checks.may_end_early || !checks.is_in_last_wait || now < checks.next_settle_check {
+            return false;
+        }
+        checks.next_settle_check = now + SETTLE_CHECK_INTERVAL;
+        self.script.next_timer() == NEVER
+            && self.actions.is_idle()
+            && !self.tools.any_running()
+            && !self.workloads.any_running()
+            && checks.catch_up(&self.net.nodes.trace).is_settled(now)
+    }
+}

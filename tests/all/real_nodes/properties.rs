@@ -1,0 +1,70 @@
+//! The four properties on real servers.
+
+use crate::real_nodes::run::{scenario, with_real_servers};
+
+const CLUSTER: &str = "\
+    config = { cluster-node-timeout = 1000, repl-diskless-sync = 'no' }\n\
+    cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
+    workload = [{ name = 'shop', clients = 1, rate = 50, keys = 12, started = true }]\n";
+
+/// Runs `steps` on each server, and checks the exit code and the output.
+fn assert_run(steps: &[&str], options: &str, code: i32, texts: &[&str]) {
+    let (project, servers) = with_real_servers(&scenario(CLUSTER, steps));
+    for server in servers {
+        project.sim(&format!("run a.toml --server {server} {options}")).assert(code, texts);
+    }
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn a_failover_keeps_all_four_properties() {
+    let steps = [
+        "wait 1s",
+        "kill 7000 for 8s",
+        "wait 10s",
+        "stop workload shop",
+        "wait 10s",
+        "expect invariant durability holds",
+        "expect invariant availability holds",
+        "expect invariant convergence holds",
+        "expect invariant single-owner holds",
+        "expect invariant shards-get-new-masters holds",
+    ];
+    assert_run(&steps, "--check", 0, &["no invariant was violated", "one-vote-per-epoch"]);
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn a_lost_write_violates_durability_only_if_a_surviving_replica_had_it() {
+    let script = |before: &'static str, after: &'static str| {
+        let end =
+            ["wait 40s", "expect workload shop lost > 0", "expect invariant durability holds"];
+        let restart = ["wait 500ms", "stop workload shop", after, "kill 7000", "start 7000"];
+        [&[before][..], &restart, &end].concat()
+    };
+    // The master restarts empty before it can be replaced, and its replica resyncs.
+    let replicated = script("wait 1ms", "kill 7001 7002 for 3s");
+    assert_run(&replicated, "", 1, &["`durability` was violated", "7000, 7003"]);
+    assert_run(&script("partition 7003 | rest", "kill 7003"), "", 0, &[]);
+    assert_run(&script("wait 1ms", "kill 7003"), "", 0, &[]);
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn a_shard_that_is_not_failed_over_violates_availability() {
+    let steps = [
+        "stop workload shop",
+        "send on 7003 config set cluster-replica-no-failover yes",
+        "wait 100ms",
+        "kill 7000",
+        "wait 40s",
+    ];
+    assert_run(&steps, "--check", 3, &["shards-get-new-masters"]);
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn an_untested_property_does_not_pass() {
+    let steps = ["wait 1s", "expect invariant manual-failovers-lose-nothing holds"];
+    assert_run(&steps, "", 1, &["was not tested"]);
+}
