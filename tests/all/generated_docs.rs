@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use redis_cluster_sim::fuzz::kind::FaultKind;
-use redis_cluster_sim::invariants::{Invariant, InvariantKind};
+use redis_cluster_sim::invariants::{Exemption, Invariant};
 use redis_cluster_sim::node::config::Defect;
 use redis_cluster_sim::node::rules::{Rule, Version};
 use redis_cluster_sim::sweep;
@@ -25,8 +25,10 @@ const GENERATORS: &[(&str, Generator)] = &[
     ("versions", |_| versions()),
     ("version-rules", |_| version_rules()),
     ("experimental-rules", |_| experimental_rules()),
-    ("safety-invariants", |current| invariants(InvariantKind::Safety, current)),
-    ("liveness-invariants", |current| invariants(InvariantKind::Liveness, current)),
+    ("properties", |_| properties()),
+    ("exemptions", |_| exemptions()),
+    ("property-parts", property_parts),
+    ("safety-invariants", protocol_rules),
     ("defects", defects),
     ("finding-headline", |_| catalogue::docs::headline()),
     ("finding-counts", |_| catalogue::docs::counts()),
@@ -131,11 +133,30 @@ fn experimental_rules() -> String {
     names.chunks(3).map(|line| line.join(", ")).collect::<Vec<_>>().join(",\n") + ".\n"
 }
 
-fn invariants(kind: InvariantKind, current: &str) -> String {
-    let invariants = Invariant::ALL.into_iter().filter(|invariant| invariant.kind() == kind);
-    let row =
-        |invariant: Invariant| annotated_row(current, invariant.name(), invariant.description());
-    table("invariant | property | rules", invariants.map(row))
+fn properties() -> String {
+    let rows = Invariant::PROPERTIES.map(|it| format!("`{it}` | {}", it.description()));
+    table("property | meaning", rows)
+}
+
+fn exemptions() -> String {
+    let rows = Exemption::ALL.map(|it| format!("`{}` | {}", it.name(), it.description()));
+    table("exemption | meaning", rows)
+}
+
+fn property_parts(current: &str) -> String {
+    let rows = Invariant::PROPERTIES.into_iter().flat_map(|property| {
+        let is_part = move |it: &Invariant| it.property() == Some(property) && *it != property;
+        Invariant::ALL.into_iter().filter(is_part).map(move |it| {
+            annotated_row(current, it.name(), &format!("{property}: {}", it.description()))
+        })
+    });
+    table("invariant | meaning | rules", rows)
+}
+
+fn protocol_rules(current: &str) -> String {
+    let invariants = Invariant::ALL.into_iter().filter(|it| it.property().is_none());
+    let row = |it: Invariant| annotated_row(current, it.name(), it.description());
+    table("invariant | meaning | rules", invariants.map(row))
 }
 
 fn defects(current: &str) -> String {

@@ -1,6 +1,9 @@
 //! Tests of the invariant checker on whole runs.
 
-use redis_cluster_sim::invariants::{Invariant, Report};
+mod harmless_faults;
+mod properties;
+
+use redis_cluster_sim::invariants::{Exemption, Invariant, Report};
 use redis_cluster_sim::runner::record::Silence;
 use redis_cluster_sim::runner::{self, Options};
 
@@ -120,7 +123,7 @@ fn minority_cannot_become_a_majority_by_assigning_slots() {
 #[test]
 fn recently_demoted_replica_must_take_over() {
     let masters = Invariant::ShardsGetNewMasters;
-    let way = "replica-data-too-old";
+    let way = "master-not-replaced";
     for (link, expected) in [("cut 7004 -> 7001 for 1500ms", &[way][..]), ("wait 1ms", &[])] {
         let steps =
             [link, "redis-cli -p 7004 cluster failover force", "wait 1s", "kill 7004", "wait 2m"];
@@ -135,10 +138,11 @@ fn replica_that_never_synced_is_exempt() {
     let steps = ["cut 7001 -> 7004 for 10s", "kill 7004", "start 7004", "wait 4s", "kill 7001"];
     let report = cluster(3, 2_000, "", &[&steps[..], &["wait 2m"]].concat());
     assert_eq!(violation_ids(&report, Invariant::ShardsGetNewMasters), [""; 0]);
+    assert_eq!(Vec::from_iter(report.exemptions()), [Exemption::NoCopy]);
 }
 
 #[test]
-fn transient_replication_cycle_is_detected() {
+fn stale_message_that_unassigns_slots_is_detected() {
     let steps = [
         "wait 2s",
         "hold PONG 7004 -> 7002 for 4s",
@@ -147,8 +151,6 @@ fn transient_replication_cycle_is_detected() {
         "wait 3s",
     ];
     let report = cluster(3, 5_000, "", &steps);
-    let way = "master-seen-in-cycle";
-    assert_eq!(violation_ids(&report, Invariant::ReplicasFollowMasters), [way]);
     let way = "unassigned-by-stale-message";
     assert_eq!(violation_ids(&report, Invariant::OwnedSlotsStayAssigned), [way]);
 }
@@ -167,7 +169,7 @@ fn permanent_one_way_cut_does_not_exempt_liveness_checks() {
         "wait 2m",
     ];
     let report = cluster(3, 5_000, "", &steps);
-    assert_eq!(violation_ids(&report, masters), ["denied-newer-slot-owner"]);
+    assert_eq!(violation_ids(&report, masters), ["master-not-replaced"]);
     let harmless = cluster(3, 5_000, "", &["cut 7005 -> 7004", "wait 1m", "kill 7000", "wait 2m"]);
     assert!(harmless.is_clean(), "{harmless:?}");
     for invariant in [masters, Invariant::DeadNodesAreDetected, Invariant::NodesComeToAgree] {
@@ -181,5 +183,17 @@ fn a_master_that_can_only_listen_stops_serving() {
         let report = cluster(3, 2_000, "", &[cut, "wait 1m"]);
         assert_eq!(violation_ids(&report, Invariant::MinoritiesStopServing), [""; 0], "{cut}");
         assert!(report.count(Invariant::MinoritiesStopServing) > 0, "{cut}");
+    }
+}
+
+#[test]
+#[ignore = "slow: cargo test --profile ci --test all -- --ignored invariants::"]
+fn allowed_behaviour_violates_no_invariant() {
+    for (path, text) in common::files_below("tests/data/allowed", "toml") {
+        let plan = redis_cluster_sim::scenario::load("test", text.as_bytes(), &[]).unwrap();
+        let expected = redis_cluster_sim::fuzz::trial::expected(&plan);
+        let report = check_invariants(&text);
+        let violation = report.violations().find(|it| expected.contains(&it.invariant));
+        assert_eq!(violation, None, "{}", path.display());
     }
 }

@@ -109,6 +109,7 @@ const KINDS: &[(Invariant, &[(&str, &str)])] = &[
             "a master restarted without a replicated write before any replica took over"),
         ("empty-replica-promoted",
             "a replica without the shard's data was promoted, and the data was discarded"),
+        ("dropped-by-winner", "the elected replica had received a write but no longer has it"),
         ("unexplained-loss", "a write was lost for no known reason"),
         ("replaced-master-kept-writing",
             "a master kept accepting writes long after it was replaced"),

@@ -112,6 +112,12 @@ impl InvariantChecker {
         self.last_event_at
     }
 
+    /// Returns the time of the last fault, or of the last change in any node's view. Unlike
+    /// [`InvariantChecker::last_event_at`], this ignores elections that fail.
+    pub fn last_activity(&self) -> Time {
+        self.properties.last_activity()
+    }
+
     /// Returns the total time by which clocks were set back. A node's timers can be late by this
     /// much (§0.3.1).
     pub fn clock_rollback(&self) -> Span {

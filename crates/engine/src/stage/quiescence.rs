@@ -40,6 +40,17 @@ impl Stage {
             && !self.world.has_blacklisted_members()
     }
 
+    /// Like [`Stage::may_be_stable`], but for a network in which some paths are cut for good.
+    pub fn may_be_stable_despite_cuts(&self) -> bool {
+        let paths = self.world.graph();
+        self.is_idle()
+            && !paths.all_intact()
+            && paths.impaired().all(|(.., path)| path.is_closed())
+            && self.world.has_only_network_faults()
+            && self.world.has_steady_processes()
+            && !self.world.has_blacklisted_members()
+    }
+
     /// Returns the longest the cluster can stay idle before it retries an election (§8.2.4) or
     /// migrates a replica (§8.7).
     pub fn max_idle_interval(&self) -> Span {
@@ -113,10 +124,12 @@ impl Stage {
 impl World {
     /// Returns true if no fault is active and every process is either running or down.
     fn is_steady(&self) -> bool {
+        self.has_no_active_faults() && self.has_steady_processes()
+    }
+
+    fn has_steady_processes(&self) -> bool {
         let mut nodes = (0..self.node_count() as u32).map(NodeNo);
-        let is_steady =
-            |node| matches!(self.status(node), ProcessStatus::Running | ProcessStatus::Down);
-        self.has_no_active_faults() && nodes.all(is_steady)
+        nodes.all(|node| matches!(self.status(node), ProcessStatus::Running | ProcessStatus::Down))
     }
 
     /// Returns true if a blacklisted node is still known to some other node. In that case, gossip

@@ -23,9 +23,9 @@ pub(crate) enum DataChange {
     Flushed,
     /// A process finished loading and started serving commands.
     Serving,
-    /// A replica lost its replication link, or started without one. Its data has not changed yet,
-    /// but a full resync may follow.
-    Unlinked,
+    /// A node lost its replication link, or started without one. Its data has not changed yet, but
+    /// a full resync may follow.
+    Unlinked { is_start: bool },
 }
 
 /// A slot range received through an atomic migration.
@@ -75,7 +75,8 @@ impl Observer for UnlinkObserver {
         if let RecordPayload::Notice { node, notice } = record.what
             && matches!(notice, Notice::MasterLink { up: false } | Notice::Serving)
         {
-            self.0.borrow_mut().0.push((record.at, node, DataChange::Unlinked));
+            let change = DataChange::Unlinked { is_start: notice == Notice::Serving };
+ self.0.borrow_mut().0.push((record.at, node, change));
         }
     }
 }

@@ -247,7 +247,7 @@ impl WriteHistory {
         node: NodeNo,
         record_change: DataChange,
     ) {
-        self.changes += u32::from(record_change != DataChange::Unlinked);
+        self.changes += u32::from(!matches!(record_change, DataChange::Unlinked { .. }));
         let Some(server) = world.node(node) else { return };
         let Some(bus) = bus_of(server) else { return };
         match record_change {
@@ -256,7 +256,9 @@ impl WriteHistory {
                 self.discard_copy(node, at);
                 self.loaded(world, at, node, server, bus);
             }
-            DataChange::Unlinked => self.record_copy(node, server),
+            // A master that restarts holds only its own writes.
+            DataChange::Unlinked { is_start: true } if bus.is_master() => {}
+            DataChange::Unlinked { .. } => self.record_copy(node, server),
             DataChange::Imported(import) => self.imported(world, (node, server), import),
             DataChange::Flushed => {
                 self.drop_copy(node);

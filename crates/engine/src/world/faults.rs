@@ -236,8 +236,11 @@ impl<P: Program> World<P> {
     /// Returns true if no fault is active. The state of the processes is not considered.
     #[must_use]
     pub fn has_no_active_faults(&self) -> bool {
-        self.network.is_healthy(self.now)
-            && self.interceptors.is_empty()
+        self.network.is_healthy(self.now) && self.has_only_network_faults()
+    }
+
+    pub(crate) fn has_only_network_faults(&self) -> bool {
+        self.interceptors.is_empty()
             && self.armed.is_empty()
             && self.slow_disks.is_empty()
             && self.machines.iter().all(|machine| machine.drift == 0)

@@ -59,6 +59,10 @@ impl StreamBuffer {
         !self.held_back.is_empty()
     }
 
+    pub(crate) fn holds_back_writes(&self) -> bool {
+        self.held_back.iter().any(|command| command.traits().any(CommandFlags::WRITE))
+    }
+
     /// Returns the number of commands queued in an open transaction, or `None` outside one.
     pub(crate) fn queued(&self) -> Option<usize> {
         self.transaction.len().checked_sub(1)

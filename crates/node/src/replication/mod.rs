@@ -97,6 +97,9 @@ pub struct Replication {
     pub(crate) transacting: MultiState,
     /// Commands received from the master that have not been executed yet.
     incoming: StreamBuffer,
+    /// True if writes were still in `incoming` when the master link was last lost. Only the write
+    /// audit reads this.
+    pub has_dropped_writes: bool,
     /// True if `REPLCONF GETACK` should be sent in `beforeSleep`.
     pub acks_wanted: bool,
     /// The random stream for replication IDs.
@@ -112,6 +115,7 @@ impl Replication {
             upstream: Upstream::Idle,
             master_client: Registration::default(),
             has_synced: false,
+            has_dropped_writes: false,
             has_old_offset: false,
             cached_master: None,
             history: History::new(&mut rng),

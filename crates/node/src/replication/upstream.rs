@@ -265,6 +265,7 @@ impl Node {
     fn cache_master(&mut self, ctx: &mut Ctx<'_>, is_useful: bool) {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
         let incoming = std::mem::take(&mut self.replication.incoming);
+        self.replication.has_dropped_writes = incoming.holds_back_writes();
         warning!(self, ctx, "Connection with master lost.");
         // If a client pause has blocked the stream, the offset includes a command that was never
         // executed. Such an offset must not be cached (§8.5.3b).

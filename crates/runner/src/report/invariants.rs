@@ -3,11 +3,13 @@
 use std::fmt;
 
 use crate::runner::describe_violation;
-use sim_engine::invariants::{Invariant, Report};
+use sim_engine::invariants::{Harm, Invariant, Report};
 use sim_scenario::plan::Plan;
+use sim_scenario::units::human;
+use sim_store::time::Span;
 
-/// Lists the time and nodes of each violation in a run. Also lists the exemptions that applied,
-/// and the invariants that were not tested.
+/// Lists the time and nodes of each violation in a run. Also lists the harm, the exemptions that
+/// applied, and the invariants that were not tested.
 #[derive(Debug)]
 pub struct ViolationReport<'a> {
     pub report: &'a Report,
@@ -27,6 +29,14 @@ impl fmt::Display for ViolationReport<'_> {
         }
         if report.is_clean() {
             writeln!(f, "no invariant was violated")?;
+        }
+        let Harm { lost_keys, lost_writes, is_down, downtime, .. } = report.harm();
+        if lost_writes > 0 {
+            writeln!(f, "acknowledged writes lost: {lost_writes}, in {lost_keys} of the keys")?;
+        }
+        if downtime > Span::ZERO {
+            let end = if is_down { ", and still are" } else { "" };
+            writeln!(f, "some slots were down for {}{end}", human(downtime))?;
         }
         for exemption in report.exemptions() {
             writeln!(f, "exemption {}: {}", exemption.name(), exemption.description())?;

@@ -190,7 +190,6 @@ const RETIRED: &[(&str, &str)] = &[
     ("served-early-after-stall", "a master that had stalled skipped the rejoin delay"),
     ("foreign-node-gossiped", "a node added a member of another cluster through gossip"),
     ("lost-to-takeover", "a write was lost when a TAKEOVER reclaimed its migrated slot"),
-    ("dropped-by-winner", "the elected replica had received a write but no longer has it"),
     ("migrated-to-replaced-master", "a key was migrated to a master that was being replaced"),
     ("slot-migrated-without-write", "a slot was migrated without one of its acknowledged writes"),
     ("successor-died-unannounced", "a replaced master kept accepting writes because its successor died before \

@@ -73,7 +73,8 @@ fn classify(
                     "new-master-lacks-writes"
                 }
                 Some((promotion, _)) if promotion.was_empty => "empty-replica-promoted",
-                _ => holder.map(|_| "winner-lacked-write")?,
+                _ if holder? == heir => "dropped-by-winner",
+                _ => "winner-lacked-write",
             };
             Some((id, heir))
         }

@@ -62,6 +62,8 @@ pub struct PropertyChecker {
     quiet_since: Time,
     /// The last time at which any node changed its view of roles or slot owners.
     last_change: Time,
+    /// The last time at which any node changed a failure flag or its cluster state.
+    last_flag_change: Time,
     /// Whether availability has been checked since the last change in service.
     is_availability_checked: bool,
     /// The results that do not depend on the current state.
@@ -85,6 +87,7 @@ impl PropertyChecker {
             failovers: FailoverLog::default(),
             quiet_since: now,
             last_change: now,
+            last_flag_change: now,
             is_availability_checked: false,
             history: Report::default(),
         }
@@ -117,6 +120,15 @@ impl PropertyChecker {
     }
 
     fn handle_notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
+        if let Notice::Pfail { .. }
+        | Notice::PfailCleared(_)
+        | Notice::Fail { .. }
+        | Notice::FailCleared(_)
+        | Notice::State { .. }
+        | Notice::MasterLink { .. } = notice
+        {
+            self.last_flag_change = at;
+        }
         match notice {
             Notice::Role { .. } | Notice::Slots { .. } => self.last_change = at,
             Notice::Asleep(span) => {
@@ -178,6 +190,12 @@ impl PropertyChecker {
 
     pub(super) fn last_deadline(&self) -> Time {
         self.deadlines().into_iter().fold(Time::ZERO, |last, (_, deadline)| last.max(deadline))
+    }
+
+    /// Returns the time of the last fault, or of the last change in any node's view.
+    #[must_use]
+    pub fn last_activity(&self) -> Time {
+        self.quiet_since.max(self.last_change).max(self.last_flag_change)
     }
 
     fn cores(&self) -> Vec<Core<'_>> {

@@ -66,7 +66,9 @@ fn check_orphans(
         // A master that never had a replica is not an orphan, unless it was one itself (§2.3).
         let is_orphan = match listed.is_empty() {
             true => core.failovers.lost_its_old_master(master, core),
-            false => listed.iter().all(|&it| spare.marks_failed(it) || !spare.knows(it)),
+            false => listed
+                .iter()
+                .all(|&it| core.state.view.named(it).is_none() || spare.marks_failed(it)),
         };
         if is_orphan {
             report.checked(Invariant::OrphansGetReplicas);

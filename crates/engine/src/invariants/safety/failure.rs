@@ -25,7 +25,8 @@ pub(super) struct FailureChecks {
 
 #[derive(Debug, Clone, Copy, Default)]
 struct ServingDelays {
-    started: Time,
+    /// The start of the process, unless it is part of a formed cluster.
+    started: Option<Time>,
     /// The time at which the node stopped serving because it was in a minority.
     entered_minority: Option<Time>,
     /// The time at which its state became `ok`, if that is part of the current batch.
@@ -37,7 +38,8 @@ impl FailureChecks {
         let at = ctx.record.at;
         match ctx.record.what {
             RecordPayload::Started { node, .. } => {
-                *self.nodes.of(node) = ServingDelays { started: at, ..ServingDelays::default() };
+                *self.nodes.of(node) =
+                    ServingDelays { started: Some(at), ..ServingDelays::default() };
             }
             RecordPayload::Fault(Fault::Move(..)) => self.has_address_changed = true,
             RecordPayload::Notice { node, notice } => match notice {
@@ -45,7 +47,9 @@ impl FailureChecks {
                     self.nodes.of(node).entered_minority = Some(at);
                 }
                 // A formed cluster is already serving when the run begins.
-                Notice::State { ok: true, .. } if at == Time::ZERO => {}
+                Notice::State { ok: true, .. } if at == Time::ZERO => {
+                    self.nodes.of(node).started = None
+                }
                 Notice::State { ok, .. } => self.nodes.of(node).resumed = ok.then_some(at),
                 // The node was still a replica when it resumed, and replicas do not wait (§6.6.6).
                 Notice::Promoted { .. } => self.nodes.of(node).resumed = None,
@@ -89,7 +93,10 @@ impl FailureChecks {
         let is_replica = |&it: &NodeIx| {
             matches!(view.role_of(it), NodeRole::Replica(_)) && state.ownership.claim(it).is_none()
         };
-        let first_update = self.nodes.get(node).started + view.timing().writable_delay().span();
+        let is_starting = self.nodes.get(node).started.is_some_and(|started| {
+            ctx.record.at < started + view.timing().writable_delay().span() + REPORT_SLACK
+                || !state.faults.has_steady_clock(node, started)
+        });
         let id = if valid >= quorum {
             return;
         } else if voters().count() >= quorum {
@@ -98,7 +105,7 @@ impl FailureChecks {
             "replica-reports-counted"
         } else if reporters.len() >= quorum {
             "non-owner-reports-counted"
-        } else if ctx.record.at < first_update + REPORT_SLACK {
+        } else if is_starting {
             "fail-before-cluster-size"
         } else if valid >= majority(view.voters().len()) {
             "fail-with-stale-master-set"
@@ -123,7 +130,7 @@ impl FailureChecks {
         report.checked(Invariant::RejoiningMastersWait);
         let timing = view.timing();
         for (id, since, delay) in [
-            ("served-early-after-start", Some(delays.started), timing.writable_delay()),
+            ("served-early-after-start", delays.started, timing.writable_delay()),
             ("served-early-after-minority", entered_minority, timing.rejoin_delay()),
         ] {
             // The node's clock may drift by up to 1 %, and it counts whole milliseconds.

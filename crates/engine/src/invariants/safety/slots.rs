@@ -70,10 +70,10 @@ fn check_claim(
     (from, to): (NodeIx, NodeIx),
 ) {
     let view = ctx.view(node);
-    // Later versions ignore the epoch of an owner that has given slots up.
+    // Later versions ignore the epoch of an owner whose last message lacked the slots.
     let version = view.settings().version;
     let has_released = !claims_any(ctx, from, slots)
-        || ctx.state.ownership.claim(from).is_some_and(|it| it.shrunk_at.is_some());
+        || ctx.state.ownership.claim(from).is_some_and(|it| it.was_resized);
     let frees_slots =
         version.has(Rule::UnclaimedSlotsAreFree) || version.has(Rule::SlotsAreHandedOver);
     if view.name() == Some(to) || frees_slots && has_released {

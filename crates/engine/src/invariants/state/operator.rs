@@ -95,7 +95,8 @@ impl OperatorActions {
                 self.moves.extend(first.up_to(last).map(|slot| (slot, atomic)));
             }
             Notice::SlotMigration { from, to, begins: false, .. } => {
-                self.moves.retain(|_, it| (it.from, it.to) != (Some(from), to));
+                self.moves
+                    .retain(|_, it| !it.is_confirmed() || (it.from, it.to) != (Some(from), to));
             }
             Notice::Role { of, role: NodeRole::Replica(_) } if id == Some(of) => {
                 self.open.retain(|&(_, by)| by != node);

@@ -30,7 +30,9 @@ pub(crate) struct SlotClaim {
     /// The time of the last change. Of two claims with the same epoch, the later one wins.
     changed_at: Time,
     /// The last time at which the node lost any slots.
-    pub(crate) shrunk_at: Option<Time>,
+    shrunk_at: Option<Time>,
+    /// Whether the set of slots has changed since the node first claimed any.
+    pub(crate) was_resized: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -101,6 +103,11 @@ impl Ownership {
                 }
                 return is_dirty;
             }
+            // The nodes of a formed cluster report their initial state outside of any batch.
+            Notice::State { .. } if at == Time::ZERO => {
+                self.refresh(at, node, id, trigger, view);
+                return true;
+            }
             Notice::Known(peer) => {
                 self.merge_clusters(id, peer);
                 false
@@ -151,6 +158,7 @@ impl Ownership {
         }
         let claim = self.claims.entry(id).or_default();
         if (&claim.slots, claim.epoch) != (&slots, own.config_epoch()) {
+            claim.was_resized |= !claim.slots.is_empty() && claim.slots != slots;
             let is_kept =
                 |old: &(Slot, Slot)| slots.iter().any(|it| it.0 <= old.0 && old.1 <= it.1);
             if !claim.slots.iter().all(is_kept) {

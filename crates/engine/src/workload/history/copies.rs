@@ -21,6 +21,8 @@ pub(super) struct ReplicaCopy {
     values: Box<[u32]>,
     /// Whether the replica is still receiving its master's writes.
     is_linked: bool,
+    /// Whether the replica had also received writes that it never applied (§8.5.3b).
+    has_unapplied_writes: bool,
     /// The time at which a full resync replaced the copy.
     discarded_at: Option<Time>,
 }
@@ -35,9 +37,19 @@ pub(super) struct WritePosition {
 
 impl WriteHistory {
     fn copy_of(&self, node: NodeNo, server: &Node, is_linked: bool) -> Option<ReplicaCopy> {
-        let lineage = self.lineages.current(node).filter(|_| self.has_started)?;
+        // A partial resync changes a replica's lineage without any notice, so go by replication ID.
+        let lineage = self.lineages.lookup(server).or(self.lineages.current(node));
+        let lineage = lineage.filter(|_| self.has_started)?;
         let values = self.keys.iter().map(|key| key.count(server)).collect();
-        Some(ReplicaCopy { node, lineage, values, is_linked, discarded_at: None })
+        let has_unapplied_writes = !is_linked && server.replication.has_dropped_writes;
+        Some(ReplicaCopy {
+            node,
+            lineage,
+            values,
+            is_linked,
+            has_unapplied_writes,
+            discarded_at: None,
+        })
     }
 
     /// Records a node's data after its replication link has gone down.
@@ -84,7 +96,9 @@ impl WriteHistory {
                 let root = self.lineages[copy.lineage].root;
                 let has_migrated = key.home.is_some_and(|it| self.lineages[it].root != root);
                 has_survived
-                    && (copy.values[write.key] >= write.value || copy.is_linked && has_migrated)
+                    && (copy.values[write.key] >= write.value
+                        || copy.has_unapplied_writes
+                        || copy.is_linked && has_migrated)
                     && {
                         ancestry.trace(&self.lineages, key, write.key, copy.lineage);
                         ancestry.limit(write.branch) >= write.value

@@ -95,6 +95,7 @@ impl Runner<'_> {
             Some(judge) => {
                 is_at_rest && judge.borrow_mut().try_settle_early(&self.stage.world)
                     || self.is_stalled(&mut judge.borrow_mut())
+                    || self.has_settled_despite_cuts(&mut judge.borrow_mut())
             }
         };
         self.early_end.is_over
@@ -110,6 +111,14 @@ impl Runner<'_> {
             judge.skip_to_deadlines();
         }
         is_stalled
+    }
+
+    /// Returns true if a cluster with permanent cuts has recovered and stopped changing.
+    fn has_settled_despite_cuts(&self, judge: &mut InvariantChecker) -> bool {
+        let longest_pause = self.stage.max_idle_interval() + judge.clock_rollback();
+        self.stage.now().since(judge.last_activity().min(self.stage.now())) >= longest_pause
+            && self.stage.may_be_stable_despite_cuts()
+            && judge.try_settle_early(&self.stage.world)
     }
 
     fn is_quiescent_with_clients(&mut self) -> bool {
