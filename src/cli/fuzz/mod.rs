@@ -106,6 +106,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     };
     let mut run =
         CampaignRun { campaign, server, state, dir, jobs: jobs::pool(&args.jobs)?, signals };
+    show::note_unsaved_input(args);
     exhaustive::announce(&run, err)?;
     let (findings, interruption) = run.search(&limits, err)?;
     let outcome = report(&run, &findings, show::command(args), args.full, out)?;
@@ -255,10 +256,15 @@ fn report(
 fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
     let is_promised =
         |it: &&Signature| it.is_crash() || campaign.ground.iter().any(|base| base.promises(it));
-    let failed_promises = state.tally.broken.keys().filter(is_promised).cloned().collect();
+    let failed_promises: Vec<Signature> =
+        state.tally.broken.keys().filter(is_promised).cloned().collect();
+    let has_promises = campaign.ground.iter().any(|base| base.has_promises());
     let notes = match &campaign.profile.exhaustive {
         _ if state.is_of_earlier_checker() => earlier::NOTE.map(str::to_owned).into(),
         Some(space) => verdict(space, &state.tally),
+        None if has_promises && failed_promises.is_empty() => {
+            vec!["The scenario's `expect` steps did not fail in any test case.".to_owned()]
+        }
         None => Vec::new(),
     };
     let notes =

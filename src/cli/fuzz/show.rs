@@ -6,10 +6,11 @@ use std::path::Path;
 use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::{directory, exhaustive};
-use crate::cli::jobs;
+use crate::cli::{input, jobs, load};
 use sim_store::rng::Seed;
 use sim_tools::fuzz::campaign::{Campaign, ShrinkCache};
 use sim_tools::fuzz::on_server::FuzzedServer;
+use sim_tools::fuzz::profile::Profile;
 use sim_tools::report::fuzz::{ReplayCommand, finding_id, replay};
 
 /// Prints the test case of a seed, or the shrunk scenario of a finding ID.
@@ -94,6 +95,19 @@ pub(super) fn command(args: &SearchArgs) -> ReplayCommand {
     match &args.out {
         Some(dir) => command_for_dir(dir),
         None => ReplayCommand { fuzz_args: campaign_args(args), run_args: Vec::new() },
+    }
+}
+
+/// Prints a note if the replay commands depend on input that cannot be read again.
+pub(super) fn note_unsaved_input(args: &SearchArgs) {
+    let profile = Profile::named(&args.profile).is_none().then(|| Path::new(&args.profile));
+    let paths = args.scenario.as_deref().into_iter().chain(profile);
+    let mut streams = paths.filter(|it| input::is_stdin(it) || (it.exists() && !it.is_file()));
+    if let Some(path) = streams.next().filter(|_| args.out.is_none()) {
+        let name = load::name(path);
+        input::note(&format!(
+            "to replay a finding, supply {name} again or search with `--out DIR`"
+        ));
     }
 }
 

@@ -10,7 +10,9 @@ use redis_cluster_sim::fuzz::shrink::Shrunk;
 use redis_cluster_sim::fuzz::tally::{Hits, Tally};
 use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::invariants::{Exemption, Harm, Invariant};
-use redis_cluster_sim::report::fuzz::{FuzzReport, ReplayCommand, ReportContext, replay};
+use redis_cluster_sim::report::fuzz::{
+    FuzzReport, ReplayCommand, ReportContext, folder_name, replay,
+};
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::scenario::{self, file::ScenarioFile};
 use redis_cluster_sim::time::Span;
@@ -153,6 +155,19 @@ fn failures_that_were_not_shrunk_are_listed() {
     assert!(screen.contains(entry), "{screen}");
     assert_eq!(results.report().worst_new(), None);
     assert!(screen.contains("0 new, 0 known; 1 violation not shrunk\n"), "{screen}");
+}
+
+#[test]
+fn each_promise_has_its_own_short_directory_name() {
+    let mut results = Results::new();
+    results.add(1, known(), 0, 0);
+    let name = |operator: &str| {
+        let signature =
+            Signature::of_promise(&format!("expect on 7000 get {} {operator} 1", "k".repeat(300)));
+        folder_name(&Finding { signature, ..results.findings[0].clone() })
+    };
+    assert_ne!(name("<"), name(">"));
+    assert!(name("<").len() < 150);
 }
 
 #[test]

@@ -76,7 +76,7 @@ impl Observer for UnlinkObserver {
             && matches!(notice, Notice::MasterLink { up: false } | Notice::Serving)
         {
             let change = DataChange::Unlinked { is_start: notice == Notice::Serving };
- self.0.borrow_mut().0.push((record.at, node, change));
+            self.0.borrow_mut().0.push((record.at, node, change));
         }
     }
 }

@@ -93,7 +93,11 @@ fn summary(tally: &Tally, findings: &[Finding], context: &ReportContext) -> Stri
         0 => String::new(),
         others => format!(", {others} caused by fixes"),
     };
-    let promises = if context.failed_promises.is_empty() { "" } else { "; an expectation FAILED" };
+    let promises = match &context.failed_promises[..] {
+        [] => "",
+        failed if failed.iter().all(Signature::is_crash) => "; the server CRASHED",
+        _ => "; an expectation FAILED",
+    };
     let is_open = |signature: &&Signature| !findings.iter().any(|it| it.covers(signature));
     let open = match tally.broken.keys().filter(is_open).count() {
         0 => String::new(),
@@ -177,7 +181,12 @@ fn list(all: &[impl ToString]) -> String {
 /// Returns the directory name for a new finding: its invariant, violation ID and fault kinds.
 #[must_use]
 pub fn folder_name(finding: &Finding) -> String {
-    slug(finding, finding.signature.id())
+    let Some(step) = finding.signature.promise() else {
+        return slug(finding, finding.signature.id());
+    };
+    // A step can be too long for a file name, and two steps can differ only in punctuation.
+    let start: String = step.chars().take(60).collect();
+    slug(finding, &format!("{start} {}", finding_id(finding.seed, &finding.signature)))
 }
 
 /// Returns the name of a finding's directory in `parent`.

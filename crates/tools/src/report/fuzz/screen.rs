@@ -16,7 +16,10 @@ use sim_scenario::visible::Visible;
 const COLUMNS: usize = 80;
 /// Leaves one line for the throughput on stderr, and one for the shell's prompt.
 const LINES: usize = 22;
-const NOTE_LINES: usize = 6;
+/// The two blank lines around the results, and the last line.
+const FRAME_LINES: usize = 3;
+/// The lines that are reserved for the first result.
+const RESULT_LINES: usize = 3;
 /// A longer command is printed once at most, and abbreviated after that.
 const COMMAND_LINES: usize = 2;
 
@@ -24,14 +27,17 @@ const COMMAND_LINES: usize = 2;
 pub(super) fn lines(report: &FuzzReport<'_>, context: &ReportContext) -> Vec<String> {
     let FuzzReport { tally, findings } = *report;
     let mut lines = wrapped(&summary(tally, findings, context), 2);
-    let notes = context.notes.iter().flat_map(|note| wrapped(note, NOTE_LINES));
-    lines.extend(notes.take(NOTE_LINES));
+    lines.extend(context.notes.iter().flat_map(|note| wrapped(note, 3)));
+    let brief = totals(tally, 1);
+    let limit = LINES - FRAME_LINES - RESULT_LINES - brief.len();
+    if lines.len() > limit {
+        lines.truncate(limit - 1);
+        lines.push("  (continued in the full report)".to_owned());
+    }
     let mut results = ranked(tally, findings, context);
     results.sort_by_key(|result| result.class);
 
-    // Two blank lines surround the results, and the last line counts those that were left out.
-    let room = |totals: &[String]| LINES.saturating_sub(lines.len() + totals.len() + 3);
-    let brief = totals(tally, 1);
+    let room = |totals: &[String]| (LINES - FRAME_LINES).saturating_sub(lines.len() + totals.len());
     let (shown, mut body) = select(&results, &context.replay, room(&brief));
     if let Some(count) = tally.harm.values().next().filter(|_| results.is_empty()) {
         body.push("Replay a test case from below:".to_owned());
