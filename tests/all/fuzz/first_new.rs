@@ -25,6 +25,7 @@ pub(crate) fn first_new(profile: Profile, first: u64) -> Option<(Finding, u64)> 
         tally.merge(&campaign.run(seeds).expect("generated test cases are valid"));
         // Take one expensive step at a time, to stop before all known weaknesses have been shrunk.
         loop {
+            cache.reset_findings();
             let steps = Cell::new(0);
             let findings =
                 campaign.findings(&tally, &mut cache, || steps.replace(steps.get() + 1) == 0);

@@ -1,7 +1,8 @@
 //! Chooses the failing test cases to shrink, and merges the results into findings.
 //!
-//! Failures without a known trigger go first, because they are the candidates for new bugs. For a
-//! known weakness, only the most harmful class of failures is shrunk.
+//! Broken promises go first, then the most harmful failures. Among equals, those without a known
+//! trigger go first, because they are the candidates for new bugs. For a known weakness, only the
+//! most harmful class of failures is shrunk.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -95,7 +96,8 @@ fn queue<'a>(tally: &'a Tally, found: &FindingSet) -> Vec<QueuedFailure<'a>> {
         let count = if class.triggers.is_empty() { usize::MAX } else { 1 };
         for (rank, (kinds, seed)) in hits.in_order().into_iter().take(count).enumerate() {
             let suspects = class.triggers.len();
-            let order = (suspects > 0, rank, Reverse(class.harm), suspects, kinds.len(), seed.0);
+            let priority = Reverse((signature.promise().is_some(), class.harm));
+            let order = (priority, suspects > 0, rank, suspects, kinds.len(), seed.0);
             queue.push((order, QueuedFailure { signature, class: class.clone(), kinds, seed }));
         }
     }

@@ -29,8 +29,8 @@ pub(super) enum HarmClass {
     Minor,
     /// Availability is violated, and slots are still down at the end of the run.
     StaysDown,
-    /// Durability is violated, and the number of keys that lose writes is at least ten to this
-    /// power, which is not zero.
+    /// Durability is violated, and at least five keys lose writes. The value rises at 30 keys,
+    /// which is about one shard of a generated test case, then at 300, and so on.
     LosesKeys(u32),
 }
 
@@ -38,8 +38,8 @@ impl HarmClass {
     /// Classifies the part of `harm` that a violation of `property` can account for.
     pub(super) fn of(harm: Harm, property: Option<Invariant>) -> HarmClass {
         match property {
-            Some(Invariant::Durability) if harm.lost_keys >= 10 => {
-                HarmClass::LosesKeys(harm.lost_keys.ilog10())
+            Some(Invariant::Durability) if harm.lost_keys >= 5 => {
+                HarmClass::LosesKeys((harm.lost_keys / 3).ilog10())
             }
             Some(Invariant::Availability) if harm.is_down => HarmClass::StaysDown,
             _ => HarmClass::Minor,

@@ -66,6 +66,8 @@ use sim_store::time::{Span, Time};
 
 /// The number of extra seeds to try before rejecting a candidate.
 const SEEDS: u64 = 6;
+/// The number of steps up to which a test case counts as short, including the final wait and check.
+const SHORT: usize = 6;
 /// How long a candidate may run past the time of the original violation. Most candidates pass, so
 /// stopping them early saves a lot of time.
 const DEADLINE_SLACK: Span = Span::secs(3);
@@ -140,7 +142,7 @@ impl<'a> ShrinkGoal<'a> {
                 while search.pass() {}
             }
             search.with_other_seeds = true;
-            if !search.pass() {
+            if !self.is_worth_other_seeds(&search.plan) || !search.pass() {
                 break;
             }
             search.with_other_seeds = false;
@@ -157,6 +159,12 @@ impl<'a> ShrinkGoal<'a> {
             versions,
             on_server: None,
         })
+    }
+
+    /// Returns false for a short test case that seems to show a known weakness. Most findings are
+    /// of this kind, and the round with other seeds costs as much as all earlier rounds.
+    fn is_worth_other_seeds(self, plan: &ParsedCase) -> bool {
+        plan.steps.len() > SHORT || self.class.is_none_or(|class| class.triggers.is_empty())
     }
 
     /// Tries a few seeds, and returns a copy of `file` with the first one that triggers the

@@ -104,7 +104,11 @@ impl ElectionHistory {
                 cluster.fire_everywhere(Trigger::ReplacedMasterVotes, is_replaced);
             }
             Notice::VoteReceived { .. } => {
-                cluster.fire(Trigger::UnrequestedVote, node, !own.is_requesting);
+                cluster.fire(
+                    Trigger::UnrequestedVote,
+                    node,
+                    cluster.is_replica(node) && !own.is_requesting,
+                );
             }
             Notice::VoteRefused { to, why, .. } => {
                 if let Some(replica) = cluster.view.named(to) {
@@ -270,6 +274,7 @@ impl ElectionHistory {
             if is_takeover { Some(AdminCommand::TakeOver) } else { own.manual(cluster.now) };
         let is_planned = command == Some(AdminCommand::FailOver);
         let history = cluster.node(node).clone();
+        cluster.drop_promotion_triggers(node);
         let has_link = cluster.view.node(node).master_link();
         for (trigger, condition) in [
             (Trigger::AutomaticFailover, command.is_none()),

@@ -128,6 +128,22 @@ impl ClusterState {
         }
     }
 
+    /// Discards the triggers that describe the previous promotion in the shard of `node`. Once the
+    /// shard's data has changed hands again, that promotion does not explain a loss.
+    pub(super) fn drop_promotion_triggers(&mut self, node: NodeNo) {
+        for trigger in [
+            WeaknessTrigger::SiblingUnheard,
+            WeaknessTrigger::LowerRankWins,
+            WeaknessTrigger::ForcedFailover,
+            WeaknessTrigger::PromotedSinceStart,
+            WeaknessTrigger::PromotedSinceDemotion,
+            WeaknessTrigger::PromotedSinceReplicate,
+            WeaknessTrigger::PromotedSinceMigration,
+        ] {
+            self.fired.remove(&(trigger, Some(self.shard(node))));
+        }
+    }
+
     pub(super) fn all(&self) -> impl Iterator<Item = NodeNo> + use<> {
         (0..self.nodes.len() as u32).map(NodeNo)
     }

@@ -25,6 +25,7 @@ struct MemberState {
     synced: Option<Time>,
     /// The slot map and config epoch with which the previous process ended.
     before_restart: Option<(Owners<NodeIx>, Epoch)>,
+    /// True once the process has been in the `ok` state while it knew all masters.
     has_been_ok: bool,
     was_promoted: bool,
     was_powered_off: bool,
@@ -88,8 +89,14 @@ impl MemberHistory {
             }
             Notice::AllTold if !is_loaded => self.load(cluster, node),
             Notice::State { ok, why } => {
-                own.has_been_ok |= ok;
+                own.has_been_ok |= ok
+                    && matches!(why, Coverage::Served { masters, .. } if masters as usize >= cluster.owners().len());
                 self.was_disrupted |= matches!(why, Coverage::Minority { .. });
+            }
+            Notice::Obeyed(AdminCommand::Reset) => own.has_been_ok = false,
+            Notice::Slots { to, .. } if to.is_some() && to == view.name() => {
+                let is_alone = cluster.node(node).is_restarted && view.known().len() == 0;
+                cluster.fire_everywhere(Trigger::LoneNodeClaimsSlots, is_alone);
             }
             Notice::Stalled(_) => self.was_disrupted = true,
             Notice::Known(peer) => {
@@ -190,7 +197,7 @@ impl MemberHistory {
             cluster.fire(
                 Trigger::RestartLosesData,
                 node,
-                has_just_restarted && owners.contains(&node),
+                has_just_restarted && !cluster.is_replica(node) && !own.was_promoted,
             );
             for (trigger, condition) in [
                 (Trigger::FlaggedAfterReboot, own.was_powered_off && is_flagged),
@@ -214,10 +221,11 @@ impl MemberHistory {
         });
         own.was_promoted = false;
         let is_restarted = cluster.node(node).is_restarted;
-        let is_alone = view.known().len() == 0 && cluster.claims_slots(node);
         cluster.fire_everywhere(Trigger::ConfigRolledBack, is_older);
         cluster.fire(Trigger::MasterRestarts, node, is_restarted && is_master);
-        cluster.fire_everywhere(Trigger::LoneNodeClaimsSlots, is_restarted && is_alone);
+        if is_restarted && is_master {
+            cluster.drop_promotion_triggers(node);
+        }
     }
 
     /// Examines a FAIL that `node` has decided on the basis of failure reports.

@@ -142,7 +142,7 @@ fn origin(finding: &Finding) -> Vec<String> {
         ViolationCause::Unknown if shrunk.versions.is_empty() => {
             vec!["new: too rare to determine the cause".to_owned()]
         }
-        ViolationCause::Unknown => vec!["new: no single rule change fixes it".to_owned()],
+        ViolationCause::Unknown => vec!["new: no rule change could be shown to end it".to_owned()],
         ViolationCause::Defect(defect) => {
             vec![format!("caused by the injected defect `{}`", defect.name())]
         }
