@@ -8,6 +8,7 @@ mod measure;
 mod properties;
 mod random;
 mod run;
+mod search;
 mod story;
 mod upstream;
 

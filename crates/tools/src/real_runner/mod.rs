@@ -41,10 +41,10 @@ pub use trace::{Trace, TraceEvent};
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
 pub use unavailable::run_coarse;
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
-pub use unavailable::{Servers, TurnRecording, preflight, run, run_with_stop};
+pub use unavailable::{Servers, TurnRecording, preflight, run, run_variant, run_with_stop};
 #[cfg(all(feature = "servers", target_os = "linux"))]
 pub use {
     preflight::preflight,
-    run::{TurnRecording, run, run_with_stop},
+    run::{TurnRecording, run, run_variant, run_with_stop},
     servers::Servers,
 };

@@ -62,6 +62,15 @@ pub fn run(
 
 pub use run as run_coarse;
 
+pub fn run_variant(
+    _: &Plan,
+    _: &Plan,
+    servers: &Servers,
+    _: &Options,
+) -> Result<RealFinished, RunError> {
+    match *servers {}
+}
+
 pub fn run_with_stop(
     _: &Plan,
     servers: &Servers,

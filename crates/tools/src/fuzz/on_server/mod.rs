@@ -21,7 +21,7 @@ use crate::fuzz::trial::{self, TrialResult};
 use crate::real_runner::{self, RunError, Servers};
 use sim_engine::world::Stats;
 use sim_runner::runner::Options;
-use sim_runner::runner::record::{Ending, Silence, Summary};
+use sim_runner::runner::record::{Ending, Summary};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
@@ -141,8 +141,8 @@ impl FuzzedServer {
         let ends_at_rest = ends_at_rest && !has_promises;
         let options = Options { judged: true, ends_at_rest, ..Options::default() };
         let mut last = None;
-        let mut broken = trial::broken_promises(plan, |plan| {
-            let finished = real_runner::run(plan, &self.servers, &options, &mut Silence);
+        let mut broken = trial::broken_promises(plan, |variant| {
+            let finished = real_runner::run_variant(variant, plan, &self.servers, &options);
             let finished = finished.map(|it| (it.summary, it.report, it.crash_site));
             match last.insert(finished) {
                 Ok((summary, _, None)) => summary.clone(),

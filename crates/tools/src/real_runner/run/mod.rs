@@ -27,7 +27,7 @@ use properties::PropertyChecks;
 use sim_engine::admin::tools::Tools;
 use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
-use sim_runner::runner::record::{Record, RecordEvent, Sink, Summary};
+use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink, Summary};
 use sim_runner::runner::{Halt, Options, RunResult};
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
@@ -63,6 +63,7 @@ pub fn run_with_stop(
     sink: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
     run_adjusted(plan, servers, options, sink, |nodes| {
+        nodes.poll_as_needed_by(plan);
         if let Some(DebuggerStop { node, at, announce }) = stop {
             let at = Time(at.0.saturating_add(nodes.warm_up.0));
             nodes.cluster().set_breakpoint(Breakpoint { node, at, announce });
@@ -82,6 +83,20 @@ pub fn run_coarse(
     sink: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
     run_adjusted(plan, servers, options, sink, RealNodes::poll_rarely)
+}
+
+/// Like [`run()`] for a copy of `original` from which expectations have been removed. The nodes are
+/// queried as for `original`, so that both give the same run.
+///
+/// # Errors
+/// See [`run()`].
+pub fn run_variant(
+    plan: &Plan,
+    original: &Plan,
+    servers: &Servers,
+    options: &Options,
+) -> Result<RealFinished, RunError> {
+    run_adjusted(plan, servers, options, &mut Silence, |nodes| nodes.poll_as_needed_by(original))
 }
 
 fn run_adjusted(

@@ -14,12 +14,18 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::interpreter::info_field;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::Step;
 use sim_store::resp::{Args, Reply, args};
+use sim_store::text::log::Level;
 use sim_store::time::{Span, Time};
 
 /// The minimum interval between two queries of a node while changes are likely. This bounds the
 /// error of event times.
 const ACTIVE_INTERVAL: Span = Span::millis(20);
+/// Replaces [`ACTIVE_INTERVAL`] in a scenario that checks properties. Their bounds are seconds, the
+/// important changes are logged, and frequent queries would cost more than the servers' own work.
+const RELAXED_INTERVAL: Span = Span::millis(400);
 /// The interval once the cluster is quiescent.
 const QUIET_INTERVAL: Span = Span::secs(1);
 
@@ -29,6 +35,9 @@ pub(super) struct Polling {
     /// How long changes remain likely after a fault, an admin command or another change.
     aftermath: Span,
     active_until: Time,
+    active_interval: Span,
+    /// The time until which the script is waiting for a change.
+    watched_until: Time,
     /// With delay or loss, a node can become suspect at any time. A cut has a steady state.
     has_erratic_paths: bool,
     /// Increases whenever the result of a condition may have changed.
@@ -53,6 +62,8 @@ impl Polling {
             // A silent peer is pinged after half a timeout, and flagged one timeout later.
             aftermath: timeout.unwrap_or_default().times(2) + QUIET_INTERVAL,
             active_until: Time::ZERO,
+            active_interval: ACTIVE_INTERVAL,
+            watched_until: Time::ZERO,
             has_erratic_paths: false,
             version: 0,
         }
@@ -60,7 +71,11 @@ impl Polling {
 
     fn due(&self, node: &NodePolling) -> Option<Time> {
         let is_active = self.has_erratic_paths || node.last_query < self.active_until;
-        let interval = if is_active { ACTIVE_INTERVAL } else { QUIET_INTERVAL };
+        let interval = match is_active {
+            _ if node.last_query < self.watched_until => ACTIVE_INTERVAL,
+            true => self.active_interval,
+            false => QUIET_INTERVAL,
+        };
         node.is_stale.then_some(node.last_query + interval)
     }
 }
@@ -75,19 +90,26 @@ impl RealNodes {
         self.polling.aftermath = Span::ZERO;
     }
 
+    /// Queries only as often as the property checks need, if the plan has a step for them. Nodes
+    /// that do not log their resyncs still have to be polled closely.
+    pub(super) fn poll_as_needed_by(&mut self, plan: &Plan) {
+        let is_check = |it: &PlannedStep| matches!(it.step, Step::ExpectInvariants(_));
+        if plan.steps.iter().any(is_check)
+            && plan.nodes.iter().all(|node| node.config.loglevel <= Level::Notice)
+        {
+            self.polling.active_interval = RELAXED_INTERVAL;
+        }
+    }
+
     /// Keeps the queries frequent for the time being, because the script is waiting for a change.
     pub(super) fn watch_closely(&mut self) {
-        self.stay_active(QUIET_INTERVAL);
+        self.polling.watched_until = self.now() + QUIET_INTERVAL;
     }
 
     /// Makes the queries frequent until the effects of an event have died down.
     pub(super) fn note_activity(&mut self) {
         self.polling.version += 1;
-        self.stay_active(self.polling.aftermath);
-    }
-
-    fn stay_active(&mut self, span: Span) {
-        self.polling.active_until = self.polling.active_until.max(self.now() + span);
+        self.polling.active_until = self.now() + self.polling.aftermath;
     }
 
     pub(super) fn note_fault(&mut self) {

@@ -1,0 +1,81 @@
+//! `sim fuzz --on-server`.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+
+use crate::real_nodes::run::{with_fake_server, with_real_servers};
+use crate::support::project::Project;
+
+const SMALL: &str = "\
+    config = { cluster-node-timeout = 1000, repl-diskless-sync = 'no' }\n\
+    cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
+    script.steps = []\n";
+
+/// Writes the profile `p.toml`, whose test cases have `steps` faults of the given kinds.
+fn write_profile(project: &Project, steps: u32, kinds: &[&str]) {
+    let all = sim_tools::fuzz::kind::FaultKind::all().map(|kind| kind.name());
+    let weights: String =
+        all.map(|name| format!("{name} = {}\n", u32::from(kinds.contains(&name)))).collect();
+    project.write("p.toml", &format!("steps = {steps}\nrest = '20s'\n[weights]\n{weights}"));
+}
+
+fn write_wrapper(project: &Project, name: &str, command: &str) {
+    project.write(name, &format!("#!/bin/sh\n{command}\n"));
+    fs::set_permissions(project.path(name), fs::Permissions::from_mode(0o755)).unwrap();
+}
+
+#[test]
+fn runs_without_a_result_are_counted_and_do_not_pass() {
+    let project = with_fake_server(SMALL);
+    let search = "fuzz a.toml --on-server ./fake --seeds 3..4 --out hunt";
+    let texts = ["Redis 7.0.15", "2 test cases could not be completed", "seed 3", "did not start"];
+    project.sim(search).assert(4, &texts).assert(4, &["hold-message"]);
+
+    write_wrapper(&project, "other", &format!("exec {} \"$@\"", project.path("fake").display()));
+    let refusal = ["hunt contains a campaign that ran on Redis 7.0.15"];
+    project.sim(&search.replace("./fake", "./other")).assert(2, &refusal);
+    project.sim("fuzz a.toml --seeds 3..4 --out hunt").assert(2, &["not on the model"]);
+    project.sim("fuzz merge hunt").assert(2, &["--on-server"]);
+}
+
+#[test]
+fn options_that_change_the_model_are_refused() {
+    let project = with_fake_server(SMALL);
+    project.write("defect.toml", "defects = ['half-is-a-majority']");
+    write_profile(&project, 1, &["crash-point"]);
+    for (options, text) in [
+        ("--as valkey-9.1", "--as"),
+        ("--without known", "--without"),
+        ("--server ./fake --out hunt", "--server"),
+        ("--profile defect.toml", "`defects` is not supported"),
+        ("--profile p.toml", "none of the profile's faults"),
+    ] {
+        project.sim(&format!("fuzz --on-server ./fake {options}")).assert(2, &[text]);
+    }
+}
+
+#[test]
+#[ignore = "needs REAL_SERVERS"]
+fn a_bug_of_the_server_is_found_shrunk_and_replayed_however_the_search_is_split() {
+    let (project, servers) = with_real_servers(SMALL);
+    write_profile(&project, 1, &["kill-for-good"]);
+    // The model does not know that this server never fails over.
+    let server = project.path(servers.last().unwrap());
+    let command = format!("exec {} \"$@\" --cluster-replica-no-failover yes", server.display());
+    let version = format!("[ \"$1\" = --version ] && exec {} --version", server.display());
+    write_wrapper(&project, "broken", &format!("{version}\n{command}"));
+
+    let search = "fuzz a.toml --profile p.toml --on-server ./broken --seeds 0..1 --full";
+    let single = project.sim(&format!("{search} --out all"));
+    single.assert(3, &["shards-get-new-masters", "the model does not reproduce it"]);
+    let finding = single.stdout.lines().find(|line| line.ends_with("scenario.toml")).unwrap();
+    let path = finding.split(' ').next_back().unwrap();
+    project.sim(&format!("run {path} --server ./broken")).assert(1, &["was violated"]);
+    project.sim(&format!("run {path}")).assert(0, &[]);
+
+    for part in 0..2 {
+        project.sim(&format!("{search} --shard {part}/2 --out part{part}"));
+    }
+    let merged = project.sim("fuzz merge part0 part1 --on-server ./broken --full --out merged");
+    assert_eq!(merged.stdout.replace("merged", "all"), single.stdout);
+}
