@@ -25,6 +25,8 @@ pub(super) struct PropertyChecks<'p> {
     /// The number of trace events that the checker has received.
     position: usize,
     may_end_early: bool,
+    /// How long nothing must have changed before no timer of a node can be pending.
+    quiet_time: Span,
     /// True during a `wait` step that only expectations follow.
     is_in_last_wait: bool,
     next_settle_check: Time,
@@ -49,7 +51,10 @@ impl<'p> PropertyChecks<'p> {
         (options.judged || plan.steps.iter().any(is_check)).then(|| {
             let configs = plan.nodes.iter().map(|node| &node.config);
             let feed = CheckerFeed(PropertyChecker::new(Time::ZERO, paths, configs));
+            let timeouts = plan.nodes.iter().map(|node| node.config.node_timeout.span());
+            let timeout = timeouts.max().unwrap_or_default();
             PropertyChecks {
+                quiet_time: (timeout.times(4) + Span::secs(1)).max(Span::secs(6)),
                 reader: TraceReader::new(plan, ObserverRecords::new(plan, Box::new(feed))),
                 position: 0,
                 may_end_early: options.ends_at_rest,
@@ -126,6 +131,10 @@ impl VirtualRun<'_> {
             && self.actions.is_idle()
             && !self.tools.any_running()
             && !self.workloads.any_running()
-            && checks.catch_up(&self.net.nodes.trace).is_settled(now)
+            && {
+                let quiet_time = checks.quiet_time;
+                let checker = checks.catch_up(&self.net.nodes.trace);
+                checker.last_activity() + quiet_time <= now && checker.is_settled(now)
+            }
     }
 }
