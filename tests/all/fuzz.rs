@@ -1,9 +1,11 @@
 //! Tests that fuzzing results depend only on the seeds, and that findings can be replayed.
 
 mod causes;
+mod cuts;
 mod defects;
 mod exhaustive;
 mod generation;
+mod own_cluster;
 mod removed_rules;
 mod report;
 mod stored;

@@ -75,7 +75,7 @@ pub(in crate::cli) struct FuzzArgs {
 pub(in crate::cli) enum FuzzAction {
     /// Merge the results of several campaigns or shards.
     Merge(MergeArgs),
-    /// Shrink a scenario that violates an invariant, and report whether its cause is known.
+    /// Shrink a scenario that fails an `expect` step, and report whether its cause is known.
     Shrink(ShrinkArgs),
     /// Write an HTML report of a campaign's findings.
     Report(ReportArgs),

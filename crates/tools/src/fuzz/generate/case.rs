@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use crate::fuzz::generate::script::{LineRole, UserScript};
-use crate::fuzz::generate::{BaseScenario, default_workload, with_version};
+use crate::fuzz::generate::{BaseScenario, OLDEST, default_workload, with_version};
 use crate::fuzz::profile::Profile;
 use crate::fuzz::trial;
 use sim_engine::invariants::{Invariant, settling_bound};
 use sim_scenario::diagnostic::Rejected;
-use sim_scenario::file::{ScenarioFile, ScriptTable};
+use sim_scenario::file::{ClusterTable, ScenarioFile, ScriptTable};
 use sim_scenario::located::Located;
 use sim_scenario::plan::{LIMIT, Plan, ScriptBuilder};
 use sim_scenario::step::{Command, Step, TimedStep, UnwritableStep};
@@ -162,7 +162,10 @@ fn add_defects(file: &mut ScenarioFile, profile: &Profile) {
     if profile.defects.is_empty() {
         return;
     }
-    let cluster = file.cluster.get_or_insert_default();
+    // A `[cluster]` table without nodes is only valid if it sets a version.
+    let version = Some(Located::new(OLDEST.to_owned()));
+    let table = Located::new(ClusterTable { version, ..ClusterTable::default() });
+    let cluster = file.cluster.get_or_insert(table);
     let names = &mut cluster.value.defects.get_or_insert_with(|| Located::new(Vec::new())).value;
     for defect in &profile.defects {
         if names.iter().all(|name| name.value != defect.name()) {

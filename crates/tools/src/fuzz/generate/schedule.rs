@@ -145,7 +145,8 @@ impl ScheduleBuilder<'_> {
 
     /// Picks a random peer of `node` as the other end of a network fault.
     fn peer(&mut self, node: u32) -> NodeNo {
-        NodeNo(self.other(node))
+        let other = self.other(node);
+        self.nodes.number(other)
     }
 
     /// Picks the original master of a different shard.

@@ -117,6 +117,7 @@ impl Profile {
             "default" => {}
             "partitions" => {
                 profile.disable_newer_features();
+                (profile.long_cuts, profile.permanent_cuts) = (25, 25);
                 for kind in FaultKind::all().filter(|kind| kind.source() != FaultSource::Network) {
                     profile.set_weight(kind, 0);
                 }
