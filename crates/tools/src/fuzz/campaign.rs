@@ -17,6 +17,7 @@ use crate::fuzz::signature::Signature;
 use crate::fuzz::tally::Tally;
 use crate::fuzz::triage::FailureClass;
 use crate::fuzz::trial;
+use sim_runner::runner::record::Ending;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_store::rng::Seed;
@@ -147,6 +148,12 @@ impl Campaign {
         let kinds: Kinds = plan.steps.iter().filter_map(|step| FaultKind::of(&step.text)).collect();
         let mut tally = Tally::default();
         tally.add(seed, kinds, &verdict);
+        // An exhaustive search must not vouch for a schedule that did not run to its end.
+        let is_cut_short =
+            matches!(verdict.ending, Ending::InVain | Ending::Limit | Ending::Impossible);
+        if is_cut_short && self.profile.exhaustive.is_some() {
+            tally.incomplete.insert(seed.0, verdict.ending.word().to_owned());
+        }
         for signature in verdict.broken {
             let class = FailureClass::of_run(&plan, &signature, &verdict.report, &log);
             tally.failures.add(signature, class, kinds, seed);

@@ -100,7 +100,8 @@ impl ScheduleSpace {
             }
             timings.push(of_length);
         }
-        // The profile can change versions and add workloads, so read the symmetries from a test case.
+        // The profile can change versions and add workloads, so the symmetries are read from a test
+        // case.
         let faultless = base.test_case(profile, Seed(0), Vec::new(), Span::ZERO);
         let plan = faultless.plan().map_err(InvalidSearch::Rejected)?;
         let mut members = base.topology().nodes();

@@ -120,9 +120,12 @@ impl SplitSequences {
         length_max: usize,
     ) -> Option<SplitSequences> {
         let count = UnitSplit::count(shapes, layout.units.len());
-        // No class is larger than the group, which gives a lower bound without any enumeration.
+        // Refuse early if a lower bound on the number of prefixes is too large. No class is larger
+        // than the group, and partitions whose sides differ in size are never symmetric.
+        let prefixes = |choices: u64| choices.saturating_pow(length_max as u32 - 1);
+        let sizes = (layout.units.len() as u64 - 1) / 2;
         let symmetries = layout.graph.automorphisms().order;
-        let prefixes_min = (count.saturating_pow(length_max as u32 - 1) / symmetries).max(1);
+        let prefixes_min = (prefixes(count) / symmetries).max(prefixes(sizes));
         if prefixes_min.saturating_mul(count) > CANDIDATES_MAX {
             return None;
         }

@@ -10,7 +10,7 @@ use sim_scenario::step::{Step, TimedStep};
 const THREE_PAIRS: &str = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n";
 
 fn plan(text: &str) -> Plan {
-    let script = if text.contains("[script]") { "" } else { "\n[script]\nsteps = []" };
+    let script = if text.contains("[script]") { "" } else { "\n[script]\nsteps = ['wait 1s']" };
     trial::read(&format!("{text}{script}")).unwrap_or_else(|error| panic!("{}", error.render()))
 }
 
@@ -30,8 +30,9 @@ fn search(
 
 #[test]
 fn only_indistinguishable_nodes_are_symmetric() {
-    let node = |port: u32, key: &str| format!("[[node]]\nport = {port}\n{key}\n");
-    let workload = |key: &str| format!("[[workload]]\nname = 'w'\nkeys = 100\n{key}\n");
+    let node = |port: u32, key: &str| format!("[[node]]\nport = {port}\nmember = true\n{key}\n");
+    let workload =
+        |key: &str| format!("[[workload]]\nname = 'w'\nkeys = 100\nstarted = true\n{key}\n");
     let script = |step: &str| format!("[script]\nsteps = ['{step}']");
     let hosts = |names: [&str; 6]| -> String {
         (7000..).zip(names).map(|(port, name)| node(port, &format!("host = '{name}'"))).collect()
