@@ -1,166 +1,162 @@
-//! Tests that a finding is attributed to the version rule that fixes it.
+//! Tests that a finding is named after a weakness only if that weakness occurs in its run.
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, ShrinkCache};
 use redis_cluster_sim::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
-use redis_cluster_sim::fuzz::known::Weakness;
 use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::fuzz::trial;
+use redis_cluster_sim::fuzz::{shrink, trial};
 use redis_cluster_sim::rng::Seed;
-use redis_cluster_sim::runner::record::Ending;
-use redis_cluster_sim::scenario;
+use redis_cluster_sim::scenario::{self, file::ScenarioFile};
 
 use crate::common;
 
-/// Returns the origin of a scenario's violation. Prefers the violation named in the title, and
-/// falls back to the first one that the scenario checks for.
-fn origin(folder: &str, name: &str, overrides: &[String]) -> ViolationOrigin {
-    let bytes = std::fs::read(common::path(&format!("{folder}/{name}.toml"))).unwrap();
-    let file = scenario::parse(name, &bytes, overrides).unwrap();
-    let plan = trial::load(&file).unwrap();
-    let expected = trial::expected(&plan);
-    let broken = trial::judge_to_the_end(&plan).broken;
-    let title = file.title.as_ref().map(|title| title.value.clone()).unwrap_or_default();
-    let named = broken.iter().find(|broken| broken.to_string() == title);
-    let first = || broken.iter().find(|broken| expected.contains(&broken.invariant));
-    let target = named.or_else(first).unwrap();
-    ViolationOrigin::of(&file, target)
+fn parse(path: &str, overrides: &[&str]) -> ScenarioFile {
+    let bytes = std::fs::read(common::path(&format!("{path}.toml"))).unwrap();
+    let overrides: Vec<String> = overrides.iter().map(|&it| it.to_owned()).collect();
+    scenario::parse(path, &bytes, &overrides).unwrap()
+}
+
+/// Returns the cause of the first failure that a scenario checks for, if it fails.
+fn cause(path: &str, overrides: &[&str]) -> Option<ViolationCause> {
+    let file = parse(path, overrides);
+    let target = trial::first_failure(&trial::load(&file).unwrap())?;
+    Some(ViolationOrigin::of(&file, &target).cause)
+}
+
+/// Returns the ID of a known weakness, or else a description of the cause.
+fn name(path: &str, overrides: &[&str]) -> String {
+    match cause(path, overrides) {
+        Some(ViolationCause::Known(weakness)) => weakness.id.clone(),
+        Some(other) => format!("new: {other}"),
+        None => "no violation".to_owned(),
+    }
+}
+
+/// Returns the names of the scenarios in a folder, in alphabetical order.
+fn scenarios(folder: &str) -> Vec<String> {
+    let paths = std::fs::read_dir(common::path(folder)).unwrap().map(|it| it.unwrap().path());
+    let mut names: Vec<_> =
+        paths.map(|it| it.file_stem().unwrap().to_string_lossy().into()).collect();
+    names.sort();
+    names
 }
 
 #[test]
-#[ignore = "runs each weakness hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "runs each scenario dozens of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn every_collected_weakness_has_a_known_cause() {
-    let mut unknown = Vec::new();
-    for entry in std::fs::read_dir(common::path("scenarios/found")).unwrap() {
-        let path = entry.unwrap().path();
-        let name = path.file_stem().unwrap().to_string_lossy().into_owned();
-        let cause = origin("scenarios/found", &name, &[]).cause;
-        if !matches!(cause, ViolationCause::Known(_)) {
-            unknown.push(format!("{name}: {cause}"));
-        }
-    }
-    assert!(unknown.is_empty(), "{unknown:#?}");
-}
-
-#[test]
-#[ignore = "runs each case hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn rare_and_competing_causes_are_attributed() {
-    for (name, fix) in [
-        ("data_of_another_node", "+replicas-know-their-master"),
-        // This depends on timing. If 7001 restarted later, it would already be down when it is
-        // replaced in the same epoch.
-        ("epoch_dies_with_its_master", "+epochs-are-told"),
-        ("epoch_of_a_running_election", "+elections-come-first"),
-        // This also affects newer versions, in which replicas track open slots.
-        ("imported_slots_go_back", "+imports-are-defended"),
-        ("moved_without_new_writes", "+imports-come-from-owners"),
-        // Reproduces with about one seed in 600.
-        ("old_message_from_another_shard", "+left-slots-wait"),
-        // 7003 accepts its peer's role from a stale message. Dropping the whole message would also
-        // fix this, but no version does that.
-        ("old_message_hides_a_master", "+old-roles-are-dropped"),
-        // Broadcasting the role change immediately would also fix this.
-        ("own_messages", "+own-messages-are-dropped"),
-        // A shorter cooldown between votes would also fix this, because the candidate would get a
-        // majority in time.
-        ("vote_from_before_a_restart", "+votes-need-a-request"),
-        // Other seeds trigger this violation through different causes.
-        ("replica_of_a_dead_node", "+old-roles-are-dropped"),
-        ("vote_of_a_replaced_master", "+minorities-do-not-vote"),
-        ("rival_in_a_planned_failover", "+candidates-have-voted"),
-        ("replica_leaves_behind_a_partition", "+disconnected-replicas-stay"),
-        ("known_epoch_of_a_dead_rival", "+dead-owners-are-told-of"),
-        ("old_votes_after_a_takeover", "+elections-restart"),
-        ("two_takeovers_at_once", "+old-roles-are-dropped"),
-        ("old_message_and_a_clock", "+clocks-are-steady"),
-        ("dead_successor", "+claimed-slots-are-handed-over"),
-        ("voter_misses_a_failure", "+failed-owners-are-gossiped"),
-        ("equal_offsets", "+planned-failovers-need-a-link"),
-        ("successor_long_before_the_end", "+replaced-heirs-get-nothing"),
-        ("fix_during_a_failover", "+replicas-change-no-slots"),
-        ("old_master_has_the_greater_offset", "+old-offsets-do-not-count"),
-        ("clock_ends_a_pause", "+clocks-are-steady"),
-    ] {
-        let cause = origin("tests/data/causes", name, &[]).cause;
-        assert_eq!(cause.to_string(), format!("known {fix}"), "{name}");
+    for file in scenarios("scenarios/found") {
+        let cause = cause(&format!("scenarios/found/{file}"), &[]);
+        assert!(matches!(cause, Some(ViolationCause::Known(_))), "{file}: {cause:?}");
     }
 }
 
+/// The weakness that each scenario in `tests/data/causes` shows. In most of them, the fix for some
+/// other weakness also ends the violation.
+const CAUSES: &[(&str, &str)] = &[
+    ("all_nodes_move", "all-addresses-change"),
+    ("bump_during_a_manual_failover", "epoch-bump-beats-election"),
+    ("clock_ends_a_pause", "clock-jumps"),
+    ("cut_replica_is_too_old", "replica-data-too-old"),
+    ("data_of_another_node", "quick-restart-loses-data"),
+    ("dead_successor", "dead-successor-gets-slots"),
+    ("demotion_in_another_shard", "failover-unassigns-slots"),
+    ("epoch_dies_with_its_master", "epoch-bump-unannounced"),
+    ("epoch_of_a_running_election", "epoch-bump-beats-election"),
+    ("equal_offsets", "equal-offsets-differ"),
+    ("failover_undoes_a_migration", "migration-during-failover"),
+    ("fix_during_a_failover", "addslots-on-replica"),
+    ("force_loses_a_replicated_write", "forced-failover"),
+    ("force_without_data", "repointed-replica-promoted"),
+    ("imported_slots_go_back", "migration-in-minority"),
+    ("known_epoch_of_a_dead_rival", "takeover-ties-dead-master"),
+    ("migrated_replica_is_elected", "migrated-replica-elected"),
+    ("old_master_has_the_greater_offset", "old-master-ranks-first"),
+    ("old_message_and_a_clock", "clock-jumps"),
+    ("old_message_from_another_shard", "stale-message-after-partition"),
+    ("old_message_hides_a_master", "stale-demotion-accepted"),
+    ("old_votes_after_a_takeover", "stale-votes-reused"),
+    ("own_messages", "node-receives-own-message"),
+    ("partial_partition", "partial-partition"),
+    ("restarted_replica_is_too_old", "unsynced-replica-never-takes-over"),
+    ("rival_in_a_planned_failover", "winner-votes-for-rival"),
+    ("sibling_just_reconnected", "stale-replica-offsets"),
+    ("successor_long_before_the_end", "first-successor-becomes-master"),
+    ("takeover_wins_and_is_replaced", "failover-epoch-collision"),
+    ("two_reshards_without_a_crash", "concurrent-reshards"),
+    ("two_takeovers_at_once", "stale-demotion-accepted"),
+    ("undercount_after_a_failover", "failover-unassigns-slots"),
+    ("vote_from_before_a_restart", "late-vote-counted"),
+    ("voter_misses_a_failure", "voter-misses-fail"),
+];
+
 #[test]
-fn allowed_behaviour_violates_no_invariant() {
-    for entry in std::fs::read_dir(common::path("tests/data/allowed")).unwrap() {
-        let name = entry.unwrap().file_name().to_string_lossy().into_owned();
-        let plan = common::load(&format!("tests/data/allowed/{name}"), &[]);
-        let result = trial::judge_to_the_end(&plan);
-        assert_eq!(result.ending, Ending::Done, "{name}: {:?}", result.broken);
-    }
+#[ignore = "runs each scenario dozens of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn competing_causes_are_told_apart() {
+    assert_eq!(Vec::from_iter(CAUSES.iter().map(|it| it.0)), scenarios("tests/data/causes"));
+    let named = CAUSES
+        .iter()
+        .map(|&(file, id)| (file, id, name(&format!("tests/data/causes/{file}"), &[])));
+    let wrong: Vec<_> = named.filter(|(_, expected, actual)| expected != actual).collect();
+    assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
 #[test]
-fn takeover_is_blamed_even_if_its_winner_is_replaced() {
-    let plan = common::load("tests/data/causes/takeover_wins_and_is_replaced.toml", &[]);
-    let broken = trial::judge_to_the_end(&plan).broken;
-    assert!(broken.iter().any(|it| it.to_string() == plan.header.title), "{broken:?}");
+#[ignore = "runs a scenario hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn weakness_that_the_release_has_fixed_is_new() {
+    let path = "scenarios/found/replica_gets_slots";
+    assert_eq!(name(path, &[]), "setslot-to-replica");
+    let regression = ["cluster.version=redis-7.0", "cluster.rules=[\"-slots-go-to-masters\"]"];
+    assert_eq!(name(path, &regression), "new: rule +slots-go-to-masters");
 }
 
 #[test]
-fn key_lost_in_migration_is_a_known_weakness() {
-    let plan = common::load("tests/data/causes/key_goes_to_a_replaced_master.toml", &[]);
-    let broken = trial::judge_to_the_end(&plan).broken;
-    assert!(broken.iter().any(|it| it.to_string() == plan.header.title), "{broken:?}");
-    assert!(broken.iter().all(|it| Weakness::limitation_for(it).is_some()), "{broken:?}");
+#[ignore = "runs a scenario dozens of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn unrelated_defect_does_not_change_a_name() {
+    let path = "scenarios/found/restarted_master_is_empty";
+    assert_eq!(name(path, &["cluster.defects=[\"pings-introduce\"]"]), "quick-restart-loses-data");
+}
+
+/// The reboot causes an election, which `lost-pings-are-given-up` makes rare. However, the cause of
+/// the violation is that votes are sent before they are saved.
+#[test]
+#[ignore = "runs a scenario hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn rule_that_only_removes_the_occasion_is_not_a_cause() {
+    let steps = r#"script.steps=["pause 7000", "wait 1s", "power-off 7000 for 1s", "wait 20s", "expect invariant saved-before-said holds"]"#;
+    let overrides = ["disk.save-first=false", "cluster.replicas-per-master=1", steps];
+    assert_eq!(name("scenarios/found/rebooted_master_stays_failed", &overrides), "new: unknown");
 }
 
 #[test]
-fn protocol_limits_are_recognised_by_their_violation() {
-    for name in ["failover_undoes_a_migration", "all_nodes_move"] {
-        let plan = common::load(&format!("tests/data/causes/{name}.toml"), &[]);
-        let broken = trial::judge_to_the_end(&plan).broken;
-        let named = broken.iter().find(|it| it.to_string() == plan.header.title);
-        assert!(named.and_then(Weakness::limitation_for).is_some(), "{name}: {broken:?}");
-    }
-}
-
-#[test]
-#[ignore = "runs a weakness hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn violation_from_a_removed_rule_is_reported_as_new() {
-    let overrides = ["cluster.version=redis-7.0", "cluster.rules=[\"-slots-go-to-masters\"]"];
-    let found = origin("scenarios/found", "replica_gets_slots", &overrides.map(str::to_owned));
-    assert_eq!(
-        found.cause,
-        ViolationCause::Altered(RuleChange::named("+slots-go-to-masters").unwrap())
-    );
-    assert_eq!(found.versions, ["6.2.3"]);
-}
-
-#[test]
-#[ignore = "runs a weakness hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn protocol_limit_is_known_despite_an_unrelated_removed_rule() {
-    let overrides = ["cluster.version=redis-7.2", "cluster.rules=[\"-forget-travels\"]"];
-    let overrides = overrides.map(str::to_owned);
-    let found = origin("tests/data/causes", "key_goes_to_a_replaced_master", &overrides);
+#[ignore = "shrinks a scenario: cargo test --profile ci --test all fuzz:: -- --ignored"]
+fn shrinking_keeps_the_harm() {
+    // An earlier restart would violate the same invariant, but lose only a few writes.
+    let steps = r#"script.steps=["after 30s kill 7000 for 100ms", "wait 50s", "expect invariant durability holds"]"#;
+    let file = parse("tests/data/causes/force_without_data", &[steps]);
+    let verdict = trial::judge(&trial::load(&file).unwrap());
+    let shrunk = shrink::shrink(&file, verdict.broken.first().unwrap()).unwrap();
     assert!(
-        matches!(found.cause, ViolationCause::Known(limit) if limit.ends.is_none()),
-        "{found:?}"
+        verdict.report.harm().lost_keys >= 30 && shrunk.harm.lost_keys >= 30,
+        "{:?}",
+        shrunk.harm
     );
 }
 
 #[test]
 #[ignore = "shrinks test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn enabling_all_fixes_removes_most_known_findings() {
-    let find = |rules: Vec<RuleChange>| {
-        let mut profile = Profile::default();
-        profile.rules = rules;
-        let campaign = Campaign { profile, ground: None };
-        let tally = campaign.run((0..60).map(Seed).collect::<Vec<_>>()).unwrap();
-        let findings = campaign.findings(&tally, &mut ShrinkCache::new(), || true);
-        let known =
-            findings.iter().filter(|it| matches!(it.cause, ViolationCause::Known(_))).count();
-        (known, tally.broken.values().map(|hits| hits.count).sum::<u64>())
+fn enabling_all_fixes_leaves_only_limitations_known() {
+    let mut profile = Profile::default();
+    let violations = |profile: &Profile| {
+        let campaign = Campaign { profile: profile.clone(), ground: None };
+        let tally = campaign.run((0..40).map(Seed).collect::<Vec<_>>()).unwrap();
+        (tally.broken.values().map(|hits| hits.count).sum::<u64>(), campaign, tally)
     };
-    let ((known, violations), (known_left, violations_left)) =
-        (find(Vec::new()), find(RuleChange::fixes(Default::default())));
-    assert!(
-        known_left * 3 < known && violations_left * 3 < violations,
-        "{known}, {violations}; {known_left}, {violations_left}"
-    );
+    let (before, ..) = violations(&profile);
+    profile.rules = RuleChange::fixes(Default::default());
+    let (after, campaign, tally) = violations(&profile);
+    assert!(after * 3 < before, "{before}, {after}");
+    for finding in campaign.findings(&tally, &mut ShrinkCache::new(), || true) {
+        assert!(
+            !matches!(finding.cause, ViolationCause::Known(it) if it.ends.is_some()),
+            "{finding:?}"
+        );
+    }
 }

@@ -105,6 +105,8 @@ pub struct Report {
     exemptions: BTreeSet<Exemption>,
     pub(super) writes: WritesDone,
     pub(super) harm: Harm,
+    /// The number of keys that lost writes, by the ID of the violation that the loss belongs to.
+    pub(super) lost_keys: BTreeMap<&'static str, u64>,
 }
 
 impl Report {
@@ -152,6 +154,7 @@ impl Report {
         self.exemptions.append(&mut other.exemptions);
         self.writes.add(&other.writes);
         self.harm = self.harm.max(other.harm);
+        self.lost_keys.append(&mut other.lost_keys);
         self.add_violations_of(other);
     }
 
@@ -188,6 +191,12 @@ impl Report {
     #[must_use]
     pub fn harm(&self) -> Harm {
         self.harm
+    }
+
+    /// Returns the number of keys that lost writes in the events that caused this kind of violation.
+    #[must_use]
+    pub fn lost_keys_of(&self, violation: &Violation) -> u64 {
+        self.lost_keys.get(violation.id()).copied().unwrap_or(0)
     }
 
     /// Returns the longest period during which two masters served the same slot.

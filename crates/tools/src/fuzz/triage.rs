@@ -98,7 +98,10 @@ impl FailureClass {
         let mut triggers = log.triggers(plan.nodes.len(), violation.map(|it| it.at), nodes);
         let suspects = Weakness::suspects(plan, signature, &triggers);
         triggers.retain(|trigger| suspects.iter().any(|it| it.triggers.contains(trigger)));
-        FailureClass { triggers, harm: HarmClass::of(report.harm(), property) }
+        let harm = report.harm();
+        let lost_keys =
+            violation.map_or(harm.lost_keys, |violation| report.lost_keys_of(violation));
+        FailureClass { triggers, harm: HarmClass::of(Harm { lost_keys, ..harm }, property) }
     }
 
     /// Returns true if `candidate` may replace a test case of this class during shrinking. It must

@@ -2,7 +2,7 @@
 //!
 //! The write audit names the replica that held each lost write, so nothing is inferred from timing.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::invariants::properties::failovers::{FailoverLog, Promotion};
 use crate::invariants::properties::handover_bound;
@@ -29,10 +29,12 @@ pub(super) fn check(audits: &[AuditedWrites], log: &FailoverLog, state: &Observe
         let keys: BTreeSet<&str> = summary.losses.iter().map(|loss| &*loss.key).collect();
         report.harm.lost_keys += keys.len() as u64;
         report.harm.lost_writes += summary.losses.len() as u64;
+        let mut events: BTreeMap<&str, BTreeSet<usize>> = BTreeMap::new();
         for (loss, &holder) in summary.losses.iter().zip(holders) {
             let event = &summary.events[loss.event];
             match classify(loss, event, holder, promotions) {
                 Some((id, node)) => {
+                    events.entry(id).or_default().insert(loss.event);
                     let holder = holder.filter(|&it| it != node);
                     report.add_outcome(id, event.at, [node].into_iter().chain(holder).collect());
                 }
@@ -44,6 +46,11 @@ pub(super) fn check(audits: &[AuditedWrites], log: &FailoverLog, state: &Observe
             {
                 report.add_outcome("replaced-master-kept-writing", event.at, nodes);
             }
+        }
+        for (id, events) in events {
+            let losses = summary.losses.iter().filter(|loss| events.contains(&loss.event));
+            let keys: BTreeSet<&str> = losses.map(|loss| &*loss.key).collect();
+            *report.lost_keys.entry(id).or_default() += keys.len() as u64;
         }
     }
     report

@@ -1,6 +1,6 @@
 //! The state of the cluster while a log is replayed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::fuzz::trigger::elections::ElectionHistory;
 use crate::fuzz::trigger::members::MemberHistory;
@@ -49,6 +49,8 @@ pub(super) struct ClusterState {
     paths: Paths,
     /// The paths on which messages are being held back.
     held: BTreeSet<(NodeNo, NodeNo)>,
+    /// For each path, the time of the last fault or repair before which it was cut.
+    restored: BTreeMap<(Site, Site), Time>,
     nodes: Vec<NodeHistory>,
     /// The triggers so far, each with its shard if it is local to one.
     fired: BTreeSet<(WeaknessTrigger, Option<NodeNo>)>,
@@ -69,6 +71,7 @@ impl ClusterHistory {
             view: View::default(),
             paths: Paths::new(size as u32),
             held: BTreeSet::new(),
+            restored: BTreeMap::new(),
             nodes: (0..size as u32).map(node).collect(),
             fired: BTreeSet::new(),
         };
@@ -202,9 +205,16 @@ impl ClusterState {
         is_cut(one, other) || is_cut(other, one)
     }
 
-    /// Returns true if no fault keeps a message from arriving at once.
+    /// Returns true if no fault keeps a message from arriving at once. After a cut, a link needs
+    /// some time to reconnect or to retransmit.
     pub(super) fn delivers(&self, from: NodeNo, to: NodeNo) -> bool {
+        let is_recovering = |from: NodeNo, to: NodeNo| {
+            let restored = self.restored.get(&(from.into(), to.into()));
+            restored.is_some_and(|&at| self.now.since(at) <= self.node_timeout(from))
+        };
         self.are_connected(from, to)
+            && !is_recovering(from, to)
+            && !is_recovering(to, from)
             && self.paths.between(from.into(), to.into()) == Path::default()
             && !self.held.contains(&(from, to))
     }
@@ -228,6 +238,8 @@ impl ClusterState {
     }
 
     fn absorb_fault(&mut self, fault: &Fault) {
+        let cut = self.paths.impaired().filter(|(_, _, path)| path.cut);
+        self.restored.extend(cut.map(|(from, to, _)| ((from, to), self.now)));
         let mut set_cut = |paths: &[(Site, Site)], cut: bool| {
             for &(from, to) in paths {
                 self.paths.change(from, to, |path| path.cut = cut);

@@ -186,7 +186,9 @@ impl MemberHistory {
                     && !peer.knows(name)
             });
             let is_orphaned = owners.contains(&node)
-                && !up.iter().any(|&peer| cluster.master_of(peer) == Some(name));
+                && !up.iter().any(|&peer| {
+                    cluster.master_of(peer) == Some(name) && !cluster.are_cut(peer, node)
+                });
             let misses_fail = own.missed_fails.iter().any(|&failed| view.owns_slots(failed));
             let is_outdated =
                 view.state_ok() && cluster.claims_slots(node) && miscounts(cluster, node);
@@ -194,6 +196,7 @@ impl MemberHistory {
                 && self.unwanted.iter().any(|&peer| peer != name && view.knows(peer));
             let has_just_restarted = cluster.node(node).is_restarted
                 && own.started.is_some_and(|at| cluster.now.since(at) <= STARTUP);
+            cluster.fire(Trigger::PartialPartition, node, is_stranded(cluster, node));
             cluster.fire(
                 Trigger::RestartLosesData,
                 node,
@@ -284,6 +287,22 @@ impl MemberHistory {
         let is_revived = is_stale && was_promoted && role == NodeRole::Master;
         cluster.fire_everywhere(Trigger::SuccessorSeenAsMaster, is_revived);
     }
+}
+
+/// Returns true if `node` is a master that flags too many masters to serve, while too few masters
+/// flag it to mark it as FAIL.
+fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
+    let (view, owners) = (cluster.view.node(node), cluster.owners());
+    let flags = |one: NodeNo, other: NodeNo| {
+        let (view, name) = (cluster.view.node(one), cluster.view.node(other).name());
+        name.is_some_and(|name| view.suspects(name) || view.marks_failed(name))
+    };
+    let reporters = owners.iter().filter(|&&owner| cluster.is_up(owner) && flags(owner, node));
+    owners.contains(&node)
+        && !view.state_ok()
+        && owners.iter().any(|&owner| cluster.are_cut(node, owner))
+        && owners.iter().filter(|&&owner| flags(node, owner)).count() * 2 >= owners.len()
+        && reporters.count() * 2 <= owners.len()
 }
 
 /// Returns true if `node` is cut off from a master, and counts different masters than that master.

@@ -113,7 +113,7 @@ pub enum WeaknessTrigger {
     ConcurrentMigrations,
     /// A slot is reassigned on a node that cannot reach a majority of masters.
     MigrationInMinority,
-    /// The source or target of a migration is replaced.
+    /// The source or target of a migration is replaced before its replica has seen the outcome.
     FailoverAfterMigration,
     /// Slots are migrated away from a master whose successor does not know of the migration.
     MigrationFromReplaced,
@@ -168,6 +168,8 @@ pub enum WeaknessTrigger {
     HealthyNodeFails,
     /// A node computes a majority from an outdated set of masters during a partition.
     OutdatedMasterSet,
+    /// A master is cut off from too many masters to serve, but from too few to be marked as FAIL.
+    PartialPartition,
     /// A node is forgotten while it owns slots, or takes over slots after it was forgotten.
     OwnerForgotten,
     /// A forgotten node is added back after its blacklist entry has expired, or is still known to

@@ -13,6 +13,8 @@ use sim_store::time::{Span, Time};
 
 /// How long the source of an atomic migration pauses writes.
 const WRITE_PAUSE: Span = Span::secs(10);
+/// A migration counts as running for this long after each of its steps.
+const STEP_INTERVAL: Span = Span::secs(1);
 
 /// The source and the target of a migration.
 type Route = (NodeNo, NodeNo);
@@ -108,9 +110,8 @@ impl MigrationHistory {
     /// Records a step of a migration.
     fn step(&mut self, cluster: &mut ClusterState, slot: Slot, transfer: SlotTransfer) {
         let route @ (from, to) = transfer.route;
-        let window = cluster.node_timeout(to);
         for (&other, &at) in &self.routes {
-            let overlaps = other != route && cluster.now.since(at) <= window;
+            let overlaps = other != route && cluster.now.since(at) <= STEP_INTERVAL;
             fire_on(cluster, Trigger::ConcurrentMigrations, route, overlaps);
             fire_on(cluster, Trigger::ConcurrentMigrations, other, overlaps);
         }
@@ -138,7 +139,9 @@ impl MigrationHistory {
         for (&slot, &SlotTransfer { route, is_assigned }) in &self.transfers {
             let inherits = cluster.view.node(node).slots().owner(slot) == Some(over);
             let (is_source, is_target) = (route.0 == old, route.1 == old);
-            fire_on(cluster, Trigger::FailoverAfterMigration, route, is_source || is_target);
+            let is_unfinished =
+                is_source && (inherits || !is_assigned) || is_target && !(inherits && is_assigned);
+            fire_on(cluster, Trigger::FailoverAfterMigration, route, is_unfinished);
             fire_on(
                 cluster,
                 Trigger::MigrationFromReplaced,
