@@ -299,6 +299,11 @@ impl ElectionHistory {
         cluster.fire(Trigger::RivalTakeover, node, has_rival);
         let Some(old) = old else { return };
         cluster.fire(Trigger::EpochUnannounced, node, misses_epoch(cluster, node, old));
+        let is_fed = |&sibling: &NodeNo| {
+            cluster.master_of(sibling) == Some(over) && cluster.are_connected(old, sibling)
+        };
+        let is_live = command.is_none() && cluster.siblings(node).iter().any(is_fed);
+        cluster.fire(Trigger::LiveMasterReplaced, node, is_live);
         let is_reachable = |peer| !cluster.is_up(peer) || cluster.are_connected(old, peer);
         if command.is_none() && cluster.all().all(is_reachable) {
             self.needless_failovers += 1;

@@ -137,6 +137,7 @@ impl ClusterState {
         for trigger in [
             WeaknessTrigger::SiblingUnheard,
             WeaknessTrigger::LowerRankWins,
+            WeaknessTrigger::LiveMasterReplaced,
             WeaknessTrigger::ForcedFailover,
             WeaknessTrigger::PromotedSinceStart,
             WeaknessTrigger::PromotedSinceDemotion,

@@ -70,6 +70,10 @@ impl MemberHistory {
                 let moved = self.nodes.iter().filter(|node| node.has_moved).count();
                 cluster.fire_everywhere(Trigger::SeveralAddressesChange, moved > 1);
             }
+            RecordPayload::Fault(Fault::Heal | Fault::Mend(_)) => {
+                let is_outdated = cluster.all().any(|node| serves_by_miscount(cluster, node));
+                cluster.fire_everywhere(Trigger::OutdatedMasterSet, is_outdated);
+            }
             RecordPayload::Fault(Fault::Clock(..) | Fault::ClockJump(..)) => {
                 cluster.fire_everywhere(Trigger::ClockJumps, true);
             }
@@ -190,8 +194,7 @@ impl MemberHistory {
                     cluster.master_of(peer) == Some(name) && !cluster.are_cut(peer, node)
                 });
             let misses_fail = own.missed_fails.iter().any(|&failed| view.owns_slots(failed));
-            let is_outdated =
-                view.state_ok() && cluster.claims_slots(node) && miscounts(cluster, node);
+            let is_outdated = serves_by_miscount(cluster, node);
             let is_incomplete = own.forgotten.is_empty()
                 && self.unwanted.iter().any(|&peer| peer != name && view.knows(peer));
             let has_just_restarted = cluster.node(node).is_restarted
@@ -303,6 +306,10 @@ fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
         && owners.iter().any(|&owner| cluster.are_cut(node, owner))
         && owners.iter().filter(|&&owner| flags(node, owner)).count() * 2 >= owners.len()
         && reporters.count() * 2 <= owners.len()
+}
+
+fn serves_by_miscount(cluster: &ClusterState, node: NodeNo) -> bool {
+    cluster.view.node(node).state_ok() && cluster.claims_slots(node) && miscounts(cluster, node)
 }
 
 /// Returns true if `node` is cut off from a master, and counts different masters than that master.

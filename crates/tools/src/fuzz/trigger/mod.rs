@@ -53,6 +53,8 @@ pub enum WeaknessTrigger {
     SiblingUnheard,
     /// A replica is elected although it knows of a sibling with a higher offset.
     LowerRankWins,
+    /// A replica is elected while the old master is running and still reaches another replica.
+    LiveMasterReplaced,
     /// A replica is elected without an administrative command.
     AutomaticFailover,
     /// A replica is promoted by FORCE or TAKEOVER.
