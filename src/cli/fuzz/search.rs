@@ -120,6 +120,10 @@ impl CampaignRun {
             }
             let (size, began) = (batch.len(), Stopwatch::start());
             let tally = self.run_batch(batch)?;
+            if let Some(signal) = self.signals.caught().filter(|_| self.server.is_some()) {
+                // The signal has cancelled the runs, so the batch is repeated on resuming.
+                break Some(signal);
+            }
             self.state.record_batch(size, &tally);
             let speed = size as f64 / began.elapsed().as_secs_f64();
             let next = BATCH_DURATION.min(left.saturating_sub(began.elapsed()));
@@ -140,7 +144,9 @@ impl CampaignRun {
     pub(super) fn run_batch(&self, seeds: Vec<Seed>) -> CliResult<Tally> {
         self.jobs
             .install(|| match &self.server {
-                Some(server) => server.run(&self.campaign, seeds),
+                Some(server) => {
+                    server.run(&self.campaign, seeds, &|| self.signals.caught().is_some())
+                }
                 None => self.campaign.run(seeds),
             })
             .map_err(CliError::Rejected)
@@ -150,6 +156,7 @@ impl CampaignRun {
     fn plans_progress(&self, limits: &Limits, watch: Stopwatch) -> (Progress, Arc<AtomicU64>) {
         let kinds = Arc::new(AtomicU64::new(self.state.tally.broken.len() as u64));
         let (counted, time, left) = (kinds.clone(), limits.time, self.state.remaining(limits.last));
+        let digits = usize::from(self.server.is_some());
         let progress = Progress::start_logged(move |plans| {
             let speed = plans as f64 / watch.elapsed().as_secs_f64();
             let kinds = plural(counted.load(Ordering::Relaxed) as usize, "distinct violation");
@@ -160,7 +167,7 @@ impl CampaignRun {
                 }
                 None => format!("{plans} of {}", plural(left as usize, "test case")),
             };
-            format!("{plans}, {speed:.0} per second, {kinds}")
+            format!("{plans}, {speed:.digits$} per second, {kinds}")
         });
         (progress, kinds)
     }

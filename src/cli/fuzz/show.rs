@@ -71,7 +71,7 @@ fn rebuilt(
     id: &str,
 ) -> CliResult<Option<String>> {
     let tally = match server {
-        Some(server) => server.run(campaign, vec![seed]),
+        Some(server) => server.run(campaign, vec![seed], &|| false),
         None => campaign.run_one(seed),
     };
     let tally = tally.map_err(CliError::Rejected)?;

@@ -67,6 +67,7 @@ pub fn run_variant(
     _: &Plan,
     servers: &Servers,
     _: &Options,
+    _: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
     match *servers {}
 }

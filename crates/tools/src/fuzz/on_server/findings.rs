@@ -78,8 +78,10 @@ impl FuzzedServer {
         is_cancelled: &(dyn Fn() -> bool + Sync),
     ) -> Option<Shrunk> {
         let violates = |file: &ScenarioFile, ends_at_rest| -> Option<TrialResult> {
-            let plan = trial::load(file).ok().filter(|_| !is_cancelled())?;
-            self.judge(&plan, ends_at_rest).ok().filter(|result| result.broken.contains(target))
+            let plan = trial::load(file).ok()?;
+            self.judge(&plan, ends_at_rest, is_cancelled)
+                .ok()
+                .filter(|result| result.broken.contains(target))
         };
         let proposals = Cell::new(0);
         let smallest = shrink_violation_while(file, target, &|candidate| {

@@ -5,6 +5,7 @@
 mod findings;
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::path::Path;
 
 use rayon::prelude::*;
@@ -21,7 +22,7 @@ use crate::fuzz::trial::{self, TrialResult};
 use crate::real_runner::{self, RunError, Servers};
 use sim_engine::world::Stats;
 use sim_runner::runner::Options;
-use sim_runner::runner::record::{Ending, Summary};
+use sim_runner::runner::record::{Ending, Record, Sink, Summary};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
@@ -67,6 +68,21 @@ pub enum IncompleteRun {
     /// The script did not reach its expectations.
     #[error("{0}")]
     Script(String),
+    #[error("the run was cancelled")]
+    Cancelled,
+}
+
+/// A sink that ignores all records, and ends the run on request.
+struct Cancellation<'a>(&'a (dyn Fn() -> bool + Sync));
+
+impl Sink for Cancellation<'_> {
+    fn record(&mut self, _: &Record) -> ControlFlow<()> {
+        ControlFlow::Continue(())
+    }
+
+    fn is_cancelled(&self) -> bool {
+        (self.0)()
+    }
 }
 
 impl FuzzedServer {
@@ -110,16 +126,22 @@ impl FuzzedServer {
         FuzzedServer::UNSUPPORTED.into_iter().for_each(|kind| profile.set_weight(kind, 0));
     }
 
-    /// Like [`Campaign::run`]. Runs that cannot be completed are listed in [`Tally::incomplete`].
+    /// Like [`Campaign::run`]. Runs that cannot be completed are listed in [`Tally::incomplete`],
+    /// and so are those that end because `is_cancelled` returns true.
     ///
     /// # Errors
     /// Fails if a generated test case is invalid, which indicates a bug in the generator.
-    pub fn run(&self, campaign: &Campaign, seeds: Vec<Seed>) -> Result<Tally, Box<Rejected>> {
+    pub fn run(
+        &self,
+        campaign: &Campaign,
+        seeds: Vec<Seed>,
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Tally, Box<Rejected>> {
         let run_one = |seed| {
             // Load the text, so that the run is exactly that of `sim run`.
             let file = campaign.plan(seed);
             let mut tally = Tally::default();
-            match self.judge(&trial::load(&file)?, true) {
+            match self.judge(&trial::load(&file)?, true, is_cancelled) {
                 Ok(result) => tally.add(seed, Kinds::of(&file), &result),
                 Err(error) => tally.add_incomplete(seed, error.to_string()),
             }
@@ -136,13 +158,27 @@ impl FuzzedServer {
     ///
     /// # Errors
     /// Fails if a server hangs or does not start, or if the script does not finish.
-    pub fn judge(&self, plan: &Plan, ends_at_rest: bool) -> Result<TrialResult, IncompleteRun> {
+    pub fn judge(
+        &self,
+        plan: &Plan,
+        ends_at_rest: bool,
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) -> Result<TrialResult, IncompleteRun> {
+        if is_cancelled() {
+            return Err(IncompleteRun::Cancelled);
+        }
         let has_promises = plan.steps.iter().any(|planned| is_promise(&planned.step));
         let ends_at_rest = ends_at_rest && !has_promises;
         let options = Options { judged: true, ends_at_rest, ..Options::default() };
         let mut last = None;
         let mut broken = trial::broken_promises(plan, |variant| {
-            let finished = real_runner::run_variant(variant, plan, &self.servers, &options);
+            let finished = real_runner::run_variant(
+                variant,
+                plan,
+                &self.servers,
+                &options,
+                &mut Cancellation(is_cancelled),
+            );
             let finished = finished.map(|it| (it.summary, it.report, it.crash_site));
             match last.insert(finished) {
                 Ok((summary, _, None)) => summary.clone(),
@@ -160,6 +196,7 @@ impl FuzzedServer {
         match (crash_site, summary.failure) {
             // Any other violation may be a consequence of the crash.
             (Some(site), _) => broken = BTreeSet::from([Signature::of_crash(&site)]),
+            _ if summary.ending == Ending::Unheard => return Err(IncompleteRun::Cancelled),
             (None, Some(failure)) if summary.ending != Ending::Unexpected || broken.is_empty() => {
                 return Err(IncompleteRun::Script(failure.message));
             }
@@ -183,7 +220,7 @@ impl FuzzedServer {
             |it: &Signature| it.invariant == target.invariant && it.promise() == target.promise();
         let mut plan = plan.clone();
         (0..runs).try_fold(0, |count, _| {
-            let is_reproduced = self.judge(&plan, true)?.broken.iter().any(is_alike);
+            let is_reproduced = self.judge(&plan, true, &|| false)?.broken.iter().any(is_alike);
             plan.header.seed.0 = plan.header.seed.0.wrapping_add(1);
             Ok(count + usize::from(is_reproduced))
         })

@@ -27,7 +27,7 @@ use properties::PropertyChecks;
 use sim_engine::admin::tools::Tools;
 use sim_engine::world::{ClientOwner, Stats};
 use sim_runner::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
-use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink, Summary};
+use sim_runner::runner::record::{Record, RecordEvent, Sink, Summary};
 use sim_runner::runner::{Halt, Options, RunResult};
 use sim_scenario::plan::Plan;
 use sim_scenario::source::ByteSpan;
@@ -95,8 +95,9 @@ pub fn run_variant(
     original: &Plan,
     servers: &Servers,
     options: &Options,
+    sink: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
-    run_adjusted(plan, servers, options, &mut Silence, |nodes| nodes.poll_as_needed_by(original))
+    run_adjusted(plan, servers, options, sink, |nodes| nodes.poll_as_needed_by(original))
 }
 
 fn run_adjusted(
