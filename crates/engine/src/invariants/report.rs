@@ -130,7 +130,8 @@ impl Report {
         self.add(id, at, EventId::OUTSIDE, nodes);
     }
 
-    fn add(&mut self, id: &str, at: Time, event: EventId, nodes: Vec<NodeNo>) {
+    fn add(&mut self, id: &str, at: Time, event: EventId, mut nodes: Vec<NodeNo>) {
+        nodes.dedup();
         let (invariant, way) = messages::lookup(id).expect("the checks use only listed IDs");
         self.push(Violation { invariant, at, event, way, nodes });
     }

@@ -155,9 +155,9 @@ impl FailoverLog {
         if old_master.is_some_and(|it| state.faults.is_erratic(it)) {
             return;
         }
-        // Concurrent elections can promote each node of a shard once, and then the first one again.
+        // Concurrent elections can promote each node of a shard once.
         let has_copy = |(node, _): &_| state.ownership.has_copy(*node, shard, at);
-        let limit = state.view.nodes().filter(has_copy).count().max(2) + 1;
+        let limit = state.view.nodes().filter(has_copy).count().max(2);
         let count = self.counts.entry(shard).or_default();
         *count += 1;
         if *count > limit {
