@@ -15,6 +15,8 @@ pub(crate) struct OperatorActions {
     open: BTreeSet<(Slot, NodeNo)>,
     /// The last reassignment of each slot.
     moves: BTreeMap<Slot, SlotMove>,
+    /// The unconfirmed reassignments that a concurrent one has overtaken, by slot and target.
+    overtaken: BTreeMap<(Slot, NodeIx), SlotMove>,
     /// The nodes that were forgotten by any peer, or reset.
     removed: BTreeSet<NodeIx>,
 }
@@ -63,7 +65,9 @@ impl OperatorActions {
                 };
                 let entry = self.moves.entry(slot).or_insert(new);
                 if entry.to != to {
-                    *entry = new;
+                    let resumed = self.overtaken.remove(&(slot, to)).unwrap_or(new);
+                    let old = std::mem::replace(entry, resumed);
+                    self.overtaken.extend((!old.is_confirmed()).then_some(((slot, old.to), old)));
                 }
                 entry.is_confirmed_by_source |= id == entry.from;
                 entry.is_confirmed_by_target |= id == Some(to);
