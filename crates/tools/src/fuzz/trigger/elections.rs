@@ -141,6 +141,15 @@ impl ElectionHistory {
                     cluster.fire(Trigger::SuccessorFailsEarly, node, is_demoted);
                 }
             }
+            Notice::State { ok: true, .. } => {
+                let history = cluster.node(node);
+                let is_stale = history.is_restarted && history.successor.is_some();
+                cluster.fire(
+                    Trigger::ReplacedMasterRestarts,
+                    node,
+                    is_stale && cluster.claims_slots(node),
+                );
+            }
             Notice::Yields(_) => own.has_yielded = true,
             Notice::Role { of, role: NodeRole::Replica(_) } if name == Some(of) => {
                 own.heard.clear();

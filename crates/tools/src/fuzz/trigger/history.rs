@@ -265,6 +265,15 @@ impl ClusterState {
         let history = &mut self.nodes[node.index()];
         match notice {
             Notice::AllTold => history.is_loaded = true,
+            // A replica can start before its master, whose ID is unknown until now.
+            Notice::Myself(name) if self.view.named(name).is_none() => {
+                let shard = self.shard(node);
+                for replica in self.all() {
+                    if self.master_of(replica) == Some(name) {
+                        self.nodes[replica.index()].shards.push(shard);
+                    }
+                }
+            }
             Notice::MasterLink { up: true } => history.unsynced = None,
             Notice::Migrated { .. } => history.next_unsynced = Some(Unsynced::Migrated),
             Notice::Obeyed(AdminCommand::Replicate) => {

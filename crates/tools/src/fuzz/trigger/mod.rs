@@ -98,6 +98,8 @@ pub enum WeaknessTrigger {
     UnannouncedWinnerRestarts,
     /// A master resumes after it was replaced while paused.
     ReplacedWhilePaused,
+    /// A replaced master that has restarted begins to serve its old slots.
+    ReplacedMasterRestarts,
     /// At least three healthy, reachable masters are replaced without a command.
     RepeatedFailovers,
 
