@@ -35,7 +35,7 @@ Exit codes:
        violated, or `diagnose` or `verify` found a problem
   2    invalid arguments or input, a step that cannot run, or an I/O error
   3    the scenario timed out, or a liveness invariant was violated
-  4    `fuzz merge` found missing seeds, or `fuzz --exhaustive` ran out of time
+  4    a `fuzz` campaign is incomplete
   101  internal error: a bug in sim
   130  interrupted by SIGINT (143: by SIGTERM)
   `sim serve -- COMMAND` exits with COMMAND's exit code.";

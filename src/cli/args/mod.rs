@@ -77,7 +77,7 @@ pub(super) enum CliCommand {
     Graph(GraphArgs),
     /// Run a scenario with many seeds and print timing statistics.
     Sweep(SweepArgs),
-    /// Search for fault schedules that violate an invariant.
+    /// Search for fault schedules that lose data or cause an outage.
     Fuzz(FuzzArgs),
     /// Check simulation results against real servers.
     #[cfg(unix)]

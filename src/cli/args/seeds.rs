@@ -61,8 +61,16 @@ pub(in crate::cli) struct SweepArgs {
     pub(in crate::cli) without_each: bool,
 }
 
+const FUZZ_EXAMPLES: &str = "\
+Examples:
+  sim fuzz --as valkey-9.1 --for 1m       all kinds of faults
+  sim fuzz shop.toml --exhaustive 1       every single partition of your cluster
+  sim fuzz --on-server PROGRAM --for 1h   your own build instead of the model
+
+See `sim help fuzzing` for details.";
+
 #[derive(Debug, clap::Args)]
-#[command(args_conflicts_with_subcommands = true)]
+#[command(args_conflicts_with_subcommands = true, after_help = FUZZ_EXAMPLES)]
 pub(in crate::cli) struct FuzzArgs {
     #[command(subcommand)]
     pub(in crate::cli) action: Option<FuzzAction>,
@@ -124,7 +132,7 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
     pub(in crate::cli) seeds: Option<Seeds>,
 
-    /// How long to search, for example `10m`. If neither `--for` nor `--seeds` is given, the first
+    /// How long to search and shrink, for example `10m`. If neither `--for` nor `--seeds` is given, the first
     /// 10,000 seeds are tested.
     #[arg(long = "for", value_name = "TIME")]
     pub(in crate::cli) time: Option<String>,
@@ -132,7 +140,7 @@ pub(in crate::cli) struct SearchArgs {
     #[command(flatten)]
     pub(in crate::cli) jobs: JobsArgs,
 
-    /// Save the campaign and its findings in this directory. If it already contains a campaign,
+    /// Save the campaign, its findings and the full report in this directory. If it already contains a campaign,
     /// resume it.
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) out: Option<PathBuf>,

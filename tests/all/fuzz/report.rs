@@ -202,6 +202,17 @@ fn the_explanation_includes_steps_that_only_prepare_the_violation() {
 }
 
 #[test]
+fn a_failed_promise_is_explained_by_its_lost_write() {
+    let text = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
+                config.cluster-node-timeout = 1000\n\
+                workload = [{ name = 'shop', rate = 20, started = true }]\n\
+                script.steps = ['wait 1s', 'kill 7000 for 100ms', 'wait 4s', 'expect workload shop lost = 0']";
+    let file = scenario::parse("shop.toml", text.as_bytes(), &[]).unwrap();
+    let text = replay::annotated(&file, &Signature::of_promise("expect workload shop lost = 0"));
+    assert!(text.contains("acknowledges the write") && text.contains("7000 is killed"), "{text}");
+}
+
+#[test]
 fn reaching_the_time_limit_is_a_normal_end() {
     let project = Project::with(&[]);
     let finished = project.sim("fuzz --for 200ms --jobs 1 --out hunt");

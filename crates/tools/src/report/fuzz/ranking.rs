@@ -86,6 +86,9 @@ impl<'a> RankedResult<'a> {
         let promise = signature.promise().map_or_else(|| signature.to_string(), str::to_owned);
         let what = match (self.class, self.finding.map(Weakness::of)) {
             (ResultClass::FailedPromise, None) => format!("FAILED (not shrunk): {promise}"),
+            (ResultClass::FailedPromise, Some(Some(weakness))) => {
+                format!("FAILED: {promise}. Known cause: {}", weakness.name)
+            }
             (ResultClass::FailedPromise, _) => format!("FAILED: {promise}"),
             (_, Some(Some(weakness))) => format!("Known: {}", weakness.name),
             (ResultClass::SideEffect, _) => format!("Caused by a fix: {signature}"),
