@@ -12,7 +12,7 @@ use crate::cli::progress::Stopwatch;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
 use sim_tools::fuzz::campaign::Campaign;
-use sim_tools::fuzz::exhaustive::{InvalidSearch, SearchBounds};
+use sim_tools::fuzz::exhaustive::{InvalidSearch, PartitionDuration, SearchBounds};
 
 /// How long to run sample test cases for the time estimate.
 const SAMPLE_TIME: Duration = Duration::from_millis(250);
@@ -29,7 +29,13 @@ pub(super) fn apply(args: &ExhaustiveArgs, campaign: Campaign) -> CliResult<Camp
     }
     let Some(partitions) = args.exhaustive else { return Ok(campaign) };
     let mut bounds = SearchBounds::up_to(partitions);
+    let must_heal = campaign.ground.iter().any(|base| base.needs_all_nodes());
+    if must_heal && args.durations.contains(&PartitionDuration::Forever) {
+        let message = "a permanent partition would fail an `expect` step that checks the nodes";
+        return Err(CliError::usage(message, "remove that step, or `forever` from `--durations`"));
+    }
     for grid in &mut bounds.grids {
+        grid.durations.retain(|&duration| !must_heal || duration != PartitionDuration::Forever);
         replace(&mut grid.durations, &args.durations);
         grid.runs = args.runs.unwrap_or(grid.runs);
     }

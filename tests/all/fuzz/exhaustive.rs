@@ -72,6 +72,17 @@ fn search_that_runs_out_of_time_is_incomplete_and_resumes() {
 }
 
 #[test]
+fn promise_about_the_nodes_rules_out_permanent_partitions() {
+    let dir = scratch_dir("exhaustive-healed");
+    let scenario = format!("{MASTERS}[script]\nsteps = ['expect cluster ok']");
+    fs::write(dir.join("masters.toml"), scenario).unwrap();
+    let (stdout, _) = sim(&dir, "fuzz masters.toml --exhaustive 1 --shard 998/999", 0);
+    assert!(stdout.contains("5T or 30T, 3 seeds each"), "{stdout}");
+    let (_, stderr) = sim(&dir, "fuzz masters.toml --exhaustive 1 --durations forever", 2);
+    assert!(stderr.contains("a permanent partition would fail"), "{stderr}");
+}
+
+#[test]
 fn invalid_bounds_are_usage_errors() {
     let dir = scratch_dir("exhaustive-errors");
     for (args, message) in [

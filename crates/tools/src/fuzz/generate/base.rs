@@ -119,6 +119,12 @@ impl BaseScenario {
         self.script.as_ref().is_some_and(|it| it.has(LineRole::Setup) || it.has(LineRole::Promise))
     }
 
+    /// Returns true if a permanent fault would trivially break one of the scenario's promises.
+    #[must_use]
+    pub fn needs_all_nodes(&self) -> bool {
+        self.script.iter().any(|script| script.needs_all_nodes())
+    }
+
     /// Returns true if test cases check any `expect` step of the scenario.
     #[must_use]
     pub fn has_promises(&self) -> bool {

@@ -73,7 +73,7 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     let kinds = pick_kinds(profile, moves.is_some(), &mut rng);
     let count = between(&mut rng, profile.steps);
     let upgrades = upgrades(&base, profile, is_generated);
-    let (dead_max, permanent_cuts) = match base.script.iter().any(|it| it.needs_all_nodes()) {
+    let (dead_max, permanent_cuts) = match base.needs_all_nodes() {
         true => (0, 0),
         false => (profile.dead_for_good, profile.permanent_cuts),
     };
