@@ -43,7 +43,7 @@ fn a_lost_write_violates_durability_only_if_a_surviving_replica_had_it() {
         [&[before][..], &restart, &end].concat()
     };
     // The master restarts empty before it can be replaced, and its replica resyncs.
-    let replicated = script("wait 1ms", "kill 7001 7002 for 3s");
+    let replicated = script("wait 1ms", "wait 1ms");
     assert_run(&replicated, "", 1, &["`durability` was violated", "7000, 7003"]);
     assert_run(&script("partition 7003 | rest", "kill 7003"), "", 0, &[]);
     assert_run(&script("wait 1ms", "kill 7003"), "", 0, &[]);

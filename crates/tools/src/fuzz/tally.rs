@@ -161,6 +161,10 @@ impl Tally {
     pub fn add_incomplete(&mut self, seed: Seed, error: String) {
         self.plans += 1;
         self.incomplete.insert(seed.0, error);
+        // An empty map would mean that the campaign predates the properties.
+        for property in Invariant::PROPERTIES {
+            self.tested.entry(property).or_default();
+        }
     }
 
     pub fn merge(&mut self, other: &Tally) {
