@@ -58,6 +58,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("cut_replica_is_too_old", "replica-data-too-old"),
     ("data_of_another_node", "quick-restart-loses-data"),
     ("dead_successor", "dead-successor-gets-slots"),
+    ("demoted_master_keeps_a_slot", "handover-skipped"),
     ("demotion_in_another_shard", "failover-unassigns-slots"),
     ("epoch_dies_with_its_master", "epoch-bump-unannounced"),
     ("epoch_of_a_running_election", "epoch-bump-beats-election"),

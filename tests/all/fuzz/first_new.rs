@@ -46,5 +46,10 @@ fn needs_planted_bug(finding: &Finding) -> bool {
     if let Some(cluster) = &mut file.cluster {
         (cluster.value.defects, cluster.value.rules) = (None, None);
     }
-    trial::load(&file).is_ok_and(|plan| !trial::judge(&plan).broken.contains(&finding.signature))
+    let Ok(mut plan) = trial::load(&file) else { return false };
+    // Try several seeds, because removing the bug also shifts unrelated races.
+    std::iter::once(plan.header.seed).chain((1..8).map(Seed)).all(|seed| {
+        plan.header.seed = seed;
+        !trial::judge(&plan).broken.contains(&finding.signature)
+    })
 }

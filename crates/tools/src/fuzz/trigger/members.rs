@@ -27,6 +27,8 @@ struct MemberState {
     before_restart: Option<(Owners<NodeIx>, Epoch)>,
     /// True once the process has been in the `ok` state while it knew all masters.
     has_been_ok: bool,
+    /// True if the node has been a master since it first knew a peer.
+    was_master: bool,
     was_promoted: bool,
     was_powered_off: bool,
     has_moved: bool,
@@ -85,6 +87,7 @@ impl MemberHistory {
         let own = &mut self.nodes[node.index()];
         let view = cluster.view.node(node);
         let is_loaded = cluster.node(node).is_loaded;
+        own.was_master |= is_loaded && view.role() == NodeRole::Master && view.known().len() > 0;
         match notice {
             Notice::Myself(name) if view.name().is_some_and(|old| old != name) => {
                 own.before_restart = None;
@@ -246,7 +249,7 @@ impl MemberHistory {
         let reporters = view.reporters(about).filter_map(|name| cluster.view.named(name));
         let is_slotless = reporters
             .chain((!cluster.is_replica(node)).then_some(node))
-            .any(|reporter| !owners.contains(&reporter));
+            .any(|reporter| !owners.contains(&reporter) && self.nodes[reporter.index()].was_master);
         cluster.fire_everywhere(Trigger::SlotlessReport, is_slotless);
         let is_newcomer = !self.nodes[node.index()].has_been_ok;
         cluster

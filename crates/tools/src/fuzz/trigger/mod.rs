@@ -129,6 +129,8 @@ pub enum WeaknessTrigger {
     MigratedSlotHandedOver,
     /// A node unassigns the slots of a master that it now sees as a replica.
     DemotionUnassignsSlots,
+    /// A node sees a master become the replica of another master, and leaves slots with it.
+    HandoverSkipped,
     /// A node that knows no peers claims slots without a command.
     LoneNodeClaimsSlots,
 

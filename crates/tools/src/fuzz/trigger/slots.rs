@@ -36,6 +36,8 @@ pub(super) struct MigrationHistory {
     started: BTreeMap<NodeIx, Time>,
     /// The nodes that have raised their config epoch during the run.
     bumped: BTreeSet<NodeNo>,
+    /// The masters that each node has seen step down in its current batch of notices.
+    demoted: BTreeSet<(NodeNo, NodeIx)>,
 }
 
 impl MigrationHistory {
@@ -86,6 +88,19 @@ impl MigrationHistory {
                     let is_higher = epoch >= cluster.view.node(to).config_epoch();
                     fire_on(cluster, Trigger::OldOwnerHasHigherEpoch, (from, to), is_higher);
                 }
+            }
+            Notice::Role { of, role: NodeRole::Replica(Some(successor)) }
+                if view.role_of(successor) == NodeRole::Master
+                    && view.owns_slots(of)
+                    && cluster.view.named(of).is_some_and(|old| cluster.is_replica(old)) =>
+            {
+                self.demoted.insert((node, of));
+            }
+            Notice::AllTold => {
+                let keeps =
+                    self.demoted.iter().any(|&(by, old)| by == node && view.owns_slots(old));
+                self.demoted.retain(|&(by, _)| by != node);
+                cluster.fire_everywhere(Trigger::HandoverSkipped, keeps);
             }
             Notice::Slots { from: Some(old), to: None, .. } => {
                 let is_demoted = matches!(view.role_of(old), NodeRole::Replica(_));
