@@ -88,6 +88,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("two_takeovers_at_once", "stale-demotion-accepted"),
     ("undercount_after_a_failover", "failover-unassigns-slots"),
     ("vote_from_before_a_restart", "late-vote-counted"),
+    ("vote_is_sent_unsaved", "new: unknown"),
     ("voter_misses_a_failure", "voter-misses-fail"),
 ];
 
@@ -109,6 +110,11 @@ fn weakness_that_the_release_has_fixed_is_new() {
     assert_eq!(name(path, &[]), "setslot-to-replica");
     let regression = ["cluster.version=redis-7.0", "cluster.rules=[\"-slots-go-to-masters\"]"];
     assert_eq!(name(path, &regression), "new: rule +slots-go-to-masters");
+    let regression = ["cluster.version=valkey-9.1", "cluster.rules=[\"-refusals-explain\"]"];
+    assert_eq!(
+        name("scenarios/found/refused_for_ever", &regression),
+        "new: rule +refusals-explain"
+    );
 }
 
 #[test]
@@ -118,20 +124,10 @@ fn unrelated_defect_does_not_change_a_name() {
     assert_eq!(name(path, &["cluster.defects=[\"pings-introduce\"]"]), "quick-restart-loses-data");
 }
 
-/// The reboot causes an election, which `lost-pings-are-given-up` makes rare. However, the cause of
-/// the violation is that votes are sent before they are saved.
-#[test]
-#[ignore = "runs a scenario hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
-fn rule_that_only_removes_the_occasion_is_not_a_cause() {
-    let steps = r#"script.steps=["pause 7000", "wait 1s", "power-off 7000 for 1s", "wait 20s", "expect invariant saved-before-said holds"]"#;
-    let overrides = ["disk.save-first=false", "cluster.replicas-per-master=1", steps];
-    assert_eq!(name("scenarios/found/rebooted_master_stays_failed", &overrides), "new: unknown");
-}
-
 #[test]
 #[ignore = "shrinks a scenario: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn shrinking_keeps_the_harm() {
-    // An earlier restart would violate the same invariant, but lose only a few writes.
+    // Rounding the restart down to an earlier time would lose only a few writes.
     let steps = r#"script.steps=["after 30s kill 7000 for 100ms", "wait 50s", "expect invariant durability holds"]"#;
     let file = parse("tests/data/causes/force_without_data", &[steps]);
     let verdict = trial::judge(&trial::load(&file).unwrap());

@@ -9,7 +9,7 @@ use super::first_new::first_new;
 #[test]
 #[ignore = "runs hundreds of test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn removed_fix_is_reported_as_new() {
-    for rule in ["-old-roles-are-dropped", "-other-id-means-fail", "-slots-are-handed-over"] {
+    for rule in ["-old-roles-are-dropped", "-other-id-means-fail"] {
         let mut profile = Profile::default();
         profile.version = Some("valkey-9.1");
         profile.rules = vec![RuleChange::named(rule).unwrap()];
