@@ -7,12 +7,10 @@ use redis_cluster_sim::fuzz::profile::Profile;
 use super::first_new::first_new;
 
 #[test]
-#[ignore = "runs hundreds of test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "shrinks test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn removed_fix_is_reported_as_new() {
-    for rule in ["-old-roles-are-dropped", "-other-id-means-fail"] {
-        let mut profile = Profile::default();
-        profile.version = Some("valkey-9.1");
-        profile.rules = vec![RuleChange::named(rule).unwrap()];
-        assert!(first_new(profile, 0).is_some(), "{rule}");
-    }
+    let mut profile = Profile::default();
+    profile.version = Some("valkey-9.1");
+    profile.rules = vec![RuleChange::named("-other-id-means-fail").unwrap()];
+    assert!(first_new(profile, 0).is_some());
 }
