@@ -105,7 +105,7 @@ pub struct Report {
     exemptions: BTreeSet<Exemption>,
     pub(super) writes: WritesDone,
     pub(super) harm: Harm,
-    /// The number of keys that lost writes, by the ID of the violation that the loss belongs to.
+    /// The number of keys with lost writes, keyed by violation ID.
     pub(super) lost_keys: BTreeMap<&'static str, u64>,
 }
 
@@ -168,7 +168,7 @@ impl Report {
     }
 
     /// Removes the violations that occurred at or after `time`.
-    pub(super) fn retract_since(&mut self, time: Time) {
+    pub(super) fn retract_violations_since(&mut self, time: Time) {
         self.violations.retain(|violation| violation.at < time);
     }
 

@@ -24,7 +24,7 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
             |id| core.masters.iter().any(|&it| ownership.cluster(it) == ownership.cluster(id));
         match ownership.assigned().owner(gap.0).filter(|&id| is_own(id)) {
             None => report.exempt(Exemption::UnassignedSlot),
-            Some(_) if core.state.operator.are_open(gap.0, gap.1) => {
+            Some(_) if core.state.operator.is_range_migrating(gap.0, gap.1) => {
                 report.exempt(Exemption::OpenSlot)
             }
             Some(id) => {
@@ -64,7 +64,7 @@ fn check_owner(
     });
     match copy {
         None => report.exempt(Exemption::NoCopy),
-        Some(_) if core.state.operator.are_open(run.first, run.last) => {
+        Some(_) if core.state.operator.is_range_migrating(run.first, run.last) => {
             report.exempt(Exemption::OpenSlot);
         }
         Some((_, node, _)) => report.add_outcome("master-not-replaced", deadline, vec![node]),

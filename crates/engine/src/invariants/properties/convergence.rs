@@ -15,7 +15,7 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
         return;
     }
     report.checked(Invariant::Convergence);
-    // Only its owner announces a slot (§5.8), so claims from outside the core are not compared.
+    // A slot is only announced by its owner (§5.8), so claims from outside the core are not compared.
     let claims = core.state.ownership.owners(|id| core.contains(id));
     check_slots(core, &claims, deadline, report);
     check_moves(core, &claims, deadline, report);
@@ -33,7 +33,7 @@ fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
                     report.exempt(Exemption::UnassignedSlot);
                     continue;
                 }
-                _ if core.state.operator.are_open(run.first, run.last) => {
+                _ if core.state.operator.is_range_migrating(run.first, run.last) => {
                     report.exempt(Exemption::OpenSlot);
                     continue;
                 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::invariants::properties::failovers::FailoverLog;
-use crate::invariants::properties::service::SlotService;
+use crate::invariants::properties::service::SlotAvailability;
 use crate::invariants::state::ObservedState;
 use crate::network::NodeNo;
 use crate::world::view::NodeView;
@@ -15,7 +15,7 @@ use sim_store::time::Time;
 /// A set of healthy nodes that know each other and are all directly connected.
 pub(super) struct Core<'a> {
     pub(super) state: &'a ObservedState,
-    pub(super) service: &'a SlotService,
+    pub(super) service: &'a SlotAvailability,
     pub(super) failovers: &'a FailoverLog,
     pub(super) quiet_since: Time,
     members: BTreeMap<NodeIx, NodeNo>,
@@ -29,7 +29,7 @@ impl<'a> Core<'a> {
     /// Returns the core of each cluster that has a healthy node.
     pub(super) fn all(
         state: &'a ObservedState,
-        service: &'a SlotService,
+        service: &'a SlotAvailability,
         failovers: &'a FailoverLog,
         quiet_since: Time,
     ) -> Vec<Core<'a>> {
@@ -74,7 +74,7 @@ impl<'a> Core<'a> {
         let mut others: Vec<NodeNo> = others.map(|(node, _)| node).collect();
         let (mut reached, mut next) = (vec![start], 0);
         while let Some(&node) = reached.get(next) {
-            reached.extend(others.extract_if(.., |it| !self.state.faults.is_severed(node, *it)));
+            reached.extend(others.extract_if(.., |it| !self.state.faults.is_link_down(node, *it)));
             next += 1;
         }
         reached
@@ -90,7 +90,7 @@ fn largest_clique(
     state: &ObservedState,
 ) -> BTreeMap<NodeIx, NodeNo> {
     nodes.sort_by_key(|(id, _)| !masters.contains(id));
-    let is_linked = |a, b| state.faults.is_connected(a, b) && state.know_each_other(a, b);
+    let is_linked = |a, b| state.faults.is_connected(a, b) && state.are_mutual_peers(a, b);
     let size = |clique: &[(NodeIx, NodeNo)]| {
         (clique.iter().filter(|(id, _)| masters.contains(id)).count(), clique.len())
     };

@@ -42,7 +42,7 @@ pub(super) fn check(audits: &[AuditedWrites], log: &FailoverLog, state: &Observe
                 None => report.exempt(Exemption::UnreplicatedWrite),
             }
             if let Some(nodes) =
-                late_writer(loss, promotions, handover_bound(state.faults.timeout()))
+                find_stale_writer(loss, promotions, handover_bound(state.faults.timeout()))
             {
                 report.add_outcome("replaced-master-kept-writing", event.at, nodes);
             }
@@ -76,7 +76,7 @@ fn classify(
             let earlier = &promotions[..promotions.partition_point(|it| it.at <= event.at)];
             let index = earlier.iter().rposition(|it| it.winner == heir);
             let id = match index.map(|index| (&earlier[index], &earlier[..index])) {
-                Some((promotion, before)) if was_promised(loss, promotion, before) => {
+                Some((promotion, before)) if is_write_guaranteed(loss, promotion, before) => {
                     "new-master-lacks-writes"
                 }
                 Some((promotion, _)) if promotion.was_empty => "empty-replica-promoted",
@@ -88,29 +88,33 @@ fn classify(
     }
 }
 
-/// Returns true if a coordinated failover had to hand a write over. This holds if the old master
-/// acknowledged it, and has neither restarted nor been replaced since (§8.5).
-fn was_promised(loss: &Loss, promotion: &Promotion, earlier: &[Promotion]) -> bool {
+/// Returns true if a coordinated failover must preserve a write. This holds if the old master
+/// acknowledged the write, and has neither restarted nor been replaced since (§8.5).
+fn is_write_guaranteed(loss: &Loss, promotion: &Promotion, earlier: &[Promotion]) -> bool {
     loss.acknowledged.is_some_and(|(at, by)| {
         promotion.is_coordinated
             && promotion.old_master == Some(by)
             && (promotion.old_master_started..=promotion.at).contains(&at)
-            && last_involving(earlier, by, promotion.at)
+            && last_promotion_involving(earlier, by, promotion.at)
                 .is_none_or(|it| it.winner == by && it.at <= at)
     })
 }
 
 /// Returns a master that acknowledged a lost write more than `bound` after a replica was elected in
 /// its place, along with that replica. This violates the single owner property.
-fn late_writer(loss: &Loss, promotions: &[Promotion], bound: Span) -> Option<Vec<NodeNo>> {
+fn find_stale_writer(loss: &Loss, promotions: &[Promotion], bound: Span) -> Option<Vec<NodeNo>> {
     let (at, by) = loss.acknowledged?;
-    let promotion = last_involving(promotions, by, at)?;
+    let promotion = last_promotion_involving(promotions, by, at)?;
     (promotion.winner != by && promotion.is_automatic && promotion.at + bound < at)
         .then(|| vec![by, promotion.winner])
 }
 
 /// Returns the last promotion until `until` in which a node won or was replaced.
-fn last_involving(promotions: &[Promotion], node: NodeNo, until: Time) -> Option<&Promotion> {
+fn last_promotion_involving(
+    promotions: &[Promotion],
+    node: NodeNo,
+    until: Time,
+) -> Option<&Promotion> {
     let earlier = &promotions[..promotions.partition_point(|it| it.at <= until)];
     earlier.iter().rfind(|it| it.winner == node || it.old_master == Some(node))
 }

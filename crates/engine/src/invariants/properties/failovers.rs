@@ -33,7 +33,7 @@ pub(super) struct Promotion {
 struct ShardFailover {
     winner: NodeIx,
     old_master: NodeIx,
-    /// Whether an operator requested it, and nothing has happened to the winner since.
+    /// True for a manual failover, until the winner restarts or is reconfigured.
     must_last: bool,
 }
 
@@ -74,7 +74,9 @@ impl FailoverLog {
         }
         match *what {
             RecordPayload::Started { node, .. } => *self.started.of(node) = at,
-            RecordPayload::Ended { node, .. } => self.release_winner(state.view.node(node).name()),
+            RecordPayload::Ended { node, .. } => {
+                self.stop_tracking_winner(state.view.node(node).name())
+            }
             RecordPayload::Notice { node, notice } => match notice {
                 Notice::Promoted { over, by, .. } => {
                     self.promoted(at, node, (over, by), state, report)
@@ -93,7 +95,7 @@ impl FailoverLog {
                 ) => {
                     let id = state.view.node(node).name();
                     self.replaced.retain(|&it| Some(it) != id);
-                    self.release_winner(id);
+                    self.stop_tracking_winner(id);
                 }
                 _ => {}
             },
@@ -102,7 +104,7 @@ impl FailoverLog {
     }
 
     /// Allows the last failover of `winner` to be reverted.
-    fn release_winner(&mut self, winner: Option<NodeIx>) {
+    fn stop_tracking_winner(&mut self, winner: Option<NodeIx>) {
         let won = self.shards.values_mut().filter(|it| Some(it.winner) == winner);
         won.for_each(|it| it.must_last = false);
     }
@@ -152,7 +154,7 @@ impl FailoverLog {
         self.accepted.remove(&shard);
         let must_last = command.is_some();
         self.shards.insert(shard, ShardFailover { winner, old_master: over, must_last });
-        if old_master.is_some_and(|it| state.faults.is_erratic(it)) {
+        if old_master.is_some_and(|it| state.faults.is_degraded(it)) {
             return;
         }
         // Concurrent elections can promote each node of a shard once.
@@ -174,7 +176,7 @@ impl FailoverLog {
     }
 
     /// Returns true if `master` won its shard's last failover, and the old master is out of reach.
-    pub(super) fn lost_its_old_master(&self, master: NodeIx, core: &Core<'_>) -> bool {
+    pub(super) fn is_old_master_down(&self, master: NodeIx, core: &Core<'_>) -> bool {
         let is_down = |id| core.member(master).is_some_and(|(_, view)| view.marks_failed(id));
         self.shards.values().any(|it| it.winner == master && is_down(it.old_master))
     }

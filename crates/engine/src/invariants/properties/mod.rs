@@ -14,7 +14,7 @@ mod service;
 
 use crate::invariants::properties::core::Core;
 use crate::invariants::properties::failovers::FailoverLog;
-use crate::invariants::properties::service::SlotService;
+use crate::invariants::properties::service::SlotAvailability;
 use crate::invariants::state::ObservedState;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
@@ -29,7 +29,7 @@ use sim_store::time::{Span, Time};
 /// migrates (§8.7) and before a master rejoins (§6.6.6).
 const FIXED_DELAYS: Span = Span::secs(15);
 /// The longest gap between two cron ticks that is not a stall. The minimum `hz` is 1.
-const LONGEST_TICK: Span = Span::millis(1_500);
+const MAX_CRON_INTERVAL: Span = Span::millis(1_500);
 
 /// Returns the time after the last fault within which all slots must be served again.
 ///
@@ -47,7 +47,7 @@ pub fn settling_bound(node_timeout: Span) -> Span {
 }
 
 /// Returns the longest time for which a master may keep serving in a minority or after it has been
-/// replaced. It needs up to 2 T to notice a one-way cut (§3.7, §6.1).
+/// replaced. Detecting an asymmetric partition takes up to 2 T (§3.7, §6.1).
 fn handover_bound(node_timeout: Span) -> Span {
     node_timeout.times(2) + Span::secs(2)
 }
@@ -56,7 +56,7 @@ fn handover_bound(node_timeout: Span) -> Span {
 #[derive(Debug)]
 pub struct PropertyChecker {
     pub(super) state: ObservedState,
-    service: SlotService,
+    service: SlotAvailability,
     failovers: FailoverLog,
     /// The start of the current quiet period.
     quiet_since: Time,
@@ -83,7 +83,7 @@ impl PropertyChecker {
     ) -> PropertyChecker {
         PropertyChecker {
             state: ObservedState::new(paths, configs),
-            service: SlotService::default(),
+            service: SlotAvailability::default(),
             failovers: FailoverLog::default(),
             quiet_since: now,
             last_change: now,
@@ -133,7 +133,7 @@ impl PropertyChecker {
             Notice::Role { .. } | Notice::Slots { .. } => self.last_change = at,
             Notice::Asleep(span) => {
                 self.quiet_since = self.quiet_since.max(at + span);
-                self.service.restart_overlaps(node, at + span);
+                self.service.reset_overlap_timers(node, at + span);
             }
             // These events test an invariant even if the final state shows no trace of them.
             Notice::Fail { .. } => self.history.checked(Invariant::DeadNodesAreDetected),
@@ -149,9 +149,9 @@ impl PropertyChecker {
     /// reports this only afterwards, so the violations during the stall are retracted.
     fn handle_stall(&mut self, at: Time, node: NodeNo, stall: Span) {
         let began = Time(at.0.saturating_sub(stall.0));
-        if stall > LONGEST_TICK && self.state.faults.has_steady_clock(node, began) {
-            self.history.retract_since(began);
-            self.service.restart_overlaps(node, at);
+        if stall > MAX_CRON_INTERVAL && self.state.faults.has_steady_clock(node, began) {
+            self.history.retract_violations_since(began);
+            self.service.reset_overlap_timers(node, at);
             self.quiet_since = self.quiet_since.max(at);
         }
     }
@@ -180,7 +180,7 @@ impl PropertyChecker {
         let converged = (last_change + timeout.half() + FIXED_DELAYS)
             .min(self.quiet_since + settling_bound(timeout));
         [
-            (service::check_minorities, self.quiet_since + handover_bound(timeout)),
+            (service::check_minority_partitions, self.quiet_since + handover_bound(timeout)),
             (availability::check, self.recovery_deadline()),
             (convergence::check_failure_detection, self.recovery_deadline()),
             (convergence::check, converged),

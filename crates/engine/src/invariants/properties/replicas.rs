@@ -65,7 +65,7 @@ fn check_orphans(
             .collect();
         // A master that never had a replica is not an orphan, unless it was one itself (§2.3).
         let is_orphan = match listed.is_empty() {
-            true => core.failovers.lost_its_old_master(master, core),
+            true => core.failovers.is_old_master_down(master, core),
             false => listed
                 .iter()
                 .all(|&it| core.state.view.named(it).is_none() || spare.marks_failed(it)),

@@ -14,7 +14,7 @@ use sim_store::slot::owners::Owners;
 use sim_store::time::{Span, Time};
 
 #[derive(Debug, Default)]
-pub(super) struct SlotService {
+pub(super) struct SlotAvailability {
     served: Owners<()>,
     changed_at: Time,
     /// Whether all assigned slots have ever been served. Startup does not count as downtime.
@@ -22,18 +22,18 @@ pub(super) struct SlotService {
     down_since: Option<Time>,
     downtime: Span,
     /// The pairs of masters that serve a common slot.
-    overlaps: BTreeMap<(NodeNo, NodeNo), ServiceOverlap>,
+    overlaps: BTreeMap<(NodeNo, NodeNo), SplitBrainPeriod>,
     longest_overlap: Span,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct ServiceOverlap {
+struct SplitBrainPeriod {
     since: Time,
     /// Whether the link between the two masters was impaired when the overlap began.
     is_partitioned: bool,
 }
 
-impl SlotService {
+impl SlotAvailability {
     /// Recomputes the served slots, and reports the overlaps that have ended.
     pub(super) fn update(&mut self, at: Time, state: &ObservedState, report: &mut Report) {
         let serving = state.view.nodes().filter(|&(node, _)| state.is_serving(node));
@@ -49,13 +49,14 @@ impl SlotService {
         for (index, &(first, last, node)) in runs.iter().enumerate() {
             self.served.assign(first, last, Some(()));
             for &(from, to, other) in runs[index + 1..].iter().take_while(|it| it.0 <= last) {
-                if state.know_each_other(node, other)
-                    && !state.operator.are_open(from, to.min(last))
+                if state.are_mutual_peers(node, other)
+                    && !state.operator.is_range_migrating(from, to.min(last))
                 {
                     let pair = (node.min(other), node.max(other));
                     let is_partitioned = !state.faults.is_connected(node, other);
-                    let overlap =
-                        ended.remove(&pair).unwrap_or(ServiceOverlap { since: at, is_partitioned });
+                    let overlap = ended
+                        .remove(&pair)
+                        .unwrap_or(SplitBrainPeriod { since: at, is_partitioned });
                     self.overlaps.entry(pair).or_insert(overlap);
                 }
             }
@@ -83,8 +84,8 @@ impl SlotService {
         run.is_some_and(|run| run.first <= first && last <= run.last)
     }
 
-    /// Restarts the overlaps of a master that is blocked until `at`.
-    pub(super) fn restart_overlaps(&mut self, node: NodeNo, at: Time) {
+    /// Resets the single owner deadline for a master that was blocked until `at`.
+    pub(super) fn reset_overlap_timers(&mut self, node: NodeNo, at: Time) {
         let own = self.overlaps.iter_mut().filter(|(pair, _)| pair.0 == node || pair.1 == node);
         own.for_each(|(_, overlap)| overlap.since = at);
     }
@@ -127,7 +128,7 @@ fn elapsed(since: Time, until: Time) -> Span {
 /// Reports an overlap that has exceeded the bound by `now`, and returns true if it has.
 fn check_overlap(
     (one, other): (NodeNo, NodeNo),
-    overlap: ServiceOverlap,
+    overlap: SplitBrainPeriod,
     now: Time,
     state: &ObservedState,
     report: &mut Report,
@@ -141,7 +142,7 @@ fn check_overlap(
 }
 
 /// Checks that no master serves without being able to reach a majority of masters (§6.6).
-pub(super) fn check_minorities(core: &Core<'_>, deadline: Time, report: &mut Report) {
+pub(super) fn check_minority_partitions(core: &Core<'_>, deadline: Time, report: &mut Report) {
     let ObservedState { view, ownership, faults, .. } = core.state;
     let Some((member, ..)) = core.members().next() else { return };
     let has_slots = |node: NodeNo| {

@@ -40,7 +40,8 @@ impl CandidateChecks {
             }
             Notice::Election { delay, .. } => {
                 let own = self.scheduled.of(node).take().filter(|_| delay > Millis(0));
-                *self.overtook.of(node) = own.is_some_and(|own| self.overtakes(ctx, node, own));
+                *self.overtook.of(node) =
+                    own.is_some_and(|own| self.preempts_better_replica(ctx, node, own));
             }
             Notice::Promoted { over, by: PromotionBasis::Votes { .. }, .. }
                 if ctx.view(node).marks_failed(over) =>
@@ -58,7 +59,12 @@ impl CandidateChecks {
 
     /// Returns true if a sibling with a higher offset is still waiting, although the rank delay
     /// should have put it first.
-    fn overtakes(&self, ctx: &EventContext<'_>, node: NodeNo, own: ScheduledElection) -> bool {
+    fn preempts_better_replica(
+        &self,
+        ctx: &EventContext<'_>,
+        node: NodeNo,
+        own: ScheduledElection,
+    ) -> bool {
         let timing = ctx.view(node).timing();
         let head_start = timing.rank_delay() - timing.election_jitter() - CRON_SLACK;
         let mut others = ctx.state.view.nodes().filter(|(_, view)| view.is_responsive());

@@ -26,7 +26,7 @@ struct KnownEpochs {
     id: Option<NodeIx>,
     in_memory: DurableEpochs,
     on_disk: DurableEpochs,
-    /// The end of the running fsync, and the values that it writes.
+    /// The completion time of the fsync in progress, and the values being written.
     syncing: Option<(Time, DurableEpochs)>,
     /// The highest config epoch that peers have received from the node as a master.
     announced: Epoch,

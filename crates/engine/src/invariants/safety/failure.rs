@@ -29,7 +29,7 @@ struct ServingDelays {
     started: Option<Time>,
     /// The time at which the node stopped serving because it was in a minority.
     entered_minority: Option<Time>,
-    /// The time at which its state became `ok`, if that is part of the current batch.
+    /// The time at which the state became `ok`. Cleared at the end of each batch of notices.
     resumed: Option<Time>,
 }
 

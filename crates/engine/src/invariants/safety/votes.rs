@@ -100,7 +100,7 @@ impl VoteChecks {
         let problem = match previous == Some(winner) {
             true if election.has_won => Some("won-again-without-request"),
             true => Some("won-twice-in-epoch"),
-            false => self.quorum_problem(ctx, winner, election, voters),
+            false => self.quorum_violation(ctx, winner, election, voters),
         };
         if let Some(id) = problem {
             report.add_violation(id, ctx.record, vec![winner]);
@@ -114,7 +114,7 @@ impl VoteChecks {
         problem.is_none() && rival.is_none()
     }
 
-    fn quorum_problem(
+    fn quorum_violation(
         &self,
         ctx: &EventContext<'_>,
         winner: NodeNo,

@@ -184,14 +184,14 @@ impl ActiveFaults {
     }
 
     /// Returns true if nothing passes between two nodes in either direction.
-    pub(crate) fn is_severed(&self, one: NodeNo, other: NodeNo) -> bool {
+    pub(crate) fn is_link_down(&self, one: NodeNo, other: NodeNo) -> bool {
         let is_closed = |from: NodeNo, to: NodeNo| self.paths.between(from.into(), to.into());
         is_closed(one, other).is_closed() && is_closed(other, one).is_closed()
     }
 
     /// Returns true if a node is unhealthy, or has a link that is open but slow or lossy. Such a
     /// node may time out at any moment.
-    pub(crate) fn is_erratic(&self, node: NodeNo) -> bool {
+    pub(crate) fn is_degraded(&self, node: NodeNo) -> bool {
         !self.is_healthy(node)
             || self.paths.impaired().any(|(from, to, path)| {
                 from.node().zip(to.node()).is_some_and(|(from, to)| from == node || to == node)

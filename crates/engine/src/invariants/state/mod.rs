@@ -62,7 +62,7 @@ impl ObservedState {
     }
 
     /// Returns true if each of two nodes has the other in its node table.
-    pub(super) fn know_each_other(&self, one: NodeNo, other: NodeNo) -> bool {
+    pub(super) fn are_mutual_peers(&self, one: NodeNo, other: NodeNo) -> bool {
         let knows = |a, b| self.view.node(b).name().is_some_and(|id| self.view.node(a).knows(id));
         knows(one, other) && knows(other, one)
     }

@@ -122,7 +122,7 @@ impl OperatorActions {
     }
 
     /// Returns true if every slot in a range is part of an unfinished migration.
-    pub(crate) fn are_open(&self, first: Slot, last: Slot) -> bool {
+    pub(crate) fn is_range_migrating(&self, first: Slot, last: Slot) -> bool {
         first.up_to(last).all(|slot| {
             let mut open = self.open.range((slot, NodeNo(0))..=(slot, NodeNo(u32::MAX)));
             open.next().is_some() || self.is_partly_assigned(slot)

@@ -1,7 +1,7 @@
 //! The true slot owners, shards and clusters.
 //!
 //! A node's view of its peers can be stale, so only each master's claim to its own slots counts.
-//! Conflicting claims are resolved by config epoch (§5.8.3). A claim outlives its process.
+//! Conflicting claims are resolved by config epoch (§5.8.3). A dead master keeps its claim.
 
 use std::collections::BTreeMap;
 
@@ -42,7 +42,7 @@ struct NodeData {
     has_aof: bool,
     /// The shard whose data the node holds.
     copy: Option<ShardNo>,
-    /// The shard whose data it held before it resynced from another shard, and the time of that.
+    /// The node's previous shard, and the time at which it resynced from another one.
     previous_copy: Option<(ShardNo, Time)>,
     /// Whether the current batch of notices has changed the node's own state.
     is_dirty: bool,
@@ -113,7 +113,7 @@ impl Ownership {
                 false
             }
             Notice::Promoted { over, .. } => {
-                let shard = self.shard_or_new(over);
+                let shard = self.get_or_create_shard(over);
                 self.shards.insert(id, shard);
                 true
             }
@@ -147,7 +147,7 @@ impl Ownership {
             NodeRole::Replica(master) => master.filter(|_| own.master_link()),
             _ => Some(id).filter(|_| !slots.is_empty()),
         };
-        let synced = source.map(|master| self.shard_or_new(master));
+        let synced = source.map(|master| self.get_or_create_shard(master));
         let data = self.nodes.of(node);
         data.copy = data.copy.filter(|_| old_id == id);
         if synced.is_some() && synced != data.copy && (!is_master || own.state_ok()) {
@@ -171,7 +171,7 @@ impl Ownership {
         }
     }
 
-    fn shard_or_new(&mut self, id: NodeIx) -> ShardNo {
+    fn get_or_create_shard(&mut self, id: NodeIx) -> ShardNo {
         *self.shards.entry(id).or_insert_with(|| {
             self.shard_count += 1;
             ShardNo(self.shard_count)
