@@ -312,3 +312,16 @@ fn timeline_fits_the_terminal_width() {
         }
     }
 }
+
+#[test]
+fn lost_writes_are_explained_when_an_expectation_ends_the_run() {
+    let text = format!(
+        "{}[[workload]]\nname = 'shop'\nstarted = true\n[script]\n\
+         steps = ['wait 1s', 'kill 7000 for 100ms', 'wait 3s', 'expect workload shop lost = 0']",
+        common::three_masters(1_000, "")
+    );
+    let plan = redis_cluster_sim::load("test", text.as_bytes(), &[]).unwrap();
+    let story = Story::of(&plan, &Options::default(), &mut Silence);
+    assert!(story.summary.failure.is_some());
+    assert!(why::answer(&story, &why::Question::Lost(None), None).is_ok());
+}

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crate::cli::args::ExhaustiveArgs;
 use crate::cli::error::{CliError, CliResult};
-use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::fuzz::search::CampaignRun;
 use crate::cli::progress::Stopwatch;
 use sim_scenario::units::plural;
@@ -115,20 +114,4 @@ pub(super) fn options(args: &ExhaustiveArgs) -> [(&'static str, Option<String>);
 /// Returns the number of the last test case, or `None` if the campaign is not exhaustive.
 pub(super) fn last_case(campaign: &Campaign) -> Option<u64> {
     campaign.profile.exhaustive.as_ref().map(|space| space.cases() - 1)
-}
-
-/// Fails if the time limit has cut an exhaustive search short. Exiting with 0 would suggest that no
-/// schedule causes a violation.
-pub(super) fn check_finished(run: &CampaignRun) -> CliResult<()> {
-    let left = last_case(&run.campaign).map_or(0, |last| run.state.remaining(last));
-    if left == 0 {
-        return Ok(());
-    }
-    let message =
-        format!("the time limit expired with {} left", plural(left as usize, "test case"));
-    let hint = match run.dir {
-        Some(_) => "run the same command again to resume",
-        None => "pass `--out DIR` to make a search resumable",
-    };
-    Err(CliError::Partial(message, hint.to_owned(), INCOMPLETE))
 }

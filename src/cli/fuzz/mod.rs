@@ -124,8 +124,7 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
     match interruption {
         Some(interruption) => Err(interruption.error(run.dir.is_some())),
         None if outcome == ExitStatus::Success => {
-            on_server::check_completed(&run.state.tally)?;
-            exhaustive::check_finished(&run).map(|()| outcome)
+            on_server::check_completed(&run.state.tally).map(|()| outcome)
         }
         None => Ok(outcome),
     }

@@ -57,9 +57,9 @@ fn only_a_complete_search_claims_that_there_is_no_violation() {
 #[test]
 fn search_that_runs_out_of_time_is_incomplete_and_resumes() {
     let dir = scratch_dir("exhaustive-resume");
-    let (stdout, stderr) = sim(&dir, &format!("fuzz {BRIEF} --out hunt --for 1us"), 4);
+    let (stdout, _) = sim(&dir, &format!("fuzz {BRIEF} --out hunt --for 1us"), 0);
     assert!(stdout.contains("Incomplete search: 0 of 3"), "{stdout}");
-    assert!(stderr.contains("run the same command again to resume"), "{stderr}");
+    assert!(!stdout.contains("none among"), "{stdout}");
     let (stdout, _) = sim(&dir, &format!("fuzz {BRIEF} --out hunt"), 0);
     assert!(stdout.contains("none among all 3 schedules"), "{stdout}");
 

@@ -220,9 +220,10 @@ impl Exemption {
             Exemption::UnassignedSlot => {
                 ("unassigned-slot", "a slot that an operator left unassigned need not be served")
             }
-            Exemption::RemovedNode => {
-                ("removed-node", "peers may disagree about a node that was forgotten or reset")
-            }
+            Exemption::RemovedNode => (
+                "removed-node",
+                "peers may disagree about a node ID that was forgotten, reset or erased",
+            ),
         }
     }
 

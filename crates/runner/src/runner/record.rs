@@ -42,6 +42,9 @@ pub trait Sink {
 
     /// Inspects the world after an event. `output` is the output of the script's last command.
     fn look(&mut self, _world: &World, _output: &str) {}
+
+    /// Inspects a workload that is still running because an expectation has failed.
+    fn look_at_unfinished(&mut self, _workload: &workload::Workload, _world: &World) {}
 }
 
 /// A sink that discards all records.

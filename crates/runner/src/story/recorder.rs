@@ -251,6 +251,10 @@ impl Sink for ScriptRecorder<'_> {
         self.sink.record(record)
     }
 
+    fn look_at_unfinished(&mut self, workload: &workload::Workload, world: &World) {
+        self.recorder.borrow_mut().workloads.push(workload.summary(world));
+    }
+
     fn progress(&mut self, now: Time) {
         self.sink.progress(now);
     }

@@ -140,6 +140,12 @@ pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &
         {
             continue;
         }
+        // Redis stops pinging an ID once another one answers at its address, which harms no client
+        // unless that ID owns slots.
+        if peer_node.is_none() && !core.masters.contains(&peer) {
+            report.exempt(Exemption::RemovedNode);
+            continue;
+        }
         report.checked(Invariant::DeadNodesAreDetected);
         for (_, node, view) in core.members().filter(|it| !it.2.marks_failed(peer)) {
             let id = if view.suspects(peer) { "stuck-in-pfail" } else { "never-pfail" };

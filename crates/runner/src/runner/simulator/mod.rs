@@ -20,7 +20,7 @@ use std::rc::Rc;
 pub(crate) use invariants::describe_violation;
 
 use crate::runner::interpreter::{Backend, ScriptState, TerminalHost, Terminals};
-use crate::runner::record::{RecordEvent, Sink, Summary};
+use crate::runner::record::{Ending, RecordEvent, Sink, Summary};
 use crate::runner::{Finished, Halt, LiveLogs, Options, Pacer, RunResult, setup};
 use early_exit::EarlyEnd;
 use faults::TrackedFaults;
@@ -171,6 +171,11 @@ impl<'a> Runner<'a> {
         }
         let (ending, failure) = self.script.ending(self.plan, result);
         let Stage { world, crew, .. } = &self.stage;
+        for workload in
+            crew.workloads().filter(|it| ending == Ending::Unexpected && it.is_running())
+        {
+            self.sink.look_at_unfinished(workload, world);
+        }
         let summary =
             Summary { ending, failure, stats: world.stats(), fingerprint: world.fingerprint() };
         let report = self.judge.take().map(|judge| judge.borrow_mut().report(world, crew).clone());

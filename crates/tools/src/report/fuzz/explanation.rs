@@ -26,10 +26,7 @@ impl ViolationExplanation {
     pub(super) fn of(plan: &Plan, broken: &Signature) -> ViolationExplanation {
         let options =
             Options { judged: true, without_logs: true, ends_at_rest: true, ..Options::default() };
-        // A failed step would end the run before the workloads have counted their lost writes.
-        let mut plan = plan.clone();
-        plan.steps.retain(|step| broken.promise() != Some(&step.text));
-        let story = Story::of(&plan, &options, &mut Silence);
+        let story = Story::of(plan, &options, &mut Silence);
         let violation = story.breaches.iter().find(|violation| Signature::of(violation) == *broken);
         let timeline = &Timeline::of(&story);
         let answer = match violation {
