@@ -9,8 +9,10 @@ use super::first_new::first_new;
 #[test]
 #[ignore = "shrinks test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
 fn removed_fix_is_reported_as_new() {
-    let mut profile = Profile::default();
-    profile.version = Some("valkey-9.1");
-    profile.rules = vec![RuleChange::named("-other-id-means-fail").unwrap()];
-    assert!(first_new(profile, 0).is_some());
+    for rule in ["-other-id-means-fail", "-refusals-explain"] {
+        let mut profile = Profile::default();
+        profile.version = Some("valkey-9.1");
+        profile.rules = vec![RuleChange::named(rule).unwrap()];
+        assert!(first_new(profile, 0).is_some(), "{rule}");
+    }
 }

@@ -82,6 +82,14 @@ fn restarted_replica_with_an_aof_is_a_copy_of_its_shard() {
 }
 
 #[test]
+fn shard_has_no_copy_once_an_operator_reassigns_its_replica() {
+    let steps = ["kill 7000", "redis-cli -p 7003 cluster replicate {7002.id}", "wait 30s"];
+    let report = run(1, "", &steps);
+    assert_eq!(ids(&report, Invariant::Availability), [""; 0]);
+    assert!(report.exemptions().any(|it| it == Exemption::NoCopy));
+}
+
+#[test]
 fn repeated_failovers_after_a_heal_violate_convergence() {
     let text =
         std::fs::read_to_string(crate::common::path("scenarios/later/masters_change_places.toml"));

@@ -42,8 +42,10 @@ struct NodeData {
     has_aof: bool,
     /// The shard whose data the node holds.
     copy: Option<ShardNo>,
-    /// The node's previous shard, and the time at which it resynced from another one.
+    /// The node's previous shard, and the time at which it migrated to another one (§8.7).
     previous_copy: Option<(ShardNo, Time)>,
+    /// Whether an operator has told the node to follow another master since its last sync.
+    is_reassigned: bool,
     /// Whether the current batch of notices has changed the node's own state.
     is_dirty: bool,
 }
@@ -122,6 +124,10 @@ impl Ownership {
                 self.nodes.of(node).copy = None;
                 true
             }
+            Notice::Obeyed(AdminCommand::Replicate) => {
+                self.nodes.of(node).is_reassigned = true;
+                false
+            }
             Notice::Slots { from, to, .. } => from == Some(id) || to == Some(id),
             Notice::Role { of, .. } | Notice::ConfigEpoch { of, .. } => of == id,
             Notice::Myself(_) | Notice::State { .. } | Notice::MasterLink { .. } => true,
@@ -151,7 +157,9 @@ impl Ownership {
         let data = self.nodes.of(node);
         data.copy = data.copy.filter(|_| old_id == id);
         if synced.is_some() && synced != data.copy && (!is_master || own.state_ok()) {
-            data.previous_copy = std::mem::replace(&mut data.copy, synced).zip(Some(at));
+            let is_migration = !std::mem::take(&mut data.is_reassigned);
+            data.previous_copy =
+                std::mem::replace(&mut data.copy, synced).zip(is_migration.then_some(at));
         }
         if slots.is_empty() && !self.claims.contains_key(&id) {
             return;
@@ -233,7 +241,7 @@ impl Ownership {
         self.shards.get(&id).copied()
     }
 
-    /// Returns true if a node holds a shard's data, or left that shard after `since`.
+    /// Returns true if a node holds a shard's data, or migrated away after `since`.
     pub(crate) fn has_copy(&self, node: NodeNo, shard: ShardNo, since: Time) -> bool {
         let data = self.nodes.get(node);
         data.copy == Some(shard)

@@ -3,9 +3,10 @@
 //! Each change has its own random stream, so it leaves the rest of a seed's schedule unchanged.
 
 use crate::fuzz::generate::pick;
-use crate::fuzz::generate::schedule::ScheduleBuilder;
+use crate::fuzz::generate::schedule::{ACTION_GAP, ScheduleBuilder};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
+use sim_scenario::argv;
 use sim_scenario::step::{Pattern, Step, TimedStep};
 use sim_store::rng::SmallStream;
 use sim_store::rules::majority;
@@ -94,13 +95,14 @@ impl ScheduleBuilder<'_> {
 
     /// With a probability of `percent`, adds a cut that never heals. The cut spares a core, within
     /// which the cluster must still recover.
-    pub(super) fn add_permanent_cut(&mut self, percent: u32, mut rng: SmallStream) {
+    pub(super) fn add_permanent_cut(&mut self, percent: u32, may_bump: bool, mut rng: SmallStream) {
         if rng.below(100) >= percent {
             return;
         }
         let Some(outside) = self.pick_outside_core(&mut rng) else { return };
         let mut core = self.nodes.members();
         core.retain(|node| !outside.contains(node) && !self.is_dead(*node));
+        let lost_master = outside.iter().copied().find(|&node| node < self.nodes.masters);
         let (outside, mut core) = (self.nodes.numbers(&outside), self.nodes.numbers(&core));
         let fault = match rng.below(4) {
             0 => Fault::Partition(vec![outside]),
@@ -114,10 +116,28 @@ impl ScheduleBuilder<'_> {
                 two_way_cut(&outside, &core)
             }
         };
-        let start = self.after_open_cuts(whole_millis(rng.span(Span::ZERO, self.end)));
+        let mut start = self.after_open_cuts(whole_millis(rng.span(Span::ZERO, self.end)));
+        if let Some(master) = lost_master.filter(|_| may_bump && rng.below(3) == 0) {
+            start = self.bump_epoch_unseen(master, start);
+        }
         self.steps.push(TimedStep { after: Some(start), ..fault.into() });
         // Keep the clients running until the nodes have had time to react.
         self.end = self.end.max(start + self.timeout.times(2));
+    }
+
+    /// Makes a master bump its epoch while its replicas cannot hear it, so that they later stand for
+    /// election with a stale configuration. Returns the time by which the other nodes have the news.
+    fn bump_epoch_unseen(&mut self, master: u32, start: Span) -> Span {
+        let mut replicas = self.nodes.shard(self.nodes.shard_of(master));
+        replicas.retain(|&node| node != master);
+        if replicas.is_empty() {
+            return start;
+        }
+        let cut = Fault::Cut(paths(&self.nodes.numbers(&[master]), &self.nodes.numbers(&replicas)));
+        let bump = self.command(master, argv!["cluster", "bumpepoch"]);
+        self.steps.push(TimedStep { after: Some(start), ..cut.into() });
+        self.steps.push(TimedStep { after: Some(start + ACTION_GAP), ..bump.into() });
+        self.after_open_cuts(start + self.timeout)
     }
 
     /// Returns the first time after `time` at which no cut is open. An open cut would mend the

@@ -90,7 +90,7 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     writer.fail_domains(profile.domain_faults, stream(3));
     writer.bridge_cuts(profile.bridged_cuts, stream(4));
     writer.lengthen_cuts(profile.long_cuts, profile.longest_cut, stream(5));
-    writer.add_permanent_cut(permanent_cuts, stream(6));
+    writer.add_permanent_cut(permanent_cuts, profile.weight(FaultKind::BumpEpoch) > 0, stream(6));
     let ScheduleBuilder { mut steps, end, nodes, upgrade, .. } = writer;
     steps.sort_by_key(|step| step.after);
     if let Some(version) = upgrade.and_then(|upgrade| Version::named(upgrade.to)) {
