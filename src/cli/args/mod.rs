@@ -78,7 +78,7 @@ pub(super) enum CliCommand {
     /// Run a scenario with many seeds and print timing statistics.
     Sweep(SweepArgs),
     /// Search for fault schedules that lose data or cause an outage.
-    Fuzz(FuzzArgs),
+    Fuzz(Box<FuzzArgs>),
     /// Check simulation results against real servers.
     #[cfg(unix)]
     Verify(VerifyArgs),

@@ -66,7 +66,7 @@ impl CampaignRun {
         let (findings, interruption) = loop {
             let time = round.zip(left()).map(|(round, left)| round.min(left / 2));
             let began = Stopwatch::start();
-            let signal = self.run_plans(&Limits { time, ..*limits })?;
+            let signal = self.run_plans(&Limits { time: left(), ..*limits }, time)?;
             searching += began.elapsed();
             if self.state.is_bounded() && self.state.tally.plans > before {
                 // Extending a campaign must give the same findings as running the full range at
@@ -102,8 +102,9 @@ impl CampaignRun {
         Ok((findings, interruption))
     }
 
-    /// Runs test cases until a limit is reached. Returns the signal that interrupted it, if any.
-    fn run_plans(&mut self, limits: &Limits) -> CliResult<Option<Signal>> {
+    /// Runs test cases until the last seed or the end of the `round`. Returns the signal that
+    /// interrupted it, if any.
+    fn run_plans(&mut self, limits: &Limits, round: Option<Duration>) -> CliResult<Option<Signal>> {
         let watch = Stopwatch::start();
         let before = self.state.tally.plans;
         let (progress, kinds) = self.plans_progress(limits, watch);
@@ -111,7 +112,7 @@ impl CampaignRun {
         let mut count = 2 * self.jobs.current_num_threads();
         let signal = loop {
             let batch = self.state.next_seeds(count.min(BATCH_MAX), limits.last);
-            let left = limits.time.map_or(Duration::MAX, |it| it.saturating_sub(watch.elapsed()));
+            let left = round.map_or(Duration::MAX, |it| it.saturating_sub(watch.elapsed()));
             if batch.is_empty() || left.is_zero() {
                 break None;
             }
