@@ -253,7 +253,7 @@ impl WriteHistory {
         match record_change {
             DataChange::Promoted => self.promoted(world, at, node, server, bus),
             DataChange::Loaded => {
-                self.discard_copy(node, at);
+                self.discard_copy(node, at, server, bus);
                 self.loaded(world, at, node, server, bus);
             }
             // A master that restarts holds only its own writes.

@@ -3,6 +3,8 @@
 //! A replica's data can only be replaced after its replication link has gone down. The values of
 //! all keys are therefore recorded at that point, along with what became of that copy.
 
+use std::collections::BTreeSet;
+
 use crate::network::NodeNo;
 use crate::workload::event::Cause;
 use crate::workload::history::ancestry::KeyAncestry;
@@ -10,6 +12,7 @@ use crate::workload::history::lineage::LineageNo;
 use crate::workload::history::{Loss, WriteAudit, WriteHistory};
 use crate::world::World;
 use sim_node::Node;
+use sim_node::bus::Bus;
 use sim_store::time::Time;
 
 /// The data that a replica has received.
@@ -25,6 +28,8 @@ pub(super) struct ReplicaCopy {
     has_unapplied_writes: bool,
     /// The time at which a full resync replaced the copy.
     discarded_at: Option<Time>,
+    /// The keys whose value that resync lowered, although the replica stayed in their shard.
+    wiped: BTreeSet<usize>,
 }
 
 /// The position of an acknowledged write in the history.
@@ -49,6 +54,7 @@ impl WriteHistory {
             is_linked,
             has_unapplied_writes,
             discarded_at: None,
+            wiped: BTreeSet::new(),
         })
     }
 
@@ -64,9 +70,16 @@ impl WriteHistory {
     }
 
     /// Records that a full resync has replaced a node's data.
-    pub(super) fn discard_copy(&mut self, node: NodeNo, at: Time) {
-        for copy in self.copies.iter_mut().filter(|copy| copy.node == node) {
-            copy.discarded_at.get_or_insert(at);
+    pub(super) fn discard_copy(&mut self, node: NodeNo, at: Time, server: &Node, bus: &Bus) {
+        for copy in self.copies.iter_mut().filter(|it| it.node == node && it.discarded_at.is_none())
+        {
+            let is_wiped = |&index: &usize| {
+                let key = &self.keys[index];
+                bus.slots.owner(key.slot) == bus.my_master()
+                    && key.count(server) < copy.values[index]
+            };
+            copy.wiped = (0..self.keys.len()).filter(is_wiped).collect();
+            copy.discarded_at = Some(at);
         }
     }
 
@@ -89,7 +102,7 @@ impl WriteHistory {
             let key = &self.keys[write.key];
             let holds = |copy: &&ReplicaCopy| {
                 let has_survived = match copy.discarded_at {
-                    Some(at) => at >= lost_at,
+                    Some(at) => at >= lost_at || copy.wiped.contains(&write.key),
                     None => world.node(copy.node).is_some(),
                 };
                 // A migration deletes the key from the source's replicas after the write.
