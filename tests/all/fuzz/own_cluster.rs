@@ -254,3 +254,12 @@ fn broken_promise_is_a_finding_with_exit_code_1() {
     let report = &text[text.find("1 test case,").unwrap()..];
     assert!(report.contains("expect workload shop lost = 0"), "{text}");
 }
+
+#[test]
+fn promise_about_the_nodes_keeps_every_node_in_the_cluster() {
+    for (promise, removes_nodes) in [("expect cluster ok", false), ("wait 1s", true)] {
+        let campaign = campaign(&scenario(FORMED, &[promise]), "[weights]\nremove-node = 50");
+        let text = |seed| replay::text(&campaign.plan(Seed(seed)));
+        assert_eq!((0..20).any(|seed| text(seed).contains("del-node")), removes_nodes, "{promise}");
+    }
+}

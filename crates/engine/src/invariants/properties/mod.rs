@@ -102,7 +102,9 @@ impl PropertyChecker {
             let deadline = self.recovery_deadline().max(self.service.changed_at());
             if deadline < at {
                 self.is_availability_checked = true;
-                self.history.add_violations_of(self.run(availability::check, deadline));
+                for check in [availability::check, convergence::check_failure_detection] {
+                    self.history.add_violations_of(self.run(check, deadline));
+                }
             }
         }
         let is_disturbance = self.state.faults.is_disturbance(what);

@@ -70,7 +70,10 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
         None => BaseScenario::generate(profile, &mut rng),
     };
     let moves = MoveCommand::of(base.version(profile.version)).filter(|_| !base.is_mixed);
-    let kinds = pick_kinds(profile, moves.is_some(), &mut rng);
+    let kinds = pick_kinds(profile, &mut rng, |kind| match kind {
+        FaultKind::MoveSlots => moves.is_some(),
+        _ => !base.needs_all_nodes() || !REMOVE_NODES.contains(&kind),
+    });
     let count = between(&mut rng, profile.steps);
     let upgrades = upgrades(&base, profile, is_generated);
     let (dead_max, permanent_cuts) = match base.needs_all_nodes() {
@@ -122,15 +125,29 @@ pub(crate) fn pick(rng: &mut SmallStream, count: usize) -> usize {
     rng.below(count as u32) as usize
 }
 
+/// The kinds of fault that take a node out of the cluster for good.
+const REMOVE_NODES: [FaultKind; 6] = [
+    FaultKind::LoseDisk,
+    FaultKind::LoseConfig,
+    FaultKind::TearConfig,
+    FaultKind::ReuseAddress,
+    FaultKind::Forget,
+    FaultKind::RemoveNode,
+];
+
 /// Picks about a third of the enabled fault kinds, but at least one. Each kind is repeated in the
 /// result according to its weight, so that sampling uniformly from the result respects the weights.
-fn pick_kinds(profile: &Profile, can_move_slots: bool, rng: &mut SmallStream) -> Vec<FaultKind> {
+fn pick_kinds(
+    profile: &Profile,
+    rng: &mut SmallStream,
+    is_suitable: impl Fn(FaultKind) -> bool,
+) -> Vec<FaultKind> {
     let mut all: Vec<(FaultKind, u32)> = FaultKind::all()
         .map(|kind| (kind, profile.weight(kind)))
         .filter(|(_, weight)| *weight > 0)
         .collect();
-    if !can_move_slots && all.len() > 1 {
-        all.retain(|(kind, _)| *kind != FaultKind::MoveSlots);
+    if all.iter().any(|&(kind, _)| is_suitable(kind)) {
+        all.retain(|&(kind, _)| is_suitable(kind));
     }
     let mut picked: Vec<(FaultKind, u32)> =
         all.iter().copied().filter(|_| rng.below(3) == 0).collect();
