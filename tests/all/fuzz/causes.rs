@@ -82,6 +82,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("restarted_replica_is_too_old", "unsynced-replica-never-takes-over"),
     ("rival_in_a_planned_failover", "winner-votes-for-rival"),
     ("sibling_is_cut_off", "stale-replica-offsets"),
+    ("slot_assigned_during_a_failover", "assignment-without-epoch"),
     ("successor_long_before_the_end", "first-successor-becomes-master"),
     ("takeover_wins_and_is_replaced", "takeovers-collide"),
     ("two_reshards_without_a_crash", "concurrent-reshards"),

@@ -158,6 +158,15 @@ fn failures_that_were_not_shrunk_are_listed() {
 }
 
 #[test]
+fn findings_with_the_same_violation_and_faults_have_different_directories() {
+    let mut results = Results::new();
+    results.add(1, known(), 0, 0);
+    let finding = results.findings[0].clone();
+    let other = Finding { seed: Seed(finding.seed.0 + 1), ..finding.clone() };
+    assert_ne!(folder_name(&finding), folder_name(&other));
+}
+
+#[test]
 fn each_promise_has_its_own_short_directory_name() {
     let mut results = Results::new();
     results.add(1, known(), 0, 0);

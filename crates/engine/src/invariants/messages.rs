@@ -99,7 +99,7 @@ const KINDS: &[(Invariant, &[(&str, &str)])] = &[
     ]),
     (Invariant::Durability, &[
         ("winner-lacked-write",
-            "the promoted replica lacked a write that another replica had received"),
+            "the promoted replica lacked a write that reached another replica"),
         ("stale-side-discarded", "a write was discarded after a replaced master had replicated it"),
         ("lost-after-migration",
             "a replicated write was lost after its key had migrated to another shard"),

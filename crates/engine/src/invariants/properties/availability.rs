@@ -67,6 +67,9 @@ fn check_owner(
         Some(_) if core.state.operator.is_range_migrating(run.first, run.last) => {
             report.exempt(Exemption::OpenSlot);
         }
+        Some((id, node, _)) if core.masters.contains(&id) => {
+            report.add_outcome("slots-without-owner", deadline, vec![node]);
+        }
         Some((_, node, _)) => report.add_outcome("master-not-replaced", deadline, vec![node]),
     }
     false

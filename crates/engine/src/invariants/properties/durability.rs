@@ -32,6 +32,14 @@ pub(super) fn check(audits: &[AuditedWrites], log: &FailoverLog, state: &Observe
         let mut events: BTreeMap<&str, BTreeSet<usize>> = BTreeMap::new();
         for (loss, &holder) in summary.losses.iter().zip(holders) {
             let event = &summary.events[loss.event];
+            // A replica that an operator has moved to another master can no longer be promoted.
+            let acknowledged = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
+            let was_moved = |node| {
+                log.reassignments
+                    .iter()
+                    .any(|it| it.1 == node && (acknowledged..event.at).contains(&it.0))
+            };
+            let holder = holder.filter(|&node| !was_moved(node));
             match classify(loss, event, holder, promotions) {
                 Some((id, node)) => {
                     events.entry(id).or_default().insert(loss.event);

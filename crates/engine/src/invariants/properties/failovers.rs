@@ -40,6 +40,8 @@ struct ShardFailover {
 #[derive(Debug, Default)]
 pub(super) struct FailoverLog {
     pub(super) promotions: Vec<Promotion>,
+    /// The time of each CLUSTER REPLICATE command, and the replica that executed it.
+    pub(super) reassignments: Vec<(Time, NodeNo)>,
     shards: BTreeMap<ShardNo, ShardFailover>,
     /// The number of promotions per shard in the current quiet period.
     counts: BTreeMap<ShardNo, usize>,
@@ -93,6 +95,9 @@ impl FailoverLog {
                     | AdminCommand::ChangeSlots
                     | AdminCommand::GiveSlot(..),
                 ) => {
+                    if notice == Notice::Obeyed(AdminCommand::Replicate) {
+                        self.reassignments.push((at, node));
+                    }
                     let id = state.view.node(node).name();
                     self.replaced.retain(|&it| Some(it) != id);
                     self.stop_tracking_winner(id);

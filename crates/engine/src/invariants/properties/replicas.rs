@@ -13,7 +13,9 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
     let ownership = &core.state.ownership;
     let mut replicas: BTreeMap<NodeIx, Vec<&NodeView>> = BTreeMap::new();
     for (id, node, view) in core.members() {
-        if core.failovers.was_replaced(id) {
+        let shard_has_slots =
+            || core.masters.iter().any(|&it| ownership.shard(it) == ownership.shard(id));
+        if core.failovers.was_replaced(id) && shard_has_slots() {
             report.checked(Invariant::OldMastersBecomeReplicas);
             if view.role() == NodeRole::Master && ownership.slots_of(id).is_empty() {
                 report.add_outcome("stays-empty-master", deadline, vec![node]);

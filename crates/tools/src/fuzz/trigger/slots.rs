@@ -68,7 +68,9 @@ impl MigrationHistory {
                     cluster.is_replica(to) || matches!(view.role_of(name), NodeRole::Replica(_));
                 cluster.fire_everywhere(Trigger::SlotGivenToReplica, to_replica);
                 let Some(route) = route else { return };
-                fire_on(cluster, Trigger::SlotGivenWithoutImport, route, open.is_none());
+                let [old, new] = [route.0, route.1].map(|it| cluster.view.node(it).config_epoch());
+                let is_outranked = open.is_none() && old >= new;
+                fire_on(cluster, Trigger::SlotGivenWithoutImport, route, is_outranked);
                 self.assign(cluster, node, slot, route);
             }
             Notice::SlotMigration { from, begins: true, .. } => {
