@@ -378,8 +378,8 @@ impl CampaignDir {
     }
 
     /// Returns the name of a finding's subdirectory.
-    pub(super) fn finding_name(&self, finding: &Finding) -> String {
-        directory_name_in(&self.findings(), finding)
+    pub(super) fn finding_name(&self, finding: &Finding, all: &[Finding]) -> String {
+        directory_name_in(&self.findings(), finding, all)
     }
 
     /// Writes a file atomically, creating its parent directories.
@@ -419,7 +419,8 @@ impl CampaignDir {
         findings: &[Finding],
         is_end: bool,
     ) -> CliResult<()> {
-        let names: Vec<String> = findings.iter().map(|it| self.finding_name(it)).collect();
+        let names: Vec<String> =
+            findings.iter().map(|it| self.finding_name(it, findings)).collect();
         for old in fs::read_dir(self.findings()).into_iter().flatten().flatten() {
             let is_ours = old.path().join("scenario.toml").exists();
             if is_end

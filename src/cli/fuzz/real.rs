@@ -65,7 +65,7 @@ pub(super) fn try_all(
     outcomes.sort_by_key(|(number, _)| *number);
     writeln!(out, "\non real servers")?;
     for (number, seen) in outcomes {
-        let name = dir.finding_name(&findings[number]);
+        let name = dir.finding_name(&findings[number], findings);
         dir.annotate(&name, &format!("# Real servers: {}\n", seen.join("; ")))?;
         writeln!(out, "  {name}: {}", seen.join("; "))?;
     }

@@ -11,7 +11,7 @@ use redis_cluster_sim::fuzz::tally::{Hits, Tally};
 use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::invariants::{Exemption, Harm, Invariant};
 use redis_cluster_sim::report::fuzz::{
-    FuzzReport, ReplayCommand, ReportContext, folder_name, replay,
+    FuzzReport, ReplayCommand, ReportContext, directory_name_in, folder_name, replay,
 };
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::scenario::{self, file::ScenarioFile};
@@ -163,7 +163,10 @@ fn findings_with_the_same_violation_and_faults_have_different_directories() {
     results.add(1, known(), 0, 0);
     let finding = results.findings[0].clone();
     let other = Finding { seed: Seed(finding.seed.0 + 1), ..finding.clone() };
-    assert_ne!(folder_name(&finding), folder_name(&other));
+    let both = [finding, other];
+    let name = |index| directory_name_in(std::path::Path::new("findings"), &both[index], &both);
+    assert_eq!(name(0), folder_name(&both[1]));
+    assert_ne!(name(0), name(1));
 }
 
 #[test]

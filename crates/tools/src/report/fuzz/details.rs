@@ -28,7 +28,9 @@ pub(super) fn write(
         lines.extend([String::new(), title(&result)]);
         lines.extend(facts(tally, &result).iter().map(|line| format!("  {line}")));
         lines.extend(command.iter().flat_map(|command| command.lines(&result.id(), usize::MAX)));
-        lines.extend(result.finding.iter().flat_map(|finding| scenario(finding, folder)));
+        lines.extend(
+            result.finding.iter().flat_map(|finding| scenario(finding, report.findings, folder)),
+        );
     }
     lines.push(String::new());
     lines.extend(totals(tally));
@@ -61,12 +63,12 @@ pub(super) fn facts(tally: &Tally, result: &RankedResult<'_>) -> Vec<String> {
     lines
 }
 
-fn scenario(finding: &Finding, folder: Option<&Path>) -> Vec<String> {
+fn scenario(finding: &Finding, all: &[Finding], folder: Option<&Path>) -> Vec<String> {
     let Some(folder) = folder else {
         let text = replay::annotated(&finding.shrunk.file, &finding.signature);
         return text.lines().map(|line| format!("    {line}")).collect();
     };
-    let path = folder.join(directory_name_in(folder, finding)).join("scenario.toml");
+    let path = folder.join(directory_name_in(folder, finding, all)).join("scenario.toml");
     vec![format!("  saved as {}", path.display())]
 }
 

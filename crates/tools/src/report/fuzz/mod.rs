@@ -178,11 +178,11 @@ fn list(all: &[impl ToString]) -> String {
     all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
 }
 
-/// Returns the directory name for a new finding: its invariant, violation ID, seed and fault kinds.
+/// Returns the directory name for a new finding: its invariant, violation ID and fault kinds.
 #[must_use]
 pub fn folder_name(finding: &Finding) -> String {
     let Some(step) = finding.signature.promise() else {
-        return slug(finding, &format!("{} {}", finding.signature.id(), finding.seed.0));
+        return slug(finding, finding.signature.id());
     };
     // A step can be too long for a file name, and two steps can differ only in punctuation.
     let start: String = step.chars().take(60).collect();
@@ -191,16 +191,19 @@ pub fn folder_name(finding: &Finding) -> String {
 
 /// Returns the name of a finding's directory in `parent`.
 ///
-/// Older campaigns used the violation's message or ID without a seed. If such a directory exists, its
-/// name is reused, so that resuming a campaign does not move or delete the user's files.
+/// Older campaigns named the directory after the violation message. If such a directory exists, its
+/// name is reused, so that resuming a campaign does not move or delete the user's files. If several of
+/// `all` findings have the same name, each but the one with the lowest seed also gets its seed.
 #[must_use]
-pub fn directory_name_in(parent: &Path, finding: &Finding) -> String {
+pub fn directory_name_in(parent: &Path, finding: &Finding, all: &[Finding]) -> String {
+    let name = folder_name(finding);
+    if all.iter().any(|other| other.seed.0 < finding.seed.0 && folder_name(other) == name) {
+        return format!("{name}-{}", finding.seed.0);
+    }
     legacy::messages(finding.signature.id())
-        .map(|message| -> &str { message })
-        .chain([finding.signature.id()])
-        .map(|violation| slug(finding, violation))
+        .map(|message| slug(finding, message))
         .find(|name| parent.join(name).is_dir())
-        .unwrap_or_else(|| folder_name(finding))
+        .unwrap_or(name)
 }
 
 fn slug(finding: &Finding, violation: &str) -> String {
