@@ -63,6 +63,8 @@ const CAUSES: &[(&str, &str)] = &[
     ("epoch_dies_with_its_master", "epoch-bump-unannounced"),
     ("epoch_of_a_running_election", "epoch-bump-beats-election"),
     ("equal_offsets", "equal-offsets-differ"),
+    ("fail_flag_is_not_cleared", "fail-outlasts-partition"),
+    ("fail_flag_stops_a_master", "fail-outlasts-partition"),
     ("failover_undoes_a_migration", "migration-during-failover"),
     ("fix_during_a_failover", "addslots-on-replica"),
     ("flapping_master_is_replaced", "replaced-master-diverges"),

@@ -89,10 +89,13 @@ fn largest_clique(
     masters: &BTreeSet<NodeIx>,
     state: &ObservedState,
 ) -> BTreeMap<NodeIx, NodeNo> {
-    nodes.sort_by_key(|(id, _)| !masters.contains(id));
+    // Peers can drop and add a forgotten node again and again, so it must not displace a stable
+    // member.
+    let is_stable_master = |id: &NodeIx| masters.contains(id) && !state.operator.is_removed(*id);
+    nodes.sort_by_key(|(id, _)| (state.operator.is_removed(*id), !masters.contains(id)));
     let is_linked = |a, b| state.faults.is_connected(a, b) && state.are_mutual_peers(a, b);
     let size = |clique: &[(NodeIx, NodeNo)]| {
-        (clique.iter().filter(|(id, _)| masters.contains(id)).count(), clique.len())
+        (clique.iter().filter(|(id, _)| is_stable_master(id)).count(), clique.len())
     };
     let (mut best, mut starts) = (Vec::new(), nodes.clone());
     while let Some(&start) = starts.first() {

@@ -83,6 +83,8 @@ pub(crate) fn case(seed: Seed, profile: &Profile, base: Option<&BaseScenario>) -
     let nodes = CaseNodes::of(&base.topology);
     let mut writer = ScheduleBuilder::new(nodes, base.timeout, dead_max, upgrades, &mut rng);
     writer.moves = moves;
+    writer.has_crash_points =
+        profile.weight(FaultKind::CrashPoint) > 0 || profile.is_first_generator();
     writer.rivals = Some(RivalPicker::new(seed, profile.failovers_together));
     writer.may_lose_core = is_generated || profile.is_first_generator();
     for _ in 0..count {

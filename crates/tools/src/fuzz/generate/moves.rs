@@ -61,7 +61,7 @@ impl ScheduleBuilder<'_> {
         if self.rng.below(2) == 0 {
             self.emit(self.command(from, argv!["config", "set", "rdb-key-save-delay", 20_000]));
         }
-        if self.rng.below(3) == 0 {
+        if self.rng.below(3) == 0 && self.has_crash_points {
             let side = pick(self.rng, 2);
             let states = command.states()[side];
             let state = states[pick(self.rng, states.len())];

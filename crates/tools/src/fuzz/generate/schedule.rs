@@ -68,6 +68,8 @@ pub(super) struct ScheduleBuilder<'a> {
     /// Whether the test case uses atomic slot migration. If so, it cannot also include an upgrade,
     /// since the older version might not support atomic slot migration.
     pub(super) moves_slots: bool,
+    /// Whether a node may crash at a chosen state of an atomic slot migration.
+    pub(super) has_crash_points: bool,
     pub(super) rivals: Option<RivalPicker>,
 }
 
@@ -95,6 +97,7 @@ impl ScheduleBuilder<'_> {
             upgrade: None,
             moves: None,
             moves_slots: false,
+            has_crash_points: true,
             rivals: None,
         }
     }

@@ -203,6 +203,7 @@ impl MemberHistory {
             let has_just_restarted = cluster.node(node).is_restarted
                 && own.started.is_some_and(|at| cluster.now.since(at) <= STARTUP);
             cluster.fire(Trigger::PartialPartition, node, is_stranded(cluster, node));
+            cluster.fire(Trigger::FailNotCleared, node, keeps_stale_fail(cluster, node));
             cluster.fire(
                 Trigger::RestartLosesData,
                 node,
@@ -309,6 +310,23 @@ fn is_stranded(cluster: &ClusterState, node: NodeNo) -> bool {
         && owners.iter().any(|&owner| cluster.are_cut(node, owner))
         && owners.iter().filter(|&&owner| flags(node, owner)).count() * 2 >= owners.len()
         && reporters.count() * 2 <= owners.len()
+}
+
+/// Returns true if `node` marks a master as FAIL that it cannot reach, although it is connected to
+/// a peer that reaches that master and does not flag it.
+fn keeps_stale_fail(cluster: &ClusterState, node: NodeNo) -> bool {
+    let is_stale = |&owner: &NodeNo| {
+        let Some(name) = cluster.view.node(owner).name() else { return false };
+        let has_cleared = |peer: NodeNo| {
+            cluster.are_connected(node, peer)
+                && cluster.are_connected(peer, owner)
+                && !cluster.view.node(peer).marks_failed(name)
+        };
+        cluster.view.node(node).marks_failed(name)
+            && cluster.are_cut(node, owner)
+            && cluster.all().any(has_cleared)
+    };
+    !cluster.view.node(node).state_ok() && cluster.owners().iter().any(is_stale)
 }
 
 fn serves_by_miscount(cluster: &ClusterState, node: NodeNo) -> bool {

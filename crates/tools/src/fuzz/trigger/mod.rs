@@ -176,6 +176,9 @@ pub enum WeaknessTrigger {
     OutdatedMasterSet,
     /// A master is cut off from too many masters to serve, but from too few to be marked as FAIL.
     PartialPartition,
+    /// A node keeps a FAIL flag on a master that it is cut off from, after its peers have cleared
+    /// theirs.
+    FailNotCleared,
     /// A node is forgotten while it owns slots, or takes over slots after it was forgotten.
     OwnerForgotten,
     /// A forgotten node is added back after its blacklist entry has expired, or is still known to

@@ -30,6 +30,8 @@ struct SlotTransfer {
 pub(super) struct MigrationHistory {
     /// The latest migration of each slot. An atomic migration is listed under its first slot.
     transfers: BTreeMap<Slot, SlotTransfer>,
+    /// The slots that each node has been told to import. Concurrent migrations can share a slot.
+    imports: BTreeSet<(Slot, NodeNo)>,
     /// The time of the latest step on each route.
     routes: BTreeMap<Route, Time>,
     /// The start of the latest atomic migration from each source.
@@ -51,6 +53,7 @@ impl MigrationHistory {
                 cluster.fire_everywhere(Trigger::ReplicaChangesSlots, is_replica);
             }
             Notice::Obeyed(AdminCommand::Import(slot)) if !is_replica => {
+                self.imports.insert((slot, node));
                 if let Some(from) = owner(slot) {
                     self.step(
                         cluster,
@@ -69,7 +72,8 @@ impl MigrationHistory {
                 cluster.fire_everywhere(Trigger::SlotGivenToReplica, to_replica);
                 let Some(route) = route else { return };
                 let [old, new] = [route.0, route.1].map(|it| cluster.view.node(it).config_epoch());
-                let is_outranked = open.is_none() && old >= new;
+                let is_imported = open.is_some() || self.imports.contains(&(slot, to));
+                let is_outranked = !is_imported && old >= new;
                 fire_on(cluster, Trigger::SlotGivenWithoutImport, route, is_outranked);
                 self.assign(cluster, node, slot, route);
             }
