@@ -104,11 +104,11 @@ impl FailureClass {
         FailureClass { triggers, harm: HarmClass::of(Harm { lost_keys, ..harm }, property) }
     }
 
-    /// Returns true if `candidate` may replace a test case of this class during shrinking. It must
-    /// be as harmful, and must not bring in another known weakness with the same signature.
-    pub(super) fn admits(&self, candidate: &Plan, target: &Signature) -> bool {
-        let class = FailureClass::of(candidate, target);
-        class.harm >= self.harm && class.triggers.is_subset(&self.triggers)
+    /// Returns true if a failure of the class `candidate` may replace one of this class during
+    /// shrinking. It must be as harmful, and must not bring in another known weakness with the same
+    /// signature.
+    pub(super) fn admits(&self, candidate: &FailureClass) -> bool {
+        candidate.harm >= self.harm && candidate.triggers.is_subset(&self.triggers)
     }
 }
 

@@ -89,7 +89,7 @@ pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
 /// Runs a test case, stopping early once the cluster is quiescent.
 #[must_use]
 pub fn judge(plan: &Plan) -> TrialResult {
-    run(plan, true).0
+    run(plan, &options(true)).0
 }
 
 /// Like [`judge`], but also reports each failed `expect` step as a broken promise. A test case with
@@ -102,12 +102,12 @@ pub fn judge_with_promises(plan: &Plan) -> TrialResult {
 /// Like [`judge_with_promises`], but also returns the events of the run.
 pub(super) fn judge_and_log(plan: &Plan) -> (TrialResult, EventLog) {
     if !plan.steps.iter().any(|planned| is_promise(&planned.step)) {
-        let (result, _, log) = run(plan, true);
+        let (result, _, log) = run(plan, &options(true));
         return (result, log);
     }
     let mut last = None;
     let promises = broken_promises(plan, |plan| {
-        let (result, summary, log) = run(plan, false);
+        let (result, summary, log) = run(plan, &options(false));
         last = Some((result, log));
         summary
     });
@@ -116,11 +116,17 @@ pub(super) fn judge_and_log(plan: &Plan) -> (TrialResult, EventLog) {
     (result, log)
 }
 
+/// Like [`judge`], but stops at `until` and also returns the events of the run.
+pub(super) fn judge_until(plan: &Plan, until: Option<Time>) -> (TrialResult, EventLog) {
+    let (result, _, log) = run(plan, &Options { until, ..options(true) });
+    (result, log)
+}
+
 /// Returns the promise at which `sim run` stops, or else the first violation of an [`expected`]
 /// invariant.
 #[must_use]
 pub fn first_failure(plan: &Plan) -> Option<Signature> {
-    let (result, summary, _) = run(plan, false);
+    let (result, summary, _) = run(plan, &options(false));
     let failure = summary.failure.filter(|_| summary.ending == Ending::Unexpected);
     let failed = failure.and_then(|failure| plan.steps.iter().find(|it| it.span == failure.span));
     if let Some(promise) = failed.filter(|planned| is_promise(&planned.step)) {
@@ -133,7 +139,7 @@ pub fn first_failure(plan: &Plan) -> Option<Signature> {
 /// Runs a test case to the end of its script, as `sim run` does.
 #[must_use]
 pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
-    run(plan, false).0
+    run(plan, &options(false)).0
 }
 
 /// Returns the `targets` that [`judge`] would report. Stops early once all of them have occurred.
@@ -215,11 +221,10 @@ impl Observer for TrialObserver {
     }
 }
 
-fn run(plan: &Plan, ends_at_rest: bool) -> (TrialResult, Summary, EventLog) {
-    let options = options(ends_at_rest);
+fn run(plan: &Plan, options: &Options) -> (TrialResult, Summary, EventLog) {
     let observer = Rc::new(RefCell::new(TrialObserver::default()));
     let finished =
-        runner::run_watched(plan, &options, &mut Silence, Some(Box::new(Rc::clone(&observer))));
+        runner::run_watched(plan, options, &mut Silence, Some(Box::new(Rc::clone(&observer))));
     let TrialObserver(reached, log) = observer.take();
     let report = finished.report.unwrap_or_default();
     let broken = report.violations().map(Signature::of).collect();

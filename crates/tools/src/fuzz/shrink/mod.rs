@@ -56,11 +56,12 @@ use crate::fuzz::promise::is_promise;
 use crate::fuzz::shrink::candidate::{ParsedCase, ParsedStep};
 use crate::fuzz::shrink::promise::PromiseGuard;
 use crate::fuzz::signature::Signature;
-use crate::fuzz::triage::FailureClass;
+use crate::fuzz::triage::{FailureClass, HarmClass};
 use crate::fuzz::trial;
 use sim_engine::invariants::{Harm, Invariant};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
+use sim_scenario::plan::Plan;
 use sim_scenario::step::{Entry, Step};
 use sim_store::time::{Span, Time};
 
@@ -98,8 +99,22 @@ pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
     let plan = trial::load(&file).ok()?;
     let (guard, class) = (PromiseGuard::of(&plan, target), FailureClass::of(&plan, target));
     let until = trial::violation_time(&plan, target).flatten().map(|at| at + DEADLINE_SLACK);
-    let (guard, class, tried) = (guard.as_ref(), Some(&class), &Mutex::default());
-    ShrinkGoal { target, until, class, guard, tried }.shrink(file)
+    // The harm is only known at the end of a run.
+    let until = until.filter(|_| class.harm == HarmClass::Minor);
+    let (guard, class) = (guard.as_ref(), Some(&class));
+    let search = |runs_to_the_end| {
+        let tried = &Mutex::default();
+        ShrinkGoal { target, until, class, guard, runs_to_the_end, tried }.search(&file)
+    };
+    // `sim run` replays the result to its end, and a few violations go away by then. Checking every
+    // candidate for that is only worthwhile if the first result turns out to be one of them.
+    let (mut plan, proposals) =
+        search(false).filter(|(plan, _)| goal.violates(&plan.file())).or_else(|| search(true))?;
+    let ViolationOrigin { cause, versions } = ViolationOrigin::of(&plan.file(), target);
+    name_the_invariant(&mut plan, target);
+    let file = plan.file();
+    let harm = harm::of_scenario(&file);
+    Some(Shrunk { file, proposals, cause, versions, harm, on_server: None })
 }
 
 /// Returns true if `file` triggers `target` with its own seed or one of a few others.
@@ -118,6 +133,8 @@ struct ShrinkGoal<'a> {
     class: Option<&'a FailureClass>,
     /// The extra conditions that apply if the target is a promise.
     guard: Option<&'a PromiseGuard<'a>>,
+    /// Whether the violation must also show in a run that does not stop early.
+    runs_to_the_end: bool,
     /// Caches whether each candidate triggered the violation, keyed by its text. Later passes
     /// propose many of the same candidates again.
     tried: &'a Mutex<BTreeMap<String, bool>>,
@@ -125,12 +142,12 @@ struct ShrinkGoal<'a> {
 
 impl<'a> ShrinkGoal<'a> {
     fn new(target: &'a Signature, tried: &'a Mutex<BTreeMap<String, bool>>) -> ShrinkGoal<'a> {
-        ShrinkGoal { target, until: None, class: None, guard: None, tried }
+        ShrinkGoal { target, until: None, class: None, guard: None, runs_to_the_end: true, tried }
     }
 
-    /// Runs the passes to a fixed point, then determines the cause of the result.
-    fn shrink(self, file: ScenarioFile) -> Option<Shrunk> {
-        let plan = ParsedCase::new(&file)?;
+    /// Runs the passes to a fixed point. Returns the result and the number of proposals.
+    fn search(self, file: &ScenarioFile) -> Option<(ParsedCase, u64)> {
+        let plan = ParsedCase::new(file)?;
         let mut search = ShrinkSearch { plan, goal: self, proposals: 0, with_other_seeds: false };
         // One pass can create opportunities for another, so repeat until no pass makes progress.
         // Other seeds make each rejected candidate several times more expensive, so try them last,
@@ -147,18 +164,7 @@ impl<'a> ShrinkGoal<'a> {
             }
             search.with_other_seeds = false;
         }
-        let ShrinkSearch { mut plan, proposals, .. } = search;
-        let ViolationOrigin { cause, versions } = ViolationOrigin::of(&plan.file(), self.target);
-        name_the_invariant(&mut plan, self.target);
-        let file = plan.file();
-        Some(Shrunk {
-            harm: harm::of_scenario(&file),
-            file,
-            proposals,
-            cause,
-            versions,
-            on_server: None,
-        })
+        Some((search.plan, search.proposals))
     }
 
     /// Returns false for a short test case that seems to show a known weakness. Most findings are
@@ -178,18 +184,23 @@ impl<'a> ShrinkGoal<'a> {
         let tried = || self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         let known = tried().get(&text).copied();
         known.unwrap_or_else(|| {
-            // An invalid candidate counts as passing. `trial::violates` also checks a full-length
-            // run, because that is how `sim run` will replay the result.
-            let breaks = trial::read(&text).is_ok_and(|plan| {
-                let violates = match self.guard {
-                    Some(guard) => guard.accepts(&plan),
-                    None => trial::violates(&plan, self.target, self.until),
-                };
-                violates && self.class.is_none_or(|class| class.admits(&plan, self.target))
-            });
-            tried().insert(text, breaks);
-            breaks
+            // An invalid candidate counts as passing.
+            let is_accepted = trial::read(&text).is_ok_and(|plan| self.accepts(&plan));
+            tried().insert(text, is_accepted);
+            is_accepted
         })
+    }
+
+    fn accepts(self, plan: &Plan) -> bool {
+        let ShrinkGoal { target, until, .. } = self;
+        let Some(class) = self.class else { return trial::violates(plan, target, until) };
+        if let Some(guard) = self.guard {
+            return guard.accepts(plan) && class.admits(&FailureClass::of(plan, target));
+        }
+        let (result, log) = trial::judge_until(plan, until);
+        result.broken.contains(target)
+            && class.admits(&FailureClass::of_run(plan, target, &result.report, &log))
+            && (!self.runs_to_the_end || trial::violates(plan, target, until))
     }
 }
 
@@ -249,19 +260,23 @@ impl ShrinkSearch<'_> {
     fn drop_steps(&mut self) -> bool {
         let mut is_smaller = false;
         let mut size = self.plan.steps.len().div_ceil(2);
+        // The chunks before `start` have been tried at this size.
+        let mut start = 0;
         while size > 0 {
-            let steps = &self.plan.steps;
+            let steps = self.plan.steps.clone();
             let without = |from: usize| {
                 let (before, after) = (&steps[..from], &steps[from + size..]);
                 self.plan.with_steps([before, after].concat())
             };
             // If the target is an invariant, keep the last step, which checks it.
             let end = steps.len() + usize::from(self.goal.guard.is_some());
-            let proposals = (0..end.saturating_sub(size)).step_by(size).map(without);
+            let proposals = (start..end.saturating_sub(size)).step_by(size).map(without);
             if self.accept_first(proposals.collect()) {
                 is_smaller = true;
+                start =
+                    steps.iter().zip(&self.plan.steps).take_while(|(old, new)| old == new).count();
             } else {
-                size /= 2;
+                (size, start) = (size / 2, 0);
             }
         }
         is_smaller
@@ -338,6 +353,6 @@ mod tests {
         let cluster = format!("nodes = '''\n{listing}'''");
         let (plan, _) = read_on(&cluster, "after 3568ms kill cache-1:6379 for 6379ms");
         let simpler = with_simpler_times(&plan, 0);
-        assert_eq!(simpler[0].steps[0].text(), "after 10s kill cache-1:6379 for 6379ms");
+        assert_eq!(simpler[0].steps[0].text(), "after 3s kill cache-1:6379 for 6379ms");
     }
 }

@@ -28,23 +28,31 @@ pub(super) fn simpler(entry: &Entry) -> Vec<Entry> {
 }
 
 /// Returns simpler alternatives to a duration. Values rounded to a coarser unit come first,
-/// starting with the coarsest unit. Shorter values in the same unit come last.
+/// starting with the coarsest unit. A shorter value in the same unit comes last.
 fn simpler_spans(time: Span) -> Vec<Span> {
-    const GRAINS: [u64; 7] = [10_000_000, 5_000_000, 1_000_000, 500_000, 100_000, 10_000, 1_000];
-    let grain_of =
-        |time: Span| GRAINS.iter().position(|grain| time.0.is_multiple_of(*grain)).unwrap_or(7);
-    let own = grain_of(time);
+    const GRAINS: [u64; 4] = [1_000_000, 100_000, 10_000, 1_000];
     let mut simpler = Vec::new();
-    for grain in &GRAINS[..own] {
-        let below = time.0 / grain * grain;
-        simpler.extend([below, below + grain].map(Span));
-    }
-    // Keep the unit, and either halve the duration or subtract one unit.
-    if let Some(grain) = GRAINS.get(own) {
-        simpler.extend([Span(time.0 / 2 / grain * grain), Span(time.0 - grain.min(&time.0))]);
+    for grain in GRAINS {
+        let units = time.0 / grain;
+        if time.0.is_multiple_of(grain) {
+            simpler.push(Span(round_number_below(units) * grain));
+            break;
+        }
+        simpler.extend([units, units + 1].map(|units| Span(units * grain)));
     }
     simpler.retain(|other| other.0 > 0 && *other != time);
     simpler
+}
+
+/// Returns the largest of 0, 1, 2, 3, 5, 10, 20, 30, 50 and so on that is less than `number`.
+fn round_number_below(number: u64) -> u64 {
+    let below = number.saturating_sub(1);
+    let Some(power) = below.checked_ilog10().map(|digits| 10_u64.pow(digits)) else { return 0 };
+    match below / power {
+        digit @ 1..=3 => digit * power,
+        4 => 3 * power,
+        _ => 5 * power,
+    }
 }
 
 #[cfg(test)]
@@ -76,12 +84,18 @@ mod tests {
     }
 
     #[test]
+    fn whole_units_step_down_through_round_numbers() {
+        let numbers = [0, 1, 2, 4, 5, 6, 10, 11, 45, 90, 102];
+        assert_eq!(numbers.map(round_number_below), [0, 0, 1, 3, 3, 5, 5, 10, 30, 50, 100]);
+    }
+
+    #[test]
     fn durations_are_simplified_one_at_a_time() {
         let (plan, step) = read("after 3568ms pause 7004 for 1378ms");
         let simpler = simpler(&step.entry.unwrap());
         let lines = simpler.into_iter().map(|entry| ParsedStep::of(entry, &plan.roster).unwrap());
         let lines: Vec<String> = lines.map(|step| step.text().to_owned()).collect();
-        assert_eq!(lines[0], "after 10s pause 7004 for 1378ms");
+        assert_eq!(lines[0], "after 3s pause 7004 for 1378ms");
         assert!(lines.iter().any(|line| line == "after 3568ms pause 7004 for 1s"), "{lines:?}");
     }
 }
