@@ -178,7 +178,7 @@ fn shrinking_does_not_break_a_promise_trivially() {
     let lines = lines(&shrunk);
     assert_eq!(lines[..3], [steps[0], "kill 7000", "start 7000"]);
     // The settling bound for this node timeout is 32.5 s.
-    assert_eq!(lines[3..], ["wait 40s", "expect on 7000 dbsize = 3"]);
+    assert_eq!(lines[3..], ["wait 50s", "expect on 7000 dbsize = 3"]);
 }
 
 #[test]
