@@ -35,7 +35,8 @@ pub const NODES_MAX: usize = 200;
 /// The HTML template, with placeholder comments for the stylesheet, the data and the scripts.
 const TEMPLATE: &str = include_str!("../../assets/page/page.html");
 
-const STYLE: &str = include_str!("../../assets/page/page.css");
+const STYLE: [&str; 2] =
+    [include_str!("../../assets/page/theme.css"), include_str!("../../assets/page/page.css")];
 
 /// The entry point of the page's JavaScript, which wraps all other scripts.
 const OPEN: &str = include_str!("../../assets/page/open.js");
@@ -102,7 +103,7 @@ pub struct PageRun<'a> {
 pub fn html(runs: &[PageRun<'_>], out: &mut dyn Write) -> io::Result<()> {
     for line in TEMPLATE.lines() {
         match line.trim() {
-            "<!-- style -->" => writeln!(out, "<style>\n{STYLE}</style>")?,
+            "<!-- style -->" => writeln!(out, "<style>\n{}</style>", STYLE.join("\n"))?,
             "<!-- data -->" => runs.iter().try_for_each(|run| data(run, out))?,
             "<!-- scripts -->" => {
                 let scripts =
