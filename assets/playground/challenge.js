@@ -63,7 +63,7 @@ async function playChallenge(link, isResumed = false) {
 
 async function leaveChallenge() {
   challenge = null;
-  history.replaceState(null, "", location.href.split("#")[0]);
+  history.replaceState(null, "", "#playground");
   await showChallengePicker();
 }
 
@@ -94,7 +94,6 @@ async function sendChallenge(address) {
 // Opens the challenge in the URL, or shows the picker. Called once, after the initial scenario has
 // loaded.
 async function openChallenges() {
-  addEventListener("hashchange", () => CHALLENGE_HASH.test(location.hash) && location.reload());
   const link = CHALLENGE_HASH.exec(location.hash)?.[1];
   if (link === undefined) return showChallengePicker();
   return playChallenge(decodeURIComponent(link), savedSession() !== null);

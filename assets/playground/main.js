@@ -1,6 +1,4 @@
-// Startup: loads the engine, then opens the scenario in the URL or the first lesson.
-
-let ENGINE;
+// The playground screen: opens the lesson, challenge or scenario that the URL fragment names.
 
 // `run` executes the scenario and displays the result. If the scenario is invalid, the previous
 // result stays visible. This counter is used to discard stale replies.
@@ -67,8 +65,7 @@ $("scenarios").addEventListener("change", async () => {
 
 $("computing").addEventListener("click", () => ENGINE.cancel());
 
-async function start() {
-  ENGINE = new Engine(await loadModule());
+async function loadPlayground() {
   const [{ html }, { scenarios, lessons, words, versions }] = await Promise.all([ENGINE.ask({ ask: "viewer" }), ENGINE.ask({ ask: "library" })]);
   $("lessons").append(...lessons.map(({ name, title }, at) => element("option", { value: name }, `${at + 1}. ${title}`)));
   $("scenarios").append(
@@ -84,19 +81,33 @@ async function start() {
     ]),
   );
   await openFrame(html);
-  const last = savedSession();
-  const opening = (last ? resume(last) : openWanted(lessons[0].name)).then(openChallenges);
-  // Opening a link in the same tab only changes the fragment, possibly before startup has finished.
-  // Challenge links are handled in challenge.js.
-  addEventListener("hashchange", () => CHALLENGE_HASH.test(location.hash) || opening.then(() => openWanted(lessons[0].name)));
-  await opening;
+  return lessons;
 }
 
-// Matches the URL fragments that this version supports: an empty fragment, a scenario or a
-// challenge.
-const KNOWN_HASH = /^$|^#(s|challenge)=/;
+let lessonNames = null;
+let opening = Promise.resolve();
+
+function showPlayground() {
+  return (opening = opening.then(async () => {
+    const last = lessonNames ? null : savedSession();
+    lessonNames ??= (await loadPlayground()).map(({ name }) => name);
+    if (last) await resume(last);
+    else await openWanted(lessonNames[0]);
+    await openChallenges();
+  }));
+}
+
+function hidePlayground() {
+  stopTime();
+}
+
+// Matches the URL fragments that this version supports.
+const KNOWN_HASH = /^#playground$|^#(s|challenge|lesson)=/;
 
 async function openWanted(first) {
+  if (location.hash === "#playground" && runResult) return;
+  const numbered = lessonNames[/^#lesson=(\d+)$/.exec(location.hash)?.[1] - 1];
+  if (numbered) return openLesson(numbered);
   if (!KNOWN_HASH.test(location.hash)) notice("This link was created by a newer version of the playground. Showing the first lesson instead.");
   try {
     const text = await textFromUrl();
@@ -111,9 +122,3 @@ async function openWanted(first) {
   }
   await openLesson(first);
 }
-
-start().catch((error) => {
-  const isFile = location.protocol === "file:" && !document.getElementById("module");
-  if (isFile) location.replace("playground.html");
-  else notice(`This browser cannot run the simulator: ${error.message}. Use a browser from 2023 or later, with support for WebAssembly and compression streams.`);
-});

@@ -164,7 +164,7 @@ $("jumps").append(
 
 // Shortcuts work everywhere except in form fields and the scrollable terminal output.
 function handleKey(event) {
-  if (!runResult || event.defaultPrevented || event.target.matches("select, textarea, input:not([type=checkbox]), #printed")) return;
+  if (!runResult || $("playground-screen").hidden || event.defaultPrevented || event.target.matches("select, textarea, input:not([type=checkbox]), #printed")) return;
   if (event.ctrlKey || event.metaKey || event.altKey) return;
   if (JUMPS[event.key]) skip(JUMPS[event.key]);
   else if (event.view === window) viewer.handleKey(event);

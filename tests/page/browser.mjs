@@ -19,9 +19,8 @@ before(async () => {
 });
 after(() => browser?.close());
 
-// Opens the playground and waits for the cluster to appear. Any console or page error fails the
-// test.
-export async function open(t, address = FILE, { script, ...options } = {}) {
+// Opens an address in a new page. Any console or page error fails the test.
+export async function openPage(t, address, { script, ...options } = {}) {
   const page = await browser.newPage({ viewport: { width: 1600, height: 900 }, ...options });
   const errors = [];
   page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
@@ -32,6 +31,12 @@ export async function open(t, address = FILE, { script, ...options } = {}) {
   });
   if (script) await page.addInitScript(script);
   await page.goto(address);
+  return page;
+}
+
+// Opens the playground screen and waits for the cluster to appear.
+export async function open(t, address = FILE, options = {}) {
+  const page = await openPage(t, address.includes("#") ? address : `${address}#playground`, options);
   await cluster(page).locator(".card").first().waitFor();
   return page;
 }

@@ -1,0 +1,41 @@
+// Starts the engine and shows the screen that the URL fragment selects.
+
+let ENGINE;
+
+// The first screen whose pattern matches the fragment is shown. `show` is called again whenever the
+// fragment changes within a screen.
+const SCREENS = [
+  { name: "tour", hash: /^(#tour(=.*)?)?$/, show: () => window.showTour?.(), hide: () => window.hideTour?.() },
+  {
+    name: "experiment",
+    hash: /^#experiment(=.*)?$/,
+    show: () => window.showExperiment?.(),
+    hide: () => window.hideExperiment?.(),
+  },
+  { name: "playground", hash: /^/, show: showPlayground, hide: hidePlayground },
+];
+let currentScreen = null;
+
+function route() {
+  const wanted = SCREENS.find(({ hash }) => hash.test(location.hash));
+  if (wanted !== currentScreen) currentScreen?.hide();
+  currentScreen = wanted;
+  document.body.dataset.screen = wanted.name;
+  for (const { name } of SCREENS) $(`${name}-screen`).hidden = name !== wanted.name;
+  return wanted.show();
+}
+
+async function startEngine() {
+  ENGINE = new Engine(await loadModule());
+  addEventListener("hashchange", route);
+  await route();
+}
+
+startEngine().catch((error) => {
+  const isFile = location.protocol === "file:" && !document.getElementById("module");
+  if (isFile) return location.replace(`playground.html${location.hash}`);
+  $("unsupported").textContent =
+    `This browser cannot run the simulator: ${error.message}. ` +
+    "Use a browser from 2023 or later, with support for WebAssembly and compression streams.";
+  $("unsupported").hidden = false;
+});
