@@ -1,15 +1,6 @@
 // Generates the caption for each step: a headline that describes the event and a line that explains
 // it.
 
-const IDLE_CAPTION = [
-  "All nodes are healthy.",
-  [
-    "Each master serves some of the slots. A replica copies its master and can replace it.",
-    HOST.moved && MEMBERS.length <= 12 ? "A ring fills up while a node waits for a peer, and resets on the next ping or pong." : "All nodes ping each other.",
-    ...(RUN.real ? [`This run used ${RUN.servers}. Pings, failure reports and causes are not available for real servers.`] : []),
-  ].join(" "),
-];
-
 const GONE = {
   "killed": ["is killed", "are killed"],
   "crashed": ["crashes", "crash"],
@@ -44,15 +35,15 @@ function longestSilence(state) {
   return longest;
 }
 
-function undetectedDetail(state, now) {
+function undetectedDetail(state) {
+  const now = state.time;
   const wait = longestSilence(state);
   if (!wait || now - wait.since < 50_000) {
-    const after = timeout(MEMBERS[0]);
-    return `Pings go unanswered. After ${after} without a pong, a node flags its peer as PFAIL.`;
+    return `A node flags a peer as PFAIL once a ping has gone unanswered for ${timeout(MEMBERS[0])}.`;
   }
   const waited = `${((now - wait.since) / 1e6).toFixed(1)} s`;
   const [node, about] = [wait.node, wait.about].map(nameOf);
-  return `${node} has waited ${waited} for a pong from ${about}. At ${timeout(wait.node)}, it will flag ${about} as PFAIL.`;
+  return `${node} has waited ${waited} for a pong from ${about}. Its node timeout is ${timeout(wait.node)}.`;
 }
 
 function cutOff(ways) {
@@ -144,10 +135,7 @@ const CAPTIONS = {
   "typed": ({ events: [event] }) => ["A command is run in the terminal.", event.text],
   "fault": ({ events: [event] }) => [`${capitalise(event.text)}.`, ""],
 
-  "down"({ events, nodes }, state, now) {
-    const forms = GONE[events[0].how] ?? ["exits", "exit"];
-    return [`${withVerb(nodes, ...forms)}. No node has noticed yet.`, undetectedDetail(state, now)];
-  },
+  "down": ({ events: [{ how }], nodes }) => [`${withVerb(nodes, ...(GONE[how] ?? ["exits", "exit"]))}.`, ""],
   "up"({ events: [{ how }], nodes }) {
     if (how === "resumed") {
       return [`${withVerb(nodes, "resumes", "resume")}.`, "A resumed node still has the view of the cluster that it had before the pause."];
@@ -155,17 +143,11 @@ const CAPTIONS = {
     const what = `${withVerb(nodes, "starts", "start")}.`;
     return [what, "A node loads its view from nodes.conf, then updates it through gossip."];
   },
-  "partition"(_, state, now) {
+  "partition"(_, state) {
     const parts = unique(state.parts().filter((part) => part >= 0)).length;
-    return [
-      `The network splits into ${parts === 2 ? "two" : parts} partitions. No node has noticed yet.`,
-      undetectedDetail(state, now),
-    ];
+    return [`The network splits into ${parts === 2 ? "two" : parts} partitions.`, ""];
   },
-  "cut": ({ events: [{ ways }] }, state, now) => [
-    `${cutOff(ways)}. No node has noticed yet.`,
-    undetectedDetail(state, now),
-  ],
+  "cut": ({ events: [{ ways }] }) => [`${cutOff(ways)}.`, ""],
   "mend": () => ["The link is restored.", "A node keeps its failure flags until the flagged peer responds again."],
   "heal": () => [
     "The network is healed.",
@@ -364,7 +346,5 @@ const CAPTIONS = {
   },
 };
 
-// Returns `[headline, explanation]` for a step. `now` may be later than the step.
-function caption(step, state, now) {
-  return step ? CAPTIONS[step.is](step, state, now) : IDLE_CAPTION;
-}
+// Returns `[headline, explanation]` for a step, given the state just after it.
+const caption = (step, state) => CAPTIONS[step.is](step, state);

@@ -25,7 +25,7 @@ function redraw() {
   SLIDER.value = Math.round(position * SLIDER.max);
   const summary = captions.map(([what]) => what).join(" ");
   SLIDER.setAttribute("aria-valuetext", `${duration(now.at - ZERO)}: ${summary}`);
-  drawClock(stopAt(now));
+  drawClock();
 }
 
 function drawNow(position) {
@@ -38,22 +38,24 @@ function showPlaybackFrame(moment) {
   const before = now;
   now = moment;
   const hasChanged = moment.counts.some((count, run) => count !== before.counts[run]);
-  if (hasChanged || performance.now() - drawn > REFRESH) redraw();
+  const leavesStop = moment.at !== before.at && before.at === STOPS[stopAt(before)]?.at;
+  if (hasChanged || leavesStop || performance.now() - drawn > REFRESH) redraw();
   else {
     RUNS.forEach((run) => run.drawTime(now.at));
     drawNow(positionOf(now));
+    drawClock();
   }
   RUNS.forEach((run) => run.fly(before.at, now.at, rate()));
   HOST.passed?.(now.at);
 }
 
-// Formats the current time relative to the first milestone.
-function clockText() {
-  const first = RUNS[0].milestones[0]?.text ?? "start";
-  return stopAt(now) < 0 ? "before any event" : `${((now.at - ZERO) / 1e6).toFixed(3)} s after the ${first}`;
-}
+// The name of the event at time zero. It may have no milestone, or be reported slightly later.
+const ORIGIN = RUNS[0].milestones.find(({ step, at }) => step === 0 && at - ZERO < 50_000)?.text ?? "start";
 
-function drawClock(stop) {
+const clockText = () => (now.counts.some(Boolean) ? `${elapsedText(now.at)} after the ${ORIGIN}` : "before any event");
+
+function drawClock() {
+  const stop = stopAt(now);
   document.getElementById("clock").replaceChildren(element("b", {}, clockText()), ` ${RUNS[0].clockAt(now.at)} UTC`);
   document.getElementById("link").href = momentHash();
   document.getElementById("back").disabled = stop < 0;

@@ -14,9 +14,12 @@ const NAMES = new Map(RUN.nodes.map(({ id, name }) => [id, name]));
 // Replaces node IDs with node names, which are easier to tell apart.
 const readable = (text) => text.replace(/\b[0-9a-f]{40}\b/g, (id) => NAMES.get(id) ?? `${id.slice(0, 8)}…`);
 
-// Returns the node's log up to `now`, highlighting the lines written during the current step.
-function logOf(node, now, step) {
-  const lines = RUN.log.filter(([at, owner]) => owner === node && at <= now).slice(-LINES_MAX);
+// Returns the node's log so far, highlighting the lines written during the current step.
+function logOf(state, node, step) {
+  // Several steps can share a timestamp. The lines with that timestamp wait for the node's last one.
+  const isPending = EVENTS.slice(state.applied, countAt(state.time)).some((event) => event.node === node);
+  const isWritten = (at) => at < state.time || (at === state.time && !isPending);
+  const lines = RUN.log.filter(([at, owner]) => owner === node && isWritten(at)).slice(-LINES_MAX);
   if (!lines.length) return [`${nameOf(node)} has not logged anything yet.`];
   const isOfStep = (at) => step && at >= step.events[0].at && at <= step.at;
   return lines.map(([at, , level, text]) => {
@@ -52,12 +55,12 @@ function clusterNodes(state, node) {
 }
 
 function drawPanel(state, step) {
-  const node = chosen ?? step?.nodes.find((acting) => MEMBERS.includes(acting)) ?? MEMBERS[0];
+  const node = chosen ?? STEPS[stepAt(state.applied)]?.nodes.find((acting) => MEMBERS.includes(acting)) ?? MEMBERS[0];
   if (node === undefined) return;
   const isLog = BOX.querySelector("[name=panel]:checked").value === "log";
   NODE_SELECT.value = chosen ?? "";
   NODE_SELECT.options[0].textContent = `auto: ${nameOf(node)}`;
-  PANEL.replaceChildren(...(isLog ? logOf(node, state.time, step) : clusterNodes(state, node)));
+  PANEL.replaceChildren(...(isLog ? logOf(state, node, step) : clusterNodes(state, node)));
   PANEL.scrollTop = isLog ? PANEL.scrollHeight : 0;
 }
 

@@ -10,6 +10,9 @@
 //   mode is toggled.
 // - `toggle` starts or stops playback, and `signal` removes the viewer's global event listeners.
 function showRuns(DATA, HOST = {}) {
+  // Tests compare the display with this data.
+  showRuns.data = DATA;
+
   // The page-level scripts are inserted here.
 
   return {

@@ -1,11 +1,17 @@
 // Playback. A standalone page pauses at each step long enough to read the caption and skips quickly
-// over the gaps. The playground plays at the chosen speed, but slows down for steps that would be
-// too fast to see.
+// over the gaps. The playground plays at the chosen speed, but holds the clock at important steps
+// so that their headline and messages can be seen.
 
-// The kinds of steps for which playback slows down.
-const DECISIONS = ["suspect", "reported", "fail", "candidate", "election", "vote", "promoted"];
-// The minimum playback time for a step in `DECISIONS`, in wall-clock milliseconds.
-const MIN_DECISION_MS = 1200;
+// The kinds of steps at which the playground holds the clock.
+const HELD_KINDS = [
+  ...["down", "up", "partition", "cut", "mend", "heal", "lost"],
+  ...["suspect", "reported", "fail", "candidate", "election", "vote", "promoted"],
+];
+// How long the clock is held, in wall-clock milliseconds.
+const HOLD_MS = 1200;
+// Gaps between held steps are skipped if they would play for less than this many milliseconds,
+// because the headline would flicker.
+const MIN_GAP_MS = 400;
 
 const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
 
@@ -33,8 +39,10 @@ function liveSegment(from, next) {
   const to = stop === null ? HOST.end : STOPS[stop].at;
   if (stop === null && from.at >= to) return null;
   const normalMs = (to - from.at) / 1000 / speed;
-  const isDecision = stop !== null && STOPS[stop].steps.some(({ is }) => DECISIONS.includes(is));
-  return { from, stop, to, durationMs: isDecision ? Math.max(MIN_DECISION_MS, normalMs) : normalMs, holdMs: () => 0, speed };
+  // Speeds above real time are used to fast-forward, so they never hold the clock.
+  const isHeld = stop !== null && speed <= 1 && STOPS[stop].steps.some(({ is }) => HELD_KINDS.includes(is));
+  const isSkipped = isHeld && normalMs < MIN_GAP_MS && from.at === STOPS[stop - 1]?.at;
+  return { from, stop, to, durationMs: isSkipped ? 0 : normalMs, holdMs: () => (isHeld ? HOLD_MS : 0), speed };
 }
 
 const segmentFrom = (moment) => (HOST.moved ? liveSegment : captionSegment)(moment, stopAt(moment) + 1);
@@ -47,7 +55,7 @@ function tick(wall) {
   for (let count = 0; count < 20; count++) {
     segment.began ??= wall;
     // Restart the segment if the user has changed the speed.
-    if (HOST.speed && segment.speed !== HOST.speed()) segment = { ...segmentFrom(now), began: wall };
+    if (HOST.speed && !segment.isOver && segment.speed !== HOST.speed()) return play();
     const fraction = (wall - segment.began) / segment.durationMs;
     if (fraction < 1) {
       const at = Math.floor(segment.from.at + fraction * (segment.to - segment.from.at));
@@ -58,7 +66,7 @@ function tick(wall) {
       showPlaybackFrame(segment.stop === null ? momentAt(segment.to) : momentOf(segment.stop));
       segment.until = segment.began + segment.durationMs + segment.holdMs();
     }
-    if (wall < segment.until) return;
+    if (wall < segment.until) return RUNS.forEach((run) => run.drawTime(now.at));
     // Do not try to catch up after the tab has been in the background.
     const began = Math.max(segment.until, wall - 100);
     segment = segmentFrom(now);
@@ -78,8 +86,8 @@ function stopPlaying() {
   frame = null;
   segment = null;
   PLAY.textContent = "Run";
-  // Clear any messages that are still being animated.
-  RUNS.forEach((run) => run.drawTime(now.at));
+  // Bring the countdowns up to date, and clear any messages that are still being animated.
+  redraw();
 }
 
 function play() {

@@ -11,34 +11,23 @@ function showRun(RUN, BOX, INDEX) {
     if (state.applied > count) state = new State();
     state.advance(count);
     state.time = at;
-    const step = STEPS[stepAt(count)];
-    const [what, why] = caption(step, state, at);
-    if (part("what").textContent !== what) part("what").textContent = what;
-    part("why").textContent = why;
-    // During playback, announce only the headline so that screen readers can keep up.
-    part("why").setAttribute("aria-live", isPlaying() ? "off" : "polite");
+    const step = currentStep(state);
+    const texts = drawHeadline(state, step);
     drawStage(state, step);
-    drawMessages(state, step);
+    // Messages are only drawn at the instant of their event.
+    drawMessages(state, step?.at === at ? step : undefined);
     drawMatrix(state);
     drawPanel(state, step);
     markLane(chosen);
     drawRings(state, true);
-    return [what, why];
+    return texts;
   }
 
-  // Updates only the animations. Used for frames with no new events.
+  // Updates only the animations and the waiting time. Used for frames with no new events.
   function drawTime(at) {
     state.time = at;
+    if (longestSilence(state)) drawHeadline(state, currentStep(state));
     drawRings(state, false);
-  }
-
-  // Returns the time and headline of every step.
-  function headlines() {
-    const state = new State();
-    return STEPS.map((step) => {
-      state.advance(step.end);
-      return { at: step.at, end: step.end, what: caption(step, state, step.at)[0] };
-    });
   }
 
   part("which").textContent = RUN.scenario;

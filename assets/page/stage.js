@@ -103,7 +103,7 @@ function quorumBoxes(kind, needed, taken, inFlight = []) {
 
 // Returns the badge for an unresponsive or flagged peer, including progress towards the quorum.
 function peerBadge(state, node, about) {
-  const { health, by, since } = state.nodes[node].peers.of(about);
+  const { health, quorum, since } = state.nodes[node].peers.of(about);
   const [word, sign] = WORDS[health];
   const chip = element(
     "span",
@@ -117,8 +117,9 @@ function peerBadge(state, node, about) {
     chip.style.setProperty("--share", `${Math.round(100 * fraction)}%`);
   }
   // Real servers do not expose their failure reports.
-  const isCounted = !RUN.real && (health === "suspect" || (health === "fail" && by === null));
-  const counted = isCounted ? quorumBoxes("report", state.needed(node), state.reportersOf(node, about)) : [];
+  const reporters = health === "suspect" ? state.reportersOf(node, about) : quorum;
+  const isCounted = !RUN.real && (health === "suspect" || quorum.length > 0);
+  const counted = isCounted ? quorumBoxes("report", state.needed(node), reporters) : [];
   return element("span", { class: "peer-status" }, chip, ...counted);
 }
 
@@ -135,7 +136,7 @@ function summary(state, node, unhealthyPeers) {
 }
 
 function election(state, node) {
-  const nodeState = state.nodes[node].election;
+  const nodeState = state.election(node);
   if (!nodeState) return [];
   if (nodeState.phase === "waits") {
     const left = Math.max(0, nodeState.until - state.time);
@@ -215,12 +216,10 @@ function keyBadges({ keys }, master) {
   return [element("span", { class: `keys ${master === null ? "" : "copy"}` }, ...[...keys].slice(0, KEYS_MAX).map(badge))];
 }
 
-function drawBand(state, at) {
-  const is = service(state, SHOWN[at]);
-  const node = slotOwner(state, SHOWN[at]);
+function drawBand(state, at, { is, owners }) {
   const lost = SHOWN[at].reduce((sum, node) => sum + state.nodes[node].lost, 0);
   BANDS[at].className = `band ${is !== null && isOutage(is) ? "out" : ""}`;
-  const [word, slots] = is === null ? ["", "no slots"] : slotsParts(state.ownSlots(node));
+  const [word, slots] = is === null ? ["", "no slots"] : slotsParts(slotsOwnedBy(state, owners));
   BANDS[at].replaceChildren(
     element("span", {}, element("span", { class: "word" }, word), slots),
     " ",
@@ -249,6 +248,7 @@ function drawWalls(state) {
 function drawStage(state, step) {
   const acting = step ? new Set(step.nodes) : new Set();
   CARDS.forEach((_, node) => drawCard(state, node, acting.has(node)));
-  SHOWN.forEach((_, at) => drawBand(state, at));
+  const all = services(state);
+  SHOWN.forEach((column, at) => drawBand(state, at, all[COLUMNS.indexOf(column)]));
   drawWalls(state);
 }

@@ -45,7 +45,8 @@ const UNKNOWN_PEER = {
   epoch: 0,
   health: "well",
   since: 0,
-  by: null,
+  // The masters whose failure reports made this node mark the peer as FAIL.
+  quorum: [],
   reports: new Set(),
 };
 
@@ -154,6 +155,16 @@ class State {
     return this.nodes[node].peers.unhealthyPeers();
   }
 
+  // Returns the node's scheduled, running or recently won election, or null. A replica that gives up
+  // because its master is back does not report it, so every phase has a deadline.
+  election(node) {
+    const { up, election } = this.nodes[node];
+    if (!up || !election) return null;
+    const { master } = this.own(node);
+    const isNeeded = election.phase === "waits" && master !== null && this.peer({ node, about: master }).health === "fail";
+    return isNeeded || this.time <= election.until ? election : null;
+  }
+
   isCut(from, to) {
     return this.cut.has(from * RUN.nodes.length + to);
   }
@@ -183,7 +194,7 @@ class State {
 const updatePeer = (state, { node, about }, what) => state.nodes[node].peers.change(about, what);
 
 const health = (word) => (state, event) =>
-  updatePeer(state, event, { health: word, since: event.at, by: event.by ?? null });
+  updatePeer(state, event, { health: word, since: event.at, quorum: event.reporters ?? [] });
 
 function setLinks(state, ways, isCut) {
   for (const [from, to] of ways) {
@@ -245,8 +256,10 @@ const CHANGES = {
       got: new Set(),
     };
   },
-  "election"(state, { node, epoch }) {
-    state.nodes[node].election = { phase: "asks", epoch, given: new Set(), got: new Set() };
+  "election"(state, { node, at, epoch }) {
+    // An election times out after two node timeouts, but no sooner than after two seconds.
+    const until = at + Math.max(2 * RUN.nodes[node].timeout, 2000) * 1000;
+    state.nodes[node].election = { phase: "asks", epoch, until, given: new Set(), got: new Set() };
   },
   "vote": (state, { node, to }) => state.nodes[to].election?.given.add(node),
   "voted": (state, { node, by }) => state.nodes[node].election?.got.add(by),
@@ -254,9 +267,9 @@ const CHANGES = {
   "observed"(state, { node, kind }) {
     if (kind === "gives-up") state.nodes[node].election = null;
   },
-  "promoted"(state, { node }) {
-    const { election } = state.nodes[node];
-    if (election) election.phase = "won";
+  "promoted"(state, { node, voters }) {
+    const nodeState = state.nodes[node];
+    nodeState.election = nodeState.election && voters.length ? { ...nodeState.election, phase: "won" } : null;
   },
   "key"(state, { node, key, value }) {
     const { keys } = state.nodes[node];
@@ -265,7 +278,10 @@ const CHANGES = {
   },
   "known": (state, event) => updatePeer(state, event, { known: true }),
   "forgotten": (state, { node, about }) => state.nodes[node].peers.forget(about),
-  "role": (state, event) => updatePeer(state, event, { master: event.master }),
+  "role"(state, event) {
+    updatePeer(state, event, { master: event.master });
+    if (event.node === event.about && event.master !== null) state.nodes[event.node].election = null;
+  },
   "epoch": (state, event) => updatePeer(state, event, { epoch: event.epoch }),
   "slots"(state, { node, runs, to }) {
     const nodeState = state.nodes[node];

@@ -8,38 +8,6 @@ const UNGROUPED_MAX = 15;
 // Events more than this many microseconds apart are never merged.
 const MERGE_WINDOW = 1_000_000;
 
-// The stage columns. Each one holds a master and its replicas, based on their initial roles.
-const COLUMNS = (() => {
-  const masterOf = (node) => RUN.opening.nodes[node].master;
-  const masters = MEMBERS.filter((node) => masterOf(node) === null);
-  return masters.map((master) => [master, ...MEMBERS.filter((node) => masterOf(node) === master)]);
-})();
-
-// Returns the node that owns a column's slots. If several nodes claim slots, the node with the
-// highest config epoch wins.
-function slotOwner(state, column) {
-  const claim = column.filter((node) => state.isMaster(node) && state.ownSlots(node).length);
-  const epoch = (node) => state.own(node).epoch;
-  return claim.reduce((best, node) => (best === null || epoch(node) > epoch(best) ? node : best), null);
-}
-
-// Returns a column's availability to clients: "served", "refused", "no reply", or null if it has no
-// slots.
-function service(state, column) {
-  const node = slotOwner(state, column);
-  if (node === null) return null;
-  const { up, ok } = state.nodes[node];
-  if (up) return ok ? "served" : "refused";
-  const [[first]] = state.ownSlots(node);
-  const newer = MEMBERS.some(
-    (other) =>
-      state.nodes[other].up &&
-      state.own(other).epoch > state.own(node).epoch &&
-      state.nodes[other].slots.owners[first] === other,
-  );
-  return newer ? null : "no reply";
-}
-
 // Returns true if an event should be part of a step. `state` is the state before the event, and
 // `next` is the following event.
 function isStepEvent(state, event, next) {
@@ -159,25 +127,21 @@ function note(history, state, now) {
   history.push({ at: state.time, count: state.applied, ...now });
 }
 
-const isOutage = (is) => is === "refused" || is === "no reply";
-
 // Replays the run once to compute the steps and the history of each lane. A step's `begin` and
-// `end` are indices into `EVENTS`, with `end` exclusive.
+// `end` are indices into `EVENTS`, with `end` exclusive. `until` is the index of the next event
+// that belongs to a step.
 const { STEPS, LANES, SERVICE } = (() => {
   const state = new State();
   const steps = [];
   const lanes = new Map(MEMBERS.map((node) => [node, []]));
-  const services = COLUMNS.map(() => []);
+  const histories = COLUMNS.map(() => []);
   const recordLane = (node) => lanes.has(node) && note(lanes.get(node), state, laneStatus(state, node));
   const recordService = () =>
-    COLUMNS.forEach((column, at) => {
-      const is = service(state, column);
-      note(services[at], state, { is: is ?? "none", text: is ?? "" });
-    });
+    services(state).forEach(({ is }, at) => note(histories[at], state, { is: is ?? "none", text: is ?? "" }));
   // Returns true if all shards have recovered from an outage that ended at or after `from`.
   const isServedAgain = (from) =>
-    services.every((history) => !isOutage(history.at(-1).is)) &&
-    services.some((history) => history.some(({ is }, at) => isOutage(is) && history[at + 1].at >= from));
+    histories.every((history) => !isOutage(history.at(-1).is)) &&
+    histories.some((history) => history.some(({ is }, at) => isOutage(is) && history[at + 1].at >= from));
   MEMBERS.forEach(recordLane);
   recordService();
   EVENTS.forEach((event, index) => {
@@ -189,6 +153,7 @@ const { STEPS, LANES, SERVICE } = (() => {
         step.nodes.push(event.node);
         step.at = event.at;
       } else {
+        if (step) step.until ??= index;
         const earlier = takeEarlier(steps, event);
         const events = [event, ...(earlier?.events ?? [])];
         steps.push({ is: event.is, at: event.at, begin: index, events, nodes: events.map(({ node }) => node) });
@@ -200,7 +165,7 @@ const { STEPS, LANES, SERVICE } = (() => {
     recordLane(event.node);
     if (changesService(event)) recordService();
   });
-  return { STEPS: steps, LANES: lanes, SERVICE: services };
+  return { STEPS: steps, LANES: lanes, SERVICE: histories };
 })();
 
 // Returns the index of the last step completed within the first `count` events, or -1 if there is

@@ -32,11 +32,16 @@ function duration(us) {
   return `${Math.round(us / 6e7)} min`;
 }
 
+// Formats a time as it appears on the clock, relative to the first event.
+const elapsedText = (at) => `${((at - DATA[0].zero) / 1e6).toFixed(3)} s`;
+
 const seconds = (ms) => `${Number((ms / 1000).toFixed(1))} s`;
+
+const slotCount = (runs) => runs.reduce((sum, [first, last]) => sum + last - first + 1, 0);
 
 // Formats slot ranges as `[prefix, text]`. The prefix can be hidden when space is tight.
 function slotsParts(runs) {
-  const count = runs.reduce((sum, [first, last]) => sum + last - first + 1, 0);
+  const count = slotCount(runs);
   if (runs.length > 2) return ["", `${count} slots`];
   const run = ([first, last]) => (first === last ? `${first}` : `${first}–${last}`);
   return [plural(count, "slot ", "slots "), runs.map(run).join(", ")];

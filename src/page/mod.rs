@@ -59,11 +59,14 @@ const SCRIPTS: [&str; 7] = [
 const RUN_SCRIPTS_MARKER: &str = "  // The per-run scripts are inserted here.\n";
 
 /// The scripts that are evaluated once for each run, in dependency order.
-const RUN_SCRIPTS: [&str; 11] = [
+const RUN_SCRIPTS: [&str; 14] = [
     include_str!("../../assets/page/names.js"),
     include_str!("../../assets/page/state.js"),
+    include_str!("../../assets/page/service.js"),
     include_str!("../../assets/page/steps.js"),
     include_str!("../../assets/page/captions.js"),
+    include_str!("../../assets/page/situation.js"),
+    include_str!("../../assets/page/headline.js"),
     include_str!("../../assets/page/stage.js"),
     include_str!("../../assets/page/messages.js"),
     include_str!("../../assets/page/menu.js"),

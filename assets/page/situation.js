@@ -1,0 +1,84 @@
+// Describes the state of the cluster for the moments between events. Every sentence is derived from
+// the state alone, so it cannot outlive the facts.
+
+const running = (state) => MEMBERS.filter((node) => state.nodes[node].up);
+
+// Returns a sentence about the nodes that are down or the links that are cut, or an empty string.
+function faultSentence(state) {
+  const down = MEMBERS.filter((node) => !state.nodes[node].up);
+  const word = down.every((node) => state.nodes[node].how === "paused") ? "paused" : "down";
+  if (down.length) return `${withVerb(down, "is", "are")} ${word}.`;
+  if (!state.cut.size) return "";
+  return state.parts().some((part) => part > 0) ? "The network is partitioned." : "Part of the network is cut.";
+}
+
+function serviceSentence(state) {
+  const owners = services(state).flatMap(({ owners }) => owners);
+  const failing = owners.filter((node) => isOutage(serviceOf(state.nodes[node])));
+  const scope = MEMBERS.length < CLUSTER.length ? " on this page" : "";
+  if (failing.length === owners.length) return `No slots${scope} are served.`;
+  const runs = slotsOwnedBy(state, failing.length ? failing : owners);
+  if (!failing.length && (scope || slotCount(runs) === SLOTS)) return `All slots${scope} are served.`;
+  const subject = `${capitalise(slotsText(runs))} ${plural(slotCount(runs), "is", "are")}`;
+  return failing.length ? `${subject} not served.` : `${subject} served.`;
+}
+
+// Returns a sentence about the running nodes that have this flag set, or an empty string.
+function flagSentence(state, health, flag) {
+  const flags = running(state).flatMap((node) =>
+    state.unhealthyPeers(node).map((about) => ({ node, about })).filter((pair) => state.peer(pair).health === health),
+  );
+  if (!flags.length) return "";
+  const [nodes, peers] = [named(flags, "node"), named(flags, "about")];
+  // "A and B flag C and D" would imply that each of them flags both.
+  const by = flags.length === nodes.length * peers.length ? list(nodes) : "some nodes";
+  return `${withVerb(peers, "is", "are")} flagged as ${flag} by ${by}.`;
+}
+
+function electionSentence(state) {
+  const candidates = running(state).filter((node) => ["waits", "asks"].includes(state.election(node)?.phase));
+  const asking = candidates.filter((node) => state.election(node).phase === "asks");
+  if (asking.length) return `${withVerb(asking, "is", "are")} waiting for votes.`;
+  return candidates.length ? `${withVerb(candidates, "is", "are")} waiting to start an election.` : "";
+}
+
+// Returns a sentence about a master that serves slots which have been taken over, or an empty string.
+function splitBrainSentence(state) {
+  const masters = claimants(state);
+  for (const node of masters.filter((node) => serviceOf(state.nodes[node]) === "served")) {
+    const successor = successorOf(state, node, masters);
+    if (successor !== undefined) return `${nameOf(node)} still serves slots that ${nameOf(successor)} has taken over.`;
+  }
+  return "";
+}
+
+function refusalSentence(state) {
+  const nodes = running(state).filter((node) => !state.nodes[node].ok);
+  return nodes.length ? `${withVerb(nodes, "is", "are")} refusing clients.` : "";
+}
+
+// The explanation of the picture that is shown until something happens.
+const INTRODUCTION = [
+  "Each master serves some of the slots. A replica copies its master and can replace it.",
+  HOST.moved && MEMBERS.length <= 12 ? "A ring fills up while a node waits for a peer." : "All nodes ping each other.",
+  RUN.real ? `This run used ${RUN.servers}, so pings, failure reports and causes are not available.` : "",
+].join(" ").trim();
+
+// Returns `[headline, explanation]` for the current state.
+function situation(state) {
+  const details = [
+    splitBrainSentence(state),
+    electionSentence(state),
+    flagSentence(state, "fail", "FAIL"),
+    flagSentence(state, "suspect", "PFAIL"),
+    refusalSentence(state),
+  ].filter(Boolean);
+  const fault = faultSentence(state);
+  if (fault || details.length) {
+    const why = details.slice(0, 2).join(" ") || "No running node has a PFAIL or FAIL flag.";
+    return [`${fault} ${serviceSentence(state)}`.trim(), why];
+  }
+  // A node can stop responding without being down, for example during a slow command.
+  if (longestSilence(state)) return [serviceSentence(state), undetectedDetail(state)];
+  return ["All nodes are healthy.", stepAt(state.applied) < 0 ? INTRODUCTION : serviceSentence(state)];
+}

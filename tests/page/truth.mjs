@@ -1,0 +1,116 @@
+// Checks that the viewer's headline, picture and clock all describe the same moment of the run.
+//
+// The checker shares no code with the viewer. It reads the text on the screen, replays the run's
+// events up to the time on the clock, and tests each statement against the result.
+
+import assert from "node:assert/strict";
+
+import { eventClaims, stateClaims } from "./truth/claims.mjs";
+import { pictureErrors } from "./truth/picture.mjs";
+import { replay } from "./truth/replay.mjs";
+
+// Runs in the viewer's document. Reads everything in one task, so that playback cannot interfere.
+export function readScreen() {
+  const all = (root, selector) => [...root.querySelectorAll(selector)];
+  const text = (root, selector) => root.querySelector(selector)?.textContent ?? "";
+  const readCard = (card) => ({
+    node: Number(card.dataset.node),
+    isGone: card.matches(".gone"),
+    isActing: card.matches(".acting"),
+    role: text(card, ".role"),
+    epoch: text(card, ".name small"),
+    chips: all(card, ".chip:is(.suspect, .fail)").map((chip) => [chip.classList[1], chip.textContent]),
+    rings: all(card, ".ring").map((ring) => [ring.classList[1], ring.firstChild.textContent]),
+  });
+  const readRun = (box) => ({
+    what: text(box, ".what"),
+    why: text(box, ".why"),
+    earlier: text(box, ".earlier"),
+    cards: all(box, ".card").map(readCard),
+    bands: all(box, ".band").map((band) => band.textContent),
+    cells: all(box, ".matrix td[title]").map((cell) => cell.title),
+    arrows: all(box, ".message text").map((label) => label.textContent),
+    log: all(box, ".panel div").map((line) => line.textContent).slice(-1),
+    lostBars: all(box, ".bar.lost").filter((bar) => bar.style.visibility !== "hidden").length,
+  });
+  return {
+    at: Number(/#t=(\d+)/.exec(document.getElementById("link").getAttribute("href"))[1]),
+    clock: (parent === window ? document.querySelector("#clock b") : parent.document.getElementById("now")).textContent,
+    runs: all(document, ".run").map(readRun),
+  };
+}
+
+// Runs in the viewer's document. Returns the data of the runs on the screen.
+export const readRuns = () =>
+  showRuns.data ?? [...document.querySelectorAll("[type='application/json']")].map((json) => JSON.parse(json.textContent));
+
+const sentences = (text) => text.split(/(?<=\.) (?=[A-Z\d])/).filter(Boolean);
+
+// Returns true or false for a sentence that one of the claims recognises, and otherwise undefined.
+function verify(sentence, claims) {
+  const found = claims.filter(([pattern]) => pattern.test(sentence));
+  return found.length ? found.some(([pattern, holds]) => holds(...pattern.exec(sentence).slice(1))) : undefined;
+}
+
+// Returns the problems with the text above the stage.
+function textErrors({ what, why, earlier, cards, arrows }, world) {
+  const errors = [];
+  const [present, events] = [stateClaims(world), eventClaims(world, world.at)];
+  const isEvent = verify(sentences(what)[0], events) || verify(what, events);
+  // A fault stays in the headline for as long as no node has noticed it.
+  const isLasting = what.endsWith(" No node has noticed yet.");
+  if (!verify(what, events)) {
+    for (const sentence of sentences(what)) {
+      if (!verify(sentence, [...events, ...present])) errors.push(`"${sentence}" does not describe this moment`);
+    }
+  }
+  for (const sentence of sentences(why)) {
+    // The explanation of an event may also state general rules, which cannot be checked.
+    const holds = verify(sentence, present) ?? isEvent;
+    if (!holds) errors.push(`the explanation "${sentence}" does not describe this moment`);
+  }
+  if (arrows.length && !isEvent) errors.push(`the arrow "${arrows}" belongs to another moment`);
+  if (cards.some(({ isActing }) => isActing) && !isEvent && !isLasting) errors.push("a card is highlighted without an event");
+  if (earlier) {
+    const [, seconds, headline] = /^Earlier, at ([\d.]+) s: (.*)$/s.exec(earlier);
+    const times = world.times.filter((at) => at <= world.at && Math.abs(at - world.run.zero - seconds * 1e6) <= 501);
+    if (!times.some((at) => verify(headline, eventClaims(world, at)))) errors.push(`"${earlier}" did not happen then`);
+  }
+  return errors;
+}
+
+// Returns the problems with one run. Several steps can share a timestamp, so the screen may show
+// the state after any number of the events with that timestamp.
+function runErrors(screen, run, at) {
+  let fewest = null;
+  for (const world of replay(run, at)) {
+    const errors = [...textErrors(screen, world), ...pictureErrors(screen, world)];
+    if (!fewest || errors.length <= fewest.length) fewest = errors;
+    if (!errors.length) break;
+  }
+  return fewest;
+}
+
+function clockErrors({ at, clock, runs }, zero) {
+  const [, seconds, isRelative] = /([\d.]+) s( after)?/.exec(clock) ?? [];
+  if (!seconds) return at <= zero || runs.every(({ earlier }) => !earlier) ? [] : [`the clock says "${clock}"`];
+  const error = Math.abs(seconds * 1e6 + (isRelative ? zero : 0) - at);
+  const unit = 1e6 / 10 ** (seconds.split(".")[1]?.length ?? 0);
+  return error <= unit ? [] : [`the clock says "${clock}", but the picture shows ${at} µs`];
+}
+
+// Returns all problems with a result of `readScreen`. Two runs are aligned at their first events.
+export function momentErrors(screen, runs) {
+  const [{ zero }] = runs;
+  const errors = runs.flatMap((run, index) => runErrors(screen.runs[index], run, screen.at - zero + run.zero));
+  return [...clockErrors(screen, zero), ...errors].map((error) => `at ${screen.clock} (${screen.at} µs): ${error}`);
+}
+
+// Asserts that the viewer shows one moment. `page` is either the output of `sim page` or the
+// playground, and may be playing.
+export async function assertOneMoment(page) {
+  const frame = (await (await page.$("#view"))?.contentFrame()) ?? page;
+  // The log is not needed, and is most of the data.
+  const [screen, runs] = await frame.evaluate(`[(${readScreen})(), (${readRuns})().map(({ log, ...run }) => run)]`);
+  assert.deepEqual(momentErrors(screen, runs), []);
+}

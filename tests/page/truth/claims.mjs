@@ -1,0 +1,139 @@
+// The sentences that the viewer may show, as `[pattern, holds]`. `holds` receives the groups of the
+// pattern and returns true if the run supports the sentence.
+
+import { availability, slotsIn } from "./replay.mjs";
+
+// Returns true if a list such as "7000 and 7001" or "5 nodes" names only these nodes.
+function isAmong({ run }, list, nodes) {
+  const [, count] = /^(\d+) nodes$/.exec(list) ?? [];
+  if (count) return new Set(nodes).size >= Number(count);
+  return list.split(/, | and /).every((name) => nodes.some((node) => run.nodes[node]?.name === name));
+}
+
+// Returns true if a list names exactly these nodes.
+function isExactly(world, list, nodes) {
+  const count = Number(/^(\d+) nodes$/.exec(list)?.[1] ?? list.split(/, | and /).length);
+  return count === new Set(nodes).size && isAmong(world, list, nodes);
+}
+
+// Returns the claims about the state at the displayed time.
+export function stateClaims(world) {
+  const { run, nodes, members, cuts, past } = world;
+  const where = (test) => members.filter((node) => test(nodes[node]));
+  const flags = (kind) =>
+    where(({ up }) => up).flatMap((node) => [...nodes[node].flags].filter(([, is]) => is === kind).map(([about]) => ({ node, about })));
+  const hasNoFlags = () => !flags("suspect").length && !flags("fail").length;
+  const served = () => [...availability(world)].map((word) => word === "served");
+  const count = (test) => availability(world).filter(test).length;
+  const nodeOf = (name) => run.nodes.findIndex((node) => node.name === name);
+  const isElecting = (list, phase) => isAmong(world, list, where(({ up, election }) => up && election === phase));
+  const isFault = ({ is }) => ["down", "partition", "cut"].includes(is);
+  return [
+    [/^All nodes are healthy\.$/, () => !where(({ up, ok }) => !up || !ok).length && !cuts.size && hasNoFlags()],
+    [/^(.+) (?:is|are) down\.$/, (list) => isExactly(world, list, where(({ up }) => !up))],
+    [/^(.+) (?:is|are) paused\.$/, (list) => isAmong(world, list, where(({ up, how }) => !up && how === "paused"))],
+    [
+      /^(.+) (?:is killed|are killed|crash|crashes|loses? power|shuts? down|exits?)\.$/,
+      (list) => isAmong(world, list, [...nodes.keys()].filter((node) => !nodes[node].up)),
+    ],
+    [/^The network (?:is partitioned|splits into .*)\.$|^Part of the network is cut\.$/, () => cuts.size > 0],
+    [/cannot reach each other\.$|[Tt]raffic .* is blocked\.$/, () => cuts.size > 0],
+    [/^No node has noticed yet\.$/, () => !past.slice(past.findLastIndex(isFault)).some(({ is }) => is === "suspect")],
+    [/^All slots are served\.$/, () => served().every(Boolean)],
+    [/^All slots on this page are served\.$/, () => !count((word) => word !== "served")],
+    [/^No slots (?:on this page )?are served\.$/, () => !served().some(Boolean)],
+    [
+      /^Slots? ([\d–, ]+) (?:is|are) (not )?served\.$/,
+      (slots, not) => ((all) => slotsIn(slots).every((slot) => all[slot] === !not))(served()),
+    ],
+    [/^(\d+) slots are (not )?served\.$/, (slots, not) => count((word) => (word === "served") === !not) === Number(slots)],
+    [
+      /^(.+) (?:is|are) flagged as (P?FAIL) by (.+)\.$/,
+      (peers, flag, by) => {
+        const all = flags(flag === "FAIL" ? "fail" : "suspect");
+        const isBy = by === "some nodes" || isExactly(world, by, all.map(({ node }) => node));
+        return isBy && isExactly(world, peers, all.map(({ about }) => about));
+      },
+    ],
+    [/^No running node has a PFAIL or FAIL flag\.$/, hasNoFlags],
+    [/^(.+) (?:is|are) refusing clients\.$/, (list) => isExactly(world, list, where(({ up, ok }) => up && !ok))],
+    [/^(.+) (?:is|are) waiting for votes\.$/, (list) => isElecting(list, "election")],
+    [/^(.+) (?:is|are) waiting to start an election\.$/, (list) => isElecting(list, "candidate")],
+    [
+      /^(\S+) still serves slots that (\S+) has taken over\.$/,
+      (...names) => {
+        const [old, heir] = names.map((name) => nodes[nodeOf(name)]);
+        return old.up && old.ok && heir.epoch > old.epoch && heir.owned[old.owned.indexOf(1)] === 1;
+      },
+    ],
+    [
+      /^(\S+) has waited ([\d.]+) s for a pong from (\S+)\.$/,
+      (name, seconds, peer) =>
+        run.events.some(({ is, node, about, at, silent }) => {
+          const since = Math.max(run.zero, is === "silent" ? at : is === "suspect" && at >= world.at ? silent : NaN);
+          return node === nodeOf(name) && about === nodeOf(peer) && Math.abs(world.at - since - seconds * 1e6) <= 50_001;
+        }),
+    ],
+    // These sentences hold at any time.
+    [/^Its node timeout is|^A node flags a peer as PFAIL once|^Each master serves|^A replica copies/, () => true],
+    [/^A ring fills up|^All nodes ping each other|^This run used/, () => true],
+  ];
+}
+
+// The headlines of events, by kind. The group, if any, lists the nodes in the event's `node` field,
+// or in the given field.
+const HEADLINES = [
+  ["typed", /^A command is run in the terminal\.$/],
+  ["down", /^(.+) (?:is killed|are killed|crash|crashes|is paused|are paused|loses? power|shuts? down|exits?)\.$/],
+  ["up", /^(.+) (?:starts?|resumes?)\.$/],
+  ["partition", /^The network splits into \w+ partitions\.$/],
+  ["cut", /cannot reach each other\.$|[Tt]raffic .* is blocked\.$/],
+  ["mend", /^The link is restored\.$/],
+  ["heal", /^The network is healed\.$/],
+  ["suspect", /^(.+) flags? .* as PFAIL/],
+  ["relieved", /^(.+) clears? PFAIL for /],
+  ["reported", /^(.+) sends? .* failure reports? for /, "by"],
+  ["unheard", /^The failure report .* does not reach (.+)\.$/],
+  ["fail", /^(.+) marks? .* as FAIL/],
+  ["cleared", /^(.+) clears? FAIL for /],
+  ["state", /^(.+) serves? clients/, "node", ({ ok }) => ok],
+  ["state", /^(.+) refuses? clients\.$/, "node", ({ ok }) => !ok],
+  ["lost", /^[\d,]+ acknowledged writes? (?:is|are) lost\.$/],
+  ["candidate", /^(.+) schedules an election/],
+  ["too-old", /^(.+) cannot fail over\.$/],
+  ["election", /^(.+) requests votes/],
+  ["vote", /^(.+) votes? for /],
+  ["denied", /^(.+) refuses to vote/],
+  ["expired", /^(.+) loses the election/],
+  ["promoted", /^(.+) is the new master of /],
+  ["yields", /^(.+) pauses writes until /],
+  ["migrated", /^(.+) migrates from /],
+  ["moves-at-once", /^(.+) (?:starts importing|fails to import) /, "to"],
+  ["role", /^(.+) becomes a replica of /],
+  ["slots", /^(.+) gets .*slots? ?/],
+];
+// A step ends at its last event. It may include the consequences of its main event, which follow
+// within 50 ms, and the same action by other nodes in the preceding seconds.
+const [CONSEQUENCES, SIMILAR] = [50_000, 10_000_000];
+
+// Returns the claims about the step that ends at exactly `at`.
+export function eventClaims(world, at) {
+  const recent = world.past.filter((event) => event.at <= at && event.at >= at - SIMILAR);
+  const now = recent.filter((event) => event.at === at);
+  const happens = ([kind, pattern, field = "node", test = () => true]) => [
+    pattern,
+    (list) => {
+      const events = recent.filter((event) => event.is === kind && test(event));
+      const window = ["up", "promoted"].includes(kind) ? CONSEQUENCES : 0;
+      if (!now.length || !events.some((event) => event.at >= at - window)) return false;
+      return list === undefined || isAmong(world, list, events.map((event) => event[field]));
+    },
+  ];
+  const isQuoted = (sentence) => now.some(({ text }) => text?.toLowerCase() === sentence.toLowerCase());
+  return [
+    ...HEADLINES.map(happens),
+    [/^All clients can write again\.$/, () => world.outages.some(([, end, isOver]) => isOver && end === at)],
+    // Faults and the observations of real servers bring their own text.
+    [/^(.*)\.$/s, isQuoted],
+  ];
+}

@@ -1,0 +1,61 @@
+// Compares the cards, banners, matrix and log on the screen with the facts of the run.
+
+import { availability, slotsIn } from "./replay.mjs";
+
+function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes }) {
+  const facts = nodes[node];
+  const { name } = run.nodes[node];
+  if (isGone === facts.up) return [`${name} is shown as ${isGone ? "down" : "running"}`];
+  if (isGone) return [];
+  const flagOf = (peer) => facts.flags.get(run.nodes.findIndex((other) => other.name === peer));
+  const isChipTrue = ([kind, text]) => {
+    const [, subject] = /(\S+)(?: nodes?)? [?✕]$/.exec(text);
+    return flagOf(subject) === kind || [...facts.flags.values()].filter((is) => is === kind).length === Number(subject);
+  };
+  const isRingTrue = ([kind, peer]) => (["suspect", "fail"].includes(kind) ? kind : undefined) === flagOf(peer);
+  return [
+    (role === "master") !== (facts.master === null) && `${name} is shown as ${role}`,
+    epoch && epoch !== `epoch ${facts.epoch}` && `${name} is shown with ${epoch}`,
+    ...chips.map((chip) => !isChipTrue(chip) && `${name} shows "${chip[1]}"`),
+    ...rings.map((ring) => !isRingTrue(ring) && `the ring of ${name} for ${ring[1]} is ${ring[0]}`),
+  ];
+}
+
+function bandErrors(bands, world) {
+  const masters = world.members.map((node) => world.nodes[node]).filter(({ master }) => master === null);
+  const slots = availability(world);
+  const errors = bands.map((band) => {
+    const [, ranges, word] = /^slots? ([\d–, ]+) .*?(served|refused|no reply)/.exec(band) ?? [];
+    // While a slot moves, or if there are two clusters, several masters claim it.
+    const isShared = (slot) => masters.filter(({ owned, up }) => up && owned[slot]).length > 1;
+    const isTrue = !word || slotsIn(ranges).some((slot) => slots[slot] === word || isShared(slot));
+    return !isTrue && `a banner says "${band}"`;
+  });
+  const lost = bands.reduce((sum, band) => sum + Number(/([\d,]+) writes? lost/.exec(band)?.[1].replaceAll(",", "") ?? 0), 0);
+  return [...errors, lost > world.lost && `${lost} writes are shown as lost, but only ${world.lost} are lost so far`];
+}
+
+function cellError(title, { run, nodes }) {
+  const [, name, flag, peer] = /^(\S+) has (P?FAIL set|no failure flag) for (\S+)/.exec(title) ?? [];
+  if (!name) return false;
+  const [node, about] = [name, peer].map((name) => run.nodes.findIndex((node) => node.name === name));
+  const kind = { "PFAIL set": "suspect", "FAIL set": "fail" }[flag];
+  return nodes[node].flags.get(about) !== kind && `the matrix says "${title}"`;
+}
+
+function logError(line, { run, at }) {
+  const [time] = /^\d\d:\d\d:\d\d\.\d+/.exec(line) ?? [];
+  const now = new Date(Date.parse(run.start) + at / 1000).toISOString().slice(11, 23);
+  return time > now && `the log line "${line}" is from the future`;
+}
+
+// Returns the problems with everything below the headline.
+export function pictureErrors({ cards, bands, cells, log, lostBars }, world) {
+  return [
+    ...cards.flatMap((card) => cardErrors(card, world)),
+    ...bandErrors(bands, world),
+    ...cells.map((title) => cellError(title, world)),
+    ...log.map((line) => logError(line, world)),
+    lostBars > 0 && !world.lost && "the timeline shows writes that are not lost yet",
+  ].filter(Boolean);
+}

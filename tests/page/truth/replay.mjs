@@ -1,0 +1,97 @@
+// Replays the events of a run into plain tables of facts.
+
+const SLOTS = 16384;
+
+// Returns the facts just before the run's first event.
+function opening(run, at) {
+  const members = [...run.nodes.keys()].filter((node) => !run.nodes[node].plain && !run.nodes[node].left_out);
+  const nodes = run.opening.nodes.map(({ up, ok, master, epoch, slots }) => {
+    const owned = new Uint8Array(SLOTS);
+    for (const [first, last] of slots) owned.fill(1, first, last + 1);
+    return { up, ok, master, epoch, owned, how: null, flags: new Map(), election: null };
+  });
+  const outages = run.workloads.flatMap(({ outages }) => outages);
+  const times = [...run.events.map(({ at }) => at), ...outages.map(([, end]) => end)];
+  const world = { run, at, members, nodes, outages, times, cuts: new Set(), lost: 0, past: [] };
+  for (const event of run.opening.otherwise) apply(world, event);
+  return world;
+}
+
+function apply(world, event) {
+  const { nodes, cuts, members } = world;
+  const self = nodes[event.node];
+  const isOwn = event.node === event.about;
+  const groupOf = (node) => event.groups.findIndex((group) => group.includes(node));
+  switch (event.is) {
+    case "down":
+      return Object.assign(self, { up: false, how: self.up ? event.how : self.how });
+    case "up":
+      if (event.how === "resumed") return (self.up = true);
+      self.owned.fill(0);
+      return Object.assign(self, { up: true, ok: false, master: null, epoch: 0, flags: new Map(), election: null });
+    case "state":
+      return (self.ok = event.ok);
+    case "suspect":
+    case "fail":
+      return self.flags.set(event.about, event.is);
+    case "relieved":
+    case "cleared":
+    case "forgotten":
+      return self.flags.delete(event.about);
+    case "role":
+      return isOwn && (self.master = event.master);
+    case "epoch":
+      return isOwn && (self.epoch = event.epoch);
+    case "slots":
+      return event.runs.forEach(([first, last]) => self.owned.fill(event.to === event.node ? 1 : 0, first, last + 1));
+    case "candidate":
+    case "election":
+    case "expired":
+    case "promoted":
+      return (self.election = event.is);
+    case "partition":
+      return members.forEach((a) => members.forEach((b) => groupOf(a) !== groupOf(b) && cuts.add(`${a} ${b}`)));
+    case "cut":
+      return event.ways.forEach((way) => cuts.add(way.join(" ")));
+    case "mend":
+      return event.ways.forEach((way) => cuts.delete(way.join(" ")));
+    case "heal":
+      return cuts.clear();
+    case "lost":
+      return (world.lost += event.writes);
+  }
+}
+
+// Yields the facts just before time `at`, and again after each event with that timestamp. Process
+// events and failure reports come before the other events of an instant, which they cause.
+export function* replay(run, at) {
+  const world = opening(run, at);
+  const rank = ({ is }) => (["fault", "up", "down"].includes(is) ? 0 : is === "reported" ? 1 : 2);
+  for (const event of run.events.filter((event) => event.at <= at).sort((a, b) => a.at - b.at || rank(a) - rank(b))) {
+    if (event.at === at) yield world;
+    apply(world, event);
+    world.past.push(event);
+  }
+  yield world;
+}
+
+// Returns the availability of every slot, as the master with the highest config epoch provides it:
+// "served", "refused", "no reply", or undefined if the slot has no owner.
+export function availability({ nodes, members }) {
+  const slots = new Array(SLOTS);
+  const masters = members.map((node) => nodes[node]).filter(({ master }) => master === null);
+  for (const { up, ok, owned } of masters.sort((a, b) => a.epoch - b.epoch)) {
+    const word = !up ? "no reply" : ok ? "served" : "refused";
+    for (let slot = owned.indexOf(1), end = owned.lastIndexOf(1); slot >= 0 && slot <= end; slot++) {
+      if (owned[slot]) slots[slot] = word;
+    }
+  }
+  return slots;
+}
+
+// Returns the slots in a text such as "0–5460, 6000".
+export const slotsIn = (text) =>
+  text.split(", ").flatMap((range) => {
+    const [first, last = first] = range.split("–").map(Number);
+    return Array.from({ length: last - first + 1 }, (_, offset) => first + offset);
+  });
