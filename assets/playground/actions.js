@@ -16,27 +16,74 @@ const ACTIONS_WHEN_DOWN = {
   "otherwise": { "Start": ({ name }) => `start ${name}` },
 };
 
+// The limits that a challenge or a lesson's goal puts on the user, or null if there are none. All
+// fields are optional:
+//
+// - `allows(step)` filters the actions that are offered, and `actions(node)` replaces a node's menu.
+// - `vet(step, text)` may return the reason why a step must not be added.
+// - `commands(name)` replaces the terminal's command menu, and `terminal: false` hides the terminal.
+// - `end` is the time at which the clock stops.
+// - `isEditable` keeps the settings and the editor enabled.
+let restrictions = null;
+
+function restrict(limits) {
+  restrictions = limits;
+  if (!runResult) return;
+  drawSettings();
+  drawActions();
+}
+
+const isLocked = () => restrictions !== null && !restrictions.isEditable;
+const isAllowed = (step) => restrictions?.allows?.(step) ?? true;
+
+// Healing is only offered once the scenario contains a network fault.
+const canHeal = () => isAllowed("heal") && /\b(cut|partition|delay|drop|hold|flap|swizzle) /.test(scriptText());
+const scriptText = () => TEXT.value.slice(Math.max(0, TEXT.value.search(/^(\[script\]|script\b)/m)));
+
+// Shows or enables the controls that apply to the current scenario and restrictions.
+function drawActions() {
+  $("heal").hidden = !canHeal();
+  $("terminal").hidden = restrictions?.terminal === false;
+  TEXT.readOnly = $("open").disabled = $("free-step").hidden = isLocked();
+  drawUndo();
+  drawCommands();
+}
+
 // Returns the entries of a node's menu.
 function actionsFor(node) {
   const { name, up, how, cut, others } = node;
   const actions = Object.entries(up ? ACTIONS : (ACTIONS_WHEN_DOWN[how] ?? ACTIONS_WHEN_DOWN.otherwise));
-  return [
-    ...actions.map(([text, step]) => ({ text, title: step(node), act: () => act(step(node)) })),
-    // An alternative to dragging, for touch and keyboard users.
-    { text: "Cut link to…", title: `Block traffic in both directions between ${name} and another node`, choices: others, act: (other) => toggleLink(name, other, false) },
-    ...(cut.length ? [{ text: "Heal network", title: "heal", act: () => act("heal") }] : []),
-    { text: "Terminal", title: `Send commands to ${name}`, act: () => $("command").focus() },
-  ];
+  const steps = actions.map(([text, step]) => [text, step(node)]).filter(([, step]) => isAllowed(step));
+  if (canHeal() || (cut.length && isAllowed("heal"))) steps.push(["Heal network", "heal"]);
+  const entries = steps.map(([text, step]) => ({ text, title: step, act: () => act(step) }));
+  // An alternative to dragging, for touch and keyboard users.
+  const choices = others.filter((other) => isAllowed(linkStep(name, other, false)));
+  const title = `Block traffic in both directions between ${name} and another node`;
+  if (choices.length) entries.push({ text: "Cut link to…", title, choices, act: (other) => toggleLink(name, other) });
+  if (!$("terminal").hidden) {
+    entries.push({ text: "Send a command", title: `Send a command to ${name}`, act: () => offerCommands(name) });
+  }
+  return entries;
 }
 
+const linkStep = (node, other, isCut) => `${isCut ? "heal" : "cut"} ${node} <-> ${other}`;
+
 // Cuts or heals the link between two nodes.
-const toggleLink = (node, other, isCut) => act(`${isCut ? "heal" : "cut"} ${node} <-> ${other}`);
+function toggleLink(node, other, isCut = false) {
+  const step = linkStep(node, other, isCut);
+  return isAllowed(step) ? act(step) : notice(element("code", {}, step), " is not allowed here.");
+}
 
 const nodes = () => runResult.page.nodes.map(({ name }) => name);
 
 // Asks the engine to edit the scenario, then runs the result. Returns true on success.
 async function change(request) {
   const { text, mistakes } = await ENGINE.ask(request);
+  const objection = !mistakes && request.step && (await restrictions?.vet?.(request.step, text));
+  if (objection) {
+    notice(...prose(objection));
+    return false;
+  }
   if (mistakes) {
     const [{ message, label, hint }] = mistakes;
     notice(`Cannot apply this change: ${message}`, label ? ` (${label})` : "", hint ? `. Hint: ${hint}` : "");
@@ -58,7 +105,7 @@ function enqueue(action) {
 
 // Adds a step at the current time. The step is rolled back if it is invalid, such as killing a dead
 // node.
-const act = (step) => enqueue(() => actNow(step));
+const act = async (step) => takeLessonStep(step) || enqueue(() => actNow(step));
 
 async function actNow(step) {
   const wasPlaying = isPlaying();
@@ -79,7 +126,10 @@ async function actNow(step) {
 }
 
 // Selects the node that the terminal sends commands to.
-const choose = (name) => ($("port").value = name);
+function choose(name) {
+  $("port").value = name;
+  drawCommands();
+}
 
 function drawNodeSelect() {
   const { value } = $("port");
@@ -93,7 +143,7 @@ $("steps").append(
     (value) => element("option", { value }),
   ),
 );
-$("actions").addEventListener("submit", async (event) => {
+$("free-step").addEventListener("submit", async (event) => {
   event.preventDefault();
   const step = $("step").value.trim();
   const [, count, unit] = /^wait (\d+(?:\.\d+)?)(ms|s|m)$/.exec(step) ?? [];

@@ -1,40 +1,34 @@
 // The scenario editor, with undo, saving, opening and sharing. The scenario text is the
 // playground's only source of truth.
 
-const $ = (id) => document.getElementById(id);
 const TEXT = $("text");
 // The undo stack.
 const HISTORY = [];
+// The height of the undo stack when the current scenario was loaded.
+let undoStart = 0;
 
-// Creates an element. String children become text nodes and are never parsed as HTML.
-function element(tag, attributes = {}, ...children) {
-  const created = document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) created.setAttribute(name, value);
-  created.append(...children);
-  return created;
+function markUndoStart() {
+  undoStart = HISTORY.length;
 }
 
-// Renders text, turning spans in backticks into `code` elements.
-const prose = (text) =>
-  text.split("`").map((part, index) => (index % 2 ? element("code", {}, part) : part.replace(/\s+/g, " ")));
-
-function notice(...children) {
-  $("notice").replaceChildren(...children);
-  $("notice").hidden = !children.length;
+// The Undo button in the playback bar stops at the start of the scenario. The one in the editor goes
+// further back, so that loading a scenario never loses the previous one.
+function drawUndo() {
+  undoStart = Math.min(undoStart, HISTORY.length);
+  $("undo-action").hidden = HISTORY.length === undoStart;
+  $("undo").disabled = HISTORY.length === (isLocked() ? undoStart : 0);
 }
 
 // Replaces the scenario text and pushes the old text onto the undo stack.
 function replaceText(text) {
   if (text === TEXT.value) return;
-  HISTORY.push(TEXT.value);
-  $("undo").disabled = false;
+  if (TEXT.value) HISTORY.push(TEXT.value);
   TEXT.value = text;
 }
 
 function undo() {
   if (!HISTORY.length) return false;
   TEXT.value = HISTORY.pop();
-  $("undo").disabled = !HISTORY.length;
   return run();
 }
 
@@ -73,14 +67,12 @@ async function urlOf(text) {
   return `${location.href.split("#")[0]}#s=${code}`;
 }
 
-// Returns the scenario in the current URL, or null if there is none.
-async function textFromUrl() {
-  const code = /^#s=(.*)$/.exec(location.hash)?.[1];
-  if (code === undefined) return null;
+// Decodes the scenario in a link.
+async function textFromLink(code) {
   return gunzip(unbase64(code.replaceAll("-", "+").replaceAll("_", "/"))).text();
 }
 
-$("undo").addEventListener("click", undo);
+for (const id of ["undo", "undo-action"]) $(id).addEventListener("click", () => enqueue(undo));
 $("save").addEventListener("click", () => {
   const name = (/^title\s*=\s*"([^"]*)"/m.exec(TEXT.value)?.[1] ?? "scenario").toLowerCase();
   const file = `${name.replace(/[^a-z0-9]+/g, "-").replace(/^-|-$/g, "") || "scenario"}.toml`;
@@ -92,8 +84,11 @@ $("save").addEventListener("click", () => {
 $("open").addEventListener("click", () => $("file").click());
 $("file").addEventListener("change", async () => {
   const [file] = $("file").files;
-  if (file) begin(await file.text());
+  if (!file) return;
+  const address = await urlOf(await file.text());
   $("file").value = "";
+  if (address === location.href) reopenPlayground();
+  else location.assign(address);
 });
 $("share").addEventListener("click", async () => {
   const address = await urlOf(TEXT.value);
@@ -111,7 +106,7 @@ let typing;
 let before = null;
 TEXT.addEventListener("input", () => {
   if (before !== null && !typing) HISTORY.push(before);
-  $("undo").disabled = !HISTORY.length;
+  drawUndo();
   showErrors([]);
   clearTimeout(typing);
   typing = setTimeout(() => {

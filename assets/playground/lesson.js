@@ -1,142 +1,281 @@
-// The lesson panel. Each lesson consists of a prediction, an experiment, an explanation and a final
-// check.
+// The lesson panel. A lesson shows one stage at a time, and its experiment one action at a time.
+//
+// The text of a stage is written for one moment of one run, called its mark: a scenario text and a
+// time. If the user leaves that moment, the panel withdraws the text and offers a way back.
 
+const LESSON_STAGES = ["Predict", "Observe", "Answer", "Check", "Explore"];
 // The number of runs used to compute each statistic. The runs are executed in batches.
 const RUNS = 1000;
 const BATCH_SIZE = 25;
+// Longer waits are played faster, so that they take about this many seconds.
+const WAIT_SECONDS_MAX = 6;
 
-// The current lesson, or null if none is open.
+// The current lesson, or null if none is open. `lesson.progress` is saved with the session.
 let lesson = null;
 
-function section(title, ...children) {
-  return element("div", {}, element("h3", {}, title), ...children);
+const currentMark = () => ({ text: TEXT.value, at: now });
+const currentStep = () => (lesson.progress.stage === "Observe" ? lesson.steps[lesson.progress.step] : null);
+const endOfWait = () => lesson.progress.mark.at + currentStep().action.seconds * 1e6;
+
+// Returns true if the picture and the terminal show the same state as they do at the mark.
+function isAtMark({ text, at }) {
+  const isBetween = (time) => Math.min(at, now) < time && time <= Math.max(at, now);
+  const hasChanged = (item) => isBetween(item.at) || isBetween(item.until ?? item.at);
+  return text === TEXT.value && !runResult.page.events.some(hasChanged) && !runResult.commands.some(hasChanged);
 }
 
-const paragraph = (text) => element("p", {}, ...prose(text));
-
-function button(text, act) {
-  const created = element("button", { type: "button" }, text);
-  created.addEventListener("click", act);
-  return created;
+// Returns true if the clock is running through the wait of the current step, or is paused in it.
+function isWaiting() {
+  const { mark } = lesson.progress;
+  return Boolean(currentStep()?.action?.seconds) && mark.text === TEXT.value && (now > mark.at || isPlaying());
 }
 
-// Renders a question as multiple-choice buttons or a text field. `answered` is called with the
-// answer and an element for feedback.
-function question({ text, choices }, answered) {
-  const feedback = element("p", { "role": "status", "class": "feedback" });
-  const give = (answer) => answered(answer, feedback);
-  if (choices.length)
-    return [paragraph(text), ...choices.map((choice) => button(choice, () => give(choice))), feedback].map((part) => {
-      if (part.tagName === "BUTTON") part.replaceChildren(...prose(part.textContent));
-      return part;
-    });
-  const form = element("form", {}, element("input", { "aria-label": "Your answer", "autocomplete": "off" }), button("Answer", () => form.requestSubmit()));
-  form.addEventListener("submit", (event) => {
-    event.preventDefault();
-    give(form.firstElementChild.value);
-  });
-  return [paragraph(text), form, feedback];
+async function restoreMark({ text, at }) {
+  stopTime();
+  if (text !== TEXT.value) {
+    replaceText(text);
+    now = at;
+    await run();
+  }
+  seek(at);
 }
 
-// Scrolls the sidebar to the top so that the task is visible.
-const showTask = () => (document.querySelector(".side").scrollTop = 0);
-
-async function openLesson(name) {
-  const { text, shown, lesson: details, mistakes } = await ENGINE.ask({ ask: "open", name });
+// Opens a lesson at its start, or continues it with the progress of a saved session.
+async function openLesson(number, progress = null) {
+  const { name, title } = LIBRARY.lessons[number - 1];
+  const { text, lesson: details, mistakes } = await ENGINE.ask({ ask: "open", name });
   if (mistakes) return notice(mistakes[0].message);
-  lesson = { name, shown, ...details };
   await begin(text);
-  $("lessons").value = name;
-  $("lesson").hidden = false;
-  const number = $("lessons").selectedIndex;
-  $("lesson").replaceChildren(
-    element("h2", {}, `${number}. ${$("lessons").selectedOptions[0].textContent.replace(/^\d+\. /, "")}`),
-    paragraph(lesson.begin),
-    section("Make a prediction", ...question(lesson.predict, predicted)),
-  );
-  showTask();
   // The question refers to the moment one minute before the end of the script.
   seek(runResult.ended - 60_000_000);
-}
-
-// Records the prediction without revealing the answer, so that the student runs the experiment
-// first.
-function predicted(answer, feedback) {
-  lesson.guess = answer;
-  if ($("lesson").querySelector(".task")) return;
-  feedback.textContent = "Now run the experiment to find out.";
-  const task = section("Experiment", paragraph(lesson.do || "Press `Run`."), lesson.see ? paragraph(`What to watch: ${lesson.see}`) : "");
-  task.className = "task";
-  task.append(button("Run it for me", demonstrate), button("Show the answer", explain));
-  $("lesson").append(task);
-  task.scrollIntoView({ block: "nearest" });
-}
-
-async function demonstrate() {
-  const at = now;
-  replaceText(lesson.shown);
-  if (await run()) seek(at);
-  startTime();
-}
-
-async function explain() {
-  if ($("lesson").querySelector(".answer")) return;
-  const { right, answer } = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "predict", answer: lesson.guess });
-  const figures = element("ul", { class: "figures" });
-  const verdict = right ? "You were right: " : "The answer is: ";
-  const part = section("Answer", element("p", {}, element("b", {}, verdict, ...prose(answer))), paragraph(lesson.answer), figures);
-  part.className = "answer";
-  if (lesson.try) part.append(section("Going further", paragraph(lesson.try)));
-  if (lesson.check) part.append(section(lesson.check.typed ? "Check your understanding" : "Your turn", ...check(lesson.check)));
-  $("lesson").append(part);
-  part.scrollIntoView({ block: "nearest" });
-  measure(lesson, figures);
-}
-
-function check(details) {
-  if (details.typed)
-    return question(details, async (answer, feedback) => {
-      const { right } = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "check", answer });
-      feedback.textContent = right ? "Correct." : "Not quite. Try it in the cluster and answer again.";
-    });
-  const feedback = element("p", { "role": "status", "class": "feedback" });
-  const judge = async () => {
-    const { reached, why, mistakes } = await ENGINE.ask({ ask: "judge", lesson: lesson.name, text: TEXT.value });
-    feedback.textContent = reached ? "Goal reached." : `Not yet: ${why ?? mistakes[0].message}`;
-  };
-  return [paragraph(details.text), button("Start over", () => restartLesson()), button("Check my solution", judge), feedback];
-}
-
-async function restartLesson() {
-  const { text } = await ENGINE.ask({ ask: "open", name: lesson.name });
-  await begin(text);
-  seek(runResult.ended - 60_000_000);
-}
-
-// Computes the lesson's statistics, updating them after each batch. A separate worker keeps the
-// main engine responsive.
-async function measure({ name, figures }, list) {
-  const engine = new Engine(ENGINE.module);
-  engine.isQuiet = true;
-  const items = Array.from({ length: figures }, () => element("li", {}, "…"));
-  list.replaceChildren(...items, element("li", { class: "runs" }));
-  const values = items.map(() => []);
-  for (let runs = 0; runs < RUNS && list.isConnected; runs += BATCH_SIZE) {
-    for (const [number, item] of items.entries()) {
-      const reply = await engine.ask({ ask: "figure", lesson: name, number, runs: BATCH_SIZE, values: values[number] });
-      if (reply.mistakes) return void (item.textContent = reply.mistakes[0].message);
-      values[number] = reply.values;
-      item.replaceChildren(...prose(reply.says));
-    }
-    list.lastElementChild.textContent = `Measured in your browser over ${runs + BATCH_SIZE} runs with different seeds.`;
-  }
-  engine.worker?.terminate();
+  const start = currentMark();
+  progress ??= { stage: "Predict", step: 0, mark: start };
+  const values = Array.from({ length: details.figures }, () => []);
+  lesson = { ...details, name, title, number, start, progress, values, steps: experimentSteps(details.do) };
+  restrictLesson();
+  drawLesson();
 }
 
 function closeLesson() {
   lesson = null;
-  $("lesson").hidden = true;
-  $("lessons").value = "";
 }
 
-$("lessons").addEventListener("change", () => ($("lessons").value ? openLesson($("lessons").value) : closeLesson()));
+const isGoalStage = () => lesson.progress.stage === "Check" && !lesson.check.typed;
+
+// Withdraws the actions that the goal would reject.
+function restrictLesson() {
+  const allows = (step) => !lesson.check.without.includes(step.split(" ")[0]);
+  restrict(isGoalStage() ? { allows, isEditable: true } : null);
+}
+
+// Runs a change of the lesson's state in the action queue, and redraws the panel when it is
+// complete. Clicks in the meantime are ignored, because they were aimed at the previous state.
+async function updateLesson(update) {
+  const updated = lesson;
+  if (updated.isBusy) return;
+  updated.isBusy = true;
+  $("task").setAttribute("aria-busy", true);
+  try {
+    await enqueue(() => lesson === updated && update(updated.progress));
+  } finally {
+    updated.isBusy = false;
+    $("task").setAttribute("aria-busy", false);
+    drawLesson();
+  }
+}
+
+const lessonButton = (text, update, attributes) => button(text, () => updateLesson(update), attributes);
+const PRIMARY = { class: "primary" };
+
+// Performs the action of the current step at its mark, and moves on to the next step.
+async function advanceLesson(progress) {
+  const { action } = lesson.steps[progress.step];
+  await restoreMark(progress.mark);
+  if (!(await performAction(action))) return false;
+  if (!action.command && !action.seconds && isCompact()) showTerminal(false);
+  Object.assign(progress, { step: progress.step + 1, mark: currentMark() });
+  return true;
+}
+
+// Lets the lesson handle a step that the user entered in another way, such as through a node's
+// menu. Returns false if it is not the step that the lesson expects.
+function takeLessonStep(step) {
+  const action = lesson && currentStep()?.action;
+  if (!action || !isActionFor(action, step) || !isAtMark(lesson.progress.mark)) return false;
+  updateLesson(advanceLesson);
+  return true;
+}
+
+async function enterStage(stage) {
+  const { progress } = lesson;
+  restrict(null);
+  notice();
+  if (["Predict", "Observe"].includes(stage)) Object.assign(progress, { step: 0, mark: lesson.start });
+  else while (lesson.steps[progress.step]?.action && (await advanceLesson(progress)));
+  Object.assign(progress, { stage, verdict: null });
+  await restoreMark(isGoalStage() ? lesson.start : progress.mark);
+  showTerminal(false);
+  restrictLesson();
+}
+
+const stageButton = (text, stage, attributes) => lessonButton(text, () => enterStage(stage), attributes);
+const startOverButton = () => lessonButton("Start over", () => restoreMark(lesson.start));
+
+const choiceButtons = (choices, update) =>
+  element(
+    "div",
+    { class: "choices" },
+    ...choices.map((choice) => lessonButton(choice, (progress) => update(progress, choice))),
+  );
+
+const verdictParagraph = ({ isRight, text }) =>
+  paragraph(text, { class: `verdict ${isRight ? "good" : "bad"}`, role: "status" });
+
+function predictView({ isIntroduced }) {
+  // A small panel cannot hold the introduction and the question together.
+  if (isCompact() && !isIntroduced) {
+    const next = lessonButton("Continue", (progress) => (progress.isIntroduced = true), PRIMARY);
+    return { body: [paragraph(lesson.begin)], actions: [next] };
+  }
+  const choices = choiceButtons(lesson.predict.choices, async (progress, answer) => {
+    const reply = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "predict", answer });
+    progress.guess = { answer, isRight: reply.right };
+    await enterStage("Observe");
+  });
+  const question = paragraph(lesson.predict.text, { class: "question" });
+  return { body: [...(isCompact() ? [] : [paragraph(lesson.begin)]), question, choices] };
+}
+
+function playWait(progress) {
+  if (matchMedia("(prefers-reduced-motion: reduce)").matches) return advanceLesson(progress);
+  if (isCompact() && !hasPendingCommand()) showTerminal(false);
+  if (!isWaiting()) seek(progress.mark.at);
+  startTime(Math.max(1, currentStep().action.seconds / WAIT_SECONDS_MAX));
+}
+
+function experimentView() {
+  const { text, action } = currentStep();
+  const sentence = (words) => [paragraph(words, { class: "sentence" })];
+  if (isWaiting()) {
+    const toggle = isPlaying() ? lessonButton("Pause", stopTime, PRIMARY) : lessonButton("Continue", playWait, PRIMARY);
+    return { body: sentence(lesson.see), actions: [toggle, lessonButton("Skip ahead", advanceLesson)] };
+  }
+  if (!action) return { body: sentence(text), actions: [stageButton("Show the answer", "Answer", PRIMARY)] };
+  const next = lessonButton(actionLabel(action), action.seconds ? playWait : advanceLesson, PRIMARY);
+  return { body: sentence(text), actions: [next] };
+}
+
+function answerView({ guess }) {
+  const figures = element("div", { class: "figures" });
+  measureFigures(lesson, figures);
+  const text = guess && `${guess.isRight ? "You were right" : "Not quite. You predicted"}: ${guess.answer}.`;
+  return {
+    body: [
+      guess ? verdictParagraph({ isRight: guess.isRight, text }) : "",
+      paragraph(lesson.predict.text, { class: "aside" }),
+      paragraph(lesson.answer),
+      figures,
+    ],
+    actions: [stageButton("Check your understanding", "Check", PRIMARY)],
+  };
+}
+
+// The goal is judged at the end of the script, so the picture is played to that moment first.
+async function checkGoal() {
+  const [judged, text] = [lesson, TEXT.value];
+  const { reached, why, mistakes } = await ENGINE.ask({ ask: "judge", lesson: judged.name, text });
+  if (lesson !== judged || text !== TEXT.value) return;
+  if (!mistakes && !(await playUntil(runResult.ended))) return;
+  const verdict = reached ? "Goal reached." : `Not yet: ${why ?? mistakes[0].message}`;
+  judged.progress.verdict = { isRight: Boolean(reached), text: verdict, mark: currentMark() };
+  if (isCompact()) showTerminal(false);
+  drawLesson();
+}
+
+// Returns the verdict of the check, unless it is about a moment that is no longer displayed.
+function currentVerdict() {
+  const { verdict } = lesson.progress;
+  return verdict?.mark && !isAtMark(verdict.mark) ? null : verdict;
+}
+
+function nextLessonLink(attributes = {}) {
+  const isLast = lesson.number === LIBRARY.lessons.length;
+  const href = isLast ? `#challenge=1.${LIBRARY.challenges[0].name}` : `#lesson=${lesson.number + 1}`;
+  return element("a", { href, class: `button ${attributes.class ?? ""}` }, isLast ? "Try a challenge" : "Next lesson");
+}
+
+function checkView() {
+  const { text, typed, choices } = lesson.check;
+  const verdict = currentVerdict();
+  const body = [typed ? paragraph(text, { class: "question" }) : clickableParagraph(text)];
+  if (verdict) body.push(verdictParagraph(verdict));
+  if (verdict?.isRight) return { body, actions: [nextLessonLink(PRIMARY), stageButton("Explore further", "Explore")] };
+  if (!typed) {
+    if (!verdict) body.push(paragraph("The cluster is back at the start. Click a node to act on it.", { class: "aside hint" }));
+    return { body, actions: [button("Check my solution", () => enqueue(() => {}).then(checkGoal), PRIMARY), startOverButton()] };
+  }
+  const answer = async (progress, choice) => {
+    const { right } = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "check", answer: choice });
+    progress.verdict = { isRight: right, text: right ? `Correct: ${choice}.` : `It is not “${choice}”. Try again.` };
+  };
+  return { body: [...body, choiceButtons(choices, answer)] };
+}
+
+const exploreView = () => ({ body: [clickableParagraph(lesson.try)], actions: [nextLessonLink(PRIMARY)] });
+
+const awayView = () => ({
+  body: [paragraph("You are exploring on your own. The lesson continues from where you left it.")],
+  actions: [lessonButton("Back to the lesson", ({ mark }) => restoreMark(mark), PRIMARY)],
+});
+
+const STAGE_VIEWS = {
+  Predict: predictView,
+  Observe: experimentView,
+  Answer: answerView,
+  Check: checkView,
+  Explore: exploreView,
+};
+
+function drawLesson() {
+  if (!lesson || lesson.isBusy) return;
+  const { progress } = lesson;
+  if (isWaiting() && now >= endOfWait()) return void updateLesson(advanceLesson);
+  const isAway = !["Check", "Explore"].includes(progress.stage) && !isWaiting() && !isAtMark(progress.mark);
+  // This function runs on every frame of playback, so it only touches the DOM after a change.
+  const { stage, step, isIntroduced } = progress;
+  const waiting = isWaiting() && [isPlaying()];
+  const key = JSON.stringify([stage, step, isIntroduced, isAway, waiting, currentVerdict()?.text, isCompact()]);
+  if (key === lesson.drawn) return;
+  lesson.drawn = key;
+  drawTask({
+    kicker: `Lesson ${lesson.number} of ${LIBRARY.lessons.length}`,
+    title: lesson.title,
+    stages: LESSON_STAGES.map((name) => stageButton(name, name, name === stage ? { "aria-current": "step" } : {})),
+    ...(isAway ? awayView() : STAGE_VIEWS[stage](progress)),
+  });
+}
+addEventListener("moment", drawLesson);
+addEventListener("resize", drawLesson);
+
+// Computes the lesson's statistics for as long as `box` is displayed, and updates them after each
+// batch. A separate worker keeps the main engine responsive.
+async function measureFigures({ name, values }, box) {
+  const engine = new Engine(ENGINE.module);
+  engine.isQuiet = true;
+  const items = values.map(() => element("li", {}, "Measuring…"));
+  const method = element("p", { class: "aside" });
+  box.append(element("ul", {}, ...items), method);
+  let runs;
+  do {
+    runs = Math.min(RUNS, values[0].length + BATCH_SIZE);
+    for (const [number, item] of items.entries()) {
+      const known = values[number];
+      const reply = await engine.ask({ ask: "figure", lesson: name, number, runs: runs - known.length, values: known });
+      item.replaceChildren(...prose(reply.says ?? reply.mistakes[0].message));
+      if (reply.mistakes || !box.isConnected) return engine.worker?.terminate();
+      values[number] = reply.values;
+    }
+    method.textContent = `Measured in your browser over ${runs} runs with different seeds.`;
+  } while (runs < RUNS);
+  engine.worker?.terminate();
+}

@@ -1,5 +1,10 @@
 // The playground screen: opens the lesson, challenge or scenario that the URL fragment names.
 
+// The built-in lessons, challenges and scenarios. They are loaded when the screen is first shown.
+let LIBRARY = null;
+// The fragment of the content that is open.
+let openedHash = null;
+
 // `run` executes the scenario and displays the result. If the scenario is invalid, the previous
 // result stays visible. This counter is used to discard stale replies.
 let runCount = 0;
@@ -12,17 +17,49 @@ async function run() {
   if (reply.mistakes) return false;
   runResult = reply;
   drawNodeSelect();
-  drawSettings(runResult.settings);
+  drawSettings();
+  drawActions();
   showResult();
+  if (!lesson && !challenge) drawScenarioTask();
   return true;
+}
+
+// Loads a scenario and rewinds to its start.
+async function begin(text) {
+  stopTime();
+  now = 0;
+  replaceText(text);
+  markUndoStart();
+  return run();
+}
+
+// Fills the side panel for a scenario that is neither a lesson nor a challenge.
+function drawScenarioTask() {
+  drawTask({
+    kicker: "Scenario",
+    title: runResult.page.title || "Untitled",
+    body: [
+      paragraph("Press Run to play the scenario. Click a node to inject a fault, or send it a command below."),
+      $("mistakes").childElementCount ? paragraph($("mistakes").firstChild.innerText, { class: "verdict bad" }) : "",
+    ],
+    actions: [button("Edit the scenario", () => showTool("script")), button("Settings", () => showTool("settings"))],
+  });
+}
+
+// Opens a scenario's text. If it is invalid, the editor shows its errors beside a default cluster.
+async function openScenario(text) {
+  if (!runResult) await begin((await ENGINE.ask({ ask: "open", name: LIBRARY.lessons[0].name })).text);
+  if (await begin(text)) return;
+  drawScenarioTask();
+  showTool("script");
 }
 
 // The session is saved in `sessionStorage` so that it survives a reload.
 const STORAGE_KEY = "playground";
 addEventListener("pagehide", () => {
-  const all = { address: location.href, lesson: lesson?.name, text: TEXT.value, now };
+  const session = { hash: openedHash, progress: lesson?.progress, text: TEXT.value, at: now };
   try {
-    if (runResult) sessionStorage.setItem(STORAGE_KEY, JSON.stringify(all));
+    if (runResult) sessionStorage.setItem(STORAGE_KEY, JSON.stringify(session));
   } catch {
     // Some browsers disable storage for file: URLs.
   }
@@ -30,95 +67,117 @@ addEventListener("pagehide", () => {
 
 function savedSession() {
   try {
-    const all = JSON.parse(sessionStorage.getItem(STORAGE_KEY));
-    return all?.address === location.href ? all : null;
+    return JSON.parse(sessionStorage.getItem(STORAGE_KEY));
   } catch {
     return null;
   }
 }
 
-// Restores a saved session.
-async function resume({ lesson, text, now: at }) {
-  if (lesson) await openLesson(lesson);
-  else await begin(text);
-  replaceText(text);
-  if (await run()) seek(at);
-}
-
-// Loads a scenario and rewinds to its start.
-async function begin(text) {
-  stopTime();
-  now = 0;
-  $("scenarios").value = "";
-  replaceText(text);
-  return run();
-}
-
-$("scenarios").addEventListener("change", async () => {
-  const name = $("scenarios").value;
-  if (!name) return;
-  closeLesson();
-  const { text } = await ENGINE.ask({ ask: "open", name });
-  await begin(text);
-  $("scenarios").value = name;
-});
-
 $("computing").addEventListener("click", () => ENGINE.cancel());
 
 async function loadPlayground() {
-  const [{ html }, { scenarios, lessons, words, versions }] = await Promise.all([ENGINE.ask({ ask: "viewer" }), ENGINE.ask({ ask: "library" })]);
-  $("lessons").append(...lessons.map(({ name, title }, at) => element("option", { value: name }, `${at + 1}. ${title}`)));
-  $("scenarios").append(
-    ...scenarios
-      .filter(({ name }) => !name.startsWith("lessons/"))
-      .map(({ name, title }) => element("option", { value: name }, title)),
-  );
+  const replies = await Promise.all(["viewer", "library", "challenges"].map((ask) => ENGINE.ask({ ask })));
+  const { html, scenarios, lessons, challenges, words, versions } = Object.assign({}, ...replies);
+  LIBRARY = { lessons, challenges, scenarios: scenarios.filter(({ name }) => !name.startsWith("lessons/")) };
+  const challengeEntry = ({ name, title, line }) => [`#challenge=1.${name}`, title ?? line];
+  drawPicker([
+    { title: "Lessons", isNumbered: true, entries: lessons.map(({ title }, at) => [`#lesson=${at + 1}`, title]) },
+    { title: "Challenges", isNumbered: true, entries: challenges.map(challengeEntry) },
+    { title: "Scenarios", entries: LIBRARY.scenarios.map(({ name, title }) => [`#scenario=${name}`, title || name]) },
+  ]);
   $("server").append(...versions.map(({ name, title }) => element("option", { value: name }, title)));
-  $("words").append(
-    ...Object.entries(words).flatMap(([word, meaning]) => [
-      element("dt", {}, ...prose(word)),
-      element("dd", {}, ...prose(meaning)),
-    ]),
-  );
+  for (const [word, meaning] of Object.entries(words)) {
+    $("words").append(element("dt", {}, ...prose(word)), element("dd", {}, ...prose(meaning)));
+  }
   await openFrame(html);
-  return lessons;
 }
 
-let lessonNames = null;
+// The functions that open each kind of fragment. They return false, after showing a notice, if the
+// link is invalid.
+const OPENERS = new Map(
+  Object.entries({
+    async lesson(number, session) {
+      if (!/^\d+$/.test(number) || !LIBRARY.lessons[number - 1]) {
+        return rejectLink(`There is no lesson ${number}: lessons are numbered from 1 to ${LIBRARY.lessons.length}.`);
+      }
+      await openLesson(Number(number), session?.progress);
+    },
+    challenge: (link, session) => playChallenge(link, Boolean(session)),
+    async scenario(name) {
+      if (!LIBRARY.scenarios.some((known) => known.name === name)) return rejectLink(`There is no scenario ${name}.`);
+      await openScenario((await ENGINE.ask({ ask: "open", name })).text);
+    },
+    async s(code) {
+      const text = await textFromLink(code).catch(() => null);
+      return text === null ? rejectLink(TRUNCATED_LINK) : openScenario(text);
+    },
+  }),
+);
+const TRUNCATED_LINK = "This link is incomplete and may have been truncated.";
+
+function rejectLink(problem) {
+  notice(`${problem} Showing the first lesson instead.`);
+  return false;
+}
+
+async function openHash(hash, session) {
+  const [, kind, encoded] = /^#(\w+)=(.*)$/.exec(hash) ?? [];
+  if (!OPENERS.has(kind)) return rejectLink("This link was created by a newer version of the playground.");
+  let value;
+  try {
+    value = decodeURIComponent(encoded);
+  } catch {
+    return rejectLink(TRUNCATED_LINK);
+  }
+  return OPENERS.get(kind)(value, session);
+}
+
+function replaceHash(hash) {
+  // The user may have moved on to another screen while the content was loading.
+  if (!$("playground-screen").hidden) history.replaceState(null, "", hash);
+  return hash;
+}
+
+async function openWanted() {
+  const saved = LIBRARY ? null : savedSession();
+  if (!LIBRARY) await loadPlayground();
+  if ($("playground-screen").hidden) return;
+  // `#playground` returns to the content that was open last.
+  const hash = location.hash === "#playground" ? replaceHash(openedHash ?? saved?.hash ?? "#lesson=1") : location.hash;
+  if (hash === openedHash) return;
+  const session = saved?.hash === hash ? saved : null;
+  await queue;
+  closeLesson();
+  closeChallenge();
+  restrict(null);
+  notice();
+  showTool(null);
+  showTerminal(false);
+  openedHash = hash;
+  if ((await openHash(hash, session)) === false) {
+    openedHash = location.hash === hash ? replaceHash("#lesson=1") : "#lesson=1";
+    await openLesson(1);
+  } else if (session) {
+    await restoreMark(session);
+  }
+}
+
+// Links are opened one after another, because each takes several requests to the engine.
 let opening = Promise.resolve();
 
 function showPlayground() {
-  return (opening = opening.then(async () => {
-    const last = lessonNames ? null : savedSession();
-    lessonNames ??= (await loadPlayground()).map(({ name }) => name);
-    if (last) await resume(last);
-    else await openWanted(lessonNames[0]);
-    await openChallenges();
-  }));
+  const done = opening.then(openWanted);
+  opening = done.catch(() => {});
+  return done;
+}
+
+// Opens the content of the current fragment again, from its start.
+function reopenPlayground() {
+  openedHash = null;
+  return showPlayground();
 }
 
 function hidePlayground() {
   stopTime();
-}
-
-// Matches the URL fragments that this version supports.
-const KNOWN_HASH = /^#playground$|^#(s|challenge|lesson)=/;
-
-async function openWanted(first) {
-  if (location.hash === "#playground" && runResult) return;
-  const numbered = lessonNames[/^#lesson=(\d+)$/.exec(location.hash)?.[1] - 1];
-  if (numbered) return openLesson(numbered);
-  if (!KNOWN_HASH.test(location.hash)) notice("This link was created by a newer version of the playground. Showing the first lesson instead.");
-  try {
-    const text = await textFromUrl();
-    if (text !== null && (await begin(text))) return closeLesson();
-    if (text !== null) {
-      await openLesson(first);
-      replaceText(text);
-      return void (await run());
-    }
-  } catch {
-    notice("This link is incomplete and may have been truncated. Showing the first lesson instead.");
-  }
-  await openLesson(first);
+  $("picker").close();
 }

@@ -19,7 +19,10 @@ const SLIDERS = {
   latency: { key: "network.latency", value: (at) => LATENCIES[at], text: (at) => LATENCIES[at].replace("..", " to ") },
 };
 
-function drawSettings({ seed, timeout, replicas, latency, version }) {
+function drawSettings() {
+  const { seed, timeout, replicas, latency, version } = runResult.settings;
+  $("settings").disabled = isLocked();
+  $("locked").hidden = !isLocked();
   $("server").value = version;
   // Without a `[cluster]` table, the version is set per node and cannot be changed here.
   $("server").disabled = replicas === null;

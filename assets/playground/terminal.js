@@ -8,60 +8,140 @@ const SECONDS = 1;
 const COMMAND_HISTORY = [];
 let historyIndex = 0;
 
-// Renders redis-cli output. Node IDs are truncated with CSS so that copying still yields the full
-// ID, and failure flags are highlighted.
-const printedLines = (text) =>
-  text.split("\n").map((line) =>
-    element(
-      "div",
-      {},
-      ...line
-        .split(/\b([0-9a-f]{40}\b|fail\??(?=[ ,]))/)
-        .map((part, index) => (index % 2 ? element("span", part.length === 40 ? { class: "id", title: part } : { class: "flag" }, part) : part)),
-      "\n",
-    ),
-  );
+// The commands in the menu, which lets a lesson be completed without a keyboard.
+const COMMON_COMMANDS = [
+  "cluster nodes",
+  "cluster info",
+  "info replication",
+  "get b",
+  "set b new",
+  "dbsize",
+  "cluster failover",
+];
+
+// Hides text without removing it, so that copying still yields the full output.
+const elided = (text, kind = "") => element("span", { class: `elided ${kind}` }, text);
+
+// The parts of a line of CLUSTER NODES that are shortened or highlighted. At full length, the line
+// would wrap three times and bury its flags.
+const OUTPUT_STYLES = [
+  [/\b[0-9a-f]{40}\b/, (id) => element("span", { title: id }, id.slice(0, 4), elided(id.slice(4)))],
+  [/(?<= )\d{13}(?= )/, (timestamp) => elided(timestamp)],
+  [/\b127\.0\.0\.1(?=:\d+@)|(?<=:\d+)@\d+/, (hostOrBusPort) => elided(hostOrBusPort, "silently")],
+  [/(?<=,)fail\?(?=[ ,])/, (flag) => element("span", { class: "flag pfail" }, flag)],
+  [/(?<=,)fail(?=[ ,])/, (flag) => element("span", { class: "flag fail" }, flag)],
+];
+const OUTPUT_PARTS = new RegExp(OUTPUT_STYLES.map(([{ source }]) => `(${source})`).join("|"));
+
+const NODE_LINE = /^[0-9a-f]{40} \S*:\d+@/;
+
+function printedLine(line) {
+  if (!NODE_LINE.test(line)) return element("div", line.startsWith("(error)") ? { class: "error" } : {}, `${line}\n`);
+  // `split` yields plain text, followed by one group for each style, and so on.
+  const parts = line.split(OUTPUT_PARTS).map((part, index) => {
+    const style = OUTPUT_STYLES[(index % (OUTPUT_STYLES.length + 1)) - 1];
+    return part && style ? style[1](part) : (part ?? "");
+  });
+  return element("div", {}, ...parts, "\n");
+}
+
+const isFinished = ({ until }) => until !== null && until <= now;
+const sentCommands = () => runResult.commands.filter(({ at }) => at <= now);
+const hasPendingCommand = () => !sentCommands().every(isFinished);
+
+// Opens or closes the output. It is never shown while it is empty.
+function showTerminal(isOpen) {
+  $("terminal").classList.toggle("open", isOpen);
+  $("toggle-output").setAttribute("aria-expanded", isOpen);
+  showCommands(false);
+  scrollTerminal();
+}
+
+// Scrolls to the last command. If its output is too long, a failure flag or else its start is shown.
+function scrollTerminal() {
+  const last = $("printed").lastElementChild;
+  if (!last) return;
+  const line = last.querySelector(".flag")?.parentElement;
+  const flagAtBottom = line ? line.offsetTop + line.offsetHeight + 4 - $("printed").clientHeight : 0;
+  $("printed").scrollTop = Math.max(last.offsetTop - 4, flagAtBottom);
+}
+new ResizeObserver(scrollTerminal).observe($("printed"));
 
 // A cache key for the displayed output, used to skip redundant redraws.
-let shown = "";
+let printedKey = "";
 
 function drawTerminal() {
-  const typed = runResult.commands.filter(({ at }) => at <= now);
-  const ended = typed.filter(({ until }) => until !== null && until <= now);
-  const wanted = JSON.stringify([typed.length, ended]);
-  if (wanted === shown) return;
-  shown = wanted;
-  const lines = typed.flatMap(({ line, printed, until }) => {
-    const isOver = until !== null && until <= now;
-    const output = isOver ? printed.trimEnd() : "… (no reply yet: press +1 s)";
-    return [element("b", {}, `$ ${line}`), element("pre", {}, ...printedLines(output))];
+  const sent = sentCommands();
+  const key = JSON.stringify(sent.map((command) => [command.line, isFinished(command) && command.printed]));
+  if (key === printedKey) return;
+  printedKey = key;
+  const entries = sent.map((command) => {
+    const output = isFinished(command) ? command.printed.trimEnd() : "(no reply yet)";
+    const lines = output.split("\n").map(printedLine);
+    return element("div", {}, element("b", {}, `$ ${command.line}`), element("pre", {}, ...lines));
   });
-  $("printed").replaceChildren(...(lines.length ? lines : [element("p", {}, "No commands yet.")]));
-  $("printed").scrollTop = $("printed").scrollHeight;
+  $("printed").replaceChildren(...entries);
+  $("toggle-output").hidden = !entries.length;
+  scrollTerminal();
+}
+
+function drawCommands() {
+  const commands = restrictions?.commands?.($("port").value) ?? COMMON_COMMANDS;
+  $("command-list").replaceChildren(...commands.map((command) => button(command, () => submitCommand(command))));
+}
+
+function showCommands(isOpen) {
+  $("commands").hidden = !isOpen;
+  $("toggle-commands").setAttribute("aria-expanded", isOpen);
+}
+
+// Opens the command menu for a node. The text field is not focused, because that would bring up the
+// on-screen keyboard.
+function offerCommands(name) {
+  showTool(null);
+  choose(name);
+  showCommands(true);
+  $("command-list").firstElementChild?.focus();
 }
 
 // Converts terminal input to a scenario step. A redis-cli command with `-p` or `--cluster` is used
 // as is, and anything else is sent to the selected node. Commands separated by `;` share one
 // connection.
-function typedStep(text, node) {
+function typedStep(text, node, isFollowing = false) {
   if (/^redis-cli .*(-p |--cluster )/.test(text)) return text;
   text = text.replace(/^redis-cli +/, "");
   const address = node.includes(":") ? `-h ${node.replace(/:\d+$/, "")} ` : "";
-  const program = `redis-cli ${$("follow").checked ? "-c " : ""}${address}-p ${PORT.exec(node)[0]}`;
+  const program = `redis-cli ${isFollowing ? "-c " : ""}${address}-p ${PORT.exec(node)[0]}`;
   const commands = text.split(/;(?=(?:[^"]*"[^"]*")*[^"]*$)/).map((command) => command.trim());
   return commands.length === 1 ? `${program} ${text}` : [program, ...commands.map((command) => `> ${command}`)].join("\n");
+}
+
+// Adds a command step and lets its time pass. The caller must hold the action queue.
+async function sendNow(step) {
+  if (!(await actNow(step))) return false;
+  showTerminal(true);
+  if (!isPlaying()) await skipNow(SECONDS);
+  return true;
+}
+
+// Sends a command to the selected node. Returns true if it was added to the scenario.
+async function submitCommand(text) {
+  const step = typedStep(text, $("port").value, $("follow").checked);
+  if ($("commands").contains(document.activeElement)) $("toggle-commands").focus();
+  if (COMMAND_HISTORY.at(-1) !== text) COMMAND_HISTORY.push(text);
+  historyIndex = COMMAND_HISTORY.length;
+  return takeLessonStep(step) || enqueue(() => sendNow(step));
 }
 
 $("prompt").addEventListener("submit", async (event) => {
   event.preventDefault();
   const text = $("command").value.trim();
   if (!text) return skip(SECONDS);
-  if (!(await act(typedStep(text, $("port").value)))) return;
-  $("command").value = "";
-  if (COMMAND_HISTORY.at(-1) !== text) COMMAND_HISTORY.push(text);
-  historyIndex = COMMAND_HISTORY.length;
-  if (!isPlaying()) await skip(SECONDS);
+  if ((await submitCommand(text)) && $("command").value.trim() === text) $("command").value = "";
 });
+$("port").addEventListener("change", drawCommands);
+$("toggle-output").addEventListener("click", () => showTerminal(!$("terminal").classList.contains("open")));
+$("toggle-commands").addEventListener("click", () => showCommands($("commands").hidden));
 // The up and down arrows move through the command history.
 $("command").addEventListener("keydown", (event) => {
   const direction = { ArrowUp: -1, ArrowDown: 1 }[event.key];

@@ -8,6 +8,13 @@ let runResult = null;
 let now = 0;
 let viewer = null;
 let closing = null;
+// The factor by which the current playback exceeds the selected speed.
+let speedFactor = 1;
+// Identifies the running call of `playUntil`, or is null if there is none.
+let fastForward = null;
+
+// Returns the latest time that can be displayed.
+const endOfRun = () => Math.min(runResult.ended, restrictions?.end ?? Infinity);
 
 // Loads the empty viewer into the iframe and keeps a copy of its markup for later resets.
 async function openFrame(html) {
@@ -23,6 +30,8 @@ async function openFrame(html) {
 // Displays the latest run without changing the current time.
 function showResult() {
   viewer?.stopPlaying();
+  fastForward = null;
+  now = Math.min(now, endOfRun());
   closing?.abort();
   closing = new AbortController();
   const { body, activeElement } = FRAME.contentDocument;
@@ -31,13 +40,16 @@ function showResult() {
   body.prepend(...FRAME.blank.map((part) => part.cloneNode(true)));
   viewer = FRAME.contentWindow.showRuns([runResult.page], {
     at: now,
-    end: runResult.ended,
-    speed: () => SPEEDS[$("speed").value],
+    get end() {
+      return endOfRun();
+    },
+    speed: () => SPEEDS[$("speed").value] * speedFactor,
     signal: closing.signal,
     moved: (at) => {
-      stopTime();
       now = Math.round(at);
-      drawMoment();
+      stopTime();
+      if (now > endOfRun()) seek(now);
+      else drawMoment();
     },
     passed: (at) => {
       now = at;
@@ -45,30 +57,23 @@ function showResult() {
     },
     ended: async () => {
       if (await extendScript()) startTime();
-      else drawClock();
+      else drawMoment();
     },
     toggle: toggleTime,
     chosen: (name) => name && choose(name),
     presentation: (isPresentation) => document.body.classList.toggle("presentation", isPresentation),
-    actions: actionsFor,
+    actions: (node) => (restrictions?.actions ?? actionsFor)(node),
     toggleLink,
   });
   if (heartbeats) viewer.setHeartbeats(heartbeats);
   // Restore keyboard focus to the card that had it.
   if (focused !== undefined) body.querySelector(`.card[data-node="${focused}"]`)?.focus({ preventScroll: true });
-  fitFrame();
   drawMoment();
-}
-
-// In the single-column layout, sizes the iframe to fit its content.
-function fitFrame() {
-  const isColumn = matchMedia("(max-width: 1000px)").matches;
-  FRAME.style.height = isColumn ? `${FRAME.contentDocument.documentElement.scrollHeight}px` : "";
 }
 
 // Jumps to a time, rounded to whole microseconds as the engine requires.
 function seek(at) {
-  now = Math.round(Math.max(0, Math.min(at, runResult.ended)));
+  now = Math.round(Math.max(0, Math.min(at, endOfRun())));
   viewer.seek(now);
   drawMoment();
 }
@@ -78,6 +83,7 @@ function drawMoment() {
   drawClock();
   drawTerminal();
   fetchHeartbeats();
+  dispatchEvent(new Event("moment"));
 }
 
 function drawClock() {
@@ -109,15 +115,45 @@ async function fetchHeartbeats() {
   viewer.setHeartbeats(heartbeats);
 }
 
-const isPlaying = () => viewer?.isPlaying() ?? false;
+const isPlaying = () => fastForward !== null || (viewer?.isPlaying() ?? false);
 
 function stopTime() {
+  const wasPlaying = isPlaying();
   viewer?.stopPlaying();
-  if (runResult) drawClock();
+  fastForward = null;
+  if (wasPlaying) drawMoment();
 }
 
-// Extends the script by one minute. Returns false if the run ended with a failure.
-const extendScript = async () => runResult.ending === "done" && change({ ask: "go-on", text: TEXT.value });
+// Extends the script by one minute. Returns false if the run ended with a failure or has a fixed
+// end.
+const extendScript = async () =>
+  runResult.ending === "done" && restrictions?.end === undefined && change({ ask: "go-on", text: TEXT.value });
+
+// The duration of one leg of `playUntil`, and the maximum number of legs.
+const LEG_MS = 400;
+const LEGS_MAX = 10;
+
+// Plays quickly up to the given time. The legs end at events, so quiet periods take little time.
+// Returns false if the user or a new run interrupts the playback.
+async function playUntil(until) {
+  stopTime();
+  const end = Math.min(until, endOfRun());
+  const token = (fastForward = {});
+  const times = [...new Set(runResult.page.events.map(({ at }) => at).filter((at) => now < at && at < end)), end];
+  const stride = Math.ceil(times.length / LEGS_MAX);
+  const stops = [now, ...times.filter((_, index) => (times.length - 1 - index) % stride === 0)];
+  const isAnimated = now < end && !matchMedia("(prefers-reduced-motion: reduce)").matches;
+  const began = performance.now();
+  for (let position = 0; isAnimated && position < stops.length - 1; position = (performance.now() - began) / LEG_MS) {
+    const leg = Math.floor(position);
+    seek(stops[leg] + (position - leg) * (stops[leg + 1] - stops[leg]));
+    await new Promise(requestAnimationFrame);
+    if (fastForward !== token) return false;
+  }
+  fastForward = null;
+  seek(end);
+  return true;
+}
 
 // Skips ahead by the given number of seconds.
 const skip = (seconds) => enqueue(() => skipNow(seconds));
@@ -144,9 +180,10 @@ $("speed").addEventListener("input", drawSpeed);
 drawSpeed();
 
 // Starts playback.
-function startTime() {
+function startTime(factor = 1) {
+  speedFactor = factor;
   viewer.play();
-  drawClock();
+  drawMoment();
 }
 
 const toggleTime = () => (isPlaying() ? stopTime() : startTime());
@@ -164,14 +201,14 @@ $("jumps").append(
 
 // Shortcuts work everywhere except in form fields and the scrollable terminal output.
 function handleKey(event) {
-  if (!runResult || $("playground-screen").hidden || event.defaultPrevented || event.target.matches("select, textarea, input:not([type=checkbox]), #printed")) return;
-  if (event.ctrlKey || event.metaKey || event.altKey) return;
+  if (!runResult || $("playground-screen").hidden || event.defaultPrevented) return;
+  if (event.target.matches("select, textarea, input:not([type=checkbox]), #printed, #glossary")) return;
+  if ($("picker").open || event.ctrlKey || event.metaKey || event.altKey) return;
   if (JUMPS[event.key]) skip(JUMPS[event.key]);
   else if (event.view === window) viewer.handleKey(event);
 }
 addEventListener("keydown", handleKey);
 
 $("live").addEventListener("click", toggleTime);
-$("back").addEventListener("click", () => viewer.goBack());
-$("next").addEventListener("click", () => viewer.goForward());
-addEventListener("resize", () => runResult && fitFrame());
+$("back").addEventListener("click", () => viewer?.goBack());
+$("next").addEventListener("click", () => viewer?.goForward());

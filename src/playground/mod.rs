@@ -168,7 +168,7 @@ fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
         Check::Question(question) => {
             json!({ "text": question.text, "choices": question.choices, "typed": true })
         }
-        Check::Goal(goal) => json!({ "text": goal.text, "typed": false }),
+        Check::Goal(goal) => json!({ "text": goal.text, "typed": false, "without": goal.without }),
     });
     Ok(json!({
         "text": initial,

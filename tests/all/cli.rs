@@ -281,7 +281,7 @@ fn unmet_lesson_goal_names_the_condition() {
     let starter = sim(&["lesson", "4", "--ground", "-"]);
     let text = stdout(&starter);
     assert!(text.starts_with(
-        "# Start over and kill the same two nodes, but keep the cluster available.\n"
+        "# Kill the same two nodes, 7000 and 7001, but keep the cluster available.\n"
     ));
     assert!(text.contains("# Do not use these steps: start, restart.\n"), "{text}");
     let check = sim(&["lesson", "4", "--check", &file("ground_4.toml", text)]);

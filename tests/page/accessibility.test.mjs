@@ -2,44 +2,58 @@
 // mode. Run by `.ci/page`, which installs axe-core in TOOLS.
 
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { test } from "node:test";
 
-import { card, cluster, open, perform, headline } from "./browser.mjs";
-
-const AXE = readFileSync(join(process.env.TOOLS, "node_modules", "axe-core", "axe.min.js"), "utf8");
-
-// Returns the serious and critical axe-core violations in the page and its iframe.
-async function axeViolations(page) {
-  const found = [];
-  for (const frame of page.frames()) {
-    await frame.evaluate(AXE);
-    const { violations } = await frame.evaluate(() => axe.run(document, { iframes: false, resultTypes: ["violations"] }));
-    const bad = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));
-    found.push(...bad.map(({ id, nodes }) => `${id}: ${nodes.map(({ target }) => target.join(" ")).join(", ")}`));
-  }
-  return found;
-}
+import { axeViolations, card, cluster, headline, open, perform, settle, withTool, write } from "./browser.mjs";
 
 const SCREENS = {
   "a laptop": { viewport: { width: 1280, height: 800 } },
-  "a laptop in dark mode": { viewport: { width: 1280, height: 800 }, colorScheme: "dark" },
   "a phone": { viewport: { width: 390, height: 844 }, hasTouch: true, isMobile: true },
 };
 for (const [screen, options] of Object.entries(SCREENS)) {
-  test(`on ${screen}, axe-core finds no serious violations`, async (t) => {
-    const page = await open(t, undefined, options);
-    await card(page, "7000").click();
-    assert.deepEqual(await axeViolations(page), []);
-    await perform(page, "Kill 7000");
-    // Check each phase: unanswered ping, PFAIL and FAIL.
-    for (const seconds of ["+1 s", "+1 s", "+5 s"]) {
-      await perform(page, seconds);
-      assert.deepEqual(await axeViolations(page), []);
+  test(`on ${screen}, axe-core finds no serious violations in light or dark mode`, async (t) => {
+    const page = await open(t, undefined, { ...options, reducedMotion: "reduce" });
+    async function check(state) {
+      for (const colorScheme of ["light", "dark"]) {
+        await page.emulateMedia({ colorScheme });
+        assert.deepEqual(await axeViolations(page), [], `${state}, ${colorScheme}`);
+      }
     }
+    if (options.isMobile) await perform(page, "Continue");
+    await card(page, "7000").click();
+    await check("a question and a node's menu");
+    await page.getByRole("button", { name: "7003, its replica" }).click();
+    await settle(page);
+    for (const action of ["Kill 7000", "7001> cluster nodes", "+1 s", "+1 s", "7001> cluster nodes"]) {
+      await perform(page, action);
+    }
+    await check("failure flags in the terminal");
+    await perform(page, "Answer");
+    await check("the answer");
+    await perform(page, "Check");
+    await perform(page, "Check my solution");
+    await page.getByText("Not yet").waitFor();
+    await perform(page, "Common commands");
+    await check("a verdict and the command menu");
+    for (const tool of ["Settings", "Glossary"]) await withTool(page, tool, () => check(tool));
+    await write(page, "nonsense");
+    await page.locator("#share").click();
+    await page.locator("#notice").waitFor();
+    await check("the editor with an error, and a notice");
+    await page.locator("#pick").click();
+    await check("the picker");
   });
 }
+
+test("a lesson can be followed with the Enter key alone", async (t) => {
+  const page = await open(t, undefined, { reducedMotion: "reduce" });
+  await page.getByRole("button", { name: "7003, its replica" }).focus();
+  for (let press = 0; press < 6; press++) {
+    await page.keyboard.press("Enter");
+    await settle(page);
+  }
+  assert.match(await page.locator("#task .verdict").textContent(), /^You were right/);
+});
 
 test("a node can be killed by keyboard, and focus returns to its card", async (t) => {
   const page = await open(t);

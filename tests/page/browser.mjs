@@ -2,6 +2,7 @@
 // output of `web/build`), CHROMIUM (the browser) and TOOLS (a directory with playwright-core).
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, before } from "node:test";
@@ -38,7 +39,42 @@ export async function openPage(t, address, { script, ...options } = {}) {
 export async function open(t, address = FILE, options = {}) {
   const page = await openPage(t, address.includes("#") ? address : `${address}#playground`, options);
   await cluster(page).locator(".card").first().waitFor();
+  await settle(page);
   return page;
+}
+
+// Waits until the playground has finished opening its content and has no queued actions.
+export const settle = (page) =>
+  page.evaluate(async () => {
+    let last;
+    while (last !== queue) await (last = queue).then(() => opening).then(() => new Promise(setTimeout));
+  });
+
+// Chooses a lesson, challenge or scenario in the picker.
+export async function pick(page, name) {
+  await page.locator("#pick").click();
+  const link = page.locator("#catalogue").getByRole("link", { name }).first();
+  const hash = await link.getAttribute("href");
+  await link.click();
+  await page.waitForFunction((hash) => openedHash === hash, hash);
+  await settle(page);
+}
+
+// Calls `action` while a tool (Scenario, Settings or Glossary) is open in the drawer.
+export async function withTool(page, name, action) {
+  if (await page.locator("#drawer").isHidden()) await page.locator("#tools").click();
+  await page.locator("#drawer-tabs").getByRole("button", { name }).click();
+  const result = await action();
+  await page.locator("#close-tools").click();
+  return result;
+}
+
+// Replaces the editor's text and waits for the scenario to run. The editor stays open.
+export async function write(page, text) {
+  const before = await page.evaluate(() => (showTool("script"), runCount));
+  await page.locator("#text").fill(text);
+  await page.waitForFunction((before) => runCount > before, before);
+  await page.evaluate(() => ENGINE.last);
 }
 
 export const cluster = (page) => page.frameLocator("#view");
@@ -84,28 +120,78 @@ async function drawLine(page, one, other) {
 // - `cut 7000 7001` drags between two nodes.
 // - Anything else is entered as a scenario step.
 export async function perform(page, action) {
-  const done = page.evaluate(() => runCount);
   const [, port, command] = /^(\d+)> (.*)$/.exec(action) ?? [];
   const [, name, node] = /^([A-Z][a-z ]+)(?: (\d+))?$/.exec(action) ?? [];
   const [, one, other] = /^cut (\d+) (\d+)$/.exec(action) ?? [];
-  const before = await done;
-  if (action.startsWith("+")) return page.getByRole("button", { name: action, exact: true }).click();
   if (port) {
     await page.locator("#port").selectOption(port);
     await page.locator("#command").fill(command);
     await page.locator("#command").press("Enter");
   } else if (node) {
     await clickAction(page, node, name);
-  } else if (name) {
-    await page.getByRole("button", { name, exact: true }).click();
+  } else if (name || action.startsWith("+")) {
+    await page.getByRole("button", { name: action, exact: true }).click();
   } else if (one) {
     await drawLine(page, one, other);
   } else {
-    await page.locator("#step").fill(action);
-    await page.locator("#step").press("Enter");
+    await withTool(page, "Scenario", async () => {
+      await page.locator("#step").fill(action);
+      await page.locator("#step").press("Enter");
+    });
   }
-  const isOver = (before) => !$("notice").hidden || (runCount > before && !$("command").value && !$("step").value);
-  await page.waitForFunction(isOver, before);
-  await page.evaluate(() => ENGINE.last);
-  assert.ok(await page.locator("#notice").isHidden(), `${action}: ${await page.locator("#notice").textContent()}`);
+  await settle(page);
+  assert.equal(await page.locator("#notice p").textContent(), "", action);
+}
+
+// Returns the serious and critical axe-core violations in the page and its iframe.
+export async function axeViolations(page) {
+  const source = readFileSync(join(TOOLS, "node_modules", "axe-core", "axe.min.js"), "utf8");
+  const found = [];
+  for (const frame of page.frames()) {
+    if (await frame.evaluate(() => !window.axe)) await frame.evaluate(source);
+    const { violations } = await frame.evaluate(() => axe.run(document, { iframes: false, resultTypes: ["violations"] }));
+    const bad = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));
+    found.push(...bad.map(({ id, nodes }) => `${id}: ${nodes.map(({ target }) => target.join(" ")).join(", ")}`));
+  }
+  return found;
+}
+
+// Runs in the playground's document. Returns the parts that overlap or do not fit.
+function layoutErrors() {
+  const errors = [];
+  const nameOf = (part) => part.id || `"${part.textContent.trim().slice(0, 30)}"`;
+  const visible = (root, selector) => [...root.querySelectorAll(selector)].filter((part) => part.checkVisibility());
+  // Checks that the parts lie within the container and do not overlap each other.
+  function check(container, parts) {
+    const { clientWidth, clientHeight } = container;
+    const isRoot = container.tagName === "HTML";
+    const outer = isRoot ? new DOMRect(0, 0, clientWidth, clientHeight) : container.getBoundingClientRect();
+    const boxes = parts.map((part) => part.getBoundingClientRect());
+    boxes.forEach((box, index) => {
+      const excess = [outer.left - box.left, outer.top - box.top, box.right - outer.right, box.bottom - outer.bottom];
+      if (Math.max(...excess) > 1) errors.push(`${nameOf(parts[index])} is cut off`);
+      boxes.slice(0, index).forEach((other, earlier) => {
+        const width = Math.min(box.right, other.right) - Math.max(box.left, other.left);
+        const height = Math.min(box.bottom, other.bottom) - Math.max(box.top, other.top);
+        if (width > 1 && height > 1) errors.push(`${nameOf(parts[index])} overlaps ${nameOf(parts[earlier])}`);
+      });
+    });
+  }
+  const [root, inner] = [document.documentElement, FRAME.contentDocument.documentElement];
+  if (root.scrollWidth > root.clientWidth || root.scrollHeight > root.clientHeight) errors.push("the page scrolls");
+  const controls = ":is(#top, #playback, #task-actions, #prompt, #commands) :is(a, button, input, select, output)";
+  check(root, visible(root, `#view, #notice, #stages, #task-body, #printed, #drawer, ${controls}`));
+  check(inner, visible(inner, ".what, .card"));
+  check($("task-body"), visible(root, ".sentence, .choices button, #task .question, #task .verdict"));
+  for (const part of visible(root, "#task-body, #printed")) {
+    if (part.scrollWidth > part.clientWidth) errors.push(`${part.id} scrolls sideways`);
+  }
+  return errors;
+}
+
+// Asserts that the nodes, the current sentence and all controls are on the screen without overlap.
+export async function assertFits(page, message) {
+  // The viewer adapts to a new size on the next frame.
+  await page.evaluate(() => new Promise(requestAnimationFrame));
+  assert.deepEqual(await page.evaluate(layoutErrors), [], message);
 }

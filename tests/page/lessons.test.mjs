@@ -1,104 +1,237 @@
-// Browser tests that work through every lesson at laptop, projector and phone sizes.
+// Browser tests that complete every lesson by clicking only, on a laptop and on a phone.
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { cluster, open, perform } from "./browser.mjs";
+import { FILE, assertFits, card, cluster, clickAction, open, perform, settle, textOf } from "./browser.mjs";
+import { assertOneMoment } from "./truth.mjs";
 
-// The test data for each lesson. `does` lists the actions in the lesson's task. `printed` matches
-// the expected terminal output, and `says` matches the expected text in the viewer. A command with
-// `until` is repeated until its output matches. `goal` lists the actions that reach the lesson's
-// goal.
+// The test data for each lesson. `guess` is the correct prediction. `shows` has one pattern for each
+// action of the experiment, which confirms what the lesson's next sentence says about the screen.
+// `check` is the correct answer or a list of clicks that reaches the goal, and `explored` matches
+// the screen after all buttons in the last stage have been pressed.
 const FIVE = "+5 s";
+const SERVED = /All slots are served/;
 const LESSONS = [
-  { does: ["Kill 7000", { type: "7003> get b", until: /"hello"/ }], goal: ["Start over", "Kill 7003"] },
   {
-    does: ["cut 7000 7001", FIVE, "7001> cluster nodes", "7002> cluster nodes"],
-    printed: /:7000@17000 master,fail\? .*7002 cluster nodes(?!.*fail)/s,
-    goal: ["Start over", "Cut off 7000", FIVE, FIVE],
-  },
-  { does: ["Kill 7000", "+1 s", "+1 s", "+1 s", "+1 s", "+1 s", "+1 s"], pattern: /served/ },
-  { does: ["Kill 7000", "Kill 7001", FIVE, FIVE], goal: ["Start over", "Kill 7000", FIVE, FIVE, "Kill 7001"] },
-  {
-    does: ["Kill 7000", "Kill 7003", "7001> get c", FIVE, "7001> get c"],
-    printed: /"hello".*CLUSTERDOWN The cluster is down/s,
-    goal: ["Start over", "Kill 7003", "Kill 7004"],
+    guess: "7003, its replica",
+    shows: [/No node has noticed/, /MOVED 3300 127.0.0.1:7000$/, /7003=master/, /"hello"$/],
+    check: ["Kill 7003"],
+    explored: /:7003@17003 master .* 0-5460/,
   },
   {
-    does: ["Start 7000", "+1 s", "7000> get b", "7000> redis-cli -c -p 7000 get b"],
-    printed: /MOVED 3300 127\.0\.0\.1:7003.*"new"/s,
-    goal: ["7004> cluster failover"],
-  },
-  { does: ["kill zone m2", FIVE, FIVE], goal: ["Start over", "7000> cluster failover", FIVE, "kill zone m2"] },
-  { does: ["7000> debug sleep 6", "7000> set b new", FIVE, "7003> get b"], printed: /set b new\s*OK.*get b\s*"old"/s },
-  { does: ["Kill 7000", "+½ s", "Start 7000", FIVE, "7000> dbsize", "7003> dbsize"], printed: /\(integer\) 0.*\(integer\) 0/s },
-  {
-    does: ["Cut off 7000", "7000> set b red", FIVE, "7000> set b green", "7003> set b blue", "Heal network", FIVE, "7003> get b"],
-    printed: /red\s*OK.*green\s*\(error\) CLUSTERDOWN.*blue\s*OK.*"blue"/s,
+    guess: "nothing: it stays a master",
+    shows: [/7000=master/, /PFAIL/, /:7000@17000 master,fail\? /, /7002 cluster nodes(?!.*fail)/],
+    check: ["Cut off 7000"],
+    explored: /All nodes are healthy/,
   },
   {
-    does: ["hold REPLICATION 7000 -> 7006", "7000> set b new; wait 1 1000", "kill 7000 7003", FIVE, FIVE, "7006> get b"],
-    printed: /\(integer\) 1.*"old"/s,
+    guess: "b for 3 to 6 seconds, c for about one",
+    shows: [/7000 is killed/, /^(?!.*\bFAIL)/, /\bFAIL.*7003=replica/, SERVED],
+    check: "no",
+    explored: /7003=master/,
   },
   {
-    does: [
-      ...["power-off zone east", FIVE, FIVE, "7003> cluster failover", FIVE, FIVE, "7003> cluster failover force", FIVE, FIVE],
-      ...["7003> cluster failover takeover", "7005> cluster failover takeover"],
+    guess: "nothing",
+    shows: [/7000 and 7001/, /PFAIL/, /^(?!.*\bFAIL).*7003=replica 7004=replica/],
+    check: ["Kill 7000", FIVE, FIVE, "Kill 7001"],
+    explored: SERVED,
+  },
+  {
+    guess: "CLUSTERDOWN",
+    shows: [/7000 and 7003/, /"hello"$/, /\bFAIL/, /CLUSTERDOWN The cluster is down$/],
+    check: ["Kill 7003", "Kill 7004"],
+    explored: /7003=replica/,
+  },
+  {
+    guess: "a replica of 7003",
+    shows: [/7003=master/, /7000=replica/, /MOVED 3300 127.0.0.1:7003$/, /7003=master.*"new"$/],
+    check: ["7004> cluster failover"],
+    explored: /7000=master/,
+  },
+  {
+    guess: "no, the cluster goes down and stays so",
+    shows: [/7001 and 7003/, /PFAIL.*7000=replica/, /7000=replica.*7004=replica/],
+    check: ["7000> cluster failover", FIVE, "kill zone m2"],
+    explored: SERVED,
+  },
+  {
+    guess: "old",
+    shows: [/no reply yet\)$/, /set b new\(no reply yet\)$/, /7003=master.*set b newOK$/, /"old"$/],
+    check: "less than 2 seconds",
+    explored: /debug sleep 4OK$/,
+  },
+  {
+    guess: "0",
+    shows: [/7000 is killed/, /^(?!.*FAIL)/, /^(?!.*FAIL)/, /7000=master/, /7000 dbsize\(integer\) 0$/, /7003 dbsize\(integer\) 0$/],
+    check: "100",
+    explored: /\(integer\) 100$/,
+  },
+  {
+    guess: "OK, and the write is lost",
+    shows: [/7000=master/, /redOK$/, /7003=master/, /CLUSTERDOWN/, /blueOK$/, /7000=master.*7003=master/, /7000=replica/, /"blue"$/],
+    check: "white",
+    explored: /set b redOK$/,
+  },
+  {
+    guess: "no",
+    shows: [/7006=replica/, /\(integer\) 1$/, /7000 and 7003/, /7006=master/, /"old"$/],
+    check: "yes",
+    explored: /wait 2 1000 ?\(integer\) 1$/,
+  },
+  {
+    guess: "nothing",
+    shows: [
+      ...[/7003=replica/, /7003=replica/, /failoverOK$/, /7003=replica/, /forceOK$/, /7003=replica/],
+      ...[/7003=master/, /All slots are served.*7005=master/],
     ],
-    pattern: /7005 master/,
+    check: "any one of them",
+    explored: /7000=master.*7003=master/,
   },
-  { does: ["kill 7001", FIVE, "7002> cluster nodes"], printed: /:7000@17000 master [^:]* connected 0-5460/ },
+  {
+    guess: "7000 has all of them",
+    shows: [/7001 is killed/, /7004=master/, /:7000@17000 master [^:]* connected 0-5460/],
+    check: "some slots have moved, and one has to be repaired",
+    explored: SERVED,
+  },
 ];
 
-// Runs playback briefly and stops it again.
-async function watch(page) {
-  const before = await page.evaluate(() => now);
-  const live = page.locator("#live");
-  await live.click();
-  await page.waitForFunction((before) => now > before + 200_000, before);
-  await live.click();
-  assert.equal(await live.textContent(), "Run");
+// Runs in the playground's document. Returns the caption, each node's role and the last command.
+function describeScreen() {
+  const all = (selector) => [...FRAME.contentDocument.querySelectorAll(selector)];
+  const role = (card) => `${card.querySelector("b").textContent}=${/master|replica/.exec(card.querySelector(".role")?.textContent)}`;
+  const parts = [...all(".what, .why").map((part) => part.textContent), ...all(".card").map(role).sort()];
+  return [...parts, $("printed").lastElementChild?.textContent].join(" ").replace(/\s+/g, " ").trim();
 }
 
-async function takeLesson(page, number, { does, printed, pattern, goal }) {
-  // The first lesson is already open.
-  if (number > 1) await page.locator("#lessons").selectOption({ index: number });
-  await page.locator("#lesson h2").getByText(`${number}. `).waitFor();
-  await page.locator("#lesson button").first().click();
-  const task = await page.locator("#lesson .task").textContent();
-  for (const action of does) {
-    const { type = action, until } = action;
-    // The lesson's task must mention every command and time skip that the test uses.
-    const named = type.replace(/^\d+> /, "");
-    if (/^\+|^[a-z-]+ [^\d]/.test(named)) assert.ok(task.includes(named), `the task of lesson ${number} should mention ${named}`);
-    await perform(page, type);
-    for (let attempt = 1; until && !until.test(await page.locator("#printed pre").last().textContent()); attempt++) {
-      assert.ok(attempt < 15, `${number}: ${type} never gave the expected output`);
-      await perform(page, type);
-    }
+// Runs in the playground's document. Returns true if the last command's flags need no scrolling.
+function areFlagsVisible() {
+  const outer = $("printed").getBoundingClientRect();
+  const boxes = [...$("printed").querySelectorAll(":scope > :last-child .flag")].map((flag) => flag.getBoundingClientRect());
+  return boxes.every(({ top, bottom, height }) => height && top >= outer.top && bottom <= outer.bottom);
+}
+
+const taskButton = (page, name) => page.locator("#task").getByRole("button", { name, exact: true });
+const primary = (page) => page.locator("#task .primary");
+const taskText = (page) => page.locator("#task-body").textContent();
+
+async function verify(page) {
+  await settle(page);
+  const place = `${await page.locator("#kind").textContent()}: ${await taskText(page)}`;
+  await assertFits(page, place);
+  await assertOneMoment(page);
+  assert.equal(await page.locator("#notice p").textContent(), "", place);
+}
+
+async function click(page, target) {
+  await target.click();
+  await verify(page);
+}
+
+// Performs one action of a goal with the node menus, the command menu or a button.
+async function clickGoalAction(page, action) {
+  const [, node, command] = /^(\d+)> (.*)$/.exec(action) ?? [];
+  if (command) await clickAction(page, node, "Send a command");
+  if (/^[A-Z]/.test(action)) await perform(page, action).then(() => verify(page));
+  else await click(page, page.getByRole("button", { name: command ?? action, exact: true }));
+}
+
+async function takeLesson(page, number, { guess, shows, check, explored }) {
+  await page.locator("#kind").getByText(`Lesson ${number} of`).waitFor();
+  await verify(page);
+  if (await taskButton(page, "Continue").count()) await click(page, primary(page));
+  await click(page, taskButton(page, guess));
+  for (const pattern of shows) {
+    await click(page, primary(page));
+    assert.match(await page.evaluate(describeScreen), pattern, `lesson ${number}: ${await taskText(page)}`);
+    if (/fail\\\?/.test(pattern.source)) assert.ok(await page.evaluate(areFlagsVisible));
   }
-  if (printed) assert.match(await page.locator("#printed").textContent(), printed, `lesson ${number}`);
-  if (pattern) await cluster(page).locator("body").getByText(pattern).first().waitFor();
-  await watch(page);
-  await perform(page, "7005> ping");
-  if (!goal) return;
-  await page.getByRole("button", { name: "Show the answer" }).click();
-  await page.getByRole("button", { name: "Check my solution" }).waitFor();
-  for (const action of goal) await perform(page, action);
-  await page.getByRole("button", { name: "Check my solution" }).click();
-  await page.waitForFunction(() => [...document.querySelectorAll("#lesson .feedback")].at(-1).textContent);
-  assert.equal(await page.locator("#lesson .feedback").last().textContent(), "Goal reached.", `lesson ${number}`);
+  await click(page, taskButton(page, "Show the answer"));
+  assert.match(await taskText(page), /^You were right/);
+  await click(page, primary(page));
+  if (Array.isArray(check)) {
+    for (const action of check) await clickGoalAction(page, action);
+    await taskButton(page, "Check my solution").click();
+    await page.locator("#task .verdict").waitFor();
+    assert.ok(await page.evaluate(() => now === runResult.ended), "the picture should show the judged moment");
+    await verify(page);
+  } else {
+    await click(page, taskButton(page, check));
+  }
+  assert.match(await page.locator("#task .verdict").textContent(), /^(Goal reached|Correct)/, `lesson ${number}`);
+  await click(page, taskButton(page, "Explore further"));
+  for (const action of await page.locator("#task .inline").all()) await click(page, action);
+  assert.match(await page.evaluate(describeScreen), explored, `lesson ${number}`);
+  await primary(page).click();
 }
 
-const SCREENS = {
-  "a laptop": { viewport: { width: 1280, height: 800 } },
-  "a projector": { viewport: { width: 1024, height: 768 } },
-  "a phone": { viewport: { width: 390, height: 844 }, hasTouch: true, isMobile: true },
-};
-for (const [screen, options] of Object.entries(SCREENS)) {
-  test(`on ${screen}, every lesson's instructions give the expected result`, async (t) => {
-    const page = await open(t, undefined, options);
+const LAPTOP = { viewport: { width: 1280, height: 800 } };
+const PHONE = { viewport: { width: 390, height: 844 }, hasTouch: true, isMobile: true };
+
+for (const [screen, options] of Object.entries({ "a laptop": LAPTOP, "a phone": PHONE })) {
+  test(`on ${screen}, every lesson can be completed by clicking`, async (t) => {
+    const page = await open(t, FILE, { ...options, reducedMotion: "reduce" });
+    assert.equal(await page.evaluate(() => LIBRARY.lessons.length), LESSONS.length);
     for (const [index, lesson] of LESSONS.entries()) await takeLesson(page, index + 1, lesson);
+    await page.locator("#kind").getByText("Challenge 1").waitFor();
   });
 }
 
+test("the nodes, the sentence and the input fit beside a keyboard and in landscape", async (t) => {
+  const page = await open(t, `${FILE}#lesson=2`, { ...PHONE, reducedMotion: "reduce" });
+  await perform(page, "Observe");
+  for (let step = 0; step < 2; step++) await click(page, primary(page));
+  await perform(page, "7001> cluster nodes");
+  for (const [width, height, isTyping] of [[390, 480, true], [390, 664], [844, 390], [768, 1024], [1024, 768]]) {
+    await page.setViewportSize({ width, height });
+    await page.locator("#command")[isTyping ? "focus" : "blur"]();
+    await assertFits(page, `${width}x${height}`);
+    assert.ok(await page.locator(".sentence").isVisible());
+    assert.ok(await page.evaluate(areFlagsVisible), `${width}x${height}`);
+  }
+});
+
+test("a lesson withdraws its text when the picture shows another moment", async (t) => {
+  const page = await open(t, FILE, LAPTOP);
+  await perform(page, "Observe");
+  // The lesson also accepts its steps from the node's menu and the terminal.
+  for (const action of ["Kill 7000", "7003> get b"]) await perform(page, action);
+  const [sentence, text] = [await taskText(page), await textOf(page)];
+  assert.match(sentence, /^7003 still redirects/);
+  for (const leave of [() => perform(page, "Kill 7001"), () => page.locator("#back").click()]) {
+    await leave();
+    assert.match(await taskText(page), /^You are exploring/);
+    await perform(page, "Back to the lesson");
+    assert.deepEqual([await taskText(page), await textOf(page)], [sentence, text]);
+  }
+  // A wait is played, and the next sentence appears only when it is over.
+  await click(page, primary(page));
+  assert.match(await taskText(page), /^At first nothing happens/);
+  await perform(page, "Skip ahead");
+  assert.match(await taskText(page), /^The cluster has changed/);
+  assert.match(await card(page, "7003").textContent(), /master/);
+});
+
+test("a played wait stops at the moment that the next sentence describes", async (t) => {
+  const page = await open(t, `${FILE}#lesson=9`, LAPTOP);
+  await perform(page, "Observe");
+  await click(page, primary(page));
+  const before = await page.evaluate(() => now);
+  await primary(page).click();
+  await page.getByText("Restart the node").waitFor();
+  assert.deepEqual(await page.evaluate(() => [now, isPlaying()]), [before + 500_000, false]);
+});
+
+test("a goal offers only allowed actions, and its verdict waits for the picture", async (t) => {
+  const page = await open(t, `${FILE}#lesson=2`, LAPTOP);
+  await perform(page, "Check");
+  await card(page, "7000").click();
+  assert.doesNotMatch(await cluster(page).locator(".menu").textContent(), /Kill|Pause|Restart/);
+  await perform(page, "Cut off 7000");
+  await taskButton(page, "Check my solution").click();
+  const firstSight = await page.waitForFunction(`$("task").querySelector(".verdict") && (${describeScreen})()`);
+  assert.match(await firstSight.jsonValue(), /7003=master/);
+  assert.match(await taskText(page), /Goal reached/);
+  await page.keyboard.press("Home");
+  assert.doesNotMatch(await taskText(page), /Goal reached/);
+});

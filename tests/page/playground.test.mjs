@@ -10,7 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 
-import { FILE, card, cluster, clickAction, open, perform, headline, textOf } from "./browser.mjs";
+import { FILE, card, clickAction, cluster, headline, open, perform, pick } from "./browser.mjs";
+import { settle, textOf, withTool, write } from "./browser.mjs";
 
 const { SIM, PLAYGROUND } = process.env;
 const directory = mkdtempSync(join(tmpdir(), "sim-playground-"));
@@ -18,14 +19,6 @@ after(() => rmSync(directory, { recursive: true }));
 
 // Advances the clock without going through the controls.
 const pass = (page, seconds) => page.evaluate((seconds) => seek(now + seconds * 1e6), seconds);
-
-// Replaces the editor's text and waits for the scenario to run.
-async function write(page, text) {
-  const before = await page.evaluate(() => runCount);
-  await page.locator("#text").fill(text);
-  await page.waitForFunction((before) => runCount > before, before);
-  await page.evaluate(() => ENGINE.last);
-}
 
 const scenario = (steps, above = "") => `${above}
 [config]
@@ -38,21 +31,9 @@ formed = true
 steps = ${JSON.stringify(steps)}
 `;
 
-// Works through the first lesson and checks that the saved scenario has the same fingerprint under
-// `sim run`.
-async function learn(page) {
-  await page.getByRole("button", { name: "7003, its replica" }).click();
-  await clickAction(page, "7000", "Kill");
-  await cluster(page).getByText(/^7000 is killed/).waitFor();
-  await pass(page, 10);
-  assert.match(await card(page, "7003").textContent(), /master/);
-  await page.locator("#port").selectOption("7001");
-  await page.locator("#command").fill("cluster nodes");
-  await page.keyboard.press("Enter");
-  await page.locator("#printed").getByText(/myself,master/).waitFor();
-  await page.getByRole("button", { name: "Show the answer" }).click();
-  await page.getByText("You were right").waitFor();
-  await page.getByText(/7003 became the new master \d.* after the crash/).waitFor();
+test("a saved scenario has the same fingerprint under sim run, and can be opened again", async (t) => {
+  const page = await open(t);
+  for (const action of ["Kill 7000", "+5 s", "7001> cluster nodes", "Tools"]) await perform(page, action);
   const [download] = await Promise.all([page.waitForEvent("download"), page.locator("#save").click()]);
   const file = join(directory, "saved.toml");
   await download.saveAs(file);
@@ -61,15 +42,36 @@ async function learn(page) {
   assert.match(stdout, /redis-cli -p 7001 cluster nodes/);
   const fingerprint = await page.evaluate(() => runResult.page.fingerprint);
   assert.match(stderr, new RegExp(fingerprint));
-}
+  await pick(page, "Back too soon");
+  await page.locator("#file").setInputFiles(file);
+  await page.waitForFunction((fingerprint) => runResult.page.fingerprint === fingerprint, fingerprint);
+  assert.equal(await page.locator("#kind").textContent(), "Scenario");
+});
 
-test("the first lesson can be completed and saved", async (t) => learn(await open(t)));
-
-test("the first lesson works on a phone without horizontal scrolling", async (t) => {
-  const page = await open(t, FILE, { viewport: { width: 390, height: 844 }, hasTouch: true, isMobile: true });
-  await learn(page);
-  assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth));
-  assert.ok(await cluster(page).locator("html").evaluate((html) => html.scrollWidth <= innerWidth));
+test("the picker, links and the Back button switch the content", async (t) => {
+  const page = await open(t);
+  const kind = (text) => page.locator("#kind").getByText(text).waitFor();
+  await pick(page, "Ten of twelve");
+  await kind("Lesson 4 of 13");
+  const start = await textOf(page);
+  await perform(page, "Kill 7000");
+  await page.getByRole("link", { name: "Experiment" }).click();
+  await page.locator("#playground-screen").waitFor({ state: "hidden" });
+  await page.goBack();
+  await kind("Lesson 4 of 13");
+  assert.match(await textOf(page), /kill 7000/);
+  await pick(page, "Ten of twelve");
+  assert.equal(await textOf(page), start);
+  await pick(page, await page.locator("#catalogue ul a").first().textContent());
+  await kind("Scenario");
+  await page.goBack();
+  await kind("Lesson 4 of 13");
+  const problems = { "lesson=14": /no lesson 14/, "scenario=nope": /no scenario nope/, "challenge=%E0": /incomplete/ };
+  for (const [hash, problem] of Object.entries(problems)) {
+    await page.goto(`${FILE}#${hash}`);
+    await page.locator("#notice").getByText(problem).waitFor();
+    await kind("Lesson 1 of 13");
+  }
 });
 
 test("shortcuts work everywhere except in text fields", async (t) => {
@@ -102,7 +104,7 @@ test("actions are queued while the engine is busy", async (t) => {
   const before = await page.evaluate(() => now);
   await card(page, "7000").click();
   await page.evaluate(() => {
-    const buttons = [...FRAME.contentDocument.querySelectorAll(".menu button"), ...document.querySelectorAll("#actions button")];
+    const buttons = [...FRAME.contentDocument.querySelectorAll(".menu button"), ...document.querySelectorAll("#playback button")];
     const press = (name) => buttons.find(({ textContent }) => textContent === name).click();
     ["Kill", "+1 s", "+1 s", "+1 s"].forEach(press);
   });
@@ -132,8 +134,7 @@ test("the terminal accepts a redis-cli prefix, and a wait step advances the cloc
   await perform(page, "7002> redis-cli get a");
   assert.match(await page.locator("#printed").textContent(), /redis-cli -p 7002 get a/);
   const before = await page.evaluate(() => now);
-  await page.locator("#step").fill("wait 2.5s");
-  await page.locator("#step").press("Enter");
+  await perform(page, "wait 2.5s");
   await page.waitForFunction((at) => now === at, before + 2_500_000);
 });
 
@@ -154,6 +155,7 @@ test("an impossible action is reported and undone", async (t) => {
   await cluster(page).getByText(/^7000 is killed/).waitFor();
   await pass(page, 1);
   const text = await textOf(page);
+  await perform(page, "Tools");
   await page.locator("#step").fill("kill 7000");
   await page.locator("#step").press("Enter");
   await page.locator("#notice").getByText(/Cannot apply this change/).waitFor();
@@ -166,7 +168,7 @@ test("an action adds a step, and undo removes it", async (t) => {
   await clickAction(page, "7001", "Pause");
   await cluster(page).getByText(/^7001 is paused/).waitFor();
   assert.match(await textOf(page), /"after [\d.]+s pause 7001",/);
-  await page.locator("#undo").click();
+  await perform(page, "Undo");
   await page.waitForFunction(() => runResult.page.events.length === 0);
   assert.equal(await textOf(page), before);
 });
@@ -177,17 +179,18 @@ test("moving a slider reruns the scenario", async (t) => {
   await page.waitForFunction(() => runResult.page.events.some(({ is }) => is === "promoted"));
   const took = () => page.evaluate(() => runResult.page.events.find(({ is }) => is === "promoted").at - runResult.page.zero);
   const slow = await took();
-  await page.locator("#timeout").fill("0");
+  await withTool(page, "Settings", () => page.locator("#timeout").fill("0"));
   await page.waitForFunction(() => runResult.settings.timeout === 500);
   assert.ok((await took()) < slow / 2);
 });
 
 test("the server version can be changed", async (t) => {
   const page = await open(t);
-  await page.locator("#server").selectOption("valkey-9.1");
+  const choose = (version) => withTool(page, "Settings", () => page.locator("#server").selectOption(version));
+  await choose("valkey-9.1");
   await page.waitForFunction(() => runResult.settings.version === "valkey-9.1");
   assert.match(await textOf(page), /^version = "valkey-9\.1"$/m);
-  await page.locator("#server").selectOption("6.2.3");
+  await choose("6.2.3");
   await page.waitForFunction(() => runResult.settings.version === "6.2.3");
 });
 
@@ -259,14 +262,15 @@ test("a link from a newer version is reported", async (t) => {
 test("the session survives a reload, and links open in the same tab", async (t) => {
   const page = await open(t);
   const address = await page.evaluate((text) => urlOf(text), scenario(["wait 1m"], 'title = "Sent"'));
-  await perform(page, "Kill 7000");
-  const left = () => page.evaluate(() => [TEXT.value, now, lesson?.name]);
+  for (const action of ["Observe", "Kill 7000"]) await perform(page, action);
+  const left = () => page.evaluate(() => [TEXT.value, now, $("task").textContent]);
   const before = await left();
   await page.reload();
   await page.waitForFunction(([text, at]) => typeof now === "number" && TEXT.value === text && now === at, before);
+  await settle(page);
   assert.deepEqual(await left(), before);
   await page.goto(address);
-  await page.waitForFunction(() => TEXT.value.includes("Sent") && $("lesson").hidden);
+  await page.waitForFunction(() => TEXT.value.includes("Sent") && lesson === null);
 });
 
 // A link created by the first release of the playground. Such links must keep working.
@@ -286,6 +290,12 @@ test("a link from the first release gives the same run", async (t) => {
   }));
   assert.deepEqual([ending, Math.round(down / 1000)], ["done", 5401]);
   assert.match(commands.at(-1), /-p 7001 get b => "hello"/);
+});
+
+test("a challenge link from the second release opens its challenge", async (t) => {
+  const page = await open(t, `${FILE}#challenge=1.lost-write.3`);
+  assert.match(await page.locator("#kind").textContent(), /^Challenge 2\b/);
+  assert.match(await page.locator("#task").textContent(), /3 steps/);
 });
 
 test("the playground works without web workers", async (t) => {
