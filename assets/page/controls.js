@@ -183,6 +183,8 @@ addEventListener(
 document.title = RUNS[0].title;
 document.getElementById("link").hidden = Boolean(HOST.moved);
 document.body.classList.toggle("inside", Boolean(HOST.moved));
+// Large clusters keep their matrix, because it has the search box.
+document.body.classList.toggle("uneventful", !STOPS.length && Boolean(document.querySelector(".search[hidden]")));
 document.getElementById("run").textContent = RUNS.map(({ about }) => about).join(" · ");
 if (RUNS.length > 1) {
   const button = document.getElementById("difference");

@@ -11,21 +11,20 @@ const MIN_FLIGHT_MS = 450;
 const RINGS = new Map();
 const ringOf = (node, about) => RINGS.get(node)?.get(about);
 if (HAS_RINGS) {
+  const abbreviate = abbreviator(MEMBERS);
+  const ring = (about) => {
+    // A small ring has room for two characters.
+    const short = abbreviate(about).length > 2 ? "" : abbreviate(about);
+    return element("span", { "class": "ring", "data-short": short }, element("span", {}, nameOf(about)));
+  };
   for (const node of CARDS.keys()) {
-    const others = MEMBERS.filter((about) => about !== node);
-    RINGS.set(node, new Map(others.map((about) => [about, element("span", { class: "ring" }, element("span", {}, nameOf(about)))])));
+    RINGS.set(node, new Map(MEMBERS.filter((about) => about !== node).map((about) => [about, ring(about)])));
   }
 }
 
-// The maximum number of rings that can be labelled with peer names. Above this, the matrix is shown
-// as well.
-const NAMED_RINGS_MAX = 7;
-const ARE_NAMED = MEMBERS.length <= NAMED_RINGS_MAX + 1;
-document.body.classList.toggle("ringed", HAS_RINGS && ARE_NAMED && Boolean(HOST.moved));
-
 // The container element for each card's rings. The rings are hidden from screen readers because the
-// matrix has the same information.
-const ringsOf = new Map([...RINGS].map(([node, rings]) => [node, element("span", { "class": `rings ${ARE_NAMED ? "" : "many"}`, "aria-hidden": "true" }, ...rings.values())]));
+// badges have the same information.
+const ringsOf = new Map([...RINGS].map(([node, rings]) => [node, element("span", { "class": "rings", "aria-hidden": "true" }, ...rings.values())]));
 
 // The heartbeats loaded so far: receive times for each pair of nodes, and all packets ordered by
 // send time.
@@ -70,15 +69,13 @@ function middle(of) {
   return [box.left + box.width / 2 - stage.left, box.top + box.height / 2 - stage.top];
 }
 
-// Returns the centre and radius of a ring. If the ring does not fit on its card, returns the centre
-// of the card and a radius of 0.
+// Returns the centre and radius of a ring. A node that is down has no rings, so this returns the
+// centre of its card and a radius of 0.
 function ringPosition(node, about) {
   const ring = ringOf(node, about);
   if (!positions.has(ring)) {
-    const card = CARDS.get(node);
-    const [[x, y], [left, top]] = [ring, card].map(middle);
-    const hasRoom = ring.offsetWidth > 0 && x < left + card.offsetWidth / 2 && y < top + card.offsetHeight / 2;
-    positions.set(ring, hasRoom ? { x, y, radius: ring.offsetWidth / 2 } : { x: left, y: top, radius: 0 });
+    const [x, y] = middle(ring.isConnected ? ring : CARDS.get(node));
+    positions.set(ring, { x, y, radius: ring.getBoundingClientRect().width / 2 });
   }
   return positions.get(ring);
 }
@@ -89,7 +86,7 @@ function clearCanvas() {
   if (!positions.size) {
     [CANVAS.width, CANVAS.height] = [STAGE.clientWidth * scale, STAGE.clientHeight * scale];
     const style = getComputedStyle(document.documentElement);
-    colours = Object.fromEntries(["paper", "line", "vote", "suspect-line"].map((name) => [name, style.getPropertyValue(`--${name}`)]));
+    colours = Object.fromEntries(["paper", "ok", "accent", "pfail-ink"].map((name) => [name, style.getPropertyValue(`--${name}`)]));
   }
   CONTEXT.setTransform(scale, 0, 0, scale, 0, 0);
   CONTEXT.clearRect(0, 0, CANVAS.width, CANVAS.height);
@@ -109,7 +106,7 @@ let flying = [];
 
 function drawFlying() {
   const now = performance.now();
-  const radius = 0.35 * rem();
+  const radius = 0.28 * rem();
   flying = isPlaying() ? flying.filter(({ began, durationMs }) => now < began + durationMs) : [];
   for (const { from, to, began, durationMs, is } of flying) {
     const fraction = (now - began) / durationMs;
@@ -118,10 +115,10 @@ function drawFlying() {
     CONTEXT.globalAlpha = is === "unheard" ? 1 - fraction : 1;
     CONTEXT.beginPath();
     CONTEXT.arc(from.x + progress * (to.x - from.x), from.y + progress * (to.y - from.y), radius, 0, 2 * Math.PI);
-    CONTEXT.fillStyle = colours[{ ping: "vote", answer: "paper", unheard: "suspect-line" }[is]];
+    CONTEXT.fillStyle = colours[{ ping: "accent", answer: "paper", unheard: "pfail-ink" }[is]];
     CONTEXT.fill();
     CONTEXT.lineWidth = 2;
-    CONTEXT.strokeStyle = colours[is === "unheard" ? "suspect-line" : "vote"];
+    CONTEXT.strokeStyle = colours[is === "unheard" ? "pfail-ink" : "accent"];
     CONTEXT.stroke();
   }
   CONTEXT.globalAlpha = 1;
@@ -130,19 +127,27 @@ function drawFlying() {
 // Draws the rings and the messages in flight. `hasChanged` is true if the cards were redrawn.
 function drawRings(state, hasChanged) {
   if (!HAS_RINGS) return;
-  if (hasChanged) positions = new Map();
+  if (hasChanged) {
+    positions = new Map();
+    // Change all classes before the first measurement, so that the layout is computed only once.
+    for (const [node, rings] of RINGS) {
+      for (const [about, ring] of rings) {
+        const { known, health } = state.peer({ node, about });
+        ring.className = `ring ${known ? health : "unknown"}`;
+      }
+    }
+  }
   clearCanvas();
   for (const [node, rings] of RINGS) {
     const nodeState = state.nodes[node];
     if (!nodeState.up) continue;
     const timeout = RUN.nodes[node].timeout * 1000;
-    for (const [about, ring] of rings) {
-      const { known, health, since } = nodeState.peers.of(about);
-      if (hasChanged) ring.className = `ring ${known ? health : "unknown"}`;
+    for (const about of rings.keys()) {
+      const { health, since } = nodeState.peers.of(about);
       const position = ringPosition(node, about);
-      if (health === "silent") drawArc(position, (state.time - since) / timeout, colours["suspect-line"], 0.36);
+      if (health === "silent") drawArc(position, (state.time - since) / timeout, colours["pfail-ink"], 0.2);
       const heard = health === "well" ? silentSince(node, about, state.time) : null;
-      if (heard !== null) drawArc(position, (state.time - heard) / timeout, colours.line, 0.2);
+      if (heard !== null) drawArc(position, (state.time - heard) / timeout, colours.ok, 0.13);
     }
   }
   drawFlying();

@@ -72,6 +72,18 @@ function choose(node) {
   redraw();
 }
 
+// Opens or closes the secondary views. The choice is kept on the body, where it survives a new run.
+function showDetails(isOpen) {
+  document.body.classList.toggle("detailed", isOpen && !IS_SIDE_BY_SIDE);
+  part("more").setAttribute("aria-expanded", isOpen);
+  drawTimelines();
+  redraw();
+}
+
+const isDetailed = () => document.body.classList.contains("detailed");
+part("more").setAttribute("aria-expanded", isDetailed());
+part("more").addEventListener("click", () => showDetails(!isDetailed()));
+
 // The search box for large clusters. It also matches suffixes, so `42` finds 7042.
 const FIND = part("find");
 part("search").hidden = !IS_GROUPED;
@@ -82,6 +94,8 @@ FIND.addEventListener("input", () => {
   FIND.setAttribute("aria-invalid", Boolean(wanted) && found === undefined);
   if (typeof found !== "number") return;
   choose(found);
+  // On a small screen, the search box is on top of the stage and would hide the menu.
+  if (HOST.actions && getComputedStyle(BOX.querySelector("aside")).display !== "contents") showDetails(false);
   openMenu(found);
 });
 

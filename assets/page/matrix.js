@@ -23,22 +23,15 @@ const CELL_LABELS = {
   unknown: ["–", "does not know"],
 };
 
-// The length of the prefix shared by all column names. The prefix is dropped when there are many
-// columns.
-const COMMON_PREFIX = (() => {
-  const names = SUBJECTS.map(nameOf);
-  const isCommon = (length) => names.every((name) => name.slice(0, length) === names[0].slice(0, length) && name.length > length + 1);
-  let length = 0;
-  while (SUBJECTS.length > 7 && isCommon(length + 1)) length += 1;
-  return length;
-})();
-const columnHead = (about) => element("th", { "scope": "col", "title": nameOf(about), "aria-label": nameOf(about) }, nameOf(about).slice(COMMON_PREFIX));
+const IS_WIDE = SUBJECTS.length > 6;
+const columnName = IS_WIDE ? abbreviator(SUBJECTS) : nameOf;
+const columnHead = (about) => element("th", { "scope": "col", "title": nameOf(about), "aria-label": nameOf(about) }, columnName(about));
 
 const ROWS = element("tbody");
 MATRIX.append(
   element(
     "table",
-    { class: SUBJECTS.length > 7 || IS_GROUPED ? "small" : "" },
+    { class: `${IS_WIDE ? "small" : ""} ${IS_GROUPED ? "grouped" : ""}` },
     element("thead", {}, element("tr", {}, element("td"), ...SUBJECTS.map(columnHead))),
     ROWS,
   ),

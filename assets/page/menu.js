@@ -22,7 +22,7 @@ function openMenu(node) {
   if (!HOST.actions) return;
   const actions = HOST.actions(nodeStatus(state, node)).map(({ text, title, choices, act }) => {
     if (!choices) {
-      const button = element("button", { type: "button", title }, text);
+      const button = element("button", { type: "button", class: "control", title }, text);
       button.addEventListener("click", () => (closeMenu(), act()));
       return button;
     }
@@ -35,17 +35,19 @@ function openMenu(node) {
   MENU.setAttribute("aria-label", `Actions for ${nameOf(node)}`);
   MENU.replaceChildren(...actions);
   MENU.hidden = false;
+  MENU.style.left = MENU.style.top = "0";
   const card = CARDS.get(node);
   // In a large cluster, a node found through the search box may not have a card.
   if (!card) {
     MENU.prepend(element("b", {}, nameOf(node)));
-    MENU.style.left = MENU.style.top = "0";
     return STAGE.append(MENU);
   }
-  // Position the menu below the node's name, keeping it inside the stage.
+  // Position the menu below the node's name, or above its card if the stage ends too soon.
   const left = Math.max(0, Math.min(card.offsetLeft, STAGE.clientWidth - MENU.offsetWidth));
   MENU.style.left = `${left}px`;
-  MENU.style.top = `${card.offsetTop + Math.min(card.offsetHeight, 3.4 * rem())}px`;
+  const lowest = STAGE.scrollTop + STAGE.clientHeight - MENU.offsetHeight;
+  const below = card.offsetTop + Math.min(card.offsetHeight, 2.6 * rem());
+  MENU.style.top = `${Math.max(0, below <= lowest ? below : Math.min(lowest, card.offsetTop - MENU.offsetHeight))}px`;
   // Insert the menu after the card so that it is next in the tab order.
   card.after(MENU);
 }

@@ -74,12 +74,12 @@ function messageOf(step, state) {
 function port(node, shift, channel) {
   const card = CARDS.get(node);
   if (!card) return { x: STAGE.clientWidth - 4, y: channel, side: 0, end: STAGE.clientWidth + 8 };
-  const row = COLUMNS.find((column) => column.includes(node)).indexOf(node);
+  const row = columnOf(node).indexOf(node);
   const x = card.offsetLeft + card.offsetWidth * (0.5 + shift);
   if (row === 0) return { x, y: card.offsetTop + card.offsetHeight, side: -1 };
   if (row === 1) return { x, y: card.offsetTop, side: 1 };
   // Arrows to replicas in lower rows go through the gap to the left of the column.
-  return { x: card.offsetLeft - 5, y: card.offsetTop + card.offsetHeight / 2, side: 0, end: card.offsetLeft };
+  return { x: card.offsetLeft - Math.min(0.85 * rem(), 0.06 * card.offsetWidth), y: card.offsetTop + card.offsetHeight / 2, side: 0, end: card.offsetLeft };
 }
 
 // Returns the SVG path from an arrow's attachment point to the gap between the masters and the
@@ -89,7 +89,7 @@ const toChannel = ({ x, y, end }, channel) =>
 const fromChannel = ({ x, y, end }, channel) => `M${x} ${channel}V${y}${end === undefined ? "" : `H${end}`}`;
 
 function arrowHead({ x, y, side, end }) {
-  const size = 9;
+  const size = 0.4 * rem();
   if (side === 0) return `M${end} ${y}l${-size} ${-size}v${2 * size}z`;
   return `M${x} ${y}l${-size} ${-side * 1.6 * size}h${2 * size}z`;
 }
@@ -104,25 +104,30 @@ function deadEnd(start, { x }) {
   return first === undefined ? x : first - direction * 16;
 }
 
-const cross = (x, y) => `M${x - 9} ${y - 9}l18 18M${x - 9} ${y + 9}l18 -18`;
+const cross = (x, y) => `M${x - 6} ${y - 6}l12 12M${x - 6} ${y + 6}l12 -12`;
 
 // Returns the y coordinate of the gap between the masters and the replicas.
 function channelLevel() {
   const masters = SHOWN.map(([master]) => CARDS.get(master));
   const top = Math.max(...masters.map((card) => card.offsetTop + card.offsetHeight));
   const below = SHOWN.flatMap((column) => column.slice(1, 2)).map((node) => CARDS.get(node).offsetTop);
-  return below.length ? (top + Math.min(...below)) / 2 : top + 1.4 * rem();
+  return below.length ? (top + Math.min(...below)) / 2 : top + 1.1 * rem();
 }
 
-// Adds a boxed label on top of the arrow.
-function addLabel(group, text, x, y) {
-  const label = svgElement("text", { x, y, "text-anchor": "middle", "dominant-baseline": "central" }, text);
+// Adds a label on top of the arrow, centred at `middle`. If it would hide one of the arrow's `tips`,
+// it moves beside them.
+function addLabel(group, text, middle, y, tips) {
+  const label = svgElement("text", { y, "text-anchor": "middle", "dominant-baseline": "central" }, text);
   group.append(label);
   const { width, height } = label.getBBox();
+  const reach = width / 2 + 20;
+  const isFree = (x) => x >= reach - 10 && x <= STAGE.clientWidth - reach + 10 && tips.every((tip) => Math.abs(tip - x) >= reach - 1);
+  const places = [middle, ...tips.flatMap((tip) => [tip - reach, tip + reach])].filter(isFree);
+  const [x = middle] = places.sort((a, b) => Math.abs(a - middle) - Math.abs(b - middle));
   // Keep the label inside the stage.
   const left = Math.max(0, Math.min(STAGE.clientWidth - width - 20, x - width / 2 - 10));
   label.setAttribute("x", left + width / 2 + 10);
-  label.before(svgElement("rect", { x: left, y: y - height / 2 - 4, width: width + 20, height: height + 8 }));
+  label.before(svgElement("rect", { x: left, y: y - height / 2 - 2, width: width + 20, height: height + 4, rx: height / 2 + 2 }));
 }
 
 function drawMessages(state, step) {
@@ -161,5 +166,5 @@ function drawMessages(state, step) {
   }
   ARROWS.append(group);
   const middle = ends.length ? (left + right) / 2 : (start.x + dead[0]) / 2;
-  addLabel(group, text, middle, channel);
+  addLabel(group, text, middle, channel, [...ends.map(({ x }) => x), ...dead]);
 }

@@ -17,6 +17,16 @@ function list(nodes, word = "and") {
   return `${names.slice(0, -1).join(", ")} ${word} ${names.at(-1)}`;
 }
 
+// Returns a function that drops the prefix shared by the names of these nodes, but keeps at least
+// two characters.
+function abbreviator(nodes) {
+  const names = nodes.map(nameOf);
+  const isCommon = (length) => names.every((name) => name.startsWith(names[0].slice(0, length)) && name.length > length + 1);
+  let length = 0;
+  while (names.length && isCommon(length + 1)) length += 1;
+  return (node) => nameOf(node).slice(length);
+}
+
 // Formats a virtual time as a UTC time of day, without clock skew.
 const clockAt = (us) => new Date(Date.parse(RUN.start) + us / 1000).toISOString().slice(11, 23);
 

@@ -10,14 +10,21 @@ const COLUMNS = (() => {
 // Returns the masters that own slots in their own view.
 const claimants = (state) => MEMBERS.filter((node) => state.isMaster(node) && state.ownSlots(node).length);
 
-// Returns the master that has taken over a node's slots with a higher config epoch, if any. A master
-// that does not know the node belongs to another cluster.
+// Returns true if the first master's claim to a slot prevails. Clients can only be served by a
+// running master, and among equals the higher config epoch wins.
+function prevails(state, one, other) {
+  const [isUp, isOtherUp] = [one, other].map((node) => state.nodes[node].up);
+  return isUp === isOtherUp ? state.own(one).epoch > state.own(other).epoch : isUp;
+}
+
+// Returns the master that has taken over a node's slots, if any. If neither knows the other, they
+// belong to different clusters.
 function successorOf(state, node, masters) {
   const runs = state.ownSlots(node);
   return masters.find((other) => {
     const { slots, peers } = state.nodes[other];
     const claimsAll = runs.every(([first, last]) => slots.owners[first] === other && slots.owners[last] === other);
-    if (!claimsAll || state.own(other).epoch <= state.own(node).epoch) return false;
+    if (!claimsAll || !prevails(state, other, node)) return false;
     return peers.of(node).known || state.nodes[node].peers.of(other).known;
   });
 }

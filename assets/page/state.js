@@ -99,6 +99,8 @@ class State {
       slots: OPENING_SLOTS,
       peers: new PeerTable(AGREED),
       election: null,
+      // True between the start of the process and the loading of nodes.conf.
+      isStarting: false,
       // The values of the tracked keys on this node.
       keys: new Map(),
     }));
@@ -214,7 +216,7 @@ const CHANGES = {
     Object.assign(nodeState, { up: true, how: null });
     // A paused process keeps its state, whereas a restarted one begins with an empty view.
     if (how === "resumed") return;
-    Object.assign(nodeState, { ok: false, slots: new SlotMap(), peers: new PeerTable([]), election: null });
+    Object.assign(nodeState, { ok: false, slots: new SlotMap(), peers: new PeerTable([]), election: null, isStarting: true });
     nodeState.peers.change(node, { known: true });
   },
   "partition"(state, { groups }) {
@@ -246,6 +248,7 @@ const CHANGES = {
     const nodeState = state.nodes[node];
     if (ok && !nodeState.ok) nodeState.timesOk += 1;
     nodeState.ok = ok;
+    if (ok) nodeState.isStarting = false;
   },
   "lost": (state, { node, writes }) => (state.nodes[node].lost += writes),
   "candidate"(state, { node, at, delay }) {
@@ -280,7 +283,9 @@ const CHANGES = {
   "forgotten": (state, { node, about }) => state.nodes[node].peers.forget(about),
   "role"(state, event) {
     updatePeer(state, event, { master: event.master });
-    if (event.node === event.about && event.master !== null) state.nodes[event.node].election = null;
+    if (event.node !== event.about) return;
+    state.nodes[event.node].isStarting = false;
+    if (event.master !== null) state.nodes[event.node].election = null;
   },
   "epoch": (state, event) => updatePeer(state, event, { epoch: event.epoch }),
   "slots"(state, { node, runs, to }) {

@@ -63,7 +63,7 @@ function joins(step, event) {
   const consequences = step.is === "up" ? ["slots"] : ["role", "slots"];
   const isConsequence = event.is === "state" ? coversStateChange(step, event) : consequences.includes(event.is);
   if (isSoon && step.nodes.at(-1) === event.node && isConsequence) return true;
-  if (isNow && isSame && ["down", "up"].includes(event.is)) return true;
+  if (isNow && isSame && ["down", "up"].includes(event.is)) return event.how === first.how;
   if (isNow && isSame && event.node === first.node && event.by === first.by) return true;
   if (!isSame || event.at - step.at > MERGE_WINDOW) return false;
   switch (event.is) {

@@ -16,6 +16,8 @@ function firstWhere(items, predicate) {
   return low;
 }
 
+const rem = () => parseFloat(getComputedStyle(document.documentElement).fontSize);
+
 const isPresentation = () => document.body.classList.contains("presentation");
 
 // Returns a label that says why a node is down.

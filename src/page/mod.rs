@@ -35,8 +35,13 @@ pub const NODES_MAX: usize = 200;
 /// The HTML template, with placeholder comments for the stylesheet, the data and the scripts.
 const TEMPLATE: &str = include_str!("../../assets/page/page.html");
 
-const STYLE: [&str; 2] =
-    [include_str!("../../assets/page/theme.css"), include_str!("../../assets/page/page.css")];
+const STYLE: [&str; 5] = [
+    include_str!("../../assets/page/theme.css"),
+    include_str!("../../assets/page/page.css"),
+    include_str!("../../assets/page/stage.css"),
+    include_str!("../../assets/page/timeline.css"),
+    include_str!("../../assets/page/details.css"),
+];
 
 /// The entry point of the page's JavaScript, which wraps all other scripts.
 const OPEN: &str = include_str!("../../assets/page/open.js");
@@ -59,7 +64,7 @@ const SCRIPTS: [&str; 7] = [
 const RUN_SCRIPTS_MARKER: &str = "  // The per-run scripts are inserted here.\n";
 
 /// The scripts that are evaluated once for each run, in dependency order.
-const RUN_SCRIPTS: [&str; 14] = [
+const RUN_SCRIPTS: [&str; 16] = [
     include_str!("../../assets/page/names.js"),
     include_str!("../../assets/page/state.js"),
     include_str!("../../assets/page/service.js"),
@@ -68,11 +73,13 @@ const RUN_SCRIPTS: [&str; 14] = [
     include_str!("../../assets/page/situation.js"),
     include_str!("../../assets/page/headline.js"),
     include_str!("../../assets/page/stage.js"),
+    include_str!("../../assets/page/cards.js"),
     include_str!("../../assets/page/messages.js"),
     include_str!("../../assets/page/menu.js"),
     include_str!("../../assets/page/heartbeats.js"),
     include_str!("../../assets/page/matrix.js"),
     include_str!("../../assets/page/timeline.js"),
+    include_str!("../../assets/page/milestones.js"),
     include_str!("../../assets/page/log.js"),
 ];
 

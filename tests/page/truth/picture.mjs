@@ -2,7 +2,7 @@
 
 import { availability, slotsIn } from "./replay.mjs";
 
-function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes }) {
+function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes, past }) {
   const facts = nodes[node];
   const { name } = run.nodes[node];
   if (isGone === facts.up) return [`${name} is shown as ${isGone ? "down" : "running"}`];
@@ -13,8 +13,12 @@ function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes })
     return flagOf(subject) === kind || [...facts.flags.values()].filter((is) => is === kind).length === Number(subject);
   };
   const isRingTrue = ([kind, peer]) => (["suspect", "fail"].includes(kind) ? kind : undefined) === flagOf(peer);
+  const isRoleTrue =
+    role === "starting"
+      ? past.findLast((event) => event.node === node && ["up", "role"].includes(event.is)).is === "up"
+      : (role === "master") === (facts.master === null);
   return [
-    (role === "master") !== (facts.master === null) && `${name} is shown as ${role}`,
+    !isRoleTrue && `${name} is shown as ${role}`,
     epoch && epoch !== `epoch ${facts.epoch}` && `${name} is shown with ${epoch}`,
     ...chips.map((chip) => !isChipTrue(chip) && `${name} shows "${chip[1]}"`),
     ...rings.map((ring) => !isRingTrue(ring) && `the ring of ${name} for ${ring[1]} is ${ring[0]}`),

@@ -75,12 +75,12 @@ export function* replay(run, at) {
   yield world;
 }
 
-// Returns the availability of every slot, as the master with the highest config epoch provides it:
-// "served", "refused", "no reply", or undefined if the slot has no owner.
+// Returns the availability of every slot, which is "served", "refused", "no reply", or undefined if
+// the slot has no owner. Running masters take precedence, and then higher config epochs.
 export function availability({ nodes, members }) {
   const slots = new Array(SLOTS);
   const masters = members.map((node) => nodes[node]).filter(({ master }) => master === null);
-  for (const { up, ok, owned } of masters.sort((a, b) => a.epoch - b.epoch)) {
+  for (const { up, ok, owned } of masters.sort((a, b) => a.up - b.up || a.epoch - b.epoch)) {
     const word = !up ? "no reply" : ok ? "served" : "refused";
     for (let slot = owned.indexOf(1), end = owned.lastIndexOf(1); slot >= 0 && slot <= end; slot++) {
       if (owned[slot]) slots[slot] = word;
