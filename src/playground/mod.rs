@@ -12,6 +12,7 @@ mod error;
 mod heartbeats;
 mod integer;
 mod run;
+mod tour;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -41,6 +42,8 @@ enum PageRequest {
     Run { name: String, text: String },
     /// Returns the pings and pongs in the ten seconds starting at `from`.
     Beats { text: String, from: JsInteger },
+    /// Runs a scenario of the guided tour, optionally with another node timeout in milliseconds.
+    Tour { scenario: tour::TourScenario, timeout: Option<u16> },
     /// Adds a step to the scenario. `at` is the time of the step and `lasts` is the current length
     /// of the script, both in microseconds.
     Act { text: String, at: JsInteger, step: String, lasts: JsInteger },
@@ -96,6 +99,7 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::Open { name } => to_json(&open(&name)?),
         PageRequest::Run { name, text } => run::reply(&name, &text)?,
         PageRequest::Beats { text, from } => to_json(&heartbeats::beats(&text, from.0)?),
+        PageRequest::Tour { scenario, timeout } => to_json(&tour::run(scenario, timeout)?),
         PageRequest::Act { text, at, step, lasts } => {
             to_json(&json!({ "text": edit::act(&text, at.0, &step, lasts.0)? }))
         }

@@ -1,0 +1,228 @@
+//! Handles the `tour` request, which returns every bus message and every state change in one of the
+//! guided tour's scenarios.
+//!
+//! The states are copies of the engine's [`View`], so the page only has to look them up by time.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::playground::{PageErrors, error};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::{Fault, Observer, Record, RecordPayload, View, Wants};
+use sim_node::effect::notice::NodeRole;
+use sim_node::effect::{LinkId, Notice};
+use sim_node::wire::packet::{Body, Packet};
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Options};
+use sim_scenario::load;
+use sim_store::id::{Ids, NodeIx};
+use sim_store::time::EventId;
+
+/// A scenario in `assets/playground/tour/scenarios`.
+#[derive(Debug, Clone, Copy, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum TourScenario {
+    Ping,
+    BrokenLink,
+    Crash,
+    Freeze,
+}
+
+impl TourScenario {
+    fn text(self) -> &'static str {
+        match self {
+            Self::Ping => include_str!("../../assets/playground/tour/scenarios/ping.toml"),
+            Self::BrokenLink => {
+                include_str!("../../assets/playground/tour/scenarios/broken_link.toml")
+            }
+            Self::Crash => include_str!("../../assets/playground/tour/scenarios/crash.toml"),
+            Self::Freeze => include_str!("../../assets/playground/tour/scenarios/freeze.toml"),
+        }
+    }
+}
+
+/// The result of a run. Nodes are identified by index, and times are in microseconds.
+#[derive(Debug, Default, Serialize)]
+pub(super) struct TourRun {
+    timeout: i64,
+    /// The maximum network latency.
+    latency: u64,
+    /// The successive states of each node, with the time at which each began.
+    nodes: Vec<Vec<(u64, TourNodeState)>>,
+    /// All bus messages, ordered by send time.
+    messages: Vec<TourMessage>,
+    /// The paths that were cut, as (time, sender, receiver).
+    cuts: Vec<(u64, u32, u32)>,
+}
+
+#[derive(Debug, PartialEq, Serialize)]
+struct TourNodeState {
+    /// `running`, `frozen` or `crashed`.
+    process: &'static str,
+    /// The node's master, or `None` if it is a master itself.
+    master: Option<u32>,
+    /// The slots that the node claims for itself, as inclusive ranges.
+    slots: Vec<(u16, u16)>,
+    /// The config epoch.
+    epoch: u64,
+    /// The masters that own slots in this node's view.
+    voters: Vec<u32>,
+    /// The masters whose votes the node has counted in its latest election.
+    votes: Vec<u32>,
+    /// The node's flag for each node: `ok`, `pfail` or `fail`.
+    flags: Vec<&'static str>,
+    /// For each node, the masters that have sent this node a failure report about it.
+    reports: Vec<Vec<u32>>,
+}
+
+#[derive(Debug, Serialize)]
+struct TourMessage {
+    /// The name of the message type in `CLUSTER INFO`.
+    kind: &'static str,
+    from: u32,
+    to: u32,
+    sent: u64,
+    /// The time at which the receiver read the message, if it did.
+    delivered: Option<u64>,
+    /// The nodes that the message reports as failing, in its gossip section or as a FAIL message.
+    failing: Vec<u32>,
+    /// The config epoch with which the message claims slots.
+    epoch: u64,
+    /// The sender's end of the link and the sending event, which identify the message on delivery.
+    #[serde(skip)]
+    origin: (LinkId, EventId),
+}
+
+#[derive(Default)]
+struct TourRecorder {
+    view: View,
+    /// The votes that each node has counted in its latest election.
+    votes: Vec<Vec<NodeIx>>,
+    run: TourRun,
+}
+
+impl TourRecorder {
+    fn indices(&self, names: impl IntoIterator<Item = NodeIx>) -> Vec<u32> {
+        names.into_iter().filter_map(|name| Some(self.view.named(name)?.0)).collect()
+    }
+
+    fn failing(&self, packet: &Packet) -> Vec<u32> {
+        if let Body::Fail(about) = packet.body {
+            return self.indices([about]);
+        }
+        let reports = packet.gossip.iter().filter(|entry| entry.flags.is_failing());
+        self.indices(reports.map(|entry| entry.node))
+    }
+
+    fn state(&self, node: NodeNo) -> TourNodeState {
+        let view = self.view.node(node);
+        let peers = (0..self.run.nodes.len() as u32).map(|no| self.view.node(NodeNo(no)).name());
+        let flag = |peer| match peer {
+            Some(peer) if view.marks_failed(peer) => "fail",
+            Some(peer) if view.suspects(peer) => "pfail",
+            _ => "ok",
+        };
+        let reports = |peer: Option<NodeIx>| {
+            self.indices(peer.into_iter().flat_map(|peer| view.reporters(peer)))
+        };
+        let slots = view.slots().runs().iter().filter(|run| Some(run.owner) == view.name());
+        TourNodeState {
+            process: match (view.is_running(), view.is_responsive()) {
+                (false, _) => "crashed",
+                (true, false) => "frozen",
+                (true, true) => "running",
+            },
+            master: match view.role() {
+                NodeRole::Replica(Some(master)) => self.view.named(master).map(|master| master.0),
+                _ => None,
+            },
+            slots: slots.map(|run| (run.first.number(), run.last.number())).collect(),
+            epoch: view.config_epoch().0,
+            voters: self.indices(view.voters()),
+            votes: self.indices(self.votes[node.index()].iter().copied()),
+            flags: peers.clone().map(flag).collect(),
+            reports: peers.map(reports).collect(),
+        }
+    }
+
+    /// Appends the states that have changed. A view may be inconsistent within a batch of notices,
+    /// so only the last state at each time is kept.
+    fn save_states(&mut self, at: u64) {
+        for node in 0..self.run.nodes.len() {
+            let state = self.state(NodeNo(node as u32));
+            let states = &mut self.run.nodes[node];
+            states.pop_if(|(since, _)| *since == at);
+            if states.last().is_none_or(|(_, last)| *last != state) {
+                states.push((at, state));
+            }
+        }
+    }
+}
+
+impl Observer for TourRecorder {
+    fn wants(&self) -> Wants {
+        Wants { packets: true, ..View::FULL }
+    }
+
+    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        let at = record.at.0;
+        match record.what {
+            RecordPayload::Sent { link, from, to: Some(Site::Node(to)), packet } => {
+                let message = TourMessage {
+                    kind: packet.kind.counter_name(),
+                    from: from.0,
+                    to: to.0,
+                    sent: at,
+                    delivered: None,
+                    failing: self.failing(packet),
+                    epoch: packet.config_epoch.0,
+                    origin: (link, record.event),
+                };
+                return self.run.messages.push(message);
+            }
+            RecordPayload::Delivered { link, .. } => {
+                let origin = (link.other(), record.cause);
+                let mut unread = self.run.messages.iter_mut().filter(|it| it.delivered.is_none());
+                if let Some(message) = unread.find(|message| message.origin == origin) {
+                    message.delivered = Some(at);
+                }
+                return;
+            }
+            RecordPayload::Fault(Fault::Cut(paths)) => {
+                let cut = |&(from, to): &(Site, Site)| Some((at, from.node()?.0, to.node()?.0));
+                self.run.cuts.extend(paths.iter().filter_map(cut));
+            }
+            RecordPayload::Notice { node, notice: Notice::Election { .. } } => {
+                self.votes[node.index()].clear();
+            }
+            RecordPayload::Notice { node, notice: Notice::VoteReceived { from, .. } } => {
+                self.votes[node.index()].push(from);
+            }
+            _ => {}
+        }
+        self.view.absorb(&record.what);
+        self.save_states(at);
+    }
+}
+
+/// Runs a scenario of the tour. `timeout` overrides its node timeout, in milliseconds.
+pub(super) fn run(scenario: TourScenario, timeout: Option<u16>) -> Result<TourRun, PageErrors> {
+    let overrides = Vec::from_iter(timeout.map(|ms| format!("config.cluster-node-timeout={ms}")));
+    let plan = load("tour", scenario.text().as_bytes(), &overrides);
+    let plan = plan.map_err(|rejected| error::of(&rejected))?;
+    let recorder = Rc::new(RefCell::new(TourRecorder {
+        view: View::default(),
+        votes: vec![Vec::new(); plan.nodes.len()],
+        run: TourRun {
+            timeout: plan.nodes.first().map_or(0, |node| node.config.node_timeout.0 * 1_000),
+            latency: plan.header.network.latency_high.0,
+            nodes: plan.nodes.iter().map(|_| Vec::new()).collect(),
+            ..TourRun::default()
+        },
+    }));
+    let options = Options { without_logs: true, ..Options::default() };
+    runner::run_watched(&plan, &options, &mut Silence, Some(Box::new(Rc::clone(&recorder))));
+    Ok(recorder.take().run)
+}
