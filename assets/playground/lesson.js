@@ -182,9 +182,10 @@ function answerView({ guess }) {
 
 // The goal is judged at the end of the script, so the picture is played to that moment first.
 async function checkGoal() {
+  if (!lesson || !isGoalStage()) return;
   const [judged, text] = [lesson, TEXT.value];
   const { reached, why, mistakes } = await ENGINE.ask({ ask: "judge", lesson: judged.name, text });
-  if (lesson !== judged || text !== TEXT.value) return;
+  if (lesson !== judged || !isGoalStage() || text !== TEXT.value) return;
   if (!mistakes && !(await playUntil(runResult.ended))) return;
   const verdict = reached ? "Goal reached." : `Not yet: ${why ?? mistakes[0].message}`;
   judged.progress.verdict = { isRight: Boolean(reached), text: verdict, mark: currentMark() };
@@ -198,10 +199,10 @@ function currentVerdict() {
   return verdict?.mark && !isAtMark(verdict.mark) ? null : verdict;
 }
 
-function nextLessonLink(attributes = {}) {
+function nextLessonButton() {
   const isLast = lesson.number === LIBRARY.lessons.length;
   const href = isLast ? `#challenge=1.${LIBRARY.challenges[0].name}` : `#lesson=${lesson.number + 1}`;
-  return element("a", { href, class: `button ${attributes.class ?? ""}` }, isLast ? "Try a challenge" : "Next lesson");
+  return button(isLast ? "Try a challenge" : "Next lesson", () => location.assign(href), PRIMARY);
 }
 
 function checkView() {
@@ -209,10 +210,10 @@ function checkView() {
   const verdict = currentVerdict();
   const body = [typed ? paragraph(text, { class: "question" }) : clickableParagraph(text)];
   if (verdict) body.push(verdictParagraph(verdict));
-  if (verdict?.isRight) return { body, actions: [nextLessonLink(PRIMARY), stageButton("Explore further", "Explore")] };
+  if (verdict?.isRight) return { body, actions: [nextLessonButton(), stageButton("Explore further", "Explore")] };
   if (!typed) {
-    if (!verdict) body.push(paragraph("The cluster is back at the start. Click a node to act on it.", { class: "aside hint" }));
-    return { body, actions: [button("Check my solution", () => enqueue(() => {}).then(checkGoal), PRIMARY), startOverButton()] };
+    if (!verdict) body.push(paragraph("Click a node to act on it or to send it a command.", { class: "aside" }));
+    return { body, actions: [button("Check my solution", () => queue.then(checkGoal), PRIMARY), startOverButton()] };
   }
   const answer = async (progress, choice) => {
     const { right } = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "check", answer: choice });
@@ -221,7 +222,7 @@ function checkView() {
   return { body: [...body, choiceButtons(choices, answer)] };
 }
 
-const exploreView = () => ({ body: [clickableParagraph(lesson.try)], actions: [nextLessonLink(PRIMARY)] });
+const exploreView = () => ({ body: [clickableParagraph(lesson.try)], actions: [nextLessonButton()] });
 
 const awayView = () => ({
   body: [paragraph("You are exploring on your own. The lesson continues from where you left it.")],
@@ -247,10 +248,12 @@ function drawLesson() {
   const key = JSON.stringify([stage, step, isIntroduced, isAway, waiting, currentVerdict()?.text, isCompact()]);
   if (key === lesson.drawn) return;
   lesson.drawn = key;
+  const done = stage === "Observe" ? (step + 1) / lesson.steps.length : 1;
+  const current = { "aria-current": "step", style: `--done: ${done * 100}%` };
   drawTask({
     kicker: `Lesson ${lesson.number} of ${LIBRARY.lessons.length}`,
     title: lesson.title,
-    stages: LESSON_STAGES.map((name) => stageButton(name, name, name === stage ? { "aria-current": "step" } : {})),
+    stages: LESSON_STAGES.map((name) => stageButton(name, name, name === stage ? current : {})),
     ...(isAway ? awayView() : STAGE_VIEWS[stage](progress)),
   });
 }
