@@ -75,9 +75,9 @@ const LESSONS = [
   },
   {
     guess: "no",
-    shows: [/7006=replica/, /\(integer\) 1$/, /7000 and 7003/, /7006=master/, /"old"$/],
+    shows: [/7006=replica/, /wait 1 1000 \(integer\) 1 /, /7000 and 7003/, /7006=master/, /"old"$/],
     check: "yes",
-    explored: /wait 2 1000 ?\(integer\) 1$/,
+    explored: /wait 2 1000 \(integer\) 1 /,
   },
   {
     guess: "nothing",
