@@ -36,15 +36,16 @@ function quorumBoxes(kind, needed, taken, inFlight = []) {
   const count = taken.length + inFlight.length;
   if (IS_DENSE || needed > QUORUM_BOXES_MAX) {
     // Once the quorum is exceeded, show only the total to avoid text like "98 of 51".
-    return [span("count", count <= needed ? `${count} of ${needed}` : kind === "vote" ? `by ${count}` : `${count} masters`)];
+    return span("count", count <= needed ? `${count} of ${needed}` : `by ${count}`);
   }
   const quorumBox = (state) => (node) => span(`quorum-box ${kind} ${state}`, element("i", {}, nameOf(node)));
-  return [
+  return span(
+    "quorum",
     ...taken.map(quorumBox("taken")),
     ...inFlight.map(quorumBox("coming")),
     ...Array.from({ length: Math.max(0, needed - count) }, () => span(`quorum-box ${kind}`)),
     count < needed ? span("tally", `${count}/${needed}`) : "",
-  ];
+  );
 }
 
 // Returns the badge for an unresponsive or flagged peer, including progress towards the quorum.
@@ -59,7 +60,7 @@ function peerBadge(state, node, about) {
   const reporters = health === "suspect" ? state.reportersOf(node, about) : quorum;
   // Real servers do not expose their failure reports.
   const isCounted = !RUN.real && (health === "suspect" || quorum.length > 0);
-  return span("peer-status", chip, ...(isCounted ? quorumBoxes("report", state.needed(node), reporters) : []));
+  return span("peer-status", chip, isCounted ? quorumBoxes("report", state.needed(node), reporters) : "");
 }
 
 // Returns a badge for each unresponsive or flagged peer, or counts if there are more than `listed`.
@@ -83,7 +84,7 @@ function electionBadges(state, node) {
   }
   const coming = [...given].filter((voter) => !got.has(voter));
   const chip = span("chip vote", phase === "won" ? "elected" : "votes");
-  return [span("peer-status", chip, ...quorumBoxes("vote", state.needed(node), [...got], coming))];
+  return [span("peer-status", chip, quorumBoxes("vote", state.needed(node), [...got], coming))];
 }
 
 // Returns a label for a node's cut links, or an empty string. `parts` is the partition of each node.

@@ -20,7 +20,7 @@ function logOf(state, node, step) {
   const isPending = EVENTS.slice(state.applied, countAt(state.time)).some((event) => event.node === node);
   const isWritten = (at) => at < state.time || (at === state.time && !isPending);
   const lines = RUN.log.filter(([at, owner]) => owner === node && isWritten(at)).slice(-LINES_MAX);
-  if (!lines.length) return [`${nameOf(node)} has not logged anything yet.`];
+  if (!lines.length) return [`${nameOf(node)} has not logged anything yet. This is its CLUSTER NODES output:\n\n`, ...clusterNodes(state, node)];
   const isOfStep = (at) => step && at >= step.events[0].at && at <= step.at;
   return lines.map(([at, , level, text]) => {
     const line = element(

@@ -23,16 +23,19 @@ function serviceSentence(state) {
   return failing.length ? `${subject} not served.` : `${subject} served.`;
 }
 
-// Returns a sentence about the running nodes that have this flag set, or an empty string.
-function flagSentence(state, health, flag) {
+// Returns sentences about the running nodes that have this flag set.
+function flagSentences(state, health, flag) {
   const flags = running(state).flatMap((node) =>
     state.unhealthyPeers(node).map((about) => ({ node, about })).filter((pair) => state.peer(pair).health === health),
   );
-  if (!flags.length) return "";
-  const [nodes, peers] = [named(flags, "node"), named(flags, "about")];
-  // "A and B flag C and D" would imply that each of them flags both.
-  const by = flags.length === nodes.length * peers.length ? list(nodes) : "some nodes";
-  return `${withVerb(peers, "is", "are")} flagged as ${flag} by ${by}.`;
+  const peers = named(flags, "about").sort((a, b) => a - b);
+  // "A and B are flagged by C and D" implies that each of them flags both.
+  const isUniform = (some) => some.length === named(some, "node").length * named(some, "about").length;
+  const groups = isUniform(flags) || peers.length > 2 ? [flags] : peers.map((peer) => flags.filter(({ about }) => about === peer));
+  return groups.filter(({ length }) => length).map((some) => {
+    const by = isUniform(some) ? list(named(some, "node")) : "some nodes";
+    return `${withVerb(named(some, "about"), "is", "are")} flagged as ${flag} by ${by}.`;
+  });
 }
 
 function electionSentence(state) {
@@ -69,8 +72,8 @@ function situation(state) {
   const details = [
     splitBrainSentence(state),
     electionSentence(state),
-    flagSentence(state, "fail", "FAIL"),
-    flagSentence(state, "suspect", "PFAIL"),
+    ...flagSentences(state, "fail", "FAIL"),
+    ...flagSentences(state, "suspect", "PFAIL"),
     refusalSentence(state),
   ].filter(Boolean);
   const fault = faultSentence(state);

@@ -39,7 +39,7 @@ const BANDS = SHOWN.map((column, at) => {
   const box = IS_DENSE ? shard : STAGE;
   STAGE.append(shard);
   box.append(band);
-  shard.style.gridArea = `1 / ${at + 1} / -1`;
+  if (!IS_DENSE) shard.style.gridArea = `1 / ${at + 1} / -1`;
   band.style.gridArea = `1 / ${at + 1}`;
   column.forEach((node, row) => {
     const card = element("button", { "class": "card", "data-node": node });
@@ -57,7 +57,9 @@ const BANDS = SHOWN.map((column, at) => {
   return band;
 });
 STAGE.classList.toggle("dense", IS_DENSE);
-STAGE.style.gridTemplateRows = `auto minmax(0, var(--card)) var(--channel) ${"minmax(0, var(--card)) ".repeat(ROWS_OF_CARDS - 1)}`;
+// Without replicas, the gap for arrows also has to hold the label of a wall.
+const REPLICA_ROWS = ROWS_OF_CARDS > 1 ? `repeat(${ROWS_OF_CARDS - 1}, minmax(0, var(--card)))` : "1.2rem";
+if (!IS_DENSE) STAGE.style.gridTemplateRows = `auto minmax(0, var(--card)) var(--channel) ${REPLICA_ROWS}`;
 STAGE.style.setProperty("--columns", SHOWN.length);
 // Notes about the nodes that are not displayed.
 const ABSENT = (() => {
@@ -70,7 +72,7 @@ const ABSENT = (() => {
 })();
 if (ABSENT.length) {
   const note = element("p", { class: "others" }, ABSENT.join("; "));
-  note.style.gridRow = ROWS_OF_CARDS + 3;
+  if (!IS_DENSE) note.style.gridRow = Math.max(2, ROWS_OF_CARDS) + 3;
   STAGE.append(note);
 }
 
@@ -106,7 +108,16 @@ function drawWalls(state) {
   });
 }
 
+// Returns the font size at which the shards of the dense layout roughly fill the stage.
+function denseFontSize() {
+  // The area of a shard in square ems, with some slack for rows that are not full.
+  const area = 1.3 * 10 * (2 + 3 * ROWS_OF_CARDS);
+  const size = Math.sqrt((STAGE.offsetWidth * STAGE.offsetHeight) / (SHOWN.length * area));
+  return `clamp(0.85rem, ${size}px, 1.3rem)`;
+}
+
 function drawStage(state, step) {
+  if (IS_DENSE) STAGE.style.fontSize = denseFontSize();
   STAGE.classList.toggle("narrow", STAGE.clientWidth < SHOWN.length * NARROW_COLUMN * rem());
   const all = services(state);
   SHOWN.forEach((column, at) => drawBand(state, at, all[COLUMNS.indexOf(column)]));

@@ -50,7 +50,8 @@ export function stateClaims(world) {
     [
       /^(.+) (?:is|are) flagged as (P?FAIL) by (.+)\.$/,
       (peers, flag, by) => {
-        const all = flags(flag === "FAIL" ? "fail" : "suspect");
+        const isNamed = ({ about }) => peers.endsWith(" nodes") || peers.split(/, | and /).includes(run.nodes[about].name);
+        const all = flags(flag === "FAIL" ? "fail" : "suspect").filter(isNamed);
         const isBy = by === "some nodes" || isExactly(world, by, all.map(({ node }) => node));
         return isBy && isExactly(world, peers, all.map(({ about }) => about));
       },
