@@ -42,7 +42,7 @@ async function read(page, scenario) {
   await sim("page", scenario, "-o", file);
   await page.goto(pathToFileURL(file).href);
   // Hide everything except the captions to speed up rendering.
-  await page.addStyleTag({ content: ".stage, .timeline, aside { display: none !important; }" });
+  await page.addStyleTag({ content: "main { display: none !important; }" });
   const [, json] = /<script type="application\/json">([^]*?)<\/script>/.exec(readFileSync(file, "utf8"));
   const { nodes, log } = JSON.parse(json);
   const steps = await page.evaluate(() => {

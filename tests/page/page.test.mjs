@@ -1,79 +1,13 @@
-// Browser tests of the output of `sim page`. `.ci/page` sets the required variables: SIM (the
-// binary), CHROMIUM (the browser) and TOOLS (a directory with playwright-core).
+// Browser tests of the output of `sim page`. Run by `.ci/page`.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
-import { pathToFileURL } from "node:url";
+import { test } from "node:test";
 
-const { SIM, CHROMIUM, TOOLS } = process.env;
-const { chromium } = createRequire(join(TOOLS, "package.json"))("playwright-core");
-
-const directory = mkdtempSync(join(tmpdir(), "sim-page-"));
-let browser;
-
-before(async () => {
-  const args = [
-    "--disable-gpu",
-    "--disable-quic",
-    "--no-first-run",
-    "--disable-background-networking",
-    "--disable-component-update",
-    "--disable-sync",
-  ];
-  browser = await chromium.launch({ executablePath: CHROMIUM, args });
-});
-
-after(async () => {
-  await browser?.close();
-  rmSync(directory, { recursive: true });
-});
-
-// Generates the page for a scenario and returns its URL.
-function write(scenario, name, ...options) {
-  const file = join(directory, `${name}.html`);
-  execFileSync(SIM, ["page", scenario, "-o", file, ...options], { stdio: ["ignore", "inherit", "inherit"] });
-  return pathToFileURL(file).href;
-}
-
-// Opens a page. Any network request, console warning or error fails the test.
-async function open(t, address, options = {}) {
-  const page = await browser.newPage({ viewport: { width: 1600, height: 900 }, ...options });
-  const errors = [];
-  page.on(
-    "request",
-    (request) =>
-      request.url().split("#")[0] === address.split("#")[0] || errors.push(`unexpected request for ${request.url()}`),
-  );
-  page.on(
-    "console",
-    (message) => ["error", "warning"].includes(message.type()) && errors.push(message.text()),
-  );
-  page.on("pageerror", (error) => errors.push(error.stack));
-  t.after(async () => {
-    await page.close();
-    assert.deepEqual(errors, []);
-  });
-  await page.goto(address);
-  return page;
-}
+import { directory, headline, open, stepTo, write } from "./pages.mjs";
 
 const masterDies = write("scenarios/master_dies.toml", "master_dies");
-const headline = (page) => page.locator(".what").textContent();
-
-// Steps forward until the headline matches, and returns the match.
-async function stepTo(page, what) {
-  for (;;) {
-    const found = what.exec(await headline(page));
-    if (found) return found;
-    assert.ok(await page.locator("#next").isEnabled(), `no headline matches ${what}`);
-    await page.keyboard.press("ArrowRight");
-  }
-}
 
 test("the arrow keys step from the kill to the promotion", async (t) => {
   const page = await open(t, masterDies);
@@ -343,7 +277,7 @@ test("a master blocked by a command is replaced, and the command is the first st
   await stepTo(page, /^7003 is the new master/);
 });
 
-test("a partition is drawn, and the page fits a phone screen", async (t) => {
+test("a partition is drawn, and five shards fit a phone screen", async (t) => {
   const address = write("scenarios/partition.toml", "partition");
   const desk = await open(t, address);
   await stepTo(desk, /network splits/);

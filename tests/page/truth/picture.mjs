@@ -29,7 +29,7 @@ function bandErrors(bands, world) {
   const masters = world.members.map((node) => world.nodes[node]).filter(({ master }) => master === null);
   const slots = availability(world);
   const errors = bands.map((band) => {
-    const [, ranges, word] = /^slots? ([\d–, ]+) .*?(served|refused|no reply)/.exec(band) ?? [];
+    const [, ranges, word] = /^slots? ([\d–]+(?:, [\d–]+)*) .*?(served|refused|no reply)/.exec(band) ?? [];
     // While a slot moves, or if there are two clusters, several masters claim it.
     const isShared = (slot) => masters.filter(({ owned, up }) => up && owned[slot]).length > 1;
     const isTrue = !word || slotsIn(ranges).some((slot) => slots[slot] === word || isShared(slot));

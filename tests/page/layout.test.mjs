@@ -1,0 +1,116 @@
+// Checks that nothing in the viewer is clipped or covered, on its own and when it is embedded.
+
+import assert from "node:assert/strict";
+import { readFileSync, writeFileSync } from "node:fs";
+import { test } from "node:test";
+
+import { axeViolations } from "./browser.mjs";
+import { atEveryStep, open, stepTo, write } from "./pages.mjs";
+
+const minority = write("@minority_with_clients", "minority");
+const nineNodes = write("lessons/11-wait-said-1.toml", "nine");
+const twelveNodes = write("lessons/04-ten-of-twelve.toml", "twelve");
+
+// Returns the URL of a copy of the page that starts the viewer as the playground does.
+function embedded(address) {
+  const copy = new URL(address.replace(".html", "-embedded.html"));
+  const start = `<script>
+    const actions = () => ["Kill", "Pause", "Cut off", "Restart", "Power off"].map((text) => ({ text }));
+    showRuns([JSON.parse(document.getElementById("data").textContent)], { moved() {}, actions });
+  </script>`;
+  const html = readFileSync(new URL(address), "utf8").replace('type="application/json"', 'type="text/plain" id="data"');
+  writeFileSync(copy, html.replace("</body>", `${start}</body>`));
+  return copy.href;
+}
+
+// Runs in the page. Returns the parts that are clipped, covered, missing or too small.
+function layoutErrors() {
+  const errors = [];
+  const report = (part, problem) => errors.push(`${document.querySelector(".what").textContent} "${part.textContent}" ${problem}`);
+  const visible = (selector, root = document) => [...root.querySelectorAll(selector)].filter((part) => part.checkVisibility());
+  const boxOf = (part) => part.getBoundingClientRect();
+  const isWithin = (a, b) => a.left > b.left - 2 && a.top > b.top - 2 && a.right < b.right + 2 && a.bottom < b.bottom + 2;
+  const meets = (a, b) => a.left < b.right - 1 && b.left < a.right - 1 && a.top < b.bottom - 1 && b.top < a.bottom - 1;
+  for (const parts of [".what, .why, .earlier, .more, .band, .card, .lanes, .overview, .inspector, #time, footer > *", ".names button"]) {
+    visible(parts).forEach((part, index, all) => {
+      if (!isWithin(boxOf(part), new DOMRect(0, 0, innerWidth, innerHeight))) report(part, "is off the screen");
+      if (all.slice(0, index).some((other) => meets(boxOf(part), boxOf(other)))) report(part, "overlaps another part");
+    });
+  }
+  const cards = visible(".card");
+  for (const card of cards) {
+    const rings = visible(".ring", card).filter((ring) => ring.offsetWidth >= 6 && isWithin(boxOf(ring), boxOf(card)));
+    if (!card.matches(".gone") && rings.length !== cards.length - 1) report(card, `has ${rings.length} rings`);
+    for (const part of visible(".name b, .role, .chip, .quorum, .tag, .key", card)) {
+      if (!isWithin(boxOf(part), boxOf(card.querySelector(".facts")))) report(part, "is clipped");
+    }
+    if (parseFloat(getComputedStyle(card.querySelector("b")).fontSize) < 11) report(card, "has a tiny name");
+  }
+  return errors;
+}
+
+// Each entry is the name of a screen, its size, and the pages that must fit on it.
+const SCREENS = [
+  ["a laptop", 1280, 800, [minority, twelveNodes]],
+  ["a phone", 390, 844, [minority]],
+  ["an iframe on a laptop", 900, 650, [minority, twelveNodes].map(embedded)],
+  ["an iframe on a phone", 390, 380, [minority, nineNodes, twelveNodes].map(embedded)],
+  ["an iframe above a keyboard", 390, 230, [minority].map(embedded)],
+];
+for (const [screen, width, height, addresses] of SCREENS) {
+  test(`on ${screen}, everything fits at every step`, async (t) => {
+    const page = await open(t, "about:blank", { viewport: { width, height } });
+    for (const address of addresses) {
+      await page.goto(address);
+      assert.deepEqual((await atEveryStep(page, layoutErrors, 40)).flat(), [], address);
+    }
+  });
+}
+
+test("every milestone has a name, at least while it is the current one", async (t) => {
+  const page = await open(t, minority, { viewport: { width: 1280, height: 800 } });
+  const shown = () => page.locator(".names button:visible").allTextContents();
+  const names = ["cut", "first PFAIL", "marked FAIL", "election", "new master", "writes lost", "heal", "all served"];
+  assert.deepEqual(await shown(), names);
+  await page.setViewportSize({ width: 320, height: 700 });
+  await page.waitForFunction(() => document.querySelector(".names [hidden]"));
+  for (const name of names) {
+    await page.keyboard.press("PageDown");
+    assert.ok((await shown()).includes(name), name);
+  }
+});
+
+test("the matrix is shown where it fits, and is otherwise one click away", async (t) => {
+  const page = await open(t, embedded(minority), { viewport: { width: 900, height: 650 } });
+  const shown = () => Promise.all([".matrix", ".panel"].map((part) => page.locator(part).isVisible()));
+  assert.deepEqual(await shown(), [true, false]);
+  await page.getByRole("button", { name: "Details" }).click();
+  assert.deepEqual(await shown(), [true, true]);
+  assert.deepEqual(await page.evaluate(layoutErrors), []);
+  await page.setViewportSize({ width: 390, height: 380 });
+  assert.deepEqual(await shown(), [true, true]);
+  await page.getByRole("button", { name: "Details" }).click();
+  assert.deepEqual(await shown(), [false, false]);
+});
+
+test("the menu of every node stays inside a small iframe", async (t) => {
+  const page = await open(t, embedded(nineNodes), { viewport: { width: 390, height: 380 } });
+  for (const card of await page.locator(".card").all()) {
+    await card.click();
+    const { x, y, width, height } = await page.locator(".menu").boundingBox();
+    assert.ok(x >= 0 && y >= 0 && x + width <= 390 && y + height <= 380, await card.textContent());
+    await page.keyboard.press("Escape");
+  }
+});
+
+for (const [colorScheme, width, height] of [["light", 1280, 800], ["dark", 1280, 800], ["light", 390, 844]]) {
+  test(`axe-core finds no serious violations in ${colorScheme} mode at ${width} px`, async (t) => {
+    const page = await open(t, minority, { colorScheme, viewport: { width, height } });
+    await stepTo(page, /as PFAIL/);
+    assert.deepEqual(await axeViolations(page), []);
+    await page.keyboard.press("PageDown");
+    await stepTo(page, /writes are lost/);
+    await page.getByRole("button", { name: "Details" }).click();
+    assert.deepEqual(await axeViolations(page), []);
+  });
+}

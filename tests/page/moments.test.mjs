@@ -1,0 +1,116 @@
+// Checks that the headline, the picture and the clock of `sim page` always describe one moment.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import { atEveryStep, headline, open, stepTo, write } from "./pages.mjs";
+import { assertOneMoment, momentErrors, readRuns, readScreen } from "./truth.mjs";
+
+// These cover every kind of fault, lost writes, moving slots, epoch ties and two separate clusters.
+const SCENARIOS = [
+  "@master_dies",
+  "@minority_with_clients",
+  "@partition",
+  "@one_way_loss",
+  "@gray_failure",
+  "@manual_failover",
+  "@two_masters_die",
+  "@replica_migration",
+  "@replica_too_old",
+  "@power_failure",
+  "@add_node",
+  "@clusters_merge_by_address",
+  "@found/empty_replica_takes_over",
+  "@found/old_master_wins_back_its_slots",
+  "lessons/10-cut-off-with-its-clients.toml",
+];
+
+const masterDies = write("@master_dies", "master_dies");
+
+// Seeks to each time and returns what the screen shows.
+const screensAt = (page, times) =>
+  page.evaluate(`${JSON.stringify(times)}.map((at) => {
+    history.replaceState(null, "", "#t=" + at);
+    dispatchEvent(new Event("hashchange"));
+    return (${readScreen})();
+  })`);
+
+// Checks every step, a moment between each two steps, and a moment long after the last step.
+// Returns the number of moments.
+async function checkMoments(page, name) {
+  // The checker only reads text, so skipping the layout saves most of the time.
+  await page.addStyleTag({ content: "main { display: none !important; }" });
+  const steps = await atEveryStep(page, readScreen, 60);
+  const between = steps.map(({ at }, index) => Math.ceil((at + (steps[index + 1]?.at ?? at + 60e6)) / 2));
+  const screens = [...steps, ...(await screensAt(page, between))];
+  const runs = await page.evaluate(readRuns);
+  assert.deepEqual(screens.flatMap((screen) => momentErrors(screen, runs)), [], name);
+  return screens.length;
+}
+
+test("every moment agrees with the run", async (t) => {
+  const page = await open(t, write("@master_dies", "two", "--beside", "config.cluster-node-timeout=5000"));
+  let moments = await checkMoments(page, "two runs");
+  for (const [index, scenario] of SCENARIOS.entries()) {
+    await page.goto(write(scenario, `moments-${index}`));
+    moments += await checkMoments(page, scenario);
+  }
+  t.diagnostic(`${moments} moments`);
+  assert.ok(moments > 700, `${moments} moments`);
+});
+
+test("after an event, the headline describes the state and the event is marked as past", async (t) => {
+  const page = await open(t, masterDies);
+  const [event] = await stepTo(page, /^7003 requests votes.*/);
+  const { at, clock } = await page.evaluate(readScreen);
+  const [{ runs: [later] }] = await screensAt(page, [at + 1]);
+  assert.equal(later.what, "7000 is down. No slots are served.");
+  assert.equal(later.why, "7003 is waiting for votes. 7000 is flagged as FAIL by 5 nodes.");
+  assert.equal(later.earlier, `Earlier, at ${clock.replace(" after the kill", "")}: ${event}`);
+  assert.deepEqual(later.arrows, []);
+});
+
+test("the checker rejects any part of the screen that shows another moment", async (t) => {
+  const page = await open(t, masterDies);
+  const runs = await page.evaluate(readRuns);
+  const steps = await atEveryStep(page, readScreen);
+  const event = steps.find(({ runs: [{ what }] }) => /mark 7000 as FAIL after a broadcast/.test(what));
+  const [before, after] = await screensAt(page, [event.at - 500_000, event.at + 10_000_000]);
+  const mixed = (screen, other, field) => ({ ...screen, runs: [{ ...screen.runs[0], [field]: other.runs[0][field] }] });
+  for (const screen of [before, event, after]) assert.deepEqual(momentErrors(screen, runs), []);
+  // The last event poses as the present state.
+  for (const field of ["what", "why", "arrows", "cards", "bands"]) {
+    assert.notDeepEqual(momentErrors(mixed(after, event, field), runs), [], `past ${field}`);
+  }
+  for (const field of ["what", "why", "earlier", "cards", "bands", "cells", "log"]) {
+    assert.notDeepEqual(momentErrors(mixed(before, after, field), runs), [], `future ${field}`);
+  }
+  assert.notDeepEqual(momentErrors({ ...after, clock: event.clock }, runs), [], "clock");
+});
+
+test("the log does not run ahead of a step with the same timestamp", async (t) => {
+  const page = await open(t, masterDies);
+  await stepTo(page, /marks 7000 as FAIL:/);
+  assert.match(await page.locator(".panel").textContent(), /quorum reached/);
+  await page.keyboard.press("ArrowLeft");
+  assert.match(await headline(page), /a failure report/);
+  assert.doesNotMatch(await page.locator(".panel").textContent(), /quorum reached/);
+});
+
+test("every frame of playback agrees with the run", async (t) => {
+  const page = await open(t, masterDies);
+  await stepTo(page, /schedules an election/);
+  const frames = await page.evaluate(`(async () => {
+    const frames = [];
+    document.getElementById("play").click();
+    do {
+      await new Promise(requestAnimationFrame);
+      frames.push((${readScreen})());
+    } while (!/requests votes/.test(frames.at(-1).runs[0].what));
+    return frames;
+  })()`);
+  const runs = await page.evaluate(readRuns);
+  assert.deepEqual(frames.flatMap((screen) => momentErrors(screen, runs)), []);
+  await page.locator("#play").click();
+  await assertOneMoment(page);
+});

@@ -1,0 +1,56 @@
+// Shared helpers for the tests of `sim page`. `.ci/page` sets SIM, the path of the binary.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after } from "node:test";
+import { pathToFileURL } from "node:url";
+
+import { browser } from "./browser.mjs";
+
+export const directory = mkdtempSync(join(tmpdir(), "sim-page-"));
+after(() => rmSync(directory, { recursive: true }));
+
+// Generates the page for a scenario and returns its URL.
+export function write(scenario, name, ...options) {
+  const file = join(directory, `${name}.html`);
+  execFileSync(process.env.SIM, ["page", scenario, "-o", file, ...options], { stdio: ["ignore", "inherit", "inherit"] });
+  return pathToFileURL(file).href;
+}
+
+// Opens a page. Any request for another file, console warning or error fails the test.
+export async function open(t, address, options = {}) {
+  const page = await browser.newPage({ viewport: { width: 1600, height: 900 }, ...options });
+  const errors = [];
+  page.on("request", (request) => request.isNavigationRequest() || errors.push(`unexpected request for ${request.url()}`));
+  page.on("console", (message) => ["error", "warning"].includes(message.type()) && errors.push(message.text()));
+  page.on("pageerror", (error) => errors.push(error.stack));
+  t.after(async () => {
+    await page.close();
+    assert.deepEqual(errors, []);
+  });
+  await page.goto(address);
+  return page;
+}
+
+export const headline = (page) => page.locator(".what").textContent();
+
+// Steps forward until the headline matches, and returns the match.
+export async function stepTo(page, what) {
+  for (;;) {
+    const found = what.exec(await headline(page));
+    if (found) return found;
+    assert.ok(await page.locator("#next").isEnabled(), `no headline matches ${what}`);
+    await page.keyboard.press("ArrowRight");
+  }
+}
+
+// Calls `read` in the page at each of the first `limit` steps, and returns the results.
+export const atEveryStep = (page, read, limit = Infinity) =>
+  page.evaluate(`(() => {
+    const [read, next, results] = [${read}, document.getElementById("next"), []];
+    for (results.push(read()); !next.disabled && results.length <= ${limit}; results.push(read())) next.click();
+    return results;
+  })()`);
