@@ -233,7 +233,7 @@ const CAPTIONS = {
     }
     const what = `${withVerb(nodes, "refuses", "refuse")} clients.`;
     if (unexplained) return [what, "Its CLUSTER NODES output does not show why."];
-    if (!reaches) return [what, "Some slots have no master."];
+    if (!reaches) return [what, `In ${plural(unique(nodes).length, "its", "their")} view, some slots have no master.`];
     if (!reaches[1]) return [what, plural(unique(nodes).length, "It knows of no master that owns slots.", "They know of no master that owns slots.")];
     const reach = plural(unique(nodes).length, "It reaches", "They reach");
     return [what, `${reach} only ${reaches[0]} of ${reaches[1]} masters, which is not a majority.`];

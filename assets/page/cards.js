@@ -21,7 +21,8 @@ const FORMS = [
   { style: "terse inline tiny", listed: 1, groups: 3 },
   { style: "terse inline", listed: 1, groups: 1 },
   { style: "terse inline tiny", listed: 1, groups: 1 },
-  { style: "terse inline tiny", listed: 0, groups: 1 },
+  { style: "terse inline bare", listed: 0, groups: 1 },
+  { style: "terse inline bare tiny", listed: 0, groups: 1 },
 ];
 
 const WORDS = { silent: ["no pong:", "…"], suspect: ["PFAIL:", "?"], fail: ["FAIL:", "✕"] };
@@ -64,14 +65,16 @@ function peerBadge(state, node, about) {
 }
 
 // Returns a badge for each unresponsive or flagged peer, or counts if there are more than `listed`.
+// If `listed` is 0, only the most severe flag is shown.
 function flagBadges(state, node, listed) {
   const peers = state.unhealthyPeers(node);
   if (peers.length <= listed) return peers.map((about) => peerBadge(state, node, about));
-  return Object.entries(WORDS).toReversed().flatMap(([health, [word, sign]]) => {
+  const badges = Object.entries(WORDS).toReversed().flatMap(([health, [word, sign]]) => {
     const some = peers.filter((about) => state.peer({ node, about }).health === health);
     const subject = some.length === 1 ? [nameOf(some[0])] : [`${some.length}`, optional(" nodes")];
     return some.length ? [span(`chip ${health}`, optional(`${word} `), ...subject, ` ${sign}`)] : [];
   });
+  return listed ? badges : badges.slice(0, 1);
 }
 
 function electionBadges(state, node) {
@@ -153,8 +156,8 @@ function overflows(node) {
 function drawCards(state, step) {
   const acting = new Set(step?.nodes);
   const parts = state.cut.size ? state.parts() : null;
-  // Presentation mode never shrinks its text.
-  const forms = FORMS.filter(({ style }) => !isPresentation() || !style.includes("tiny"));
+  // Presentation mode shrinks its text only as a last resort.
+  const forms = FORMS.filter(({ style }) => !isPresentation() || !style.includes("tiny") || style.includes("bare"));
   let nodes = [...CARDS.keys()];
   for (const form of forms) {
     for (const node of nodes) drawCard(state, node, { isActing: acting.has(node), parts, form });

@@ -17,40 +17,51 @@ function prevails(state, one, other) {
   return isUp === isOtherUp ? state.own(one).epoch > state.own(other).epoch : isUp;
 }
 
-// Returns the master that has taken over a node's slots, if any. If neither knows the other, they
-// belong to different clusters.
-function successorOf(state, node, masters) {
+// Returns the masters whose claims prevail over some of a node's slots. If neither of two masters
+// knows the other, they belong to different clusters.
+function successorsOf(state, node, masters) {
   const runs = state.ownSlots(node);
-  return masters.find((other) => {
-    const { slots, peers } = state.nodes[other];
-    const claimsAll = runs.every(([first, last]) => slots.owners[first] === other && slots.owners[last] === other);
-    if (!claimsAll || !prevails(state, other, node)) return false;
-    return peers.of(node).known || state.nodes[node].peers.of(other).known;
-  });
+  const isContested = ([first, last]) => runs.some(([from, to]) => first <= to && from <= last);
+  const knows = (node, about) => state.peer({ node, about }).known;
+  return masters.filter(
+    (other) => prevails(state, other, node) && state.ownSlots(other).some(isContested) && (knows(other, node) || knows(node, other)),
+  );
 }
 
 const serviceOf = ({ up, ok }) => (!up ? "no reply" : ok ? "served" : "refused");
 const isOutage = (is) => is === "refused" || is === "no reply";
 
-// Returns `{ is, owners }` for each column. `is` is the worst availability among the column's slot
-// owners: "served", "refused" or "no reply". It is null if the column has no slots.
-function services(state) {
+// Returns `{ node, runs, is }` for each master that is responsible for slots. `is` is their
+// availability: "served", "refused" or "no reply".
+function slotOwners(state) {
   const masters = claimants(state);
-  const current = new Set(masters.filter((node) => successorOf(state, node, masters) === undefined));
-  return COLUMNS.map((column) => {
-    const owners = column.filter((node) => current.has(node));
-    const all = owners.map((node) => serviceOf(state.nodes[node]));
-    return { is: all.find(isOutage) ?? all[0] ?? null, owners };
+  const owners = masters.map((node) => {
+    const taken = successorsOf(state, node, masters).flatMap((other) => state.ownSlots(other));
+    const own = state.ownSlots(node);
+    const runs = taken.length ? new SlotMap().with(own, node).with(taken, null).of(node) : own;
+    return { node, runs, is: serviceOf(state.nodes[node]) };
   });
+  return owners.filter(({ runs }) => runs.length);
 }
 
-// Returns the slots that these masters own, as merged ranges.
-function slotsOwnedBy(state, masters) {
+// Returns the slots of these owners as merged ranges.
+function slotsOf(owners) {
   const merged = [];
-  for (const [first, last] of masters.flatMap((node) => state.ownSlots(node)).sort((a, b) => a[0] - b[0])) {
+  for (const [first, last] of owners.flatMap(({ runs }) => runs).sort((a, b) => a[0] - b[0])) {
     const previous = merged.at(-1);
     if (previous && first <= previous[1] + 1) previous[1] = Math.max(previous[1], last);
     else merged.push([first, last]);
   }
   return merged;
+}
+
+// Returns `{ is, runs }` for each column: the worst availability among its owners, and the slots
+// that have it. `is` is null if the column has no slots.
+function services(state) {
+  const byNode = new Map(slotOwners(state).map((owner) => [owner.node, owner]));
+  return COLUMNS.map((column) => {
+    const owners = column.flatMap((node) => byNode.get(node) ?? []);
+    const is = (owners.find(({ is }) => isOutage(is)) ?? owners[0])?.is ?? null;
+    return { is, runs: slotsOf(owners.filter((owner) => owner.is === is)) };
+  });
 }

@@ -13,11 +13,11 @@ function faultSentence(state) {
 }
 
 function serviceSentence(state) {
-  const owners = services(state).flatMap(({ owners }) => owners);
-  const failing = owners.filter((node) => isOutage(serviceOf(state.nodes[node])));
+  const owners = slotOwners(state);
+  const failing = owners.filter(({ is }) => isOutage(is));
   const scope = MEMBERS.length < CLUSTER.length ? " on this page" : "";
   if (failing.length === owners.length) return `No slots${scope} are served.`;
-  const runs = slotsOwnedBy(state, failing.length ? failing : owners);
+  const runs = slotsOf(failing.length ? failing : owners);
   if (!failing.length && (scope || slotCount(runs) === SLOTS)) return `All slots${scope} are served.`;
   const subject = `${capitalise(slotsText(runs))} ${plural(slotCount(runs), "is", "are")}`;
   return failing.length ? `${subject} not served.` : `${subject} served.`;
@@ -49,7 +49,7 @@ function electionSentence(state) {
 function splitBrainSentence(state) {
   const masters = claimants(state);
   for (const node of masters.filter((node) => serviceOf(state.nodes[node]) === "served")) {
-    const successor = successorOf(state, node, masters);
+    const [successor] = successorsOf(state, node, masters);
     if (successor !== undefined) return `${nameOf(node)} still serves slots that ${nameOf(successor)} has taken over.`;
   }
   return "";
@@ -57,7 +57,11 @@ function splitBrainSentence(state) {
 
 function refusalSentence(state) {
   const nodes = running(state).filter((node) => !state.nodes[node].ok);
-  return nodes.length ? `${withVerb(nodes, "is", "are")} refusing clients.` : "";
+  if (!nodes.length) return "";
+  // The view of one node can have a gap even though the slots are served, which needs explaining.
+  const gaps = nodes.length === 1 && !state.nodes[nodes[0]].isStarting ? state.nodes[nodes[0]].slots.unassigned() : [];
+  const view = gaps.length ? ` In the view of ${list(nodes)}, no master owns ${slotsText(gaps)}.` : "";
+  return `${withVerb(nodes, "is", "are")} refusing clients.${view}`;
 }
 
 // The explanation of the picture that is shown until something happens.

@@ -37,6 +37,10 @@ class SlotMap {
     return this.found;
   }
 
+  unassigned() {
+    return new SlotMap().with([[0, SLOTS - 1]], 0).with([...this.all.values()].flat(), null).of(0);
+  }
+
   of(owner) {
     return this.all.get(owner) ?? [];
   }

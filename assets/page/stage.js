@@ -76,13 +76,13 @@ if (ABSENT.length) {
   STAGE.append(note);
 }
 
-// Banners drop the word "slots" if their column is narrower than this many rem.
-const NARROW_COLUMN = 14;
+// Returns true if the columns are too narrow for the full text of their banners.
+const isNarrow = () => STAGE.clientWidth < SHOWN.length * (isPresentation() ? 20 : 14) * rem();
 
-function drawBand(state, at, { is, owners }) {
+function drawBand(state, at, { is, runs }) {
   const lost = SHOWN[at].reduce((sum, node) => sum + state.nodes[node].lost, 0);
   BANDS[at].className = `band ${isOutage(is) ? "out" : (is ?? "")}`;
-  const [word, slots] = is === null ? ["", "no slots"] : slotsParts(slotsOwnedBy(state, owners));
+  const [word, slots] = is === null ? ["", "no slots"] : slotsParts(runs);
   BANDS[at].replaceChildren(
     span("slots", optional(word), slots),
     " ",
@@ -118,7 +118,7 @@ function denseFontSize() {
 
 function drawStage(state, step) {
   if (IS_DENSE) STAGE.style.fontSize = denseFontSize();
-  STAGE.classList.toggle("narrow", STAGE.clientWidth < SHOWN.length * NARROW_COLUMN * rem());
+  STAGE.classList.toggle("narrow", isNarrow());
   const all = services(state);
   SHOWN.forEach((column, at) => drawBand(state, at, all[COLUMNS.indexOf(column)]));
   drawCards(state, step);

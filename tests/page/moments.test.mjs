@@ -1,9 +1,11 @@
 // Checks that the headline, the picture and the clock of `sim page` always describe one moment.
 
 import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { test } from "node:test";
 
-import { atEveryStep, headline, open, stepTo, write } from "./pages.mjs";
+import { atEveryStep, directory, headline, open, stepTo, write } from "./pages.mjs";
 import { assertOneMoment, momentErrors, readRuns, readScreen } from "./truth.mjs";
 
 // These cover every kind of fault, lost writes, moving slots, epoch ties and two separate clusters.
@@ -59,6 +61,15 @@ test("every moment agrees with the run", async (t) => {
   assert.ok(moments > 700, `${moments} moments`);
 });
 
+test("the slots of a dead master can end up with several other masters", async (t) => {
+  const scenario = join(directory, "stale.toml");
+  const steps = ["kill 7000", "wait 10s", "redis-cli --cluster reshard 127.0.0.1:7001 --cluster-from {7003.id} --cluster-to {7001.id} --cluster-slots 10 --cluster-yes", "wait 5s"];
+  writeFileSync(scenario, `config.cluster-node-timeout = 2000\ncluster = { masters = 3, replicas-per-master = 1, formed = true }\nscript.steps = ${JSON.stringify(steps)}\n`);
+  const page = await open(t, write(scenario, "stale"));
+  await checkMoments(page, scenario);
+  assert.equal(await headline(page), "7000 is down. All slots are served.");
+});
+
 test("after an event, the headline describes the state and the event is marked as past", async (t) => {
   const page = await open(t, masterDies);
   const [event] = await stepTo(page, /^7003 requests votes.*/);
@@ -68,6 +79,15 @@ test("after an event, the headline describes the state and the event is marked a
   assert.equal(later.why, "7003 is waiting for votes. 7000 is flagged as FAIL by 5 nodes.");
   assert.equal(later.earlier, `Earlier, at ${clock.replace(" after the kill", "")}: ${event}`);
   assert.deepEqual(later.arrows, []);
+});
+
+test("a node that refuses clients does not hide that all slots are served", async (t) => {
+  // After the heal, a delayed packet makes the former master forget who owns its old slots.
+  const page = await open(t, write("@minority_with_clients", "rejoined"));
+  await page.keyboard.press("End");
+  const [{ runs: [{ what, why }] }] = await screensAt(page, [(await page.evaluate(readScreen)).at + 500_000]);
+  assert.equal(what, "All slots are served.");
+  assert.equal(why, "7000 is refusing clients. In the view of 7000, no master owns slots 0–5460.");
 });
 
 test("the checker rejects any part of the screen that shows another moment", async (t) => {

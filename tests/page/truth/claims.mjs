@@ -58,13 +58,20 @@ export function stateClaims(world) {
     ],
     [/^No running node has a PFAIL or FAIL flag\.$/, hasNoFlags],
     [/^(.+) (?:is|are) refusing clients\.$/, (list) => isExactly(world, list, where(({ up, ok }) => up && !ok))],
+    [
+      /^In the view of (\S+), no master owns (?:slots? (.+)|(\d+) slots)\.$/,
+      (name, slots, total) => {
+        const { assigned } = nodes[nodeOf(name)];
+        return slots ? slotsIn(slots).every((slot) => !assigned[slot]) : assigned.filter((is) => !is).length === Number(total);
+      },
+    ],
     [/^(.+) (?:is|are) waiting for votes\.$/, (list) => isElecting(list, "election")],
     [/^(.+) (?:is|are) waiting to start an election\.$/, (list) => isElecting(list, "candidate")],
     [
       /^(\S+) still serves slots that (\S+) has taken over\.$/,
       (...names) => {
         const [old, heir] = names.map((name) => nodes[nodeOf(name)]);
-        return old.up && old.ok && heir.epoch > old.epoch && heir.owned[old.owned.indexOf(1)] === 1;
+        return old.up && old.ok && heir.epoch > old.epoch && heir.owned.some((is, slot) => is && old.owned[slot]);
       },
     ],
     [

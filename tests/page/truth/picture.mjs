@@ -15,7 +15,7 @@ function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes, p
   const isRingTrue = ([kind, peer]) => (["suspect", "fail"].includes(kind) ? kind : undefined) === flagOf(peer);
   const isRoleTrue =
     role === "starting"
-      ? past.findLast((event) => event.node === node && ["up", "role"].includes(event.is)).is === "up"
+      ? past.findLast((event) => event.node === node && ["up", "role"].includes(event.is))?.is === "up"
       : (role === "master") === (facts.master === null);
   return [
     !isRoleTrue && `${name} is shown as ${role}`,
@@ -32,7 +32,7 @@ function bandErrors(bands, world) {
     const [, ranges, word] = /^slots? ([\d–]+(?:, [\d–]+)*) .*?(served|refused|no reply)/.exec(band) ?? [];
     // While a slot moves, or if there are two clusters, several masters claim it.
     const isShared = (slot) => masters.filter(({ owned, up }) => up && owned[slot]).length > 1;
-    const isTrue = !word || slotsIn(ranges).some((slot) => slots[slot] === word || isShared(slot));
+    const isTrue = !word || slotsIn(ranges).every((slot) => slots[slot] === word || isShared(slot));
     return !isTrue && `a banner says "${band}"`;
   });
   const lost = bands.reduce((sum, band) => sum + Number(/([\d,]+) writes? lost/.exec(band)?.[1].replaceAll(",", "") ?? 0), 0);

@@ -10,6 +10,10 @@ function opening(run, at) {
     for (const [first, last] of slots) owned.fill(1, first, last + 1);
     return { up, ok, master, epoch, owned, how: null, flags: new Map(), election: null };
   });
+  // `assigned` marks the slots that have an owner in a node's view.
+  const assigned = new Uint8Array(SLOTS);
+  for (const [first, last] of run.opening.nodes.flatMap(({ slots }) => slots)) assigned.fill(1, first, last + 1);
+  for (const node of nodes) node.assigned = assigned.slice();
   const outages = run.workloads.flatMap(({ outages }) => outages);
   const times = [...run.events.map(({ at }) => at), ...outages.map(([, end]) => end)];
   const world = { run, at, members, nodes, outages, times, cuts: new Set(), lost: 0, past: [] };
@@ -28,6 +32,7 @@ function apply(world, event) {
     case "up":
       if (event.how === "resumed") return (self.up = true);
       self.owned.fill(0);
+      self.assigned.fill(0);
       return Object.assign(self, { up: true, ok: false, master: null, epoch: 0, flags: new Map(), election: null });
     case "state":
       return (self.ok = event.ok);
@@ -43,7 +48,10 @@ function apply(world, event) {
     case "epoch":
       return isOwn && (self.epoch = event.epoch);
     case "slots":
-      return event.runs.forEach(([first, last]) => self.owned.fill(event.to === event.node ? 1 : 0, first, last + 1));
+      return event.runs.forEach(([first, last]) => {
+        self.owned.fill(event.to === event.node, first, last + 1);
+        self.assigned.fill(event.to !== null, first, last + 1);
+      });
     case "candidate":
     case "election":
     case "expired":
