@@ -209,8 +209,8 @@ impl Observer for TourRecorder {
 
 /// Runs a scenario of the tour. `timeout` overrides its node timeout, in milliseconds.
 pub(super) fn run(scenario: TourScenario, timeout: Option<u16>) -> Result<TourRun, PageErrors> {
-    let overrides = Vec::from_iter(timeout.map(|ms| format!("config.cluster-node-timeout={ms}")));
-    let plan = load("tour", scenario.text().as_bytes(), &overrides);
+    let timeout = timeout.map(|ms| format!("config.cluster-node-timeout={ms}"));
+    let plan = load("tour", scenario.text().as_bytes(), timeout.as_slice());
     let plan = plan.map_err(|rejected| error::of(&rejected))?;
     let recorder = Rc::new(RefCell::new(TourRecorder {
         view: View::default(),

@@ -148,6 +148,8 @@ export async function axeViolations(page) {
   const source = readFileSync(join(TOOLS, "node_modules", "axe-core", "axe.min.js"), "utf8");
   const found = [];
   for (const frame of page.frames()) {
+    // The viewer's frame is empty until the playground screen is opened.
+    if (await frame.evaluate(() => window.frameElement?.checkVisibility() === false)) continue;
     if (await frame.evaluate(() => !window.axe)) await frame.evaluate(source);
     const { violations } = await frame.evaluate(() => axe.run(document, { iframes: false, resultTypes: ["violations"] }));
     const bad = violations.filter(({ impact }) => ["serious", "critical"].includes(impact));

@@ -1,9 +1,12 @@
 // The tour's screen: navigation between steps, and playback within a step.
 
+const TOUR_SPEEDS = [[1, "1×"], [0.5, "½×"], [2, "2×"]];
+
 class TourScreen {
   constructor(root) {
     this.root = root;
     this.runs = new Map();
+    this.speedIndex = 0;
     this.isTall = matchMedia("(max-aspect-ratio: 1/1)");
     this.isStill = matchMedia("(prefers-reduced-motion: reduce)");
     this.build();
@@ -14,10 +17,7 @@ class TourScreen {
   build() {
     const part = (name, tag, attributes = {}, ...children) =>
       (this[name] = element(tag, { id: `tour-${name}`, ...attributes }, ...children));
-    const control = (name, label, act) => {
-      part(name, "button", { type: "button" }, label).addEventListener("click", act);
-      return this[name];
-    };
+    const control = (name, label, act) => (this[name] = button(label, act, { id: `tour-${name}` }));
     const chapters = [...new Set(TOUR_STEPS.map(({ chapter }) => chapter))].map((name) => {
       const numbers = TOUR_STEPS.flatMap(({ chapter }, index) => (chapter === name ? [index] : []));
       const ticks = element("span", { class: "ticks" }, ...numbers.map(() => element("i")));
@@ -41,6 +41,10 @@ class TourScreen {
           "div",
           {},
           control("play", "", () => (this.frame ? this.seek(this.progress) : this.start())),
+          control("speed", "", () => {
+            this.speedIndex = (this.speedIndex + 1) % TOUR_SPEEDS.length;
+            this.draw();
+          }),
           part("slider", "input", { "type": "range", "max": 50, "aria-label": "Position in this step" }),
           part("clock", "span"),
           part("legend", "span", {}, "other messages"),
@@ -77,12 +81,14 @@ class TourScreen {
     const step = TOUR_STEPS[index];
     if (!step) return;
     this.wanted = index;
+    this.stop();
     let runs, found;
     try {
       runs = await Promise.all(step.runs.map((request) => this.run(request)));
       found = step.find(...runs);
     } catch (error) {
       this.runs.clear();
+      this.lastSentence = null;
       this.sentence.textContent = `Step ${index + 1} cannot be shown: ${error.message}.`;
       return;
     }
@@ -117,7 +123,8 @@ class TourScreen {
     const tick = () => {
       const now = performance.now();
       // The limit keeps a slow or hidden tab from skipping the step.
-      this.progress = Math.min(1, this.progress + Math.min(now - last, 250) / this.shown.pace.duration);
+      const played = Math.min(now - last, 250) * TOUR_SPEEDS[this.speedIndex][0];
+      this.progress = Math.min(1, this.progress + played / this.shown.pace.duration);
       last = now;
       this.frame = this.progress < 1 ? requestAnimationFrame(tick) : null;
       this.draw();
@@ -158,9 +165,11 @@ class TourScreen {
     runs.forEach((run, index) => {
       const [caption, svg] = this.stages.children[index].children;
       const picture = tourPicture(run, at, step.show, found.messages);
-      const [isTwin, outcome] = [runs.length > 1, isOver && found.outcomes?.[index]];
+      const isTwin = runs.length > 1;
+      const [cause, outcome = ""] = (isOver && found.outcomes?.[index]) || [];
+      const heading = element("b", {}, `Run ${index + 1}${cause ? `: ${cause}` : ""}`);
       const target = isOver ? TOUR_STEPS[this.index + 1].target : undefined;
-      caption.replaceChildren(...(isTwin ? [element("b", {}, `Run ${index + 1}`), " ", outcome || ""] : []));
+      caption.replaceChildren(...(isTwin ? [heading, " ", outcome] : []));
       drawTourStage(svg, picture, { isTall: this.isTall.matches, isTwin, target });
       svg.setAttribute("aria-label", tourDescription(picture));
     });
@@ -171,9 +180,13 @@ class TourScreen {
     if (focused !== document.body && !focused.offsetParent) this.actions.firstChild.focus();
   }
 
+  // Avoids rewriting the same text, which screen readers would announce again.
+  setText(part, text) {
+    if (part.textContent !== text) part.textContent = text;
+  }
+
   drawCaption(title, sentence) {
-    // Screen readers announce every change, even to the same text.
-    if (this.title.textContent !== title) this.title.textContent = title;
+    this.setText(this.title, title);
     if (this.lastSentence === sentence) return;
     this.lastSentence = sentence;
     const parts = sentence.replace(/\n */g, " ").split("*");
@@ -183,15 +196,18 @@ class TourScreen {
   drawTransport(at) {
     const { step, pace } = this.shown;
     this.transport.hidden = at === undefined;
-    this.play.hidden = !pace || this.isStill.matches;
+    this.play.hidden = this.speed.hidden = !pace || this.isStill.matches;
     this.slider.hidden = !pace;
     this.clock.hidden = !this.index;
     this.legend.hidden = !step.show.traffic;
     this.back.hidden = !this.index;
     const label = this.frame ? "Pause" : this.progress < 1 ? "Resume" : "Replay";
-    if (this.play.textContent !== label) this.play.textContent = label;
+    const [, speed] = TOUR_SPEEDS[this.speedIndex];
+    this.setText(this.play, label);
+    this.setText(this.speed, speed);
+    this.speed.ariaLabel = `Speed: ${speed}`;
     this.slider.value = this.progress * this.slider.max;
-    this.clock.textContent = at === undefined ? "" : `Time ${(at / 1e6).toFixed(1)} s`;
+    this.clock.textContent = at === undefined ? "" : `${(at / 1e6).toFixed(1)} s`;
     this.slider.ariaValueText = this.clock.textContent;
   }
 
@@ -212,7 +228,8 @@ class TourScreen {
     choices.forEach((choice, index) => {
       const control = index ? element("button", { type: "button" }) : first;
       Object.assign(control, { textContent: choice.action, className: isOver ? "primary" : "" });
-      control.onclick = () => this.advance(choice);
+      // The second click of a double click would skip the step that the first has started.
+      control.onclick = ({ detail }) => (detail < 2 || isOver) && this.advance(choice);
       if (!control.isConnected) this.actions.append(control);
     });
   }

@@ -1,5 +1,5 @@
-// The text and the steps of the guided tour. tests/page/tour.test.mjs checks every sentence against
-// the run.
+// The text and the steps of the guided tour. tests/page/tour-claims.mjs checks every sentence
+// against the run.
 //
 // - `action` labels the button that leads to the step. A click on the node `target` does the same.
 // - `runs` are the `tour` requests that the step displays.
@@ -23,7 +23,7 @@ const TOUR_STEPS = (() => {
       title: "How do you know that a computer has died?",
       find: (run) => ({
         at: justBefore(firstPing(run).sent),
-        sentence: `A database such as Redis can run on a *cluster* of computers, called *nodes*, and one node can
+        sentence: `Databases such as Redis can run on a *cluster* of computers, called *nodes*, and one node can
           learn about another only by exchanging messages with it.`,
       }),
     },
@@ -103,7 +103,7 @@ const TOUR_STEPS = (() => {
     },
     {
       action: "Cut the link between A and B",
-      title: "A suspicion can be wrong",
+      title: "Suspicions can be wrong",
       show: { timers: [A, B] },
       find: (run) => ({
         from: whenCut(run),
@@ -172,14 +172,14 @@ const TOUR_STEPS = (() => {
     {
       action: "Crash A",
       target: A,
-      title: "A real crash",
+      title: "This time it is real",
       show: { timers: others, quorums: [B, C] },
       find: (run) => ({
         from: run.whenStops(A),
         at: mastersSuspect(run),
         messages: unanswered(run),
         during: "A has crashed, so it answers no pings.",
-        sentence: `This time both B and C have timed out and flag A as PFAIL, but neither has the other’s report yet,
+        sentence: `Both B and C have timed out and flag A as PFAIL, but neither has the other’s report yet,
           so each counts only itself.`,
       }),
     },
@@ -241,7 +241,7 @@ const TOUR_STEPS = (() => {
         from: lastArrival(requests(run)),
         at: promotion(run),
         messages: run.all({ kind: "auth-ack", to: D }),
-        during: "A master votes only once per election, so there can be only one winner.",
+        during: "Each master votes only once per election, so there can be only one winner.",
         sentence: `Each master has one vote per election, and B and C gave theirs to D, which is now the master of A’s
           slots: a *failover*, ${seconds(promotion(run) - run.whenStops(A))} after the crash.`,
       }),
@@ -276,7 +276,8 @@ const TOUR_STEPS = (() => {
   ]);
 
   const twins = (timeout) => ["crash", "freeze"].map((scenario) => ({ scenario, timeout }));
-  const frozenFor = (run) => run.when(A, ({ process }) => process === "running", run.whenStops(A)) - run.whenStops(A);
+  const thaw = (run) => run.when(A, ({ process }) => process === "running", run.whenStops(A));
+  const frozenFor = (run) => thaw(run) - run.whenStops(A);
   const watchers = { roles: true, truth: true, traffic: true, opinions: others, timers: others };
   const limits = chapter("Slow or dead", twins(), watchers, [
     {
@@ -304,9 +305,9 @@ const TOUR_STEPS = (() => {
         from: mastersSuspect(crash),
         at: recovery(freeze),
         during: "The cluster cannot tell either, so it treats both runs alike.",
-        outcomes: ["A had crashed: a useful failover", "A was only slow: a needless failover"],
-        sentence: `A slow node and a dead node both send nothing, so D replaced A in both runs, although the A of run 2
-          was only frozen for ${seconds(frozenFor(freeze))} and came back.`,
+        outcomes: [["dead", "Useful failover"], ["only slow", "Needless failover"]],
+        sentence: `Slow nodes and dead nodes are equally silent, so D replaced A in both runs, although the A of
+          run 2 was only frozen for ${seconds(frozenFor(freeze))} and came back.`,
       }),
     },
     {
@@ -317,10 +318,10 @@ const TOUR_STEPS = (() => {
         from: crash.whenStops(A),
         at: promotion(crash),
         during: `The same two runs are repeated with a timeout of ${seconds(crash.timeout)}.`,
-        outcomes: ["A had crashed: a late failover", "A was only slow: no failover"],
-        sentence: `A timeout of ${seconds(crash.timeout)} outlasts this freeze, but after the real crash, A’s slots had
-          no working master for ${seconds(promotion(crash) - crash.whenStops(A))}: fewer false alarms cost a slower
-          recovery.`,
+        outcomes: [["dead", "Late failover"], ["only slow", "No failover"]],
+        sentence: `The timeout of ${seconds(crash.timeout)} outlasts this freeze, but after the real crash, A’s slots
+          had no working master for ${seconds(promotion(crash) - crash.whenStops(A))}: the price of fewer false alarms
+          is a slower recovery.`,
       }),
     },
     {
@@ -332,10 +333,10 @@ const TOUR_STEPS = (() => {
         ["Timeout", "The longest that a node waits for a pong before it suspects the other node."],
         ["PFAIL", "One node’s own suspicion. It may be wrong."],
         ["Gossip", "News about other nodes, carried by pings and pongs. It spreads failure reports."],
-        ["Quorum", "A majority of the masters. One node alone cannot declare a failure."],
+        ["Quorum", "The majority of the masters. It keeps one node’s mistake from becoming a verdict."],
         ["FAIL", "The verdict once a quorum suspects a node. It is broadcast to all."],
-        ["Election", "A replica needs the votes of a quorum to replace its failed master."],
-        ["Epoch", "A number that every election raises. The claim with the higher epoch wins."],
+        ["Election", "To replace its failed master, a replica needs the votes of a quorum."],
+        ["Epoch", "The number that every election raises. The claim with the higher epoch wins."],
         ["Slow or dead", "Both are silent, so a timeout can only guess, and even a quorum can be wrong."],
       ],
       links: [

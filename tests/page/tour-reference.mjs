@@ -1,0 +1,109 @@
+// The reference for the tour's tests: what `sim run` reports about the tour's scenarios. It uses
+// the servers' debug logs and `expect` steps, neither of which the tour's code reads.
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+
+const SCENARIOS = new URL("../../assets/playground/tour/scenarios/", import.meta.url);
+const port = (node) => `${7000 + Number(node)}`;
+const PACKET_TYPES = { "ping": 0, "pong": 1, "fail": 3, "auth-req": 5, "auth-ack": 6 };
+
+export class Reference {
+  constructor({ scenario, timeout }) {
+    this.text = readFileSync(new URL(`${scenario}.toml`, SCENARIOS), "utf8");
+    this.options = timeout ? ["--set", `config.cluster-node-timeout=${timeout}`] : [];
+    this.timeout = 1000 * (timeout ?? /cluster-node-timeout = (\d+)/.exec(this.text)[1]);
+    const output = this.run(this.text, "--format", "json", "--log", "all", "--set", "config.loglevel=debug");
+    this.records = output.trim().split("\n").map((line) => JSON.parse(line));
+    this.conditions = [];
+    // Replace node IDs with the letters that the tour uses.
+    for (const { node, text } of this.records.filter(({ text }) => / I'm \w{40}$/.test(text))) {
+      const [id, letter] = [text.slice(-40), "ABCD"[node - 7000]];
+      for (const record of this.records) record.text &&= record.text.replaceAll(id, letter);
+    }
+  }
+
+  run(input, ...options) {
+    const command = ["run", "-", ...this.options, ...options];
+    const { status, stdout, stderr } = spawnSync(process.env.SIM, command, { input, encoding: "utf8", maxBuffer: 1e8 });
+    assert.equal(status, 0, stderr);
+    return stdout;
+  }
+
+  // Returns a node's log lines that match the pattern, up to and including time `until`.
+  lines(node, pattern, until = Infinity) {
+    return this.records.filter((line) => line.node === port(node) && line.at_us <= until && pattern.test(line.text));
+  }
+
+  when(node, pattern) {
+    const [line] = this.lines(node, pattern);
+    assert.ok(line, `${port(node)} never logs ${pattern}`);
+    return line.at_us;
+  }
+
+  whenStep(pattern) {
+    return this.records.find(({ type, text }) => type === "step" && pattern.test(text)).at_us;
+  }
+
+  // Returns the state of A's process. No other node has a fault.
+  process(at) {
+    const states = { "power-off": "crashed", "pause": "frozen", "start": "running" };
+    const steps = this.records.filter(({ type, at_us }) => type === "step" && at_us <= at);
+    const stateAfter = ({ text }) => (/^pause.*: over$/.test(text) ? "running" : states[text.split(" ")[0]]);
+    return steps.map(stateAfter).findLast(Boolean) ?? "running";
+  }
+
+  // Notes conditions that must hold at a time. `verify` checks them all in one run.
+  expect(at, ...conditions) {
+    const withPorts = (condition) => condition.replace(/\b[A-D]\b/g, (letter) => port("ABCD".indexOf(letter)));
+    this.conditions.push(...conditions.map((condition) => [at, withPorts(condition)]));
+  }
+
+  verify() {
+    const steps = this.conditions.sort(([a], [b]) => a - b).map(([at, it]) => `"at +${at}us expect ${it}",\n`);
+    this.run(this.text.replace(/"wait \d+s"/, (wait) => `\n${[...new Set(steps)].join("")}${wait}`));
+  }
+
+  // Checks everything that a picture shows at time `at`.
+  checkPicture({ nodes, messages, isCut }, at) {
+    const cut = this.records.find(({ type, text }) => type === "step" && text.startsWith("cut"));
+    assert.equal(isCut, cut?.at_us <= at);
+    nodes.forEach((shown, node) => this.checkNode(shown, node, at));
+    messages.forEach((message) => this.checkMessage(message));
+  }
+
+  checkNode({ process, role, data, epoch, opinion, reports, votes }, node, at) {
+    const name = "ABCD"[node];
+    if (process === "hidden") return;
+    assert.equal(process, node ? "running" : this.process(at));
+    if (process !== "running") return;
+    if (role) this.expect(at, `${name} is ${role}`);
+    if (epoch) this.expect(at, `${name} cluster_my_epoch = ${epoch}`);
+    if (opinion) this.expect(at, `${name} sees ${opinion.about} ${opinion.flag}`);
+    // Only A and its replica D ever exchange slots.
+    if (data) this.expect(0, `${"ABCA"[node]} owns slots ${/\d+–\d+/.exec(data)[0].replace("–", "-")}`);
+    if (data) assert.equal(data.startsWith("slots"), role === "master");
+    if (reports) {
+      const received = this.lines(node, /^Node . reported node A as not reachable/, at).map(({ text }) => text[5]);
+      assert.deepEqual(reports, [...(opinion.flag === "ok" ? [] : [name]), ...received]);
+    }
+    if (votes) {
+      assert.equal(votes.length, this.lines(node, /Processing packet of type 6/, at).length);
+      for (const voter of votes) assert.ok(this.when("ABCD".indexOf(voter), /auth granted to D/) < at);
+    }
+  }
+
+  checkMessage({ kind, from, to, delivered, label }) {
+    if (!delivered) return;
+    const lines = this.lines(to, /./).filter(({ at_us }) => at_us === Number(delivered));
+    const text = lines.map(({ text }) => text).join("\n");
+    const sender = "ABCD"[from];
+    assert.match(text, new RegExp(`Processing packet of type ${PACKET_TYPES[kind]},`));
+    if (kind === "fail") assert.match(text, new RegExp(`FAIL message received from ${sender} about A`));
+    if (kind === "auth-req") assert.match(text, new RegExp(`auth granted to ${sender}`));
+    if (label.includes("I suspect A")) assert.match(text, new RegExp(`Node ${sender} reported node A`));
+    const [, epoch] = /my epoch is (\d+)/.exec(label) ?? [];
+    if (epoch) this.expect(Number(delivered), `${sender} cluster_my_epoch = ${epoch}`);
+  }
+}
