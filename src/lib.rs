@@ -83,6 +83,7 @@ mod page;
 #[doc(hidden)]
 pub mod playground;
 mod shipped;
+mod tradeoff;
 
 #[doc(hidden)]
 pub use crate::compat::*;

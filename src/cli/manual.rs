@@ -64,6 +64,7 @@ const TOPICS: &[(&[&str], &str, Option<&str>)] = &[
     (&["verify"], "fuzzing", Some("Compare with real servers")),
     (&["lesson", "lessons"], "teaching", Some("Lessons")),
     (&["challenge", "challenges"], "teaching", Some("Challenges")),
+    (&["tradeoff", "experiment"], "teaching", Some("The timeout experiment")),
     (&["playground"], "teaching", Some("Playground")),
     (&["test", "snapshots"], "testing", None),
     (&["environment"], "scenario", Some("Environment")),
@@ -276,7 +277,7 @@ mod tests {
     #[test]
     fn commands_have_a_guide() {
         let names = "test timeline why watch page sweep fuzz verify lesson challenge playground \
-                     whatif diagnose serve versions";
+                     tradeoff whatif diagnose serve versions";
         for name in names.split(' ') {
             assert!(command().find_subcommand(name).is_some(), "{name}");
             assert!(!guide(name).is_empty(), "{name}");

@@ -33,6 +33,7 @@ mod sweep;
 mod terminal;
 mod test;
 mod timeline;
+mod tradeoff;
 mod vary;
 #[cfg(unix)]
 mod verify;
@@ -118,6 +119,7 @@ fn run(args: &CliArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliR
         CliCommand::Graph(args) => graph::run(args, out, err),
         CliCommand::Lesson(args) => lesson::run(args, out),
         CliCommand::Challenge(args) => challenge::run(args, out),
+        CliCommand::Tradeoff(args) => tradeoff::run(args, out),
         CliCommand::Playground(args) => playground::run(args),
         CliCommand::Examples(args) => examples::run(args, out),
         CliCommand::New(args) => new::run(args, out),

@@ -13,6 +13,7 @@ mod heartbeats;
 mod integer;
 mod run;
 mod tour;
+mod tradeoff;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -20,13 +21,16 @@ use serde_json::json;
 use crate::page;
 use crate::playground::error::PageError;
 use crate::playground::integer::JsInteger;
+use crate::playground::tradeoff::Disturbances;
 use crate::shipped::{BuiltIn, GLOSSARY};
+use crate::tradeoff::TradeoffSample;
 use sim_runner::lesson::{self, GoalResult, prepare_figure};
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::load;
 use sim_scenario::plan::lesson::{Check, Lesson};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
+use sim_store::time::Span;
 
 #[derive(Debug, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", deny_unknown_fields)]
@@ -55,6 +59,15 @@ enum PageRequest {
     Answer { lesson: String, question: LessonQuestion, answer: String },
     /// Checks whether a scenario reaches a lesson's goal.
     Judge { lesson: String, text: String },
+    /// Describes the timeout experiment.
+    Tradeoff { under: Disturbances },
+    /// Measures one timeout of the experiment. `samples` holds the results so far.
+    TradeoffPoint {
+        under: Disturbances,
+        timeout_us: JsInteger,
+        runs: JsInteger,
+        samples: Vec<TradeoffSample>,
+    },
     /// Lists the built-in challenges.
     Challenges,
     /// Returns the challenge that a link refers to.
@@ -119,6 +132,10 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
             to_json(&json!({ "right": asked.is_right(&answer), "answer": asked.answer }))
         }
         PageRequest::Judge { lesson, text } => to_json(&judge(&lesson, &text)?),
+        PageRequest::Tradeoff { under } => to_json(&tradeoff::outline(under)),
+        PageRequest::TradeoffPoint { under, timeout_us, runs, samples } => {
+            to_json(&tradeoff::point(under, Span(timeout_us.0), runs.0, samples)?)
+        }
         PageRequest::Challenges => to_json(&challenge::list()?),
         PageRequest::Challenge { link } => to_json(&challenge::open(&link)?),
         PageRequest::Attempt { challenge, text } => to_json(&challenge::judge(&challenge, &text)?),

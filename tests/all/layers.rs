@@ -59,7 +59,7 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
     (
         "src",
         &[
-            &["shipped", "challenge", "page", "live"],
+            &["shipped", "challenge", "page", "live", "tradeoff"],
             &["catalogue"],
             &["playground", "cli"],
             &["compat", "main"],

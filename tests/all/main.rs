@@ -65,6 +65,7 @@ mod slot_migration;
 mod snapshot_tests;
 mod story;
 mod sweep;
+mod tradeoff;
 mod transcripts;
 mod tutorial;
 mod upstream;

@@ -12,7 +12,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Write and test scenarios", &["run", "test", "new", "check", "examples"]),
     ("Explain and measure a run", &["timeline", "why", "watch", "page", "graph", "sweep"]),
     ("Find bugs", &["fuzz", "verify"]),
-    ("Learn and teach", &["lesson", "challenge", "playground"]),
+    ("Learn and teach", &["lesson", "challenge", "tradeoff", "playground"]),
     ("Check an existing cluster", &["whatif", "diagnose"]),
     ("Test a client or an application", &["serve"]),
     ("Reference", &["help", "man", "versions", "schema", "completions"]),

@@ -8,6 +8,7 @@ mod scenario;
 mod seeds;
 #[cfg(unix)]
 mod serve;
+mod tradeoff;
 #[cfg(unix)]
 mod verify;
 
@@ -25,6 +26,7 @@ pub(super) use seeds::{
     ExhaustiveArgs, FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs, SweepArgs,
     SweepFormat,
 };
+pub(super) use tradeoff::{TradeoffArgs, TradeoffFormat};
 
 #[cfg(unix)]
 pub(super) use serve::{ServeArgs, ServeSpeed};
@@ -86,6 +88,8 @@ pub(super) enum CliCommand {
     Lesson(LessonArgs),
     /// Try to break a cluster in as few steps as possible.
     Challenge(ChallengeArgs),
+    /// Compare node timeouts by detection time and false failovers.
+    Tradeoff(TradeoffArgs),
     /// Generate a web page that runs the simulator in a browser.
     Playground(PlaygroundArgs),
     /// Predict how a fault would affect an existing cluster.

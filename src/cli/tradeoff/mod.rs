@@ -1,0 +1,92 @@
+//! `sim tradeoff`: measures detection time and false failovers for several node timeouts.
+
+mod plot;
+mod report;
+
+use std::io;
+
+use crate::cli::args::{TradeoffArgs, TradeoffFormat};
+use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::input::note;
+use crate::cli::jobs;
+use crate::cli::progress::Progress;
+use crate::cli::tradeoff::report::TradeoffReport;
+use crate::tradeoff::{
+    DEFAULT_TIMEOUTS, TradeoffCase, TradeoffError, TradeoffPoint, TradeoffSample,
+};
+use sim_runner::sweep::{NoThreads, in_parallel};
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
+use sim_store::time::Span;
+
+const TIMEOUTS_MAX: usize = 30;
+
+pub(super) fn run(args: &TradeoffArgs, out: &mut dyn io::Write) -> CliResult {
+    let resolved = args.version.as_deref().map(Version::resolve).transpose();
+    let resolved = resolved.map_err(|error| CliError::Usage(error.to_string(), error.hint()))?;
+    if let Some(text) = resolved.as_ref().and_then(|resolved| resolved.note.as_ref()) {
+        note(text);
+    }
+    let version = resolved.as_ref().map(|resolved| resolved.name);
+    let case = |timeout| TradeoffCase::new(timeout, args.jitter, args.pause, version);
+    let cases: Vec<TradeoffCase> =
+        timeouts(args)?.into_iter().map(case).collect::<Result<_, _>>()?;
+    if let Some(run) = args.print_scenario {
+        let [case] = cases.as_slice() else {
+            let message = "`--print-scenario` needs exactly one timeout";
+            return Err(CliError::usage(message, "for example, use `--timeouts 2s`"));
+        };
+        write!(out, "{}", case.scenario(run, Seed(args.seed.into())))?;
+        return Ok(ExitStatus::Success);
+    }
+    let samples = measure(args, &cases)?;
+    let groups = cases.iter().zip(samples.chunks(args.runs as usize));
+    let points: Vec<_> = groups.map(|(case, samples)| TradeoffPoint::of(case, samples)).collect();
+    let server = resolved.map_or_else(Version::default, |resolved| resolved.version).title();
+    let report = TradeoffReport { args, version, server, points: &points, samples: &samples };
+    match args.format {
+        TradeoffFormat::Text => report.text(out)?,
+        TradeoffFormat::Csv => report.csv(out)?,
+        TradeoffFormat::Json => report.json(out)?,
+    }
+    Ok(ExitStatus::Success)
+}
+
+/// Returns the distinct timeouts in ascending order.
+fn timeouts(args: &TradeoffArgs) -> CliResult<Vec<Span>> {
+    let mut timeouts =
+        if args.timeouts.is_empty() { DEFAULT_TIMEOUTS.to_vec() } else { args.timeouts.clone() };
+    timeouts.sort_unstable();
+    timeouts.dedup();
+    if timeouts.len() > TIMEOUTS_MAX {
+        let hint = format!("`--timeouts` accepts at most {TIMEOUTS_MAX} values");
+        return Err(CliError::Usage("too many timeouts".to_owned(), hint));
+    }
+    Ok(timeouts)
+}
+
+/// Returns the samples, ordered by timeout and then by seed.
+fn measure(args: &TradeoffArgs, cases: &[TradeoffCase]) -> CliResult<Vec<TradeoffSample>> {
+    let runs = args.runs as usize;
+    let total = cases.len() * runs;
+    let progress = Progress::start(move |done| format!("{done} of {total} runs"));
+    let sample = |index: usize| {
+        let sample =
+            cases[index / runs].sample(Seed(u64::from(args.seed) + (index % runs) as u64))?;
+        progress.increment();
+        Ok(Some(sample))
+    };
+    in_parallel(total, jobs::count(&args.jobs), &sample)
+}
+
+impl From<TradeoffError> for CliError {
+    fn from(error: TradeoffError) -> CliError {
+        CliError::usage(error.to_string(), "")
+    }
+}
+
+impl From<NoThreads> for CliError {
+    fn from(error: NoThreads) -> CliError {
+        jobs::no_threads(error)
+    }
+}

@@ -1,0 +1,188 @@
+//! The output formats of `sim tradeoff`, which are documented in `docs/cli.md`.
+
+use std::io::{self, Write};
+
+use serde::Serialize;
+
+use crate::cli::args::TradeoffArgs;
+use crate::cli::terminal::width;
+use crate::cli::tradeoff::plot::plot;
+use crate::tradeoff::{PAUSE_RUN, TradeoffPoint, TradeoffSample};
+use sim_runner::report::json::VERSION;
+use sim_runner::report::write_json_line;
+use sim_scenario::units::{human, plural};
+use sim_store::time::Span;
+
+/// The fields of [`TradeoffPoint`], in the order of the CSV columns.
+const CSV_COLUMNS: [&str; 12] = [
+    "timeout_us",
+    "runs",
+    "detection_p10_us",
+    "detection_median_us",
+    "detection_p90_us",
+    "undetected",
+    "unreplaced",
+    "false_failovers",
+    "per_hour",
+    "per_hour_low",
+    "per_hour_high",
+    "example_seed",
+];
+
+const TABLE_HEAD: &str = "\
+node     detection in seconds   crashes not         false failovers
+timeout  median  p10 to p90     detected  replaced  count  per hour (95%)";
+
+pub(super) struct TradeoffReport<'a> {
+    pub(super) args: &'a TradeoffArgs,
+    /// The name of the requested version, if any.
+    pub(super) version: Option<&'static str>,
+    pub(super) server: String,
+    pub(super) points: &'a [TradeoffPoint],
+    /// The samples of all points, in the same order.
+    pub(super) samples: &'a [TradeoffSample],
+}
+
+#[derive(Serialize)]
+#[serde(tag = "type", rename_all = "kebab-case")]
+enum TradeoffRecord<'a> {
+    Tradeoff {
+        version: &'a str,
+        jitter_us: u64,
+        pause_us: u64,
+        run_us: u64,
+        first_seed: u32,
+        runs: u32,
+    },
+    Point(&'a TradeoffPoint),
+    Run {
+        timeout_us: u64,
+        seed: u64,
+        detection_us: Option<u64>,
+        replaced: bool,
+        false_failovers: u32,
+    },
+}
+
+#[derive(Serialize)]
+struct TradeoffLine<'a> {
+    v: u32,
+    #[serde(flatten)]
+    record: TradeoffRecord<'a>,
+}
+
+impl TradeoffReport<'_> {
+    pub(super) fn text(&self, out: &mut dyn Write) -> io::Result<()> {
+        writeln!(out, "{}", width().paragraph(&self.method()))?;
+        writeln!(out, "{TABLE_HEAD}")?;
+        for point in self.points {
+            let seconds = |us: Option<u64>| {
+                us.map_or("never".to_owned(), |us| {
+                    format!("{:.1}", (us as f64 / 1e5).round() / 10.0)
+                })
+            };
+            let spread = [point.detection_p10_us, point.detection_p90_us].map(seconds);
+            writeln!(
+                out,
+                "{:>7}  {:>6}  {:<14} {:>8}  {:>8}  {:>5}  {:>5.1} ({:.0} to {:.0})",
+                human(Span(point.timeout_us)),
+                seconds(point.detection_median_us),
+                spread.join(" to "),
+                point.undetected,
+                point.unreplaced,
+                point.false_failovers,
+                point.per_hour,
+                point.per_hour_low.round(),
+                point.per_hour_high.round(),
+            )?;
+        }
+        if self.points.iter().any(|point| point.unreplaced > 0) {
+            let text = "Some dead masters were not replaced within a minute (○ in the plot). Such a \
+                        cluster may have few false failovers only because it cannot fail over at \
+                        all. A timeout whose median is `never` is not plotted.";
+            write!(out, "\n{}", width().paragraph(text))?;
+        }
+        for line in plot(self.points) {
+            writeln!(out, "{}", line.trim_end())?;
+        }
+        self.replay_hint(out)
+    }
+
+    fn method(&self) -> String {
+        let TradeoffArgs { jitter, pause, runs, seed, .. } = *self.args;
+        let jitter = match jitter {
+            Span::ZERO => "There is no jitter".to_owned(),
+            jitter => format!("Messages are delayed by up to {}", human(jitter)),
+        };
+        let pauses = match pause {
+            Span::ZERO => "no node pauses".to_owned(),
+            pause => format!("each master pauses once a minute for up to {}", human(pause)),
+        };
+        format!(
+            "{}, three masters with one replica each. {jitter}, and {pauses}. The detection time \
+             runs from the crash of a master to the first FAIL. A false failover replaces a master \
+             that never crashed. Each timeout is measured with {} and {} without a crash, starting \
+             at seed {seed}.",
+            self.server,
+            if runs == 1 { "1 crash".to_owned() } else { format!("{runs} crashes") },
+            plural(runs as usize, "minute"),
+        )
+    }
+
+    /// Prints the command that replays a false failover at the largest timeout that had one.
+    fn replay_hint(&self, out: &mut dyn Write) -> io::Result<()> {
+        let example = |point: &TradeoffPoint| Some((point.timeout_us, point.example_seed?));
+        let Some((timeout, seed)) = self.points.iter().rev().find_map(example) else {
+            return Ok(());
+        };
+        let [timeout, jitter, pause] =
+            [Span(timeout), self.args.jitter, self.args.pause].map(human);
+        let version = self.version.map(|name| format!(" --as {name}")).unwrap_or_default();
+        writeln!(
+            out,
+            "\nTo watch a false failover, run:\n  \
+             sim tradeoff --timeouts {timeout} --jitter {jitter} --pause {pause} --seed {seed} \\\n   \
+             {version} --print-scenario pauses | sim watch -"
+        )
+    }
+
+    pub(super) fn csv(&self, out: &mut dyn Write) -> io::Result<()> {
+        writeln!(out, "{}", CSV_COLUMNS.join(","))?;
+        for point in self.points {
+            let fields = serde_json::to_value(point)?;
+            let cell = |name| match &fields[name] {
+                serde_json::Value::Null => String::new(),
+                value => value.to_string(),
+            };
+            writeln!(out, "{}", CSV_COLUMNS.map(cell).join(","))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn json(&self, out: &mut dyn Write) -> io::Result<()> {
+        let mut line = |record| write_json_line(out, &TradeoffLine { v: VERSION, record });
+        line(TradeoffRecord::Tradeoff {
+            version: &self.server,
+            jitter_us: self.args.jitter.as_micros(),
+            pause_us: self.args.pause.as_micros(),
+            run_us: PAUSE_RUN.as_micros(),
+            first_seed: self.args.seed,
+            runs: self.args.runs,
+        })?;
+        for (point, samples) in self.points.iter().zip(self.samples.chunks(self.args.runs as usize))
+        {
+            line(TradeoffRecord::Point(point))?;
+            for &TradeoffSample { seed, detection_us, replaced, false_failovers, .. } in samples {
+                let timeout_us = point.timeout_us;
+                line(TradeoffRecord::Run {
+                    timeout_us,
+                    seed,
+                    detection_us,
+                    replaced,
+                    false_failovers,
+                })?;
+            }
+        }
+        Ok(())
+    }
+}
