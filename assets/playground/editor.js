@@ -69,7 +69,8 @@ async function urlOf(text) {
 
 // Decodes the scenario in a link.
 async function textFromLink(code) {
-  return gunzip(unbase64(code.replaceAll("-", "+").replaceAll("_", "/"))).text();
+  const binary = atob(code.replaceAll("-", "+").replaceAll("_", "/"));
+  return gunzip(Uint8Array.from(binary, (char) => char.charCodeAt(0))).text();
 }
 
 for (const id of ["undo", "undo-action"]) $(id).addEventListener("click", () => enqueue(undo));

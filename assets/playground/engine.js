@@ -118,17 +118,26 @@ class Engine {
 async function loadModule() {
   const inside = document.getElementById("module");
   const bytes = inside
-    ? unbase64(inside.textContent.trim())
+    ? decodeZ85(inside.textContent).subarray(0, Number(inside.dataset.length))
     : new Uint8Array(await (await fetch("engine.wasm.gz")).arrayBuffer());
   // If the server sent `Content-Encoding: gzip`, the browser has already decompressed the file.
   const isCompressed = bytes[0] === 0x1f;
   return WebAssembly.compile(isCompressed ? await gunzip(bytes).arrayBuffer() : bytes);
 }
 
-// Prefer the native decoder (available since 2025). The fallback takes about 300 ms to decode the
-// WebAssembly module.
-const unbase64 = (text) =>
-  Uint8Array.fromBase64?.(text) ?? Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
+// Reverses the encoding of web/assemble, in which five characters stand for four bytes.
+function decodeZ85(text) {
+  const alphabet = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&~>()[]{}@%$#";
+  const digits = new Uint8Array(128);
+  [...alphabet].forEach((char, digit) => (digits[char.charCodeAt(0)] = digit));
+  const output = new DataView(new ArrayBuffer((text.length / 5) * 4));
+  for (let from = 0, to = 0; from < text.length; to += 4) {
+    let word = 0;
+    for (const end = from + 5; from < end; from++) word = word * 85 + digits[text.charCodeAt(from)];
+    output.setUint32(to, word);
+  }
+  return new Uint8Array(output.buffer);
+}
 
 // Decompresses gzip data.
 const gunzip = (bytes) =>

@@ -16,6 +16,15 @@ const PAGE: Option<&[u8]> = Some(include_bytes!(env!(
 #[cfg(not(feature = "playground"))]
 const PAGE: Option<&[u8]> = None;
 
+const HOW_TO_BUILD: &str = "\
+in a clone of the sources, build it with
+    rustup target add wasm32-unknown-unknown
+    web/build
+and open target/playground/playground.html. This takes about ten minutes. To embed
+that file in `sim`, also run
+    PLAYGROUND=\"$PWD/target/playground/playground.html\" \\
+        cargo install --locked --path . --features playground";
+
 /// Playgrounds are recognised by their title.
 const PAGES: OutputKind = OutputKind {
     name: "a playground written by sim",
@@ -30,8 +39,7 @@ fn write(page: Option<&[u8]>, args: &PlaygroundArgs) -> CliResult {
     let Some(page) = page else {
         return Err(CliError::usage(
             "this program was built without the playground",
-            "run `web/build` in a source checkout to build the page; `sim man playground` \
-                explains how to embed it",
+            HOW_TO_BUILD,
         ));
     };
     let output = OutputFile::at(&args.output, PAGES)?;
