@@ -1,6 +1,6 @@
 // Compares the cards, banners, matrix and log on the screen with the facts of the run.
 
-import { availability, slotsIn } from "./replay.mjs";
+import { answerOf, availability, slotsIn } from "./replay.mjs";
 
 function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes, past }) {
   const facts = nodes[node];
@@ -26,12 +26,17 @@ function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes, p
 }
 
 function bandErrors(bands, world) {
-  const masters = world.members.map((node) => world.nodes[node]).filter(({ master }) => master === null);
+  const { members, nodes } = world;
+  const masters = members.filter((node) => nodes[node].master === null);
   const slots = availability(world);
   const errors = bands.map((band) => {
     const [, ranges, word] = /^slots? ([\d–]+(?:, [\d–]+)*) .*?(served|refused|no reply)/.exec(band) ?? [];
-    // While a slot moves, or if there are two clusters, several masters claim it.
-    const isShared = (slot) => masters.filter(({ owned, up }) => up && owned[slot]).length > 1;
+    // A slot can have several owners if they have the same epoch or belong to different clusters.
+    const isShared = (slot) => {
+      const owners = masters.filter((node) => nodes[node].owned[slot]);
+      const isTied = (a, b) => nodes[a].epoch === nodes[b].epoch && nodes[a].up === nodes[b].up;
+      return owners.some((a) => answerOf(nodes[a]) === word && owners.some((b) => a !== b && (isTied(a, b) || !nodes[b].knows.has(a))));
+    };
     const isTrue = !word || slotsIn(ranges).every((slot) => slots[slot] === word || isShared(slot));
     return !isTrue && `a banner says "${band}"`;
   });

@@ -8,7 +8,7 @@ function opening(run, at) {
   const nodes = run.opening.nodes.map(({ up, ok, master, epoch, slots }) => {
     const owned = new Uint8Array(SLOTS);
     for (const [first, last] of slots) owned.fill(1, first, last + 1);
-    return { up, ok, master, epoch, owned, how: null, flags: new Map(), election: null };
+    return { up, ok, master, epoch, owned, how: null, flags: new Map(), election: null, knows: new Set(members) };
   });
   // `assigned` marks the slots that have an owner in a node's view.
   const assigned = new Uint8Array(SLOTS);
@@ -33,6 +33,7 @@ function apply(world, event) {
       if (event.how === "resumed") return (self.up = true);
       self.owned.fill(0);
       self.assigned.fill(0);
+      self.knows.clear();
       return Object.assign(self, { up: true, ok: false, master: null, epoch: 0, flags: new Map(), election: null });
     case "state":
       return (self.ok = event.ok);
@@ -41,7 +42,11 @@ function apply(world, event) {
       return self.flags.set(event.about, event.is);
     case "relieved":
     case "cleared":
+      return self.flags.delete(event.about);
+    case "known":
+      return self.knows.add(event.about);
     case "forgotten":
+      self.knows.delete(event.about);
       return self.flags.delete(event.about);
     case "role":
       return isOwn && (self.master = event.master);
@@ -83,13 +88,15 @@ export function* replay(run, at) {
   yield world;
 }
 
+export const answerOf = ({ up, ok }) => (!up ? "no reply" : ok ? "served" : "refused");
+
 // Returns the availability of every slot, which is "served", "refused", "no reply", or undefined if
 // the slot has no owner. Running masters take precedence, and then higher config epochs.
 export function availability({ nodes, members }) {
   const slots = new Array(SLOTS);
   const masters = members.map((node) => nodes[node]).filter(({ master }) => master === null);
   for (const { up, ok, owned } of masters.sort((a, b) => a.up - b.up || a.epoch - b.epoch)) {
-    const word = !up ? "no reply" : ok ? "served" : "refused";
+    const word = answerOf({ up, ok });
     for (let slot = owned.indexOf(1), end = owned.lastIndexOf(1); slot >= 0 && slot <= end; slot++) {
       if (owned[slot]) slots[slot] = word;
     }
