@@ -78,8 +78,7 @@ function lost(events) {
 }
 
 // Returns a sentence describing the message's delay, or an empty string if it was not delayed.
-const late = ([{ at, sent }]) =>
-  sent === undefined ? "" : ` The message was delayed by ${duration(at - sent)}.`;
+const late = ([{ at, sent }]) => (sent === undefined ? "" : ` The message was delayed by ${duration(at - sent)}.`);
 
 // Explanations for a missing pong when the peer is still running.
 const SILENCE = {
@@ -101,7 +100,10 @@ function quorumCaption(events, state) {
 
 // Returns the caption for a real server that marks its peers as FAIL without a FAIL message.
 function realFailCaption(what, { node, needed }) {
-  return [`${what}.`, needed ? `${nameOf(node)} logs that the failure reports have reached the quorum.` : "The reason was not logged."];
+  return [
+    `${what}.`,
+    needed ? `${nameOf(node)} logs that the failure reports have reached the quorum.` : "The reason was not logged.",
+  ];
 }
 
 // Returns the headline for nodes that clear a failure flag. In a large cluster, it also says when
@@ -116,7 +118,9 @@ function lossCause({ node, how, other }) {
   const [name, others] = [node, other].map((node) => node !== null && nameOf(node));
   switch (how) {
     case "failover":
-      return others ? `${name} was promoted before ${others} had replicated them.` : `${name} was promoted without them.`;
+      return others
+        ? `${name} was promoted before ${others} had replicated them.`
+        : `${name} was promoted without them.`;
     case "merge":
       return `${name} accepted them after ${others} had replaced it, and discards them when it resyncs from ${others}.`;
     case "deserted":
@@ -126,7 +130,8 @@ function lossCause({ node, how, other }) {
     case "flush":
       return `${name} deletes all its keys.`;
     default:
-      if (RUN.real) return `${name} has acknowledged them by now, but the workload later finds them missing. The cause is unknown.`;
+      if (RUN.real)
+        return `${name} has acknowledged them by now, but the workload later finds them missing. The cause is unknown.`;
       return `${name} does not have them, and the cause is unknown.`;
   }
 }
@@ -138,7 +143,10 @@ const CAPTIONS = {
   "down": ({ events: [{ how }], nodes }) => [`${withVerb(nodes, ...(GONE[how] ?? ["exits", "exit"]))}.`, ""],
   "up"({ events: [{ how }], nodes }) {
     if (how === "resumed") {
-      return [`${withVerb(nodes, "resumes", "resume")}.`, "A resumed node still has the view of the cluster that it had before the pause."];
+      return [
+        `${withVerb(nodes, "resumes", "resume")}.`,
+        "A resumed node still has the view of the cluster that it had before the pause.",
+      ];
     }
     const what = `${withVerb(nodes, "starts", "start")}.`;
     return [what, "A node loads its view from nodes.conf, then updates it through gossip."];
@@ -149,10 +157,7 @@ const CAPTIONS = {
   },
   "cut": ({ events: [{ ways }] }) => [`${cutOff(ways)}.`, ""],
   "mend": () => ["The link is restored.", "A node keeps its failure flags until the flagged peer responds again."],
-  "heal": () => [
-    "The network is healed.",
-    "A node keeps its failure flags until the flagged peer responds again.",
-  ],
+  "heal": () => ["The network is healed.", "A node keeps its failure flags until the flagged peer responds again."],
 
   "suspect"({ events, nodes }, state) {
     const [node] = nodes;
@@ -174,10 +179,7 @@ const CAPTIONS = {
           what,
           `PFAIL is only one master's suspicion. FAIL requires a quorum of ${needed} of ${voters.length} masters.${why}`,
         ]
-      : [
-          what,
-          `Replicas do not count towards the quorum of ${needed} of ${voters.length} masters.${why}`,
-        ];
+      : [what, `Replicas do not count towards the quorum of ${needed} of ${voters.length} masters.${why}`];
   },
   "relieved": (step) => [flagCleared(step, "PFAIL"), "The peer responded before PFAIL turned into FAIL."],
   "reported"({ events, nodes }, state) {
@@ -221,9 +223,15 @@ const CAPTIONS = {
       ? ` ${withVerb(refuse, "refuses", "refuse")} clients${RUN.real ? "" : " because some slots have no master"}.`
       : "";
     const who = named(events, "by");
-    return [`${what} after a broadcast from ${list(who)}.`, `A FAIL message is accepted without checking the quorum.${late(events)}${then}`];
+    return [
+      `${what} after a broadcast from ${list(who)}.`,
+      `A FAIL message is accepted without checking the quorum.${late(events)}${then}`,
+    ];
   },
-  "cleared": (step) => [flagCleared(step, "FAIL"), `${plural(named(step.events, "about").length, "The failed node is", "The failed nodes are")} reachable again.`],
+  "cleared": (step) => [
+    flagCleared(step, "FAIL"),
+    `${plural(named(step.events, "about").length, "The failed node is", "The failed nodes are")} reachable again.`,
+  ],
 
   "state"({ events: [{ ok, reaches, unexplained }], nodes }, state) {
     if (ok) {
@@ -234,7 +242,15 @@ const CAPTIONS = {
     const what = `${withVerb(nodes, "refuses", "refuse")} clients.`;
     if (unexplained) return [what, "Its CLUSTER NODES output does not show why."];
     if (!reaches) return [what, `In ${plural(unique(nodes).length, "its", "their")} view, some slots have no master.`];
-    if (!reaches[1]) return [what, plural(unique(nodes).length, "It knows of no master that owns slots.", "They know of no master that owns slots.")];
+    if (!reaches[1])
+      return [
+        what,
+        plural(
+          unique(nodes).length,
+          "It knows of no master that owns slots.",
+          "They know of no master that owns slots.",
+        ),
+      ];
     const reach = plural(unique(nodes).length, "It reaches", "They reach");
     return [what, `${reach} only ${reaches[0]} of ${reaches[1]} masters, which is not a majority.`];
   },
@@ -252,11 +268,7 @@ const CAPTIONS = {
   "candidate"({ events: [{ node, delay, rank }] }, state) {
     const what = `${nameOf(node)} schedules an election to replace ${nameOf(state.own(node).master ?? node)}.`;
     if (!delay && RUN.real) return [what, "It starts without a delay."];
-    if (!delay)
-      return [
-        what,
-        "A manual failover starts immediately because no FAIL message has to spread first.",
-      ];
+    if (!delay) return [what, "A manual failover starts immediately because no FAIL message has to spread first."];
     const why = rank
       ? `It waits ${seconds(delay)}, because ${rank} other ${plural(rank, "replica has", "replicas have")} more data and should go first.`
       : `It waits ${seconds(delay)} so that FAIL can reach every master. A master only votes once it has set that flag.`;
@@ -299,7 +311,8 @@ const CAPTIONS = {
     const all = new SlotMap().with([...slots.of(node), ...slots.of(over)], node);
     const what = `${nameOf(node)} is the new master of ${slotsText(all.of(node))}.`;
     if (unexplained) return [what, `Its config epoch is ${epoch}. No votes were logged.`];
-    if (RUN.real && voters.length) return [what, `It won the election in epoch ${epoch}. ${list(voters)} voted for it.`];
+    if (RUN.real && voters.length)
+      return [what, `It won the election in epoch ${epoch}. ${list(voters)} voted for it.`];
     return voters.length
       ? [what, `It won the election in epoch ${epoch} with votes from ${list(voters)}.`]
       : [what, `It took over without an election, using config epoch ${epoch}.`];

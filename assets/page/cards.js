@@ -9,8 +9,8 @@ const LISTED_MAX = IS_DENSE ? 2 : 4;
 const KEYS_MAX = 3;
 
 // The forms of a card, from the longest to the shortest. `style` lists CSS classes, `listed` limits
-// the peers that are named, and `groups` limits the kinds of details. Only the complete form repeats
-// the cluster state, which the banners show for the masters.
+// the peers that are named, and `groups` limits the kinds of details. Only the complete form
+// repeats the cluster state, which the banners show for the masters.
 const FORMS = [
   { style: "", isComplete: true },
   { style: "" },
@@ -69,11 +69,13 @@ function peerBadge(state, node, about) {
 function flagBadges(state, node, listed) {
   const peers = state.unhealthyPeers(node);
   if (peers.length <= listed) return peers.map((about) => peerBadge(state, node, about));
-  const badges = Object.entries(WORDS).toReversed().flatMap(([health, [word, sign]]) => {
-    const some = peers.filter((about) => state.peer({ node, about }).health === health);
-    const subject = some.length === 1 ? [nameOf(some[0])] : [`${some.length}`, optional(" nodes")];
-    return some.length ? [span(`chip ${health}`, optional(`${word} `), ...subject, ` ${sign}`)] : [];
-  });
+  const badges = Object.entries(WORDS)
+    .toReversed()
+    .flatMap(([health, [word, sign]]) => {
+      const some = peers.filter((about) => state.peer({ node, about }).health === health);
+      const subject = some.length === 1 ? [nameOf(some[0])] : [`${some.length}`, optional(" nodes")];
+      return some.length ? [span(`chip ${health}`, optional(`${word} `), ...subject, ` ${sign}`)] : [];
+    });
   return listed ? badges : badges.slice(0, 1);
 }
 
@@ -83,14 +85,20 @@ function electionBadges(state, node) {
   const { phase, until, given, got } = election;
   if (phase === "waits") {
     const left = until - state.time;
-    return [span("chip waits", ...(left > 0 ? [optional("election "), `in ${duration(left)}`] : ["election", optional(" due")]))];
+    return [
+      span(
+        "chip waits",
+        ...(left > 0 ? [optional("election "), `in ${duration(left)}`] : ["election", optional(" due")]),
+      ),
+    ];
   }
   const coming = [...given].filter((voter) => !got.has(voter));
   const chip = span("chip vote", phase === "won" ? "elected" : "votes");
   return [span("peer-status", chip, quorumBoxes("vote", state.needed(node), [...got], coming))];
 }
 
-// Returns a label for a node's cut links, or an empty string. `parts` is the partition of each node.
+// Returns a label for a node's cut links, or an empty string. `parts` is the partition of each
+// node.
 function linkLabel(state, node, parts) {
   const others = running(state).filter((other) => other !== node);
   if (!others.length) return "";
@@ -126,7 +134,10 @@ function cardDetails(state, node, parts, { listed = LISTED_MAX, groups, isComple
     keyBadges(state, node),
     isComplete && !state.nodes[node].ok ? [span("tag refusing", "refuses clients")] : [],
   ];
-  return all.filter(({ length }) => length).slice(0, groups).flat();
+  return all
+    .filter(({ length }) => length)
+    .slice(0, groups)
+    .flat();
 }
 
 function drawCard(state, node, { isActing, parts, form }) {

@@ -104,7 +104,9 @@ const goBack = () => {
 const goForward = () => goToStop(stopAt(now) + 1);
 
 // The stop index of each milestone.
-const MILESTONE_STOPS = unique(RUNS.flatMap(({ steps, milestones }, run) => milestones.map(({ step }) => stopOf(run, steps[step])))).sort((a, b) => a - b);
+const MILESTONE_STOPS = unique(
+  RUNS.flatMap(({ steps, milestones }, run) => milestones.map(({ step }) => stopOf(run, steps[step]))),
+).sort((a, b) => a - b);
 
 const goToNextMilestone = () => goToStop(MILESTONE_STOPS.find((stop) => stop > stopAt(now)) ?? STOPS.length - 1);
 const goToPreviousMilestone = () => goToStop(MILESTONE_STOPS.findLast((stop) => stop < stopAt(now)) ?? -1);

@@ -24,7 +24,12 @@ if (HAS_RINGS) {
 
 // The container element for each card's rings. The rings are hidden from screen readers because the
 // badges have the same information.
-const ringsOf = new Map([...RINGS].map(([node, rings]) => [node, element("span", { "class": "rings", "aria-hidden": "true" }, ...rings.values())]));
+const ringsOf = new Map(
+  [...RINGS].map(([node, rings]) => [
+    node,
+    element("span", { "class": "rings", "aria-hidden": "true" }, ...rings.values()),
+  ]),
+);
 
 // The heartbeats loaded so far: receive times for each pair of nodes, and all packets ordered by
 // send time.
@@ -86,7 +91,9 @@ function clearCanvas() {
   if (!positions.size) {
     [CANVAS.width, CANVAS.height] = [STAGE.clientWidth * scale, STAGE.clientHeight * scale];
     const style = getComputedStyle(document.documentElement);
-    colours = Object.fromEntries(["paper", "ok", "accent", "pfail-ink"].map((name) => [name, style.getPropertyValue(`--${name}`)]));
+    colours = Object.fromEntries(
+      ["paper", "ok", "accent", "pfail-ink"].map((name) => [name, style.getPropertyValue(`--${name}`)]),
+    );
   }
   CONTEXT.setTransform(scale, 0, 0, scale, 0, 0);
   CONTEXT.clearRect(0, 0, CANVAS.width, CANVAS.height);

@@ -16,18 +16,19 @@ const readable = (text) => text.replace(/\b[0-9a-f]{40}\b/g, (id) => NAMES.get(i
 
 // Returns the node's log so far, highlighting the lines written during the current step.
 function logOf(state, node, step) {
-  // Several steps can share a timestamp. The lines with that timestamp wait for the node's last one.
+  // Several steps can share a timestamp. The lines with that timestamp wait for the node's last
+  // one.
   const isPending = EVENTS.slice(state.applied, countAt(state.time)).some((event) => event.node === node);
   const isWritten = (at) => at < state.time || (at === state.time && !isPending);
   const lines = RUN.log.filter(([at, owner]) => owner === node && isWritten(at)).slice(-LINES_MAX);
-  if (!lines.length) return [`${nameOf(node)} has not logged anything yet. This is its CLUSTER NODES output:\n\n`, ...clusterNodes(state, node)];
+  if (!lines.length)
+    return [
+      `${nameOf(node)} has not logged anything yet. This is its CLUSTER NODES output:\n\n`,
+      ...clusterNodes(state, node),
+    ];
   const isOfStep = (at) => step && at >= step.events[0].at && at <= step.at;
   return lines.map(([at, , level, text]) => {
-    const line = element(
-      "div",
-      isOfStep(at) ? { class: "now" } : {},
-      `${clockAt(at)} ${level} ${readable(text)}`,
-    );
+    const line = element("div", isOfStep(at) ? { class: "now" } : {}, `${clockAt(at)} ${level} ${readable(text)}`);
     return line;
   });
 }
@@ -45,9 +46,7 @@ function clusterNodes(state, node) {
     return element(
       "div",
       {},
-      [id(about), RUN.nodes[about].address, role, master === null ? "-" : id(master), epoch, ...slots].join(
-        " ",
-      ),
+      [id(about), RUN.nodes[about].address, role, master === null ? "-" : id(master), epoch, ...slots].join(" "),
     );
   });
   const others = CLUSTER.length - MEMBERS.length;
@@ -90,7 +89,9 @@ part("search").hidden = !IS_GROUPED;
 part("panel-head").addEventListener("submit", (event) => event.preventDefault());
 FIND.addEventListener("input", () => {
   const wanted = FIND.value.trim();
-  const found = wanted && (MEMBERS.find((node) => nameOf(node) === wanted) ?? MEMBERS.find((node) => nameOf(node).endsWith(wanted)));
+  const found =
+    wanted &&
+    (MEMBERS.find((node) => nameOf(node) === wanted) ?? MEMBERS.find((node) => nameOf(node).endsWith(wanted)));
   FIND.setAttribute("aria-invalid", Boolean(wanted) && found === undefined);
   if (typeof found !== "number") return;
   choose(found);

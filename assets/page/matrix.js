@@ -9,9 +9,7 @@ const IS_GROUPED = MEMBERS.length > MATRIX_MAX;
 
 const SUBJECTS = (() => {
   if (!IS_GROUPED) return MEMBERS;
-  const suspected = new Set(
-    EVENTS.filter(({ is }) => is === "suspect" || is === "fail").map(({ about }) => about),
-  );
+  const suspected = new Set(EVENTS.filter(({ is }) => is === "suspect" || is === "fail").map(({ about }) => about));
   return MEMBERS.filter((node) => suspected.has(node)).slice(0, MATRIX_MAX);
 })();
 
@@ -25,7 +23,8 @@ const CELL_LABELS = {
 
 const IS_WIDE = SUBJECTS.length > 6;
 const columnName = IS_WIDE ? abbreviator(SUBJECTS) : nameOf;
-const columnHead = (about) => element("th", { "scope": "col", "title": nameOf(about), "aria-label": nameOf(about) }, columnName(about));
+const columnHead = (about) =>
+  element("th", { "scope": "col", "title": nameOf(about), "aria-label": nameOf(about) }, columnName(about));
 
 const ROWS = element("tbody");
 MATRIX.append(
@@ -57,7 +56,8 @@ function cellOf(state, node, about) {
 
 function fillCell(cell, kind, names, about) {
   const [sign, verb] = CELL_LABELS[kind.split(" ")[0]] ?? ["", ""];
-  const description = verb && `${names} ${verb} ${nameOf(about)}${kind.endsWith("unheard") ? " (traffic from it is blocked)" : ""}`;
+  const description =
+    verb && `${names} ${verb} ${nameOf(about)}${kind.endsWith("unheard") ? " (traffic from it is blocked)" : ""}`;
   if (cell.className === kind && cell.title === description) return;
   cell.className = kind;
   cell.textContent = sign;

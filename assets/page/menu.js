@@ -15,7 +15,13 @@ function closeMenu() {
 function nodeStatus(state, node) {
   const { up, how } = state.nodes[node];
   const cut = MEMBERS.filter((other) => other !== node && (state.isCut(node, other) || state.isCut(other, node)));
-  return { name: nameOf(node), up, how, cut: cut.map(nameOf), others: MEMBERS.filter((other) => other !== node).map(nameOf) };
+  return {
+    name: nameOf(node),
+    up,
+    how,
+    cut: cut.map(nameOf),
+    others: MEMBERS.filter((other) => other !== node).map(nameOf),
+  };
 }
 
 function openMenu(node) {
@@ -58,7 +64,10 @@ STAGE.addEventListener("keydown", (event) => {
   closeMenu();
 });
 // Use the event path because a redraw may already have detached the clicked element.
-STAGE.addEventListener("click", (event) => !event.composedPath().some((part) => part.matches?.(".card, .menu")) && closeMenu());
+STAGE.addEventListener(
+  "click",
+  (event) => !event.composedPath().some((part) => part.matches?.(".card, .menu")) && closeMenu(),
+);
 
 // The card where the current drag started, or null if there is no drag.
 let dragStart = null;

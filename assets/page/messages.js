@@ -5,8 +5,8 @@
 const ARROWS = svgElement("svg", { "class": "arrows", "aria-hidden": "true" });
 if (!IS_DENSE) STAGE.append(ARROWS);
 
-// Returns the receivers of a vote request or a vote that are cut off from the sender. Deliveries are
-// not recorded for real servers, but the state of the network is.
+// Returns the receivers of a vote request or a vote that are cut off from the sender. Deliveries
+// are not recorded for real servers, but the state of the network is.
 function cutReceivers({ is, events: [{ node, to }] }, state) {
   const receivers = is === "election" ? state.voters(node) : is === "vote" ? [to] : [];
   return receivers.filter((receiver) => state.isCut(node, receiver));
@@ -79,7 +79,12 @@ function port(node, shift, channel) {
   if (row === 0) return { x, y: card.offsetTop + card.offsetHeight, side: -1 };
   if (row === 1) return { x, y: card.offsetTop, side: 1 };
   // Arrows to replicas in lower rows go through the gap to the left of the column.
-  return { x: card.offsetLeft - Math.min(0.85 * rem(), 0.06 * card.offsetWidth), y: card.offsetTop + card.offsetHeight / 2, side: 0, end: card.offsetLeft };
+  return {
+    x: card.offsetLeft - Math.min(0.85 * rem(), 0.06 * card.offsetWidth),
+    y: card.offsetTop + card.offsetHeight / 2,
+    side: 0,
+    end: card.offsetLeft,
+  };
 }
 
 // Returns the SVG path from an arrow's attachment point to the gap between the masters and the
@@ -114,20 +119,23 @@ function channelLevel() {
   return below.length ? (top + Math.min(...below)) / 2 : top + 1.1 * rem();
 }
 
-// Adds a label on top of the arrow, centred at `middle`. If it would hide one of the arrow's `tips`,
-// it moves beside them.
+// Adds a label on top of the arrow, centred at `middle`. If it would hide one of the arrow's
+// `tips`, it moves beside them.
 function addLabel(group, text, middle, y, tips) {
   const label = svgElement("text", { y, "text-anchor": "middle", "dominant-baseline": "central" }, text);
   group.append(label);
   const { width, height } = label.getBBox();
   const reach = width / 2 + 20;
-  const isFree = (x) => x >= reach - 10 && x <= STAGE.clientWidth - reach + 10 && tips.every((tip) => Math.abs(tip - x) >= reach - 1);
+  const isFree = (x) =>
+    x >= reach - 10 && x <= STAGE.clientWidth - reach + 10 && tips.every((tip) => Math.abs(tip - x) >= reach - 1);
   const places = [middle, ...tips.flatMap((tip) => [tip - reach, tip + reach])].filter(isFree);
   const [x = middle] = places.sort((a, b) => Math.abs(a - middle) - Math.abs(b - middle));
   // Keep the label inside the stage.
   const left = Math.max(0, Math.min(STAGE.clientWidth - width - 20, x - width / 2 - 10));
   label.setAttribute("x", left + width / 2 + 10);
-  label.before(svgElement("rect", { x: left, y: y - height / 2 - 2, width: width + 20, height: height + 4, rx: height / 2 + 2 }));
+  label.before(
+    svgElement("rect", { x: left, y: y - height / 2 - 2, width: width + 20, height: height + 4, rx: height / 2 + 2 }),
+  );
 }
 
 function drawMessages(state, step) {
@@ -162,7 +170,12 @@ function drawMessages(state, step) {
   }
   if (dead.length) {
     line("line held", `M${first} ${channel}H${last}`);
-    line("cross", unique(dead).map((x) => cross(x, channel)).join(""));
+    line(
+      "cross",
+      unique(dead)
+        .map((x) => cross(x, channel))
+        .join(""),
+    );
   }
   ARROWS.append(group);
   const middle = ends.length ? (left + right) / 2 : (start.x + dead[0]) / 2;

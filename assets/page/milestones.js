@@ -14,7 +14,9 @@ let arrangement = null;
 function createNames(milestones) {
   const buttons = milestones.map(({ text, step }) => {
     const button = element("button", { title: `Jump to: ${text}` }, text);
-    button.addEventListener("click", () => (step === undefined ? goToDifference() : goToStop(stopOf(INDEX, STEPS[step]))));
+    button.addEventListener("click", () =>
+      step === undefined ? goToDifference() : goToStop(stopOf(INDEX, STEPS[step])),
+    );
     return button;
   });
   part("names").replaceChildren(...buttons);
@@ -53,7 +55,7 @@ function namesAround(names, current) {
   const fits = (some) =>
     spread(some)?.every((left, at) => Math.abs(left + some[at].width / 2 - some[at].x) <= SHIFT_MAX * layout.unit);
   let [from, to] = [current, current + 1];
-  for (let size = 0; size < to - from; ) {
+  for (let size = 0; size < to - from;) {
     size = to - from;
     if (to < names.length && fits(names.slice(from, to + 1))) to += 1;
     if (from > 0 && fits(names.slice(from - 1, to))) from -= 1;
@@ -90,14 +92,23 @@ function drawMilestones(milestones) {
     const [from, to] = [milestones[at], milestone].map(({ position }) => across(position));
     const time = duration(milestone.at - milestones[at].at);
     // The label gives away when the next milestone comes, so it waits until that has been seen.
-    const middle = { "x": (from + to) / 2, "y": bottom + 0.7 * unit, "space": to - from, "text-anchor": "middle", "data-seen": milestone.position };
+    const middle = {
+      "x": (from + to) / 2,
+      "y": bottom + 0.7 * unit,
+      "space": to - from,
+      "text-anchor": "middle",
+      "data-seen": milestone.position,
+    };
     const phase = { "first PFAIL": "waiting", "marked FAIL": "gossip" }[milestone.text];
     const inWords = phase ? label(`${time} ${phase}`, middle) : [];
     return inWords.length ? inWords : label(time, middle);
   });
   const folds = AXIS.folds.map((step) => {
     const x = across((AXIS.positions[step - 1] + AXIS.positions[step]) / 2);
-    return svgElement("path", { class: "fold", d: `M${x - 3} ${top}L${x - 7} ${bottom}M${x + 5} ${top}L${x + 1} ${bottom}` });
+    return svgElement("path", {
+      class: "fold",
+      d: `M${x - 3} ${top}L${x - 7} ${bottom}M${x + 5} ${top}L${x + 1} ${bottom}`,
+    });
   });
   return [...folds, ...lines, ...(lane ? pauses : [])];
 }

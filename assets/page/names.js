@@ -21,7 +21,8 @@ function list(nodes, word = "and") {
 // two characters.
 function abbreviator(nodes) {
   const names = nodes.map(nameOf);
-  const isCommon = (length) => names.every((name) => name.startsWith(names[0].slice(0, length)) && name.length > length + 1);
+  const isCommon = (length) =>
+    names.every((name) => name.startsWith(names[0].slice(0, length)) && name.length > length + 1);
   let length = 0;
   while (names.length && isCommon(length + 1)) length += 1;
   return (node) => nameOf(node).slice(length);

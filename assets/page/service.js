@@ -21,10 +21,12 @@ function prevails(state, one, other) {
 // knows the other, they belong to different clusters.
 function successorsOf(state, node, masters) {
   const runs = state.ownSlots(node);
-  const isContested = ([first, last]) => runs.some(([from, to]) => first <= to && from <= last);
   const knows = (node, about) => state.peer({ node, about }).known;
   return masters.filter(
-    (other) => prevails(state, other, node) && state.ownSlots(other).some(isContested) && (knows(other, node) || knows(node, other)),
+    (other) =>
+      prevails(state, other, node) &&
+      overlap(state.ownSlots(other), runs) &&
+      (knows(other, node) || knows(node, other)),
   );
 }
 

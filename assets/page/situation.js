@@ -19,6 +19,10 @@ function serviceSentence(state) {
   if (failing.length === owners.length) return `No slots${scope} are served.`;
   const runs = slotsOf(failing.length ? failing : owners);
   if (!failing.length && (scope || slotCount(runs) === SLOTS)) return `All slots${scope} are served.`;
+  // With tied epochs or separate clusters, another master may serve the same slots.
+  if (failing.length && overlap(runs, slotsOf(owners.filter(({ is }) => !isOutage(is))))) {
+    return `${withVerb(named(failing, "node"), "is not serving its", "are not serving their")} slots.`;
+  }
   const subject = `${capitalise(slotsText(runs))} ${plural(slotCount(runs), "is", "are")}`;
   return failing.length ? `${subject} not served.` : `${subject} served.`;
 }
@@ -26,16 +30,22 @@ function serviceSentence(state) {
 // Returns sentences about the running nodes that have this flag set.
 function flagSentences(state, health, flag) {
   const flags = running(state).flatMap((node) =>
-    state.unhealthyPeers(node).map((about) => ({ node, about })).filter((pair) => state.peer(pair).health === health),
+    state
+      .unhealthyPeers(node)
+      .map((about) => ({ node, about }))
+      .filter((pair) => state.peer(pair).health === health),
   );
   const peers = named(flags, "about").sort((a, b) => a - b);
   // "A and B are flagged by C and D" implies that each of them flags both.
   const isUniform = (some) => some.length === named(some, "node").length * named(some, "about").length;
-  const groups = isUniform(flags) || peers.length > 2 ? [flags] : peers.map((peer) => flags.filter(({ about }) => about === peer));
-  return groups.filter(({ length }) => length).map((some) => {
-    const by = isUniform(some) ? list(named(some, "node")) : "some nodes";
-    return `${withVerb(named(some, "about"), "is", "are")} flagged as ${flag} by ${by}.`;
-  });
+  const groups =
+    isUniform(flags) || peers.length > 2 ? [flags] : peers.map((peer) => flags.filter(({ about }) => about === peer));
+  return groups
+    .filter(({ length }) => length)
+    .map((some) => {
+      const by = isUniform(some) ? list(named(some, "node")) : "some nodes";
+      return `${withVerb(named(some, "about"), "is", "are")} flagged as ${flag} by ${by}.`;
+    });
 }
 
 function electionSentence(state) {
@@ -45,7 +55,8 @@ function electionSentence(state) {
   return candidates.length ? `${withVerb(candidates, "is", "are")} waiting to start an election.` : "";
 }
 
-// Returns a sentence about a master that serves slots which have been taken over, or an empty string.
+// Returns a sentence about a master that serves slots which have been taken over, or an empty
+// string.
 function splitBrainSentence(state) {
   const masters = claimants(state);
   for (const node of masters.filter((node) => serviceOf(state.nodes[node]) === "served")) {
@@ -69,7 +80,9 @@ const INTRODUCTION = [
   "Each master serves some of the slots. A replica copies its master and can replace it.",
   HOST.moved && MEMBERS.length <= 12 ? "A ring fills up while a node waits for a peer." : "All nodes ping each other.",
   RUN.real ? `This run used ${RUN.servers}, so pings, failure reports and causes are not available.` : "",
-].join(" ").trim();
+]
+  .join(" ")
+  .trim();
 
 // Returns `[headline, explanation]` for the current state.
 function situation(state) {

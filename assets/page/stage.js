@@ -66,7 +66,8 @@ const ABSENT = (() => {
   const below = COLUMNS.length - SHOWN.length;
   const leftOut = CLUSTER.length - MEMBERS.length;
   return [
-    below && `${below} other ${plural(below, "shard", "shards")} without a failover ${plural(below, "is", "are")} not drawn`,
+    below &&
+      `${below} other ${plural(below, "shard", "shards")} without a failover ${plural(below, "is", "are")} not drawn`,
     leftOut && `${leftOut} other nodes are left out of this page (--nodes shows them)`,
   ].filter(Boolean);
 })();
@@ -97,8 +98,7 @@ function drawWalls(state) {
   STAGE.querySelectorAll(".wall").forEach((wall) => wall.remove());
   if (!state.cut.size || IS_DENSE) return;
   const part = state.parts();
-  const partOf = (column) =>
-    column.every((node) => part[node] === part[column[0]]) ? part[column[0]] : null;
+  const partOf = (column) => (column.every((node) => part[node] === part[column[0]]) ? part[column[0]] : null);
   SHOWN.slice(1).forEach((column, at) => {
     const [left, right] = [partOf(SHOWN[at]), partOf(column)];
     if (left === null || right === null || left === right) return;

@@ -32,9 +32,7 @@ const countAt = (at) => firstWhere(EVENTS, (event) => event.at > at);
 // The initial slot map, built from each node's own claims.
 const OPENING_SLOTS = (() => {
   const owners = new Int32Array(SLOTS).fill(NO_OWNER);
-  RUN.opening.nodes.forEach((own, node) =>
-    own.slots.forEach(([first, last]) => owners.fill(node, first, last + 1)),
-  );
+  RUN.opening.nodes.forEach((own, node) => own.slots.forEach(([first, last]) => owners.fill(node, first, last + 1)));
   return new SlotMap(owners, true);
 })();
 
@@ -157,13 +155,14 @@ class State {
     return this.nodes[node].peers.unhealthyPeers();
   }
 
-  // Returns the node's scheduled, running or recently won election, or null. A replica that gives up
-  // because its master is back does not report it, so every phase has a deadline.
+  // Returns the node's scheduled, running or recently won election, or null. A replica that gives
+  // up because its master is back does not report it, so every phase has a deadline.
   election(node) {
     const { up, election } = this.nodes[node];
     if (!up || !election) return null;
     const { master } = this.own(node);
-    const isNeeded = election.phase === "waits" && master !== null && this.peer({ node, about: master }).health === "fail";
+    const isNeeded =
+      election.phase === "waits" && master !== null && this.peer({ node, about: master }).health === "fail";
     return isNeeded || this.time <= election.until ? election : null;
   }
 
@@ -216,7 +215,13 @@ const CHANGES = {
     Object.assign(nodeState, { up: true, how: null });
     // A paused process keeps its state, whereas a restarted one begins with an empty view.
     if (how === "resumed") return;
-    Object.assign(nodeState, { ok: false, slots: new SlotMap(), peers: new PeerTable([]), election: null, isStarting: true });
+    Object.assign(nodeState, {
+      ok: false,
+      slots: new SlotMap(),
+      peers: new PeerTable([]),
+      election: null,
+      isStarting: true,
+    });
     nodeState.peers.change(node, { known: true });
   },
   "partition"(state, { groups }) {

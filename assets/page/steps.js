@@ -211,7 +211,11 @@ const MILESTONES = (() => {
       case "suspect":
         return once("suspect") && milestone(step, index, "first PFAIL");
       case "fail":
-        return (RUN.real ? event.by === null : event.reporters.length > 0) && once("fail") && milestone(step, index, "marked FAIL");
+        return (
+          (RUN.real ? event.by === null : event.reporters.length > 0) &&
+          once("fail") &&
+          milestone(step, index, "marked FAIL")
+        );
       case "election":
         return milestone(step, index, "election");
       case "promoted":
@@ -239,7 +243,8 @@ const MILESTONES = (() => {
     SERVICE.some((history) => isOutage(history.findLast((change) => change.count <= end)?.is));
   STEPS.forEach((step, index) => {
     const hasBegun = milestones.some((milestone) => milestone.step < index);
-    if (hasBegun && index && isUnavailable(STEPS[index - 1]) && !isUnavailable(step)) milestone(step, index, "all served");
+    if (hasBegun && index && isUnavailable(STEPS[index - 1]) && !isUnavailable(step))
+      milestone(step, index, "all served");
   });
   return milestones.sort((a, b) => a.step - b.step);
 })();

@@ -50,7 +50,11 @@ function bar(is, x, y, width, height) {
   const name = is.replace(" ", "-");
   const rect = svgElement("rect", { class: `bar ${name}`, x, y, width, height });
   if (!isOutage(is)) return [rect];
-  const stripes = svgElement("path", { "class": "stripes", "d": `M${x} ${y + height / 2}h${width}`, "stroke-width": height });
+  const stripes = svgElement("path", {
+    "class": "stripes",
+    "d": `M${x} ${y + height / 2}h${width}`,
+    "stroke-width": height,
+  });
   [rect, stripes].forEach((shape) => shape.append(svgElement("title", {}, `Outage: ${is}`)));
   return [rect, stripes];
 }
@@ -167,7 +171,9 @@ function drawMessageArrow({ is, at, sent }, { from, to, isLost }) {
   const [start, end] = [from, to].map((node) => laneTop(node) + layout.lane / 2);
   const direction = Math.sign(end - start);
   const stop = isLost ? end - direction * 0.5 * layout.lane : end - direction * 5;
-  const head = isLost ? `M${x - 3} ${stop - 3}l6 6M${x - 3} ${stop + 3}l6 -6` : `M${x} ${end}l-2.5 ${-direction * 5}h5z`;
+  const head = isLost
+    ? `M${x - 3} ${stop - 3}l6 6M${x - 3} ${stop + 3}l6 -6`
+    : `M${x} ${end}l-2.5 ${-direction * 5}h5z`;
   return svgElement(
     "g",
     { class: `arrow ${is}` },
@@ -224,7 +230,10 @@ function drawNow(position, seen) {
 }
 
 // Highlights the lane of the selected node.
-const markLane = (node) => TIMELINE.querySelectorAll(".lane").forEach((name) => name.classList.toggle("chosen", Number(name.dataset.node) === node));
+const markLane = (node) =>
+  TIMELINE.querySelectorAll(".lane").forEach((name) =>
+    name.classList.toggle("chosen", Number(name.dataset.node) === node),
+  );
 
 // A tooltip with the name and status of the node under the pointer, since thin lanes have no label.
 const TAG = part("lane-tooltip");

@@ -26,12 +26,18 @@ function embedded(address) {
 // Runs in the page. Returns the parts that are clipped, covered, missing or too small.
 function layoutErrors() {
   const errors = [];
-  const report = (part, problem) => errors.push(`${document.querySelector(".what").textContent} "${part.textContent}" ${problem}`);
-  const visible = (selector, root = document) => [...root.querySelectorAll(selector)].filter((part) => part.checkVisibility());
+  const report = (part, problem) =>
+    errors.push(`${document.querySelector(".what").textContent} "${part.textContent}" ${problem}`);
+  const visible = (selector, root = document) =>
+    [...root.querySelectorAll(selector)].filter((part) => part.checkVisibility());
   const boxOf = (part) => part.getBoundingClientRect();
-  const isWithin = (a, b) => a.left > b.left - 2 && a.top > b.top - 2 && a.right < b.right + 2 && a.bottom < b.bottom + 2;
+  const isWithin = (a, b) =>
+    a.left > b.left - 2 && a.top > b.top - 2 && a.right < b.right + 2 && a.bottom < b.bottom + 2;
   const meets = (a, b) => a.left < b.right - 1 && b.left < a.right - 1 && a.top < b.bottom - 1 && b.top < a.bottom - 1;
-  for (const parts of [".what, .why, .earlier, .more, .band, .card, .lanes, .overview, .inspector, #time, footer > *", ".names button"]) {
+  for (const parts of [
+    ".what, .why, .earlier, .more, .band, .card, .lanes, .overview, .inspector, #time, footer > *",
+    ".names button",
+  ]) {
     visible(parts).forEach((part, index, all) => {
       if (!isWithin(boxOf(part), new DOMRect(0, 0, innerWidth, innerHeight))) report(part, "is off the screen");
       if (all.slice(0, index).some((other) => meets(boxOf(part), boxOf(other)))) report(part, "overlaps another part");
@@ -103,7 +109,11 @@ test("the menu of every node stays inside a small iframe", async (t) => {
   }
 });
 
-for (const [colorScheme, width, height] of [["light", 1280, 800], ["dark", 1280, 800], ["light", 390, 844]]) {
+for (const [colorScheme, width, height] of [
+  ["light", 1280, 800],
+  ["dark", 1280, 800],
+  ["light", 390, 844],
+]) {
   test(`axe-core finds no serious violations in ${colorScheme} mode at ${width} px`, async (t) => {
     const page = await open(t, minority, { colorScheme, viewport: { width, height } });
     await stepTo(page, /as PFAIL/);

@@ -46,7 +46,11 @@ async function checkMoments(page, name) {
   const between = steps.map(({ at }, index) => Math.ceil((at + (steps[index + 1]?.at ?? at + 60e6)) / 2));
   const screens = [...steps, ...(await screensAt(page, between))];
   const runs = await page.evaluate(readRuns);
-  assert.deepEqual(screens.flatMap((screen) => momentErrors(screen, runs)), [], name);
+  assert.deepEqual(
+    screens.flatMap((screen) => momentErrors(screen, runs)),
+    [],
+    name,
+  );
   return screens.length;
 }
 
@@ -63,8 +67,14 @@ test("every moment agrees with the run", async (t) => {
 
 test("the slots of a dead master can end up with several other masters", async (t) => {
   const scenario = join(directory, "stale.toml");
-  const steps = ["kill 7000", "wait 10s", "redis-cli --cluster reshard 127.0.0.1:7001 --cluster-from {7003.id} --cluster-to {7001.id} --cluster-slots 10 --cluster-yes", "wait 5s"];
-  writeFileSync(scenario, `config.cluster-node-timeout = 2000\ncluster = { masters = 3, replicas-per-master = 1, formed = true }\nscript.steps = ${JSON.stringify(steps)}\n`);
+  const move = "--cluster-from {7003.id} --cluster-to {7001.id} --cluster-slots 10 --cluster-yes";
+  const steps = ["kill 7000", "wait 10s", `redis-cli --cluster reshard 127.0.0.1:7001 ${move}`, "wait 5s"];
+  writeFileSync(
+    scenario,
+    `config.cluster-node-timeout = 2000
+cluster = { masters = 3, replicas-per-master = 1, formed = true }
+script.steps = ${JSON.stringify(steps)}`,
+  );
   const page = await open(t, write(scenario, "stale"));
   await checkMoments(page, scenario);
   assert.equal(await headline(page), "7000 is down. All slots are served.");
@@ -74,7 +84,11 @@ test("after an event, the headline describes the state and the event is marked a
   const page = await open(t, masterDies);
   const [event] = await stepTo(page, /^7003 requests votes.*/);
   const { at, clock } = await page.evaluate(readScreen);
-  const [{ runs: [later] }] = await screensAt(page, [at + 1]);
+  const [
+    {
+      runs: [later],
+    },
+  ] = await screensAt(page, [at + 1]);
   assert.equal(later.what, "7000 is down. No slots are served.");
   assert.equal(later.why, "7003 is waiting for votes. 7000 is flagged as FAIL by 5 nodes.");
   assert.equal(later.earlier, `Earlier, at ${clock.replace(" after the kill", "")}: ${event}`);
@@ -85,7 +99,11 @@ test("a node that refuses clients does not hide that all slots are served", asyn
   // After the heal, a delayed packet makes the former master forget who owns its old slots.
   const page = await open(t, write("@minority_with_clients", "rejoined"));
   await page.keyboard.press("End");
-  const [{ runs: [{ what, why }] }] = await screensAt(page, [(await page.evaluate(readScreen)).at + 500_000]);
+  const [
+    {
+      runs: [{ what, why }],
+    },
+  ] = await screensAt(page, [(await page.evaluate(readScreen)).at + 500_000]);
   assert.equal(what, "All slots are served.");
   assert.equal(why, "7000 is refusing clients. In the view of 7000, no master owns slots 0–5460.");
 });
@@ -130,7 +148,10 @@ test("every frame of playback agrees with the run", async (t) => {
     return frames;
   })()`);
   const runs = await page.evaluate(readRuns);
-  assert.deepEqual(frames.flatMap((screen) => momentErrors(screen, runs)), []);
+  assert.deepEqual(
+    frames.flatMap((screen) => momentErrors(screen, runs)),
+    [],
+  );
   await page.locator("#play").click();
   await assertOneMoment(page);
 });

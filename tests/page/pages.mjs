@@ -1,7 +1,7 @@
 // Shared helpers for the tests of `sim page`. `.ci/page` sets SIM, the path of the binary.
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -16,7 +16,11 @@ after(() => rmSync(directory, { recursive: true }));
 // Generates the page for a scenario and returns its URL.
 export function write(scenario, name, ...options) {
   const file = join(directory, `${name}.html`);
-  execFileSync(process.env.SIM, ["page", scenario, "-o", file, ...options], { stdio: ["ignore", "inherit", "inherit"] });
+  const { status, stderr } = spawnSync(process.env.SIM, ["page", scenario, "-o", file, ...options], {
+    encoding: "utf8",
+  });
+  // Findings fail on purpose, and their page is still written.
+  assert.ok(status === 0 || (status === 1 && scenario.startsWith("@found/")), stderr);
   return pathToFileURL(file).href;
 }
 
@@ -24,7 +28,10 @@ export function write(scenario, name, ...options) {
 export async function open(t, address, options = {}) {
   const page = await browser.newPage({ viewport: { width: 1600, height: 900 }, ...options });
   const errors = [];
-  page.on("request", (request) => request.isNavigationRequest() || errors.push(`unexpected request for ${request.url()}`));
+  page.on(
+    "request",
+    (request) => request.isNavigationRequest() || errors.push(`unexpected request for ${request.url()}`),
+  );
   page.on("console", (message) => ["error", "warning"].includes(message.type()) && errors.push(message.text()));
   page.on("pageerror", (error) => errors.push(error.stack));
   t.after(async () => {

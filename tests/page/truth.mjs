@@ -30,7 +30,9 @@ export function readScreen() {
     bands: all(box, ".band").map((band) => band.textContent),
     cells: all(box, ".matrix td[title]").map((cell) => cell.title),
     arrows: all(box, ".message text").map((label) => label.textContent),
-    log: all(box, ".panel div").map((line) => line.textContent).slice(-1),
+    log: all(box, ".panel div")
+      .map((line) => line.textContent)
+      .slice(-1),
     lostBars: all(box, ".bar.lost").filter((bar) => bar.style.visibility !== "hidden").length,
   });
   return {
@@ -42,7 +44,8 @@ export function readScreen() {
 
 // Runs in the viewer's document. Returns the data of the runs on the screen.
 export const readRuns = () =>
-  showRuns.data ?? [...document.querySelectorAll("[type='application/json']")].map((json) => JSON.parse(json.textContent));
+  showRuns.data ??
+  [...document.querySelectorAll("[type='application/json']")].map((json) => JSON.parse(json.textContent));
 
 const sentences = (text) => text.split(/(?<=\.) (?=[A-Z\d])/).filter(Boolean);
 
@@ -70,7 +73,8 @@ function textErrors({ what, why, earlier, cards, arrows }, world) {
     if (!holds) errors.push(`the explanation "${sentence}" does not describe this moment`);
   }
   if (arrows.length && !isEvent) errors.push(`the arrow "${arrows}" belongs to another moment`);
-  if (cards.some(({ isActing }) => isActing) && !isEvent && !isLasting) errors.push("a card is highlighted without an event");
+  if (cards.some(({ isActing }) => isActing) && !isEvent && !isLasting)
+    errors.push("a card is highlighted without an event");
   if (earlier) {
     const [, seconds, headline] = /^Earlier, at ([\d.]+) s: (.*)$/s.exec(earlier);
     const times = world.times.filter((at) => at <= world.at && Math.abs(at - world.run.zero - seconds * 1e6) <= 501);

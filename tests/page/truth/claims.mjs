@@ -21,20 +21,48 @@ export function stateClaims(world) {
   const { run, nodes, members, cuts, past } = world;
   const where = (test) => members.filter((node) => test(nodes[node]));
   const flags = (kind) =>
-    where(({ up }) => up).flatMap((node) => [...nodes[node].flags].filter(([, is]) => is === kind).map(([about]) => ({ node, about })));
+    where(({ up }) => up).flatMap((node) =>
+      [...nodes[node].flags].filter(([, is]) => is === kind).map(([about]) => ({ node, about })),
+    );
   const hasNoFlags = () => !flags("suspect").length && !flags("fail").length;
   const served = () => [...availability(world)].map((word) => word === "served");
   const count = (test) => availability(world).filter(test).length;
   const nodeOf = (name) => run.nodes.findIndex((node) => node.name === name);
-  const isElecting = (list, phase) => isAmong(world, list, where(({ up, election }) => up && election === phase));
+  const isElecting = (list, phase) =>
+    isAmong(
+      world,
+      list,
+      where(({ up, election }) => up && election === phase),
+    );
   const isFault = ({ is }) => ["down", "partition", "cut"].includes(is);
   return [
     [/^All nodes are healthy\.$/, () => !where(({ up, ok }) => !up || !ok).length && !cuts.size && hasNoFlags()],
-    [/^(.+) (?:is|are) down\.$/, (list) => isExactly(world, list, where(({ up }) => !up))],
-    [/^(.+) (?:is|are) paused\.$/, (list) => isAmong(world, list, where(({ up, how }) => !up && how === "paused"))],
+    [
+      /^(.+) (?:is|are) down\.$/,
+      (list) =>
+        isExactly(
+          world,
+          list,
+          where(({ up }) => !up),
+        ),
+    ],
+    [
+      /^(.+) (?:is|are) paused\.$/,
+      (list) =>
+        isAmong(
+          world,
+          list,
+          where(({ up, how }) => !up && how === "paused"),
+        ),
+    ],
     [
       /^(.+) (?:is killed|are killed|crash|crashes|loses? power|shuts? down|exits?)\.$/,
-      (list) => isAmong(world, list, [...nodes.keys()].filter((node) => !nodes[node].up)),
+      (list) =>
+        isAmong(
+          world,
+          list,
+          [...nodes.keys()].filter((node) => !nodes[node].up),
+        ),
     ],
     [/^The network (?:is partitioned|splits into .*)\.$|^Part of the network is cut\.$/, () => cuts.size > 0],
     [/cannot reach each other\.$|[Tt]raffic .* is blocked\.$/, () => cuts.size > 0],
@@ -46,23 +74,59 @@ export function stateClaims(world) {
       /^Slots? ([\d–, ]+) (?:is|are) (not )?served\.$/,
       (slots, not) => ((all) => slotsIn(slots).every((slot) => all[slot] === !not))(served()),
     ],
-    [/^(\d+) slots are (not )?served\.$/, (slots, not) => count((word) => (word === "served") === !not) === Number(slots)],
+    [
+      /^(\d+) slots are (not )?served\.$/,
+      (slots, not) => count((word) => (word === "served") === !not) === Number(slots),
+    ],
     [
       /^(.+) (?:is|are) flagged as (P?FAIL) by (.+)\.$/,
       (peers, flag, by) => {
-        const isNamed = ({ about }) => peers.endsWith(" nodes") || peers.split(/, | and /).includes(run.nodes[about].name);
+        const isNamed = ({ about }) =>
+          peers.endsWith(" nodes") || peers.split(/, | and /).includes(run.nodes[about].name);
         const all = flags(flag === "FAIL" ? "fail" : "suspect").filter(isNamed);
-        const isBy = by === "some nodes" || isExactly(world, by, all.map(({ node }) => node));
-        return isBy && isExactly(world, peers, all.map(({ about }) => about));
+        const isBy =
+          by === "some nodes" ||
+          isExactly(
+            world,
+            by,
+            all.map(({ node }) => node),
+          );
+        return (
+          isBy &&
+          isExactly(
+            world,
+            peers,
+            all.map(({ about }) => about),
+          )
+        );
       },
     ],
+    [
+      /^(.+) (?:is|are) not serving \w+ slots\.$/,
+      (list) =>
+        isAmong(
+          world,
+          list,
+          where(({ up, ok }) => !up || !ok),
+        ),
+    ],
     [/^No running node has a PFAIL or FAIL flag\.$/, hasNoFlags],
-    [/^(.+) (?:is|are) refusing clients\.$/, (list) => isExactly(world, list, where(({ up, ok }) => up && !ok))],
+    [
+      /^(.+) (?:is|are) refusing clients\.$/,
+      (list) =>
+        isExactly(
+          world,
+          list,
+          where(({ up, ok }) => up && !ok),
+        ),
+    ],
     [
       /^In the view of (\S+), no master owns (?:slots? (.+)|(\d+) slots)\.$/,
       (name, slots, total) => {
         const { assigned } = nodes[nodeOf(name)];
-        return slots ? slotsIn(slots).every((slot) => !assigned[slot]) : assigned.filter((is) => !is).length === Number(total);
+        return slots
+          ? slotsIn(slots).every((slot) => !assigned[slot])
+          : assigned.filter((is) => !is).length === Number(total);
       },
     ],
     [/^(.+) (?:is|are) waiting for votes\.$/, (list) => isElecting(list, "election")],
@@ -79,7 +143,9 @@ export function stateClaims(world) {
       (name, seconds, peer) =>
         run.events.some(({ is, node, about, at, silent }) => {
           const since = Math.max(run.zero, is === "silent" ? at : is === "suspect" && at >= world.at ? silent : NaN);
-          return node === nodeOf(name) && about === nodeOf(peer) && Math.abs(world.at - since - seconds * 1e6) <= 50_001;
+          return (
+            node === nodeOf(name) && about === nodeOf(peer) && Math.abs(world.at - since - seconds * 1e6) <= 50_001
+          );
         }),
     ],
     // These sentences hold at any time.
@@ -134,7 +200,14 @@ export function eventClaims(world, at) {
       const events = recent.filter((event) => event.is === kind && test(event));
       const window = ["up", "promoted"].includes(kind) ? CONSEQUENCES : 0;
       if (!now.length || !events.some((event) => event.at >= at - window)) return false;
-      return list === undefined || isAmong(world, list, events.map((event) => event[field]));
+      return (
+        list === undefined ||
+        isAmong(
+          world,
+          list,
+          events.map((event) => event[field]),
+        )
+      );
     },
   ];
   const isQuoted = (sentence) => now.some(({ text }) => text?.toLowerCase() === sentence.toLowerCase());

@@ -35,12 +35,17 @@ function bandErrors(bands, world) {
     const isShared = (slot) => {
       const owners = masters.filter((node) => nodes[node].owned[slot]);
       const isTied = (a, b) => nodes[a].epoch === nodes[b].epoch && nodes[a].up === nodes[b].up;
-      return owners.some((a) => answerOf(nodes[a]) === word && owners.some((b) => a !== b && (isTied(a, b) || !nodes[b].knows.has(a))));
+      return owners.some(
+        (a) => answerOf(nodes[a]) === word && owners.some((b) => a !== b && (isTied(a, b) || !nodes[b].knows.has(a))),
+      );
     };
     const isTrue = !word || slotsIn(ranges).every((slot) => slots[slot] === word || isShared(slot));
     return !isTrue && `a banner says "${band}"`;
   });
-  const lost = bands.reduce((sum, band) => sum + Number(/([\d,]+) writes? lost/.exec(band)?.[1].replaceAll(",", "") ?? 0), 0);
+  const lost = bands.reduce(
+    (sum, band) => sum + Number(/([\d,]+) writes? lost/.exec(band)?.[1].replaceAll(",", "") ?? 0),
+    0,
+  );
   return [...errors, lost > world.lost && `${lost} writes are shown as lost, but only ${world.lost} are lost so far`];
 }
 
