@@ -82,12 +82,15 @@ $("save").addEventListener("click", () => {
   setTimeout(() => URL.revokeObjectURL(address));
   notice("Saved. ", element("code", {}, `sim run ${file}`), " replays it.");
 });
+// A file is opened as a link, and browsers limit the length of a URL to 2 MB.
+const FILE_BYTES_MAX = 1_000_000;
 $("open").addEventListener("click", () => $("file").click());
 $("file").addEventListener("change", async () => {
   const [file] = $("file").files;
   if (!file) return;
-  const address = await urlOf(await file.text());
   $("file").value = "";
+  if (file.size > FILE_BYTES_MAX) return notice(`${file.name} is too large: the playground opens files of up to 1 MB.`);
+  const address = await urlOf(await file.text());
   if (address === location.href) reopenPlayground();
   else location.assign(address);
 });

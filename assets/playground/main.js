@@ -14,13 +14,13 @@ async function run() {
   if (number !== runCount) return false;
   showErrors(reply.mistakes ?? (reply.failure ? [reply.failure] : []));
   document.body.classList.toggle("wrong", Boolean(reply.mistakes));
+  if (!lesson && !challenge) drawScenarioTask(reply);
   if (reply.mistakes) return false;
   runResult = reply;
   drawNodeSelect();
   drawSettings();
   drawActions();
   showResult();
-  if (!lesson && !challenge) drawScenarioTask();
   return true;
 }
 
@@ -34,14 +34,15 @@ async function begin(text) {
 }
 
 // Fills the side panel for a scenario that is neither a lesson nor a challenge.
-function drawScenarioTask() {
+function drawScenarioTask({ page, mistakes, failure }) {
+  const advice = mistakes
+    ? "The picture shows the last valid scenario until the errors are fixed."
+    : "Press Run to play the scenario. Click a node to inject a fault, or send it a command below.";
+  const problem = mistakes ? mistakes[0].message : failure && `The run ends early: ${failure.message}`;
   drawTask({
     kicker: "Scenario",
-    title: runResult.page.title || "Untitled",
-    body: [
-      paragraph("Press Run to play the scenario. Click a node to inject a fault, or send it a command below."),
-      $("mistakes").childElementCount ? paragraph($("mistakes").firstChild.innerText, { class: "verdict bad" }) : "",
-    ],
+    title: mistakes ? "Invalid scenario" : page.title || "Untitled",
+    body: [paragraph(advice), problem ? paragraph(problem, { class: "verdict bad" }) : ""],
     actions: [button("Edit the scenario", () => showTool("script")), button("Settings", () => showTool("settings"))],
   });
 }
@@ -49,9 +50,7 @@ function drawScenarioTask() {
 // Opens a scenario's text. If it is invalid, the editor shows its errors beside a default cluster.
 async function openScenario(text) {
   if (!runResult) await begin((await ENGINE.ask({ ask: "open", name: LIBRARY.lessons[0].name })).text);
-  if (await begin(text)) return;
-  drawScenarioTask();
-  showTool("script");
+  if (!(await begin(text))) showTool("script");
 }
 
 // The session is saved in `sessionStorage` so that it survives a reload.

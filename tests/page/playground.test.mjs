@@ -46,6 +46,12 @@ test("a saved scenario has the same fingerprint under sim run, and can be opened
   await page.locator("#file").setInputFiles(file);
   await page.waitForFunction((fingerprint) => runResult.page.fingerprint === fingerprint, fingerprint);
   assert.equal(await page.locator("#kind").textContent(), "Scenario");
+  const upload = (buffer) => page.locator("#file").setInputFiles({ name: "a.toml", mimeType: "text/plain", buffer });
+  await upload(Buffer.alloc(1_000_001));
+  await page.locator("#notice").getByText("a.toml is too large").waitFor();
+  await upload(Buffer.from("nonsense"));
+  await page.locator("#mistakes").getByText("Line 1").waitFor();
+  assert.equal(await page.locator("#title").textContent(), "Invalid scenario");
 });
 
 test("the picker, links and the Back button switch the content", async (t) => {
