@@ -19,9 +19,9 @@ const ACTIONS_WHEN_DOWN = {
 // The limits that a challenge or a lesson's goal puts on the user, or null if there are none. All
 // fields are optional:
 //
-// - `allows(step)` filters the actions that are offered, and `actions(node)` replaces a node's menu.
+// - `allows(step)` filters the actions that are offered, and `actions(node)` replaces a menu.
 // - `vet(step, text)` may return the reason why a step must not be added.
-// - `commands(name)` replaces the terminal's command menu, and `terminal: false` hides the terminal.
+// - `commands(name)` replaces the command menu, and `terminal: false` hides the terminal.
 // - `end` is the time at which the clock stops.
 // - `isEditable` keeps the settings and the editor enabled.
 let restrictions = null;

@@ -11,8 +11,8 @@ function markUndoStart() {
   undoStart = HISTORY.length;
 }
 
-// The Undo button in the playback bar stops at the start of the scenario. The one in the editor goes
-// further back, so that loading a scenario never loses the previous one.
+// The Undo button in the playback bar stops at the start of the scenario. The one in the editor
+// goes further back, so that loading a scenario never loses the previous one.
 function drawUndo() {
   undoStart = Math.min(undoStart, HISTORY.length);
   $("undo-action").hidden = HISTORY.length === undoStart;

@@ -217,7 +217,8 @@ function checkView() {
   }
   const answer = async (progress, choice) => {
     const { right } = await ENGINE.ask({ ask: "answer", lesson: lesson.name, question: "check", answer: choice });
-    progress.verdict = { isRight: right, text: right ? `Correct: ${choice}.` : `It is not “${choice}”. Try again.` };
+    const verdict = right ? `Correct: ${choice}.` : `It is not “${choice}”. Try again.`;
+    progress.verdict = { isRight: right, text: verdict };
   };
   return { body: [...body, choiceButtons(choices, answer)] };
 }

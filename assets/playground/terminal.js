@@ -57,7 +57,7 @@ function showTerminal(isOpen) {
   scrollTerminal();
 }
 
-// Scrolls to the last command. If its output is too long, a failure flag or else its start is shown.
+// Scrolls to the last command. Long output is shown from its start, or down to a failure flag.
 function scrollTerminal() {
   const last = $("printed").lastElementChild;
   if (!last) return;

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { FILE, assertFits, card, cluster, clickAction, open, perform, settle, textOf } from "./browser.mjs";
 import { assertOneMoment } from "./truth.mjs";
 
-// The test data for each lesson. `guess` is the correct prediction. `shows` has one pattern for each
+// The test data for each lesson. `guess` is the correct prediction. `shows` has one pattern per
 // action of the experiment, which confirms what the lesson's next sentence says about the screen.
 // `check` is the correct answer or a list of clicks that reaches the goal, and `explored` matches
 // the screen after all buttons in the last stage have been pressed.
@@ -63,13 +63,19 @@ const LESSONS = [
   },
   {
     guess: "0",
-    shows: [/7000 is killed/, /^(?!.*FAIL)/, /^(?!.*FAIL)/, /7000=master/, /7000 dbsize\(integer\) 0$/, /7003 dbsize\(integer\) 0$/],
+    shows: [
+      ...[/7000 is killed/, /^(?!.*FAIL)/, /^(?!.*FAIL)/, /7000=master/],
+      ...[/7000 dbsize\(integer\) 0$/, /7003 dbsize\(integer\) 0$/],
+    ],
     check: "100",
     explored: /\(integer\) 100$/,
   },
   {
     guess: "OK, and the write is lost",
-    shows: [/7000=master/, /redOK$/, /7003=master/, /CLUSTERDOWN/, /blueOK$/, /7000=master.*7003=master/, /7000=replica/, /"blue"$/],
+    shows: [
+      ...[/7000=master/, /redOK$/, /7003=master/, /CLUSTERDOWN/, /blueOK$/],
+      ...[/7000=master.*7003=master/, /7000=replica/, /^All nodes are healthy.*"blue"$/],
+    ],
     check: "white",
     explored: /set b redOK$/,
   },
@@ -99,16 +105,17 @@ const LESSONS = [
 // Runs in the playground's document. Returns the caption, each node's role and the last command.
 function describeScreen() {
   const all = (selector) => [...FRAME.contentDocument.querySelectorAll(selector)];
-  const role = (card) => `${card.querySelector("b").textContent}=${/master|replica/.exec(card.querySelector(".role")?.textContent)}`;
+  const text = (card, selector) => card.querySelector(selector)?.textContent;
+  const role = (card) => `${text(card, "b")}=${/master|replica/.exec(text(card, ".role"))}`;
   const parts = [...all(".what, .why").map((part) => part.textContent), ...all(".card").map(role).sort()];
   return [...parts, $("printed").lastElementChild?.textContent].join(" ").replace(/\s+/g, " ").trim();
 }
 
-// Runs in the playground's document. Returns true if the last command's flags need no scrolling.
-function areFlagsVisible() {
+// Runs in the playground's document. Returns true if the last command's flag needs no scrolling.
+function isFlagVisible() {
   const outer = $("printed").getBoundingClientRect();
-  const boxes = [...$("printed").querySelectorAll(":scope > :last-child .flag")].map((flag) => flag.getBoundingClientRect());
-  return boxes.every(({ top, bottom, height }) => height && top >= outer.top && bottom <= outer.bottom);
+  const box = $("printed").lastElementChild.querySelector(".flag").getBoundingClientRect();
+  return box.height > 0 && box.top >= outer.top && box.bottom <= outer.bottom;
 }
 
 const taskButton = (page, name) => page.locator("#task").getByRole("button", { name, exact: true });
@@ -144,7 +151,7 @@ async function takeLesson(page, number, { guess, shows, check, explored }) {
   for (const pattern of shows) {
     await click(page, primary(page));
     assert.match(await page.evaluate(describeScreen), pattern, `lesson ${number}: ${await taskText(page)}`);
-    if (/fail\\\?/.test(pattern.source)) assert.ok(await page.evaluate(areFlagsVisible));
+    if (/fail\\\?/.test(pattern.source)) assert.ok(await page.evaluate(isFlagVisible));
   }
   await click(page, taskButton(page, "Show the answer"));
   assert.match(await taskText(page), /^You were right/);
@@ -187,7 +194,7 @@ test("the nodes, the sentence and the input fit beside a keyboard and in landsca
     await page.locator("#command")[isTyping ? "focus" : "blur"]();
     await assertFits(page, `${width}x${height}`);
     assert.ok(await page.locator(".sentence").isVisible());
-    assert.ok(await page.evaluate(areFlagsVisible), `${width}x${height}`);
+    assert.ok(await page.evaluate(isFlagVisible), `${width}x${height}`);
   }
 });
 
