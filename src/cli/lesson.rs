@@ -1,22 +1,27 @@
 //! `sim lesson`: runs an interactive lesson in the terminal.
 
-use std::io::{self, IsTerminal as _};
+mod demonstration;
+mod pager;
+mod transcript;
+
+use std::io::{self, IsTerminal as _, Write as _};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
 
-use crate::cli::args::{LessonArgs, version_key};
+use crate::cli::args::{Color, LessonArgs, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::lesson::demonstration::demonstrate;
+use crate::cli::lesson::pager::LessonPager;
 use crate::cli::load::{load_text, name, text};
 use crate::cli::new::write_new;
 use crate::cli::progress::Progress;
 use crate::cli::terminal::width;
+use crate::cli::watch::interactive_height;
 use crate::shipped::{BuiltIn, GLOSSARY};
 use sim_runner::lesson::{FigureError, GoalResult, judge, prepare_figure, starting_scenario};
-use sim_runner::report::lesson::{LearnerView, LessonWriter};
-use sim_runner::report::transcript::Transcript;
+use sim_runner::report::lesson::LessonWriter;
 use sim_runner::report::width::Width;
-use sim_runner::runner::{self, Options};
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::parse;
 use sim_scenario::plan::Plan;
@@ -33,7 +38,7 @@ struct OpenLesson {
     lesson: Lesson,
 }
 
-pub(super) fn run(args: &LessonArgs, out: &mut dyn io::Write) -> CliResult {
+pub(super) fn run(args: &LessonArgs, color: Color, out: &mut dyn io::Write) -> CliResult {
     let mut sheet = LessonWriter { out, width: width() };
     let Some(requested) = &args.lesson else { return list(sheet.out) };
     if requested == "words" {
@@ -43,7 +48,13 @@ pub(super) fn run(args: &LessonArgs, out: &mut dyn io::Write) -> CliResult {
     match (&args.export, &args.solution) {
         (Some(file), _) => export(&open, file, sheet.out),
         (None, Some(file)) => check(&open, file, &mut sheet),
-        (None, None) => teach(&open, args.runs, &mut sheet),
+        (None, None) => {
+            let mut pager = LessonPager::new(sheet.out, interactive_height());
+            let mut paged = LessonWriter { out: &mut pager, width: sheet.width };
+            let result = teach(&open, args.runs, color, &mut paged);
+            pager.flush()?;
+            result
+        }
     }
 }
 
@@ -103,18 +114,15 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
     Ok(OpenLesson { argument: requested.to_owned(), path, bytes, plan, lesson })
 }
 
-fn teach(found: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliResult {
+fn teach(found: &OpenLesson, runs: u32, color: Color, sheet: &mut LessonWriter<'_>) -> CliResult {
     let OpenLesson { lesson, plan, .. } = found;
     sheet.heading(&plan.header.title)?;
     sheet.paragraph(&lesson.begin)?;
     sheet.heading("Make a prediction")?;
-    ask(&lesson.predict, sheet)?;
-    sheet.heading("What happens")?;
-    let transcript = Transcript::new(&mut *sheet.out).within(sheet.width);
-    let mut shown = LearnerView { sink: transcript, plan };
-    let summary = runner::run(plan, &Options::default(), &mut shown).summary;
-    shown.sink.finish()?;
-    sheet.heading("Why")?;
+    let prediction = ask(&lesson.predict, sheet)?;
+    let summary = demonstrate(plan, color, sheet)?;
+    sheet.heading("The answer")?;
+    reveal(&lesson.predict, &prediction, sheet)?;
     sheet.paragraph(&lesson.answer)?;
     figures(found, runs, sheet)?;
     if !lesson.more.is_empty() {
@@ -129,7 +137,8 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliResu
     match &lesson.check {
         Some(Check::Question(question)) => {
             sheet.heading("Check your understanding")?;
-            ask(question, sheet)?;
+            let answer = ask(question, sheet)?;
+            reveal(question, &answer, sheet)?;
         }
         Some(Check::Goal(Goal { text, .. })) => {
             sheet.heading("Your turn")?;
@@ -145,15 +154,14 @@ fn teach(found: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliResu
     Ok(summary.ending.into())
 }
 
-/// Prompts until the user gives a valid answer, then reports whether it is correct. At end of
-/// input, prints the correct answer.
-fn ask(question: &QuizQuestion, sheet: &mut LessonWriter<'_>) -> CliResult<()> {
+/// Prompts until the user gives a valid answer or the input ends, and returns the answer.
+fn ask(question: &QuizQuestion, sheet: &mut LessonWriter<'_>) -> CliResult<String> {
     let prompt = match question.choices.len() {
         0 => "your answer".to_owned(),
         count => format!("1 to {count}"),
     };
     sheet.question(question)?;
-    let answer = loop {
+    loop {
         write!(sheet.out, "{prompt}: ")?;
         sheet.out.flush()?;
         let mut typed = String::new();
@@ -164,14 +172,19 @@ fn ask(question: &QuizQuestion, sheet: &mut LessonWriter<'_>) -> CliResult<()> {
             writeln!(sheet.out, "{}", Visible(typed))?;
         }
         if is_eof || question.is_answered_by(typed) {
-            break typed.to_owned();
+            return Ok(typed.to_owned());
         }
-    };
-    match question.is_right(&answer) {
-        true => writeln!(sheet.out, "Correct.")?,
-        false => sheet.paragraph(&format!("The answer is: {}", question.answer))?,
     }
-    Ok(())
+}
+
+/// Prints the correct answer, and whether the user gave it.
+fn reveal(question: &QuizQuestion, answer: &str, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+    let verdict = match question.is_right(answer) {
+        true => "Correct",
+        false if answer.is_empty() => "The answer is",
+        false => "Not quite. The answer is",
+    };
+    sheet.paragraph(&format!("{verdict}: {}", question.answer))
 }
 
 /// Runs the lesson's sweeps and prints each statistic as soon as it is available.

@@ -117,7 +117,7 @@ fn run(args: &CliArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliR
         CliCommand::Why(args) => why::run(args, out),
         CliCommand::Page(args) => page::run(args, err),
         CliCommand::Graph(args) => graph::run(args, out, err),
-        CliCommand::Lesson(args) => lesson::run(args, out),
+        CliCommand::Lesson(args) => lesson::run(args, color, out),
         CliCommand::Challenge(args) => challenge::run(args, out),
         CliCommand::Tradeoff(args) => tradeoff::run(args, out),
         CliCommand::Playground(args) => playground::run(args),

@@ -37,10 +37,7 @@ pub(super) fn run(args: &PlaygroundArgs) -> CliResult {
 
 fn write(page: Option<&[u8]>, args: &PlaygroundArgs) -> CliResult {
     let Some(page) = page else {
-        return Err(CliError::usage(
-            "this program was built without the playground",
-            HOW_TO_BUILD,
-        ));
+        return Err(CliError::usage("this program was built without the playground", HOW_TO_BUILD));
     };
     let output = OutputFile::at(&args.output, PAGES)?;
     output.write(|file: &mut dyn io::Write| file.write_all(page))?;

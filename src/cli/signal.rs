@@ -65,7 +65,6 @@ impl Signals {
 
     /// Makes the next signal terminate the process immediately. Call this once everything has been
     /// saved. Returns the signal that has already been received, if any.
-    #[cfg(unix)]
     pub(super) fn release(&self) -> Option<Signal> {
         self.is_fatal.store(true, Ordering::SeqCst);
         self.caught()

@@ -264,9 +264,10 @@ fn sim_with_stdin(args: &[&str], typed: &str) -> Output {
 fn lesson_prompts_again_after_invalid_input() {
     let text = stdout(&sim_with_stdin(&["lesson", "1", "--runs", "0"], "\n4\n7O03\n2\n"));
     assert_eq!(text.matches("1 to 3: ").count(), 4, "{text}");
-    assert!(text.contains("1 to 3: 2\nCorrect.\n") && !text.contains("The answer is: "), "{text}");
+    assert!(text.contains("\nCorrect: 7003, its replica\n"), "{text}");
+    assert!(!text.contains("The answer is: "), "{text}");
     let wrong = stdout(&sim_with_stdin(&["lesson", "1", "--runs", "0"], "3\n"));
-    assert!(wrong.contains("1 to 3: 3\nThe answer is: 7003, its replica\n"), "{wrong}");
+    assert!(wrong.contains("\nNot quite. The answer is: 7003, its replica\n"), "{wrong}");
 }
 
 #[test]

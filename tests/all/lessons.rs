@@ -94,3 +94,60 @@ fn each_figure_can_be_measured() {
         }
     }
 }
+
+/// Returns the output of `sim lesson` when it is not at a terminal.
+fn printed(number: usize) -> String {
+    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+    let output = command.args(["lesson", &number.to_string(), "--runs", "0"]).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+#[test]
+fn each_lesson_shows_its_run_before_the_answer() {
+    for (shipped, number) in BuiltIn::lessons().zip(1..) {
+        let text = printed(number);
+        let (_, rest) = text.split_once("\nMake a prediction\n").expect("a question");
+        let (before, after) = rest.split_once("\nThe answer\n").expect("an answer");
+        assert!(!before.contains("The answer is") && after.starts_with("The answer is"), "{text}");
+        let frames = before.lines().filter(|line| line.starts_with("────")).count();
+        assert!((2..=3).contains(&frames), "{}: {text}", shipped.name());
+        assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
+        let mut numbers = text.split(|letter: char| !letter.is_ascii_hexdigit());
+        assert!(numbers.all(|digits| digits.len() < 13), "{text}");
+    }
+}
+
+#[test]
+fn run_is_shown_between_its_commands() {
+    let text = printed(10);
+    let run =
+        text.split_once("What happens\n").and_then(|(_, run)| run.split_once("\nThe answer\n"));
+    insta::assert_snapshot!(run.expect("a run").0);
+}
+
+#[test]
+#[cfg(unix)]
+fn lesson_is_animated_at_a_terminal() {
+    let (end, control_c) = ("\u{1b}[F", "\u{3}");
+    let at_a_terminal = |key| {
+        let keys = [("1 to 3: ", "2"), ("7000 is killed", key)];
+        let pages = "\n".repeat(20);
+        let pages = (key != control_c).then_some(("What happens", pages.as_str()));
+        let keys: Vec<_> = keys.into_iter().chain(pages).collect();
+        let shown = crate::watch::at_a_terminal("lesson 1 --runs 0", &keys);
+        let (before, after) =
+            shown.split_once("\u{1b}[?1049l").expect("the screen was not restored");
+        assert!(before.contains("Enter continue") && !before.contains("Correct"), "{before}");
+        assert!(after.split([' ', ';', '\n']).any(|word| word == "icanon"), "{after}");
+        after.to_owned()
+    };
+    // Each key is followed by Enter. A skipped animation is replaced by still frames.
+    for (key, frames) in [("", 3), (end, 1)] {
+        let after = at_a_terminal(key);
+        assert_eq!(after.matches("\nslots 0-5460 ").count(), frames, "{after}");
+        assert!(after.contains("Press Enter to continue."), "{after}");
+        assert!(after.contains("Correct: 7003") && after.contains("ended with 0"), "{after}");
+    }
+    assert!(at_a_terminal(control_c).contains("ended with 130"));
+}

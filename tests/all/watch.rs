@@ -3,6 +3,15 @@
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
+use redis_cluster_sim::scenario::shipped::BuiltIn;
+use redis_cluster_sim::{Fault, Options, Silence, Time, load};
+use sim_engine::world::served::served_by;
+use sim_node::effect::notice::{NodeRole, Notice};
+use sim_runner::story::narration::the_slots;
+use sim_runner::story::timeline::Line;
+use sim_runner::story::{Act, Story, StoryEvent, Timeline};
+use sim_store::slot::{Slot, SlotSet};
+
 fn watch(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).arg("watch").args(args).output().unwrap()
 }
@@ -48,6 +57,150 @@ fn split_brain_is_shown() {
     assert_eq!(picture.matches("served twice").count(), 1, "{picture}");
 }
 
+/// Compares the frames at, just before and after the events of a built-in scenario with the state
+/// of the run. Returns the number of frames.
+fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
+    const EVENTS_MAX: usize = 60;
+    let name = shipped.name();
+    let plan = load(&name, shipped.text(), &[]).unwrap();
+    let story =
+        Story::of(&plan, &Options { without_logs: true, ..Options::default() }, &mut Silence);
+    let timeline = Timeline::of(&story);
+    let events = timeline.lines.iter().take(EVENTS_MAX).flat_map(|line| [line.at.0, line.until.0]);
+    let near = events.flat_map(|at| [at.saturating_sub(1), at, at + 1_500, at + 700_000]);
+    let mut times: Vec<Time> = near.map(Time).chain([story.ended]).collect();
+    times.retain(|at| (timeline.zero..=story.ended).contains(at));
+    times.sort_unstable();
+    times.dedup();
+    let offsets: Vec<String> =
+        times.iter().map(|at| format!("{}us", at.since(timeline.zero).0)).collect();
+    let output = watch(&[&format!("@{name}"), "--at", &offsets.join(",")]);
+    let output = String::from_utf8(output.stdout).unwrap();
+    let frames: Vec<&str> = output.split_terminator("░ no answer\n").map(str::trim_start).collect();
+    assert_eq!(frames.len(), times.len(), "{name}");
+
+    let (mut view, mut passed) = (story.initial_view().clone(), 0);
+    for (&now, frame) in times.iter().zip(frames) {
+        while let Some(event) = story.turns.get(passed).filter(|event| event.at <= now) {
+            event.act.apply_to(&mut view);
+            passed += 1;
+        }
+        let context = format!("{name} at {now:?}:\n{frame}");
+        let lines: Vec<&str> = frame.lines().collect();
+        let millis = now.since(timeline.zero).as_millis();
+        assert!(
+            lines[0].ends_with(&format!("+{}.{:03} s", millis / 1_000, millis % 1_000)),
+            "{context}"
+        );
+
+        let mut awake = view.clone();
+        for event in &story.turns[..passed] {
+            if let Act::Notice(node, Notice::Asleep(span)) = event.act
+                && now < event.at + span
+            {
+                Act::Fault(Fault::Pause(node)).apply_to(&mut awake);
+            }
+        }
+        let (served, mut unserved) = (served_by(&awake), SlotSet::default());
+        Slot::all().filter(|&slot| !served.contains(slot)).for_each(|slot| unserved.insert(slot));
+        let headline = lines[1].to_lowercase();
+        let is_right = match (served.is_empty(), unserved.is_empty()) {
+            (true, _) => headline == "no slots are served.",
+            (_, true) => !headline.contains("not served") && !headline.starts_with("no slots"),
+            _ => headline.starts_with(&the_slots(&unserved)) && headline.contains(" not served"),
+        };
+        assert!(is_right, "{context}");
+
+        let (age, event) = lines[2].split_at(13);
+        assert!(age.trim() == "Now" || lines[2].contains(" ago "), "{context}");
+        let is_recent = |event: &&StoryEvent| event.at == now;
+        let mut recent = story.turns[..passed].iter().rev().take_while(is_recent);
+        let is_hindsight = event.contains("acknowledged") || event.starts_with("Nothing");
+        assert!(age.trim() != "Now" || is_hindsight || recent.next().is_some(), "{context}");
+        for (node, node_view) in view.nodes() {
+            let node_name = timeline.names.of_node(node);
+            let start = format!("  {node_name} ");
+            let Some(row) = lines.iter().find_map(|line| line.strip_prefix(&start)) else {
+                continue;
+            };
+            assert_eq!(
+                row.trim_start().starts_with("master"),
+                view.node(node).role() == NodeRole::Master,
+                "{context}"
+            );
+            let claims = |text: &str| event.starts_with(&format!("{node_name} {text}"));
+            if age.trim() == "Now" {
+                let is_promoted = claims("is promoted") || claims("takes over");
+                assert!(!is_promoted || row.trim_start().starts_with("master"), "{context}");
+                assert!(!claims("becomes a replica") || row.contains("replica"), "{context}");
+                assert!(!claims("marks") || row.contains('✕'), "{context}");
+                assert!(!claims("refuses clients") || !node_view.state_ok(), "{context}");
+                assert!(!claims("serves clients") || node_view.state_ok(), "{context}");
+            }
+            let has_ended = story.turns[..passed]
+                .iter()
+                .any(|it| matches!(it.act, Act::Ended(n, _) if n == node));
+            assert!(has_ended || !(claims("is killed") || row.contains("killed")), "{context}");
+        }
+        // The caption names an event that has happened by now.
+        let is_later = |line: &&Line| line.at > now;
+        let has_text = |line: &Line| event.strip_suffix('.') == Some(&line.text);
+        if timeline.lines.iter().filter(is_later).any(has_text) && event.contains("in epoch") {
+            assert!(
+                timeline.lines.iter().filter(|line| !is_later(line)).any(has_text),
+                "{context}"
+            );
+        }
+    }
+    times.len()
+}
+
+#[test]
+fn headline_and_picture_show_one_moment() {
+    assert!(assert_frames_show_one_moment(&BuiltIn::named("master_dies").unwrap()) > 40);
+}
+
+#[test]
+#[ignore = "long; .ci/run runs it"]
+fn headline_and_picture_show_one_moment_in_every_scenario() {
+    let is_quick =
+        |shipped: &BuiltIn| !shipped.name().contains('/') && !shipped.name().contains("antirez");
+    let scenarios = BuiltIn::all().filter(is_quick).chain(BuiltIn::lessons());
+    let frames: usize = scenarios.map(|shipped| assert_frames_show_one_moment(&shipped)).sum();
+    assert!(frames > 2_000, "{frames}");
+}
+
+#[test]
+fn promotion_is_announced_together_with_the_new_role() {
+    let shown = frames(&[
+        "@master_dies",
+        "--at",
+        &(3_712..3_718).map(|ms| format!("{ms}ms")).collect::<Vec<_>>().join(","),
+    ]);
+    let states = shown.split_terminator("░ no answer\n").map(|frame| {
+        ["7003 is promoted", "\n  7003 master", "\nslots 0-5460 served"]
+            .map(|text| frame.contains(text))
+    });
+    let mut states: Vec<[bool; 3]> = states.collect();
+    states.dedup();
+    assert_eq!(states, [[false; 3], [true; 3]], "{shown}");
+}
+
+#[test]
+fn sleeping_master_does_not_serve() {
+    let picture = frames(&["@lessons/08-only-asleep", "--at", "1s"]);
+    assert!(picture.contains("\nSlots 0-5460 are not served.\n"), "{picture}");
+    assert!(picture.contains("\n  7000 master  blocked  "), "{picture}");
+}
+
+#[test]
+fn election_ends_when_a_rival_wins() {
+    let shown = frames(&["@lessons/04-ten-of-twelve", "--at", "21.5s,21.7s"]);
+    let (before, after) = shown.split_once("░ no answer\n").unwrap();
+    assert!(before.contains("7004 replica election in"), "{before}");
+    assert!(after.contains("7007 master") && !after.contains("election in"), "{after}");
+}
+
 #[test]
 fn colour_is_optional_and_adds_no_information() {
     let plain = frames(&["@master_dies", "--at", "3s"]);
@@ -70,16 +223,16 @@ fn invalid_arguments_are_rejected() {
     refused(&["@no_such", "--at", "1s"], "no_such");
 }
 
-/// Runs `sim watch` in an 80x24 terminal and returns the output. `keys` holds (text to wait for,
+/// Runs `sim` in an 80x24 terminal and returns the output. `keys` holds (text to wait for,
 /// key to press) pairs. The output ends with `stty -a`, which shows the terminal state after exit.
 #[cfg(unix)]
-fn at_a_terminal(keys: &[(&str, &str)]) -> String {
+pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
     use redis_cluster_sim::real::group::ProcessGroup;
     use redis_cluster_sim::real::terminal::TerminalProgram;
 
     let group = ProcessGroup::new(None).unwrap();
     let script = format!(
-        "stty rows 24 cols 80; TERM=xterm {} watch @master_dies; echo ended with $?; stty -a",
+        "stty rows 24 cols 80; TERM=xterm {} {args}; echo ended with $?; stty -a",
         env!("CARGO_BIN_EXE_sim")
     );
     let mut shell = Command::new("sh");
@@ -102,7 +255,7 @@ fn terminal_is_restored_on_exit() {
     const LAST: &str = "5 nodes clear FAIL for 7000";
     let (end, control_c) = ("\u{1b}[F", "\u{3}");
     for keys in [&[(FIRST, "q")][..], &[(FIRST, control_c)], &[(FIRST, end), (LAST, "q")]] {
-        let shown = at_a_terminal(keys);
+        let shown = at_a_terminal("watch @master_dies", keys);
         let (picture, after) =
             shown.split_once("\u{1b}[?1049l").expect("the alternate screen was not left");
         assert!(picture.contains("\u{1b}[?1049h"), "the alternate screen was not entered");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anstyle::Style;
 
-use crate::cli::watch::line::{ELECTION, FAILURE, FAINT, OUTAGE, PLAIN, SUSPICION};
+use crate::cli::watch::line::{ELECTION, FAILURE, OUTAGE, PLAIN, SUSPICION};
 use crate::cli::watch::pace::{PlaybackPace, PlaybackPosition};
 use sim_engine::network::NodeNo;
 use sim_runner::story::Story;
@@ -102,13 +102,13 @@ impl Lanes {
         usize::try_from(column).unwrap_or(0).min(self.columns.saturating_sub(1))
     }
 
-    /// Renders a combined lane for `nodes`, showing the worst state in each column. `at` is
-    /// `[current column, furthest column played]`.
+    /// Renders a combined lane for `nodes`, showing the worst state in each column. `at` is the
+    /// current column.
     pub(super) fn of_nodes(
         &self,
         nodes: &[NodeNo],
         now: LaneState,
-        at: [usize; 2],
+        at: usize,
     ) -> Vec<(String, Style)> {
         let lanes = nodes.iter().filter_map(|node| self.nodes.get(node));
         spans(&worst(lanes), now, at, LaneState::symbol)
@@ -119,7 +119,7 @@ impl Lanes {
         &self,
         shards: &[&Shard],
         now: ShardService,
-        at: [usize; 2],
+        at: usize,
     ) -> Vec<(String, Style)> {
         let lanes = shards.iter().filter_map(|shard| self.shards.get(&shard.master));
         spans(&worst(lanes), now, at, service_symbol)
@@ -136,18 +136,16 @@ fn worst<'l, T: Copy + Ord + 'l>(lanes: impl Iterator<Item = &'l Vec<T>>) -> Vec
     worst
 }
 
-/// Renders the part of a lane that has been played so far. The current column shows the exact
-/// state, and the columns after it are dimmed.
+/// Renders a lane up to the column `now`, which shows the exact state.
 fn spans<T: Copy>(
     states: &[T],
     current: T,
-    [now, seen]: [usize; 2],
+    now: usize,
     symbol: impl Fn(T) -> (char, Style),
 ) -> Vec<(String, Style)> {
     let mut spans: Vec<(String, Style)> = Vec::new();
-    for (column, &state) in states.iter().enumerate().take(seen.max(now) + 1) {
+    for (column, &state) in states.iter().enumerate().take(now + 1) {
         let (letter, style) = symbol(if column == now { current } else { state });
-        let style = if column > now { FAINT } else { style };
         match spans.last_mut() {
             Some((text, same)) if *same == style => text.push(letter),
             _ => spans.push((letter.to_string(), style)),

@@ -12,7 +12,7 @@ pub(super) const ELECTION: Style = fill(AnsiColor::BrightWhite, AnsiColor::Blue)
 /// The style for slots or nodes that are unavailable to clients.
 pub(super) const OUTAGE: Style = Style::new().invert();
 pub(super) const STRONG: Style = Style::new().bold();
-pub(super) const FAINT: Style = Style::new().dimmed();
+pub(in crate::cli) const FAINT: Style = Style::new().dimmed();
 pub(super) const PLAIN: Style = Style::new();
 
 /// Sets both colours, so that the text is readable on light and dark terminals.

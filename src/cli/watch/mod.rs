@@ -1,11 +1,15 @@
 //! `sim watch`: plays a run in the terminal.
 
+mod captions;
 mod frame;
 mod lanes;
 mod line;
 mod pace;
 mod player;
+mod rows;
 mod screen;
+mod still;
+mod timing;
 
 use std::env;
 use std::io::{self, IsTerminal as _};
@@ -14,20 +18,25 @@ use std::time::Duration;
 use anstream::{AutoStream, ColorChoice};
 use crossterm::event::{self, Event, KeyEventKind};
 
+pub(super) use crate::cli::watch::frame::WatchedRun;
+pub(super) use crate::cli::watch::line::FAINT;
+pub(super) use crate::cli::watch::player::PlayerExit;
+pub(super) use crate::cli::watch::still::StillPrinter;
+
 use crate::cli::args::{Color, WatchArgs};
 use crate::cli::error::{CliError, CliResult, print_failure, time};
 use crate::cli::load::load_to_run;
 use crate::cli::progress::Stopwatch;
 use crate::cli::signal::Signals;
-use crate::cli::terminal::width;
 use crate::cli::timeline::{timeline_time, with_deliveries};
-use crate::cli::watch::frame::{COLUMNS_MIN, FrameSize, LINES_MIN, Viewport, WatchedRun};
+use crate::cli::watch::frame::{COLUMNS_MIN, FrameSize, LINES_MIN};
 use crate::cli::watch::lanes::Lanes;
-use crate::cli::watch::line::{FAINT, StyledLine, truncate};
+use crate::cli::watch::line::{StyledLine, truncate};
 use crate::cli::watch::player::Player;
 use crate::cli::watch::screen::Screen;
 use sim_runner::story::playback::Playback;
 use sim_scenario::units;
+use sim_store::time::Time;
 
 /// The frame interval during playback.
 const FRAME: Duration = Duration::from_millis(50);
@@ -55,15 +64,9 @@ pub(super) fn run(
     }
     let story = with_deliveries(&plan);
     let run = WatchedRun::of(&story);
-    let signal = match times.is_empty() {
-        true => play(&run, has_colors(color))?,
-        false => {
-            print(&run, &times, out)?;
-            None
-        }
-    };
-    if let Some(code) = signal {
-        return Err(CliError::ChildExited(code));
+    match times.is_empty() {
+        true => _ = play(&run, Player::new(), color)?,
+        false => print(&run, &times, out)?,
     }
     if let Some(failure) = &story.summary.failure {
         out.flush()?;
@@ -94,28 +97,40 @@ fn offset(text: &str) -> String {
 
 /// Prints the frames at the given times.
 fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> CliResult<()> {
-    let columns = width().columns().max(COLUMNS_MIN);
-    let lanes = run.lanes(columns);
-    let mut playback = Playback::of(run.story);
+    let mut printer = StillPrinter::of(run);
     for (number, at) in times.iter().enumerate() {
         let at = timeline_time("--at", Some(at), run.story, run.timeline.zero)?;
-        let position = at.map_or(0, |at| run.pace.position_at(at));
-        let shown = Viewport { position, at, seen: position, scroll: 0 };
         if number > 0 {
             writeln!(out)?;
         }
-        for line in run.frame(shown, &mut playback, &lanes, FrameSize { columns, lines: None }) {
-            writeln!(out, "{}", line.text().trim_end())?;
-        }
+        printer.frame(at.unwrap_or(Time::ZERO), out)?;
     }
     Ok(())
 }
 
-/// Plays the run until the user quits. Returns an exit code if a signal ended it.
-fn play(run: &WatchedRun<'_>, has_colors: bool) -> CliResult<Option<u8>> {
+/// Returns the height of the terminal if it is interactive and large enough for an animation.
+pub(super) fn interactive_height() -> Option<usize> {
+    if !can_play() || !io::stdin().is_terminal() {
+        return None;
+    }
+    let (columns, rows) = crossterm::terminal::size().ok()?;
+    Some(usize::from(rows)).filter(|&rows| rows >= LINES_MIN && usize::from(columns) >= COLUMNS_MIN)
+}
+
+/// Plays the part of a lesson's run that follows `from`.
+pub(super) fn play_in_lesson(
+    run: &WatchedRun<'_>,
+    from: Time,
+    color: Color,
+) -> CliResult<PlayerExit> {
+    let first = run.moments.partition_point(|moment| moment.at < from);
+    play(run, Player::in_lesson(run.pace.position_before(first)), color)
+}
+
+/// Plays the run until the user quits. A signal ends the command with the signal's exit code.
+fn play(run: &WatchedRun<'_>, mut player: Player, color: Color) -> CliResult<PlayerExit> {
     let signals = Signals::watch();
-    let screen = Screen::enter(has_colors)?;
-    let mut player = Player::new();
+    let screen = Screen::enter(has_colors(color))?;
     let mut playback = Playback::of(run.story);
     let mut lanes = Lanes::default();
     let mut lane_columns = 0;
@@ -137,14 +152,16 @@ fn play(run: &WatchedRun<'_>, has_colors: bool) -> CliResult<Option<u8>> {
         while has_input {
             if let Event::Key(key) = event::read()?
                 && key.kind != KeyEventKind::Release
-                && !player.press(run, key)
+                && let Some(exit) = player.press(run, key)
             {
-                return Ok(None);
+                // A lesson continues, and Ctrl-C must end it at once.
+                signals.release();
+                return Ok(exit);
             }
             has_input = event::poll(Duration::ZERO)?;
         }
         if let Some(signal) = signals.caught() {
-            return Ok(Some(signal.exit_code()));
+            return Err(CliError::ChildExited(signal.exit_code()));
         }
     }
 }
@@ -162,7 +179,7 @@ fn lines(
         let text = format!("the terminal must be at least {COLUMNS_MIN}x{LINES_MIN}");
         return vec![StyledLine::of(&truncate(&text, columns), FAINT)];
     }
-    let room = FrameSize { columns, lines: Some(rows - 1) };
+    let room = FrameSize { columns, lines: Some(rows - 1), is_excerpt: false };
     let mut lines = run.frame(player.viewport, playback, lanes, room);
     lines.truncate(rows - 1);
     lines.push(StyledLine::of(&truncate(&player.help(), columns), FAINT));

@@ -46,6 +46,11 @@ impl PlaybackPace {
         self.stops[(moment + 1).min(self.stops.len() - 1)].0
     }
 
+    /// Returns a position shortly before the given event, so that the state before it can be read.
+    pub(super) fn position_before(&self, moment: usize) -> PlaybackPosition {
+        self.position_of(moment).saturating_sub(SENTENCE)
+    }
+
     /// Converts a virtual time to a playback position. Events at exactly that time count as already
     /// shown.
     pub(super) fn position_at(&self, at: Time) -> PlaybackPosition {

@@ -11,6 +11,17 @@ use crate::cli::watch::pace::PlaybackPosition;
 const SPEEDS: [u64; 8] = [10, 25, 50, 100, 200, 400, 1_000, 3_000];
 const NORMAL_SPEED: usize = 3;
 
+/// The reason why playback ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::cli) enum PlayerExit {
+    /// The user left at the end of the run.
+    Finished,
+    /// The user left before the end of the run.
+    Skipped,
+    /// The user pressed Ctrl-C or Ctrl-D.
+    Cancelled,
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Player {
     pub(super) viewport: Viewport,
@@ -19,6 +30,8 @@ pub(super) struct Player {
     speed: usize,
     /// Playback time carried over from the last frame, in hundredths of a millisecond.
     remainder: u64,
+    /// True if the run is part of a lesson, which continues when the user presses Enter.
+    is_in_lesson: bool,
 }
 
 impl Player {
@@ -29,7 +42,14 @@ impl Player {
             is_playing: true,
             speed: NORMAL_SPEED,
             remainder: 0,
+            is_in_lesson: false,
         }
+    }
+
+    /// Creates a player for a lesson that starts playing at `position`.
+    pub(super) fn in_lesson(position: PlaybackPosition) -> Player {
+        let viewport = Viewport { position, ..Viewport::default() };
+        Player { viewport, is_in_lesson: true, ..Player::new() }
     }
 
     /// Advances playback by the given amount of wall-clock time.
@@ -40,27 +60,21 @@ impl Player {
         let millis = u64::try_from(time.as_micros() / 10).unwrap_or(u64::MAX);
         let passed = self.remainder + millis.saturating_mul(SPEEDS[self.speed]) / 100;
         self.remainder = passed % 100;
-        self.show(self.viewport.position + passed / 100);
+        self.viewport.position += passed / 100;
         if self.viewport.position >= run.pace.end() {
-            self.show(run.pace.end());
-            self.is_playing = false;
+            self.seek(run.pace.end());
         }
-    }
-
-    fn show(&mut self, position: PlaybackPosition) {
-        self.viewport.position = position;
-        self.viewport.seen = self.viewport.seen.max(position);
     }
 
     /// Pauses playback and seeks to a position.
     fn seek(&mut self, position: PlaybackPosition) {
         self.is_playing = false;
         self.remainder = 0;
-        self.show(position);
+        self.viewport.position = position;
     }
 
-    /// Handles a key press. Returns false if the user quit.
-    pub(super) fn press(&mut self, run: &WatchedRun<'_>, key: KeyEvent) -> bool {
+    /// Handles a key press. Returns the reason if the user quit.
+    pub(super) fn press(&mut self, run: &WatchedRun<'_>, key: KeyEvent) -> Option<PlayerExit> {
         let place = self.viewport.position;
         let end = run.pace.end();
         let has_name = |&at: &usize| run.moments[at].name.is_some();
@@ -71,9 +85,13 @@ impl Player {
             moment.map_or(otherwise, |moment| run.pace.position_of(moment))
         };
         let is_with_control = key.modifiers.contains(KeyModifiers::CONTROL);
+        let exit = if place >= end { PlayerExit::Finished } else { PlayerExit::Skipped };
         match key.code {
-            KeyCode::Char('c' | 'd') if is_with_control => return false,
-            KeyCode::Char('q') | KeyCode::Esc => return false,
+            KeyCode::Char('c' | 'd') if is_with_control => return Some(PlayerExit::Cancelled),
+            KeyCode::Char('q') | KeyCode::Esc => return Some(exit),
+            KeyCode::Enter if self.is_in_lesson => return Some(exit),
+            // In raw mode, a line feed is reported as Ctrl-J.
+            KeyCode::Char('j') if self.is_in_lesson && is_with_control => return Some(exit),
             KeyCode::Right => self.seek(to(all.clone().find(behind), end)),
             KeyCode::Left => self.seek(to(all.clone().rfind(before), 0)),
             KeyCode::PageDown => {
@@ -94,15 +112,18 @@ impl Player {
             KeyCode::Up => self.viewport.scroll = self.viewport.scroll.saturating_sub(1),
             _ => {}
         }
-        true
+        None
     }
 
     /// Returns the status line: the playback state, the speed and the key bindings.
     pub(super) fn help(&self) -> String {
         let (sign, space) = if self.is_playing { ("▶", "stop") } else { ("■", "play") };
         let speed = SPEEDS[self.speed] as f64 / 100.0;
-        format!(
-            "{sign} {speed}x  → ← step  space {space}  PgDn PgUp milestone  Home End  + - speed  q quit"
-        )
+        match self.is_in_lesson {
+            true => format!("{sign} {speed}x  Enter continue  → ← step  space {space}  + - speed"),
+            false => format!(
+                "{sign} {speed}x  → ← step  space {space}  PgDn PgUp milestone  Home End  + - speed  q quit"
+            ),
+        }
     }
 }

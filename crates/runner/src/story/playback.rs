@@ -40,6 +40,8 @@ pub struct Playback<'s> {
     cuts: Cuts,
     candidates: BTreeMap<NodeNo, ElectionProgress>,
     down: BTreeMap<NodeNo, &'static str>,
+    /// The time at which each node's latest DEBUG SLEEP ends.
+    wakes: BTreeMap<NodeNo, Time>,
 }
 
 /// The progress of a replica's election.
@@ -94,6 +96,7 @@ impl<'s> Playback<'s> {
             cuts: Cuts::default(),
             candidates: BTreeMap::new(),
             down: BTreeMap::new(),
+            wakes: BTreeMap::new(),
         }
     }
 
@@ -129,6 +132,7 @@ impl<'s> Playback<'s> {
             Act::Ended(node, exit) => self.ends(node, how_ended(exit)),
             Act::Started(node, _) => {
                 self.down.remove(&node);
+                self.wakes.remove(&node);
                 self.candidates.remove(&node);
                 self.holding.remove(&node);
             }
@@ -173,7 +177,14 @@ impl<'s> Playback<'s> {
             Notice::Yields(_) => drop(self.holding.insert(node, at)),
             Notice::Role { of, .. } if self.story.node(of) == Some(node) => {
                 self.holding.remove(&node);
+                self.candidates.remove(&node);
             }
+            Notice::FailCleared(about)
+                if self.node(node).role() == NodeRole::Replica(Some(about)) =>
+            {
+                self.candidates.remove(&node);
+            }
+            Notice::Asleep(span) => drop(self.wakes.insert(node, at + span)),
             _ => {}
         }
     }
@@ -183,11 +194,17 @@ impl<'s> Playback<'s> {
         self.view.node(node)
     }
 
+    /// Returns true if a node is running, and is neither paused nor blocked by DEBUG SLEEP.
+    #[must_use]
+    pub fn is_responsive(&self, node: NodeNo) -> bool {
+        self.node(node).is_responsive() && self.wakes.get(&node).is_none_or(|&at| at <= self.now)
+    }
+
     /// Returns the reason why a node is not responding, or `None` if the node is responsive.
     #[must_use]
     pub fn down_reason(&self, node: NodeNo) -> Option<&'static str> {
-        let is_responsive = self.node(node).is_responsive();
-        (!is_responsive).then(|| self.down.get(&node).copied().unwrap_or("not started"))
+        let otherwise = if self.node(node).is_responsive() { "blocked" } else { "not started" };
+        (!self.is_responsive(node)).then(|| self.down.get(&node).copied().unwrap_or(otherwise))
     }
 
     /// Returns the progress of a node's election, if one is under way.
@@ -206,7 +223,7 @@ impl<'s> Playback<'s> {
     #[must_use]
     pub fn unhealthy_peers(&self, node: NodeNo) -> BTreeMap<NodeNo, PeerHealth> {
         let node_view = self.node(node);
-        if !node_view.is_responsive() {
+        if !self.is_responsive(node) {
             return BTreeMap::new();
         }
         let silences = self.story.deliveries.silences().iter();
@@ -254,7 +271,7 @@ impl<'s> Playback<'s> {
         let lasting = silences.filter(|silence| {
             silence.from <= self.now
                 && silence.to.is_none_or(|to| to > self.now)
-                && self.node(silence.node).is_responsive()
+                && self.is_responsive(silence.node)
                 && self.node(silence.about).name().is_some_and(|name| {
                     let node_view = self.node(silence.node);
                     node_view.knows(name)
@@ -311,8 +328,7 @@ impl<'s> Playback<'s> {
     #[must_use]
     pub fn is_served_twice(&self, shard: &Shard) -> bool {
         let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
-        let serving =
-            nodes.filter(|&node| self.node(node).is_responsive() && self.node(node).state_ok());
+        let serving = nodes.filter(|&node| self.is_responsive(node) && self.node(node).state_ok());
         let mut served = SlotSet::default();
         for slots in serving.map(|node| self.own_slots(node)) {
             let all = served.len() + slots.len();
@@ -329,7 +345,7 @@ impl<'s> Playback<'s> {
     pub fn service(&self, shard: &Shard) -> ShardService {
         let Some(holder) = self.holder(shard) else { return ShardService::NoSlots };
         let node_view = self.node(holder);
-        if !node_view.is_responsive() {
+        if !self.is_responsive(holder) {
             let is_replaced = self.is_replaced(holder);
             return if is_replaced { ShardService::NoSlots } else { ShardService::NoAnswer };
         }

@@ -1,0 +1,90 @@
+//! Prints single frames, and selects the frames that summarise a run.
+
+use std::io::{self, Write};
+
+use crate::cli::terminal::width;
+use crate::cli::watch::frame::{COLUMNS_MIN, FrameSize, Viewport, WatchedRun, legend};
+use crate::cli::watch::lanes::Lanes;
+use crate::cli::watch::line::StyledLine;
+use crate::cli::watch::timing::NEW_MASTER;
+use sim_runner::story::playback::Playback;
+use sim_runner::story::timeline::{Line, RowContent};
+use sim_store::time::{Span, Time};
+
+/// The maximum number of frames in a summary.
+const KEY_FRAMES: usize = 3;
+/// The labels of the milestones that a summary may show, the most important first.
+const MILESTONES: [&str; 3] = [NEW_MASTER, "marked FAIL", "first PFAIL"];
+/// Faults and commands that are closer together than this count as one action.
+const PHASE_MIN: Span = Span::millis(500);
+/// The minimum time between a milestone and any other frame of a summary.
+const SPACING_MIN: Span = Span::millis(200);
+
+/// Prints frames of one run at the width of standard output.
+pub(in crate::cli) struct StillPrinter<'r> {
+    run: &'r WatchedRun<'r>,
+    playback: Playback<'r>,
+    lanes: Lanes,
+    columns: usize,
+}
+
+impl<'r> StillPrinter<'r> {
+    pub(in crate::cli) fn of(run: &'r WatchedRun<'r>) -> StillPrinter<'r> {
+        let columns = width().columns().max(COLUMNS_MIN);
+        StillPrinter { run, playback: Playback::of(run.story), lanes: run.lanes(columns), columns }
+    }
+
+    /// Prints the frame at a time, with the title and the legend.
+    pub(in crate::cli) fn frame(&mut self, at: Time, out: &mut dyn Write) -> io::Result<()> {
+        write_lines(&self.lines(at, false), out)
+    }
+
+    /// Prints the frame at a time, without the title and the legend.
+    pub(in crate::cli) fn excerpt(&mut self, at: Time, out: &mut dyn Write) -> io::Result<()> {
+        write_lines(&self.lines(at, true), out)
+    }
+
+    pub(in crate::cli) fn legend(&self, out: &mut dyn Write) -> io::Result<()> {
+        write_lines(&legend(self.columns), out)
+    }
+
+    fn lines(&mut self, at: Time, is_excerpt: bool) -> Vec<StyledLine> {
+        let viewport =
+            Viewport { position: self.run.pace.position_at(at), at: Some(at), scroll: 0 };
+        let size = FrameSize { columns: self.columns, lines: None, is_excerpt };
+        self.run.frame(viewport, &mut self.playback, &self.lanes, size)
+    }
+}
+
+fn write_lines(lines: &[StyledLine], out: &mut dyn Write) -> io::Result<()> {
+    lines.iter().try_for_each(|line| writeln!(out, "{}", line.text().trim_end()))
+}
+
+impl WatchedRun<'_> {
+    /// Returns the times of a few frames that summarise the run after `from`, in ascending order.
+    ///
+    /// The end of the run is always included. The state just before a further fault or command
+    /// comes next, because it shows what the previous one led to. Milestones fill the rest.
+    pub(in crate::cli) fn key_times(&self, from: Time) -> Vec<Time> {
+        let later = || self.moments.iter().filter(move |moment| moment.at >= from);
+        let is_action = |line: &&Line| {
+            use RowContent::{Back, Disturbed, Gone, Typed};
+            line.at >= from && matches!(line.plot, Typed(_) | Disturbed(_) | Gone(..) | Back(..))
+        };
+        let actions = self.timeline.lines.iter().filter(is_action).map(|line| line.at);
+        let actions: Vec<Time> = actions.collect();
+        let phases = actions.windows(2).filter(|pair| pair[1] >= pair[0] + PHASE_MIN);
+        let phase_ends = phases.map(|pair| Time(pair[1].0 - 1));
+        let first = |name| later().find(|moment| moment.name == Some(name)).map(|moment| moment.at);
+        let mut times = vec![self.story.ended];
+        times.extend(phase_ends.take(KEY_FRAMES - 1));
+        for at in MILESTONES.into_iter().filter_map(first) {
+            let is_distinct = times.iter().all(|other| other.0.abs_diff(at.0) >= SPACING_MIN.0);
+            if is_distinct && times.len() < KEY_FRAMES {
+                times.push(at);
+            }
+        }
+        times.sort_unstable();
+        times
+    }
+}
