@@ -81,7 +81,7 @@ export const CLAIMS = {
   "This time it is real"({ run, at, picture }) {
     assert.deepEqual(arrows(picture), ["ping BxA", "ping CxA", "ping DxA"]);
     assert.deepEqual([picture.nodes[B].reports, picture.nodes[C].reports], [["B"], ["C"]]);
-    run.expect(at, "A stopped", "B sees A pfail", "C sees A pfail");
+    run.expect(at, "A stopped", "B sees A pfail", "C sees A pfail", "D sees A pfail");
   },
   "FAIL: the verdict"({ run, at, picture }) {
     assert.match(arrows(picture).join(), /^p[io]ng C>B$/);
@@ -108,12 +108,13 @@ export const CLAIMS = {
   "Epoch"({ run, at, picture }) {
     assert.equal(picture.nodes[A].data, picture.nodes[D].data);
     run.expect(at, "A is master", "D is master", "A cluster_my_epoch = 1");
+    assert.deepEqual(picture.nodes.map(({ epoch }) => Number(epoch)), [1, 2, 3, 4]);
     return [1, wonEpoch(run)];
   },
   "The higher epoch wins"({ run, at, picture }) {
     assert.match(arrows(picture).join(), /^p[io]ng D>A$/);
     assert.equal(Number(picture.messages[0].delivered), run.when(A, /Reconfiguring myself as a replica of D/));
-    run.expect(at, "A is replica of D", "slot 0 owner D");
+    run.expect(at, "A is replica of D", "slot 0 owner D", "B sees A ok", "C sees A ok", "D sees A ok");
     return [wonEpoch(run), 1];
   },
   "Slow or dead?"({ runs, at, pictures }) {
@@ -123,7 +124,11 @@ export const CLAIMS = {
     const seen = (run) => [B, C, D].flatMap((node) => run.lines(node, /./, runs[0].when(D, WINS)));
     assert.deepEqual(seen(runs[0]), seen(runs[1]));
   },
-  "Nobody can tell"({ runs: [dead, slow], at }) {
+  "Nobody can tell"({ runs, at }) {
+    assert.deepEqual(runs.map((run) => run.process(at)), ["crashed", "frozen"]);
+    for (const run of runs) run.expect(at, "D is master", "B sees A fail");
+  },
+  "A false alarm"({ runs: [dead, slow], at }) {
     dead.expect(at, "A stopped", "D is master");
     slow.expect(at, "A is replica of D", "D is master");
     return [2, seconds(slow.whenStep(/^pause.*: over$/) - slow.whenStep(/^pause/))];

@@ -207,7 +207,7 @@ class TourScreen {
     this.setText(this.speed, speed);
     this.speed.ariaLabel = `Speed: ${speed}`;
     this.slider.value = this.progress * this.slider.max;
-    this.clock.textContent = at === undefined ? "" : `${(at / 1e6).toFixed(1)} s`;
+    this.clock.textContent = at === undefined ? "" : `t\u00a0=\u00a0${(at / 1e6).toFixed(1)}\u00a0s`;
     this.slider.ariaValueText = this.clock.textContent;
   }
 

@@ -82,12 +82,14 @@ const drawTourStage = (() => {
 
   function slots({ size, radius, places }, { node, data, epoch, isContested }) {
     const [x, y] = places[node];
-    const [width, extra] = [widthOf([data]) - 6, epoch ? 74 : 0];
+    // On a phone, two long slot ranges with their epochs do not fit in one row.
+    const hasRange = !epoch || isContested;
+    const [width, extra] = [hasRange ? widthOf([data]) - 6 : 0, epoch ? 74 : 0];
     const left = Math.max(1, Math.min(x - (width + extra) / 2, size[0] - width - extra - 1));
     return group(
       "holdings",
       [left, y + (y < size[1] / 2 ? -radius - 22 : radius + 22)],
-      label(`data ${isContested ? "contested" : ""}`, [width / 2, 0], [data], width),
+      hasRange && label(`data ${isContested ? "contested" : ""}`, [width / 2, 0], [data], width),
       epoch && label("epoch", [width + 39, 0], [`epoch ${epoch}`], 70),
     );
   }

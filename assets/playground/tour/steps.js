@@ -23,8 +23,8 @@ const TOUR_STEPS = (() => {
       title: "How do you know that a computer has died?",
       find: (run) => ({
         at: justBefore(firstPing(run).sent),
-        sentence: `Databases such as Redis can run on a *cluster* of computers, called *nodes*, and one node can
-          learn about another only by exchanging messages with it.`,
+        sentence: `Databases such as Redis can run on a *cluster* of computers, called *nodes*, and a node knows
+          about the others only through the messages that it receives.`,
       }),
     },
     {
@@ -65,8 +65,8 @@ const TOUR_STEPS = (() => {
         at: halfway(run),
         messages: [run.unansweredPing(B, A)],
         during: "B pings A and starts a timer.",
-        sentence: `No pong has come for ${seconds(run.waited(B, A, halfway(run)))}, and B cannot wait forever, so it
-          has a limit, the *timeout*, which is ${seconds(run.timeout)} here.`,
+        sentence: `B started a timer, the ring, when it sent this ping ${seconds(run.waited(B, A, halfway(run)))} ago,
+          and it will wait for the pong only until the *node timeout* of ${seconds(run.timeout)}.`,
       }),
     },
     {
@@ -142,8 +142,8 @@ const TOUR_STEPS = (() => {
           at,
           messages: [ping, run.pong(ping)],
           during: "Each node counts the masters that suspect A.",
-          sentence: `Declaring a failure takes a *quorum*, a majority of the masters (${quorum} of ${masters}), but C
-            still gets pongs from A, so B’s report stays the only one and nothing happens.`,
+          sentence: `Declaring a failure takes a *quorum*, a majority of all masters (${quorum} of ${masters}, counting
+            A), but C still gets pongs from A, so B’s report stays the only one.`,
         };
       },
     },
@@ -179,8 +179,8 @@ const TOUR_STEPS = (() => {
         at: mastersSuspect(run),
         messages: unanswered(run),
         during: "A has crashed, so it answers no pings.",
-        sentence: `Both B and C have timed out and flag A as PFAIL, but neither has the other’s report yet,
-          so each counts only itself.`,
+        sentence: `All three flag A as PFAIL, but only masters count towards the quorum, and B and C do not have each
+          other’s report yet.`,
       }),
     },
     {
@@ -228,8 +228,8 @@ const TOUR_STEPS = (() => {
           at,
           messages: requests(run),
           during: "D asks the masters for permission to replace A.",
-          sentence: `Because A is marked FAIL, its replica D has started an *election*: to replace A, it needs the
-            votes of ${quorum} of the ${masters} masters.`,
+          sentence: `A master can have several replicas and only one may replace it, so D has started an *election*, in
+            which it needs the votes of ${quorum} of the ${masters} masters.`,
         };
       },
     },
@@ -250,27 +250,28 @@ const TOUR_STEPS = (() => {
       action: "Restart A",
       target: A,
       title: "Epoch",
-      show: { epochs: [A, D] },
+      show: { epochs: [A, B, C, D] },
       find(run) {
         const at = restart(run);
         return {
           at,
-          sentence: `A and D now claim the same slots, but each claim has an *epoch*, taken from a counter that
-            every election raises: A still has ${run.state(A, at).epoch}, and D won with ${run.state(D, at).epoch}.`,
+          sentence: `A and D now claim the same slots, but each claim has a version number, its *epoch*: A still
+            has epoch ${run.state(A, at).epoch}, and D’s election took the next unused one,
+            ${run.state(D, at).epoch}.`,
         };
       },
     },
     {
       action: "Let A and D talk",
       title: "The higher epoch wins",
-      show: { epochs: [A, D], claims: true },
+      show: { epochs: [A, B, C, D], claims: true },
       find: (run) => ({
         from: restart(run),
         at: recovery(run),
         messages: [run.lastRead(A, demotion(run))],
         during: "A reconnects to the other nodes and compares epochs.",
         sentence: `Epoch ${run.state(D, demotion(run)).epoch} is newer than epoch ${run.state(A, restart(run)).epoch},
-          so A has given up its outdated claim and become D’s replica, and the slots have one master again.`,
+          so A has become D’s replica, and the others have cleared FAIL because A answers again.`,
       }),
     },
   ]);
@@ -289,8 +290,8 @@ const TOUR_STEPS = (() => {
         at: mastersSuspect(crash),
         messages: [...unanswered(crash), ...unanswered(freeze)],
         during: "In one of these runs A has crashed, and in the other it is only slow.",
-        sentence: `In one run A has crashed, and in the other it is only slow, frozen for a while: from what B, C and D
-          can see, which run has the crash?`,
+        sentence: `We start again, twice: in one run A has crashed, and in the other it is so slow that it freezes
+          for a while, so can B, C and D tell which run has the crash?`,
       }),
     },
     {
@@ -303,11 +304,23 @@ const TOUR_STEPS = (() => {
       title: "Nobody can tell",
       find: (crash, freeze) => ({
         from: mastersSuspect(crash),
-        at: recovery(freeze),
+        at: promotion(crash),
         during: "The cluster cannot tell either, so it treats both runs alike.",
+        outcomes: [["dead", "Failover"], ["only slow", "Failover"]],
+        sentence: `The timeout and the quorum form a *failure detector* that can only observe silence, and slow nodes
+          are as silent as dead ones, so D has replaced A in both runs.`,
+      }),
+    },
+    {
+      action: "Wait for the slow node",
+      title: "A false alarm",
+      find: (crash, freeze) => ({
+        from: promotion(crash),
+        at: recovery(freeze),
+        during: "The crashed node stays silent, but the slow one is about to continue.",
         outcomes: [["dead", "Useful failover"], ["only slow", "Needless failover"]],
-        sentence: `Slow nodes and dead nodes are equally silent, so D replaced A in both runs, although the A of
-          run 2 was only frozen for ${seconds(frozenFor(freeze))} and came back.`,
+        sentence: `In run 2, A came back after ${seconds(frozenFor(freeze))}, so its failover was needless, and every
+          failover risks losing the latest writes, which the replica may not have copied yet.`,
       }),
     },
     {
@@ -330,13 +343,13 @@ const TOUR_STEPS = (() => {
       runs: [],
       find: () => ({ sentence: "Every message that you saw came from a simulator, which is now yours to play with." }),
       terms: [
-        ["Timeout", "The longest that a node waits for a pong before it suspects the other node."],
+        ["Node timeout", "How long a node waits after a ping before it suspects the other node."],
         ["PFAIL", "One node’s own suspicion. It may be wrong."],
         ["Gossip", "News about other nodes, carried by pings and pongs. It spreads failure reports."],
-        ["Quorum", "The majority of the masters. It keeps one node’s mistake from becoming a verdict."],
+        ["Quorum", "A majority of all masters. It keeps one node’s mistake from becoming a verdict."],
         ["FAIL", "The verdict once a quorum suspects a node. It is broadcast to all."],
         ["Election", "To replace its failed master, a replica needs the votes of a quorum."],
-        ["Epoch", "The number that every election raises. The claim with the higher epoch wins."],
+        ["Epoch", "The version number of a claim to slots. Each election takes a higher one, and the highest wins."],
         ["Slow or dead", "Both are silent, so a timeout can only guess, and even a quorum can be wrong."],
       ],
       links: [
