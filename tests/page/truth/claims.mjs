@@ -1,7 +1,7 @@
 // The sentences that the viewer may show, as `[pattern, holds]`. `holds` receives the groups of the
 // pattern and returns true if the run supports the sentence.
 
-import { availability, slotsIn } from "./replay.mjs";
+import { availability, everySlot } from "./replay.mjs";
 
 // Returns true if a list such as "7000 and 7001" or "5 nodes" names only these nodes.
 function isAmong({ run }, list, nodes) {
@@ -72,7 +72,7 @@ export function stateClaims(world) {
     [/^No slots (?:on this page )?are served\.$/, () => !served().some(Boolean)],
     [
       /^Slots? ([\d–, ]+) (?:is|are) (not )?served\.$/,
-      (slots, not) => ((all) => slotsIn(slots).every((slot) => all[slot] === !not))(served()),
+      (slots, not) => ((all) => everySlot(slots, (slot) => all[slot] === !not))(served()),
     ],
     [
       /^(\d+) slots are (not )?served\.$/,
@@ -125,7 +125,7 @@ export function stateClaims(world) {
       (name, slots, total) => {
         const { assigned } = nodes[nodeOf(name)];
         return slots
-          ? slotsIn(slots).every((slot) => !assigned[slot])
+          ? everySlot(slots, (slot) => !assigned[slot])
           : assigned.filter((is) => !is).length === Number(total);
       },
     ],

@@ -1,6 +1,6 @@
 // Compares the cards, banners, matrix and log on the screen with the facts of the run.
 
-import { answerOf, availability, slotsIn } from "./replay.mjs";
+import { answerOf, availability, everySlot } from "./replay.mjs";
 
 function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes, past }) {
   const facts = nodes[node];
@@ -39,7 +39,7 @@ function bandErrors(bands, world) {
         (a) => answerOf(nodes[a]) === word && owners.some((b) => a !== b && (isTied(a, b) || !nodes[b].knows.has(a))),
       );
     };
-    const isTrue = !word || slotsIn(ranges).every((slot) => slots[slot] === word || isShared(slot));
+    const isTrue = !word || everySlot(ranges, (slot) => slots[slot] === word || isShared(slot));
     return !isTrue && `a banner says "${band}"`;
   });
   const lost = bands.reduce(

@@ -104,9 +104,10 @@ export function availability({ nodes, members }) {
   return slots;
 }
 
-// Returns the slots in a text such as "0–5460, 6000".
-export const slotsIn = (text) =>
-  text.split(", ").flatMap((range) => {
+// Returns true if every slot in a text such as "0–5460, 6000" passes the test.
+export const everySlot = (text, test) =>
+  text.split(", ").every((range) => {
     const [first, last = first] = range.split("–").map(Number);
-    return Array.from({ length: last - first + 1 }, (_, offset) => first + offset);
+    for (let slot = first; slot <= last; slot++) if (!test(slot)) return false;
+    return true;
   });
