@@ -4,12 +4,20 @@
 //! The player can only add the kinds of steps that the challenge allows, so editing the scenario
 //! cannot change how an attempt is judged.
 
+mod account;
 mod attempt;
+mod input;
 mod link;
+mod outcome;
+mod start;
+#[cfg(test)]
+mod tests;
 mod tool;
 
+pub(crate) use attempt::AttemptReview;
 pub use attempt::{AttemptResult, ChallengeSolution};
 pub use link::{BadLink, ChallengeLink};
+pub(crate) use start::ChallengeStart;
 pub use tool::PlayerTool;
 
 use include_dir::{Dir, include_dir};
@@ -20,7 +28,9 @@ use toml_edit::DocumentMut;
 use sim_engine::invariants::Invariant;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::load;
+use sim_scenario::plan::Plan;
 use sim_scenario::suggest::nearest;
+use sim_scenario::units;
 use sim_store::time::Span;
 
 /// The embedded `challenges` directory. Each file is a scenario with a `[challenge]` table.
@@ -47,6 +57,10 @@ pub struct Challenge {
     pub lasts: Span,
     /// The scenario that the player starts from, without the `[challenge]` table.
     pub ground: String,
+    /// The time at which the setup has ended and the player can act.
+    pub(crate) begins: Span,
+    /// The number of steps in `ground`.
+    script_length: usize,
     /// Steps that run after the player's steps and must succeed.
     steps: Vec<String>,
     /// The invariant that a solution must violate, if any.
@@ -61,6 +75,7 @@ struct ChallengeTable {
     #[serde(default)]
     steps: Vec<String>,
     breaks: Option<String>,
+    begins: Option<String>,
     why: String,
     solution: Vec<String>,
 }
@@ -141,7 +156,14 @@ impl Challenge {
             None => None,
         };
         let script = load(name, base.as_bytes(), &[]).map_err(|rejected| rejected.to_string())?;
-        let pauses = script.steps.iter().filter_map(|step| attempt::wait_duration(&step.text));
+        let (lasts, last_setup_step) = durations(&script);
+        let begins = match &table.begins {
+            Some(time) => units::positive(time).map_err(|error| error.problem)?,
+            None => last_setup_step.map_or(Span::ZERO, |last| last + Span::secs(1)),
+        };
+        if Some(begins) <= last_setup_step || begins >= lasts {
+            return Err("`begins` must be after the setup and before the time limit".to_owned());
+        }
         let one_line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
         Ok(Challenge {
             number,
@@ -151,7 +173,9 @@ impl Challenge {
             tools: table.tools.iter().map(|tool| PlayerTool::new(tool)).collect(),
             why: one_line(&table.why),
             solution: table.solution,
-            lasts: pauses.fold(Span::ZERO, |all, pause| all + pause),
+            lasts,
+            begins,
+            script_length: script.steps.len(),
             ground: base,
             steps: table.steps,
             target_invariant: breaks,
@@ -177,18 +201,44 @@ impl Challenge {
     /// Returns an error if the scenario is invalid or contains a step that the challenge does not
     /// allow.
     pub fn judge(&self, name: &str, text: &[u8]) -> Result<AttemptResult, Box<Rejected>> {
-        let plan = load(name, text, &[])?;
-        attempt::judge(self, attempt::added_steps(self, &plan)?, plan.source)
+        self.review(name, text).map(|review| review.result)
     }
 
-    /// Judges a list of steps, given one per line.
+    /// Judges a list of steps, given one per line. Mistyped steps are ignored.
     ///
     /// # Errors
     /// Returns an error if the challenge does not allow one of the steps.
     pub fn judge_steps(&self, name: &str, lines: &str) -> Result<AttemptResult, Box<Rejected>> {
-        let (steps, source) = attempt::parse_steps(name, lines)?;
-        attempt::judge(self, steps, source)
+        self.review_steps(name, lines).map(|review| review.result)
     }
+
+    /// Like [`Challenge::judge`], but also returns the details of the attempt.
+    pub(crate) fn review(&self, name: &str, text: &[u8]) -> Result<AttemptReview, Box<Rejected>> {
+        let plan = load(name, text, &[])?;
+        attempt::review(self, input::added_steps(self, &plan)?, plan.source)
+    }
+
+    /// Like [`Challenge::judge_steps`], but also returns the details of the attempt.
+    pub(crate) fn review_steps(
+        &self,
+        name: &str,
+        lines: &str,
+    ) -> Result<AttemptReview, Box<Rejected>> {
+        let (steps, source) = input::parse_steps(name, lines)?;
+        attempt::review(self, steps, source)
+    }
+}
+
+/// Returns the total duration of a script's `wait` steps, and the time of its last other step.
+fn durations(plan: &Plan) -> (Span, Option<Span>) {
+    let (mut clock, mut last) = (Span::ZERO, None);
+    for step in &plan.steps {
+        match input::wait_duration(&step.text) {
+            Some(pause) => clock = clock + pause,
+            None => last = last.max(Some(clock + step.after.unwrap_or(Span::ZERO))),
+        }
+    }
+    (clock, last)
 }
 
 /// Formats a step count, such as `1 step` or `3 steps`.

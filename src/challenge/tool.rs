@@ -3,21 +3,8 @@
 
 use std::fmt;
 
+use crate::challenge::ChallengeStart;
 use sim_scenario::units;
-
-/// Read-only commands, which are always allowed and do not count towards the score.
-const READ_ONLY_STEPS: [&str; 10] = [
-    "redis-cli -p NODE cluster nodes",
-    "redis-cli -p NODE cluster info",
-    "redis-cli -p NODE cluster slots",
-    "redis-cli -p NODE cluster shards",
-    "redis-cli -p NODE info",
-    "redis-cli -p NODE info WORD",
-    "redis-cli -p NODE role",
-    "redis-cli -p NODE dbsize",
-    "redis-cli -p NODE get WORD",
-    "redis-cli -p NODE ping",
-];
 
 const ID_DIGITS: usize = 40;
 
@@ -53,6 +40,32 @@ impl PlayerTool {
             self.0.split(' ').all(|pattern| words.next().is_some_and(|word| fits(pattern, word)));
         all_match && words.next().is_none()
     }
+
+    /// Returns each word of the pattern with the values to offer for it. A literal has no values.
+    pub(crate) fn words(&self, start: &ChallengeStart) -> Vec<(&str, Vec<String>)> {
+        let values = |word: &str| match word {
+            "NODE" => start.nodes.clone(),
+            "{NODE.id}" => start.nodes.iter().map(|node| format!("{{{node}.id}}")).collect(),
+            "TIME" => ["1s", "2s", "5s", "10s", "30s", "100ms"].map(str::to_owned).to_vec(),
+            "SLOT" if start.slots.is_empty() => vec!["0".to_owned()],
+            "SLOT" => start.slots.iter().map(u16::to_string).collect(),
+            "WORD" => ["a", "b", "c"].map(str::to_owned).to_vec(),
+            _ => Vec::new(),
+        };
+        self.0.split(' ').map(|word| (word, values(word))).collect()
+    }
+
+    /// Returns a step that matches this pattern, with a different value for each placeholder.
+    #[cfg(feature = "terminal")]
+    pub(crate) fn example(&self, start: &ChallengeStart) -> String {
+        let mut used = 0;
+        let fill = |(word, values): (&str, Vec<String>)| {
+            let Some(value) = values.iter().cycle().nth(used) else { return word.to_owned() };
+            used += 1;
+            value.clone()
+        };
+        self.words(start).into_iter().map(fill).collect::<Vec<_>>().join(" ")
+    }
 }
 
 impl fmt::Display for PlayerTool {
@@ -64,11 +77,6 @@ impl fmt::Display for PlayerTool {
 /// Returns true if `word` looks like a node ID.
 fn is_id(word: &str) -> bool {
     word.len() == ID_DIGITS && word.chars().all(|c| c.is_ascii_hexdigit())
-}
-
-/// Returns true if `step` is one of the read-only commands.
-pub(super) fn is_read_only(step: &str, nodes: &[String]) -> bool {
-    READ_ONLY_STEPS.iter().any(|look| PlayerTool::new(look).matches(step, nodes))
 }
 
 #[cfg(test)]

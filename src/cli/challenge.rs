@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use crate::challenge::{AttemptResult, Challenge, ChallengeError, steps};
+use crate::challenge::{AttemptResult, Challenge, ChallengeError, ChallengeStart, steps};
 use crate::cli::args::ChallengeArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::{name, text};
@@ -11,7 +11,9 @@ use crate::cli::new::write_new;
 use crate::cli::terminal::width;
 use sim_runner::report::lesson::LessonWriter;
 use sim_runner::story::narration::duration;
+use sim_scenario::units::human;
 use sim_scenario::visible::Visible;
+use sim_store::time::Span;
 
 impl From<ChallengeError> for CliError {
     fn from(error: ChallengeError) -> CliError {
@@ -25,11 +27,19 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
     let challenge = Challenge::named(requested)?;
     let attempt = match (&args.export, &args.solution) {
         (Some(file), _) => return export(&challenge, file, sheet.out),
-        (None, Some(file)) => challenge.judge(&name(file), &text(file)?),
+        (None, Some(file)) => challenge.review(&name(file), &text(file)?),
         (None, None) if args.steps.is_empty() => return describe(&challenge, &mut sheet),
-        (None, None) => challenge.judge_steps("your steps", &args.steps.join("\n")),
+        (None, None) => challenge.review_steps("your steps", &args.steps.join("\n")),
     };
-    match attempt.map_err(CliError::Rejected)? {
+    let review = attempt.map_err(CliError::Rejected)?;
+    for (step, why) in &review.ignored {
+        sheet.paragraph(&format!("Ignored `{step}` ({why})."))?;
+    }
+    if review.delay.0 > 0 {
+        let (begins, delay) = (duration(challenge.begins), duration(review.delay));
+        sheet.paragraph(&format!("The setup takes {begins}, so your steps run {delay} later."))?;
+    }
+    match review.result {
         AttemptResult::NotYet(why) => {
             sheet.paragraph(&format!("Not yet: {why}."))?;
             Ok(ExitStatus::Failure)
@@ -63,15 +73,21 @@ fn list(sheet: &mut LessonWriter<'_>) -> CliResult {
 fn describe(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult {
     sheet.heading(&challenge.title)?;
     sheet.paragraph(&challenge.task)?;
+    let start = ChallengeStart::of(challenge).map_err(CliError::Rejected)?;
+    sheet.heading(&match challenge.begins.0 {
+        0 => "Starting state".to_owned(),
+        _ => format!("Starting state, after {} of setup", duration(challenge.begins)),
+    })?;
+    start.states.iter().try_for_each(|state| sheet.point(state))?;
     sheet.heading("Allowed steps")?;
     for tool in &challenge.tools {
         sheet.point(&tool.to_string())?;
     }
     let (time, best) = (duration(challenge.lasts), steps(challenge.best()));
     sheet.paragraph(&format!("Time limit: {time}. Best known solution: {best}."))?;
-    let example = challenge.tools.first().map(ToString::to_string).unwrap_or_default();
-    let example = example.replacen("NODE", "7000", 1);
-    writeln!(sheet.out, "\n  sim challenge {} \"after 5s {example}\"", challenge.name)?;
+    let example = challenge.tools.first().map(|tool| tool.example(&start)).unwrap_or_default();
+    let at = human(challenge.begins.max(Span::secs(5)));
+    writeln!(sheet.out, "\n  sim challenge {} \"after {at} {example}\"", challenge.name)?;
     writeln!(
         sheet.out,
         "  sim challenge {} --export mine.toml   # the cluster as a scenario",

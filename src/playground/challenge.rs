@@ -2,7 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::challenge::{AttemptResult, Challenge, ChallengeError, ChallengeLink, steps};
+use crate::challenge::{
+    AttemptResult, Challenge, ChallengeError, ChallengeLink, ChallengeStart, names, steps,
+};
 use crate::playground::PageErrors;
 use crate::playground::error::{self, PageError};
 use sim_runner::story::narration::duration;
@@ -16,7 +18,7 @@ impl From<ChallengeError> for PageError {
 /// Lists all challenges, each with a one-line description.
 pub(super) fn list() -> Result<Value, PageErrors> {
     let all = Challenge::all().map_err(|error| vec![error.into()])?;
-    let entry = |challenge: &Challenge| json!({ "name": challenge.name, "line": challenge.line() });
+    let entry = |challenge: &Challenge| json!({ "name": challenge.name, "title": challenge.title, "line": challenge.line() });
     Ok(json!({ "challenges": all.iter().map(entry).collect::<Vec<_>>() }))
 }
 
@@ -28,9 +30,16 @@ pub(super) fn open(link: &str) -> Result<Value, PageErrors> {
     let link: ChallengeLink = link.parse().map_err(bad)?;
     let challenge = Challenge::named(&link.challenge).map_err(|error| vec![error.into()])?;
     let tools: Vec<String> = challenge.tools.iter().map(ToString::to_string).collect();
+    let start = ChallengeStart::of(&challenge).map_err(|rejected| error::of(&rejected))?;
+    let words: Vec<_> = challenge.tools.iter().map(|tool| tool.words(&start)).collect();
     Ok(json!({
         "name": challenge.name,
         "number": challenge.number,
+        "count": names().count(),
+        "next": names().nth(challenge.number),
+        "start": start.at.0,
+        "end": start.end.0,
+        "words": words,
         "title": challenge.title,
         "task": challenge.task,
         "tools": tools,
@@ -45,8 +54,9 @@ pub(super) fn open(link: &str) -> Result<Value, PageErrors> {
 /// the result.
 pub(super) fn judge(name: &str, text: &str) -> Result<Value, PageErrors> {
     let challenge = Challenge::named(name).map_err(|error| vec![error.into()])?;
-    let attempt = challenge.judge("scenario", text.as_bytes());
-    Ok(match attempt.map_err(|rejected| error::of(&rejected))? {
+    let review = challenge.review("scenario", text.as_bytes());
+    let review = review.map_err(|rejected| error::of(&rejected))?;
+    let mut reply = match review.result {
         AttemptResult::NotYet(why) => json!({ "done": false, "why": why }),
         AttemptResult::Done(solution) => {
             let link =
@@ -61,5 +71,12 @@ pub(super) fn judge(name: &str, text: &str) -> Result<Value, PageErrors> {
                 "link": link.to_string(),
             })
         }
-    })
+    };
+    reply["decided"] = json!(review.decided.0);
+    reply["settled"] = json!(review.settled.0);
+    reply["moves"] = review.moves.iter().map(|(at, step)| json!([at.0, step])).collect();
+    reply["ignored"] = json!(review.ignored);
+    reply["delay"] = json!(review.delay.0);
+    reply["text"] = json!(review.scenario);
+    Ok(reply)
 }

@@ -1,7 +1,7 @@
 //! Tests that each challenge accepts its reference solution, and rejects both an empty solution and
 //! disallowed steps.
 
-use redis_cluster_sim::lesson::challenge::{AttemptResult, Challenge};
+use redis_cluster_sim::lesson::challenge::{AttemptResult, Challenge, ChallengeLink};
 
 fn all() -> Vec<Challenge> {
     Challenge::all().unwrap_or_else(|error| panic!("{error}"))
@@ -80,4 +80,34 @@ fn disallowed_steps_are_reported_with_their_location() {
         error.contains("mine.toml:") && error.contains("not allowed in this challenge"),
         "{error}"
     );
+}
+
+#[test]
+fn a_mistyped_command_does_not_spoil_a_solution() {
+    let steps = "after 1s kill 7000\n\
+        after 1s redis-cli -p 7003 cluster forget 7000\n\
+        after 2s redis-cli -p 7001 cluster forget {7000.id}";
+    let result = attempt_with(&Challenge::named("no-heir").unwrap(), steps);
+    assert!(matches!(&result, AttemptResult::Done(solved) if solved.steps == 2), "{result:?}");
+}
+
+#[test]
+fn released_links_open_their_challenges() {
+    let links = [
+        "1.one-kill.1",
+        "1.lost-write.2",
+        "1.no-copy",
+        "1.circle.1",
+        "1.healthy-master.2",
+        "1.no-heir.3",
+        "1.old-votes",
+        "1.comeback.3",
+        "1.two-seconds.4",
+        "1.both-sides.7",
+    ];
+    for (number, text) in (1..).zip(links) {
+        let link: ChallengeLink = text.parse().unwrap();
+        assert_eq!(Challenge::named(&link.challenge).unwrap().number, number);
+        assert_eq!(link.to_string(), text);
+    }
 }

@@ -1,0 +1,193 @@
+//! Reads a player's steps, and sorts them into moves, queries, typos and forbidden steps.
+
+use crate::challenge::Challenge;
+use sim_node::clients::command::is_query;
+use sim_runner::lesson::{line, to_toml};
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::file::ScriptStep;
+use sim_scenario::located::Located;
+use sim_scenario::plan::Plan;
+use sim_scenario::source::{ByteSpan, Source};
+use sim_scenario::step::{Command, RedisCli, Step};
+use sim_scenario::units::{self, human};
+use sim_scenario::{load, parse, reject};
+use sim_store::resp::args;
+use sim_store::time::Span;
+
+/// A step added by the player, with its location in the source for error messages.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct PlayerStep {
+    /// The time at which the step runs, relative to the start of the script.
+    pub(super) at: Span,
+    pub(super) text: String,
+    pub(super) span: ByteSpan,
+}
+
+/// The role of a player's step, as far as it can be determined without running the step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum PlayerStepKind {
+    /// The step matches one of the challenge's tools and counts towards the score.
+    Move,
+    /// A read-only command, which is always allowed and does not count.
+    Query,
+    /// Any other Redis command. It is a typo if the node rejects it, and forbidden otherwise.
+    Doubtful,
+    /// A valid step that the challenge does not allow.
+    Forbidden,
+    /// The text is not a valid step. Contains the parser's message.
+    Invalid(String),
+}
+
+/// Returns the steps in `plan` that are not part of the challenge's own scenario.
+pub(super) fn added_steps(
+    challenge: &Challenge,
+    plan: &Plan,
+) -> Result<Vec<PlayerStep>, Box<Rejected>> {
+    let base = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
+    let mut given: Vec<Vec<String>> = base.steps.iter().map(|step| step.lines()).collect();
+    let mut clock = Span::ZERO;
+    let mut found = Vec::new();
+    for step in &plan.steps {
+        if let Some(at) = given.iter().position(|lines| *lines == step.lines()) {
+            given.remove(at);
+            continue;
+        }
+        // Input lines of an interactive redis-cli session are part of the same step.
+        let typed = step.lines().into_iter().skip(1);
+        let text = std::iter::once(step.text.clone()).chain(typed).collect::<Vec<_>>().join("\n");
+        if let Some(pause) = wait_duration(&text) {
+            clock = clock + pause;
+            continue;
+        }
+        let at = clock + step.after.unwrap_or(Span::ZERO);
+        found.push(PlayerStep { at, text, span: step.span.clone() });
+    }
+    Ok(found)
+}
+
+/// Returns the duration of a plain `wait` step, or `None` for any other step.
+pub(super) fn wait_duration(text: &str) -> Option<Span> {
+    units::positive(text.strip_prefix("wait ")?.trim()).ok()
+}
+
+/// Parses one step per line, skipping blank lines and comments.
+pub(super) fn parse_steps(
+    name: &str,
+    lines: &str,
+) -> Result<(Vec<PlayerStep>, Source), Box<Rejected>> {
+    let mut clock = Span::ZERO;
+    let mut found = Vec::new();
+    let mut begin = 0;
+    for line in lines.split_inclusive('\n') {
+        let text = line.trim();
+        let start = begin + line.len() - line.trim_start().len();
+        let span = start..start + text.len();
+        begin += line.len();
+        if text.is_empty() || text.starts_with('#') {
+            continue;
+        }
+        if let Some(pause) = wait_duration(text) {
+            clock = clock + pause;
+            continue;
+        }
+        let (after, text) = match text.strip_prefix("after ") {
+            Some(rest) => {
+                let (time, step) = rest.trim_start().split_once(' ').unwrap_or((rest, ""));
+                match units::positive(time) {
+                    Ok(after) => (after, step.trim()),
+                    Err(error) => {
+                        let diagnostic =
+                            Diagnostic::new(error.problem, span, "expected `after 5s STEP`");
+                        return reject(
+                            Source::new(name, lines),
+                            vec![diagnostic.maybe_hint(error.hint)],
+                        );
+                    }
+                }
+            }
+            None => (Span::ZERO, text),
+        };
+        found.push(PlayerStep { at: clock + after, text: text.to_owned(), span });
+    }
+    Ok((found, Source::new(name, lines)))
+}
+
+/// Classifies a step. `nodes` lists the valid node names.
+pub(super) fn classify(challenge: &Challenge, text: &str, nodes: &[String]) -> PlayerStepKind {
+    // An interactive session can hide any number of commands.
+    if text.contains('\n') {
+        return PlayerStepKind::Forbidden;
+    }
+    let planned = |line: String| {
+        let scenario = scenario_with(challenge, &[], &[line])?;
+        load(&challenge.name, scenario.as_bytes(), &[])
+    };
+    let plan = match planned(format!("after 1ms {text}")) {
+        Ok(plan) => plan,
+        // Some valid steps, such as `expect`, cannot be delayed.
+        Err(rejected) => {
+            return match planned(text.to_owned()) {
+                Ok(_) => PlayerStepKind::Forbidden,
+                Err(_) => PlayerStepKind::Invalid(first_problem(&rejected)),
+            };
+        }
+    };
+    if challenge.tools.iter().any(|tool| tool.matches(text, nodes)) {
+        return PlayerStepKind::Move;
+    }
+    let mut added = plan.steps.iter().skip(challenge.script_length);
+    match (added.next().map(|planned| &planned.step), added.next()) {
+        (Some(Step::Command(Command::RedisCli(cli))), None) if is_plain(cli) => {
+            match is_query(&args(cli.command())) {
+                true => PlayerStepKind::Query,
+                false => PlayerStepKind::Doubtful,
+            }
+        }
+        _ => PlayerStepKind::Forbidden,
+    }
+}
+
+/// Returns true if redis-cli sends one command, and its options only select the node.
+fn is_plain(cli: &RedisCli) -> bool {
+    let command = cli.command();
+    let options = &cli.words[..cli.words.len() - command.len()];
+    let is_harmless =
+        |word: &String| !word.starts_with('-') || matches!(word.as_str(), "-c" | "-h" | "-p");
+    !command.is_empty() && options.iter().all(is_harmless)
+}
+
+fn first_problem(rejected: &Rejected) -> String {
+    let problem = |error: &Diagnostic| match &error.hint {
+        // Other hints suggest edits to the scenario, which a player cannot make.
+        Some(hint) if hint.starts_with("did you mean") => format!("{}; {hint}", error.message),
+        _ => error.message.clone(),
+    };
+    rejected.diagnostics.first().map(problem).unwrap_or_default()
+}
+
+/// Returns the challenge's scenario with the player's steps inserted and the `closing` lines
+/// appended. The steps must be sorted by time.
+pub(super) fn scenario_with(
+    challenge: &Challenge,
+    steps: &[&PlayerStep],
+    closing: &[String],
+) -> Result<String, Box<Rejected>> {
+    let mut file = parse(&challenge.name, challenge.ground.as_bytes(), &[])?;
+    let script = &mut file.script.value.steps;
+    for step in steps {
+        // Insert each step where the playground would, so that this run is identical to the one the
+        // player watched.
+        let is_later =
+            |other: &Located<ScriptStep>| due(&other.value).is_none_or(|due| due > step.at);
+        let place = script.iter().position(is_later).unwrap_or(script.len());
+        script.insert(place, line(&format!("after {} {}", human(step.at), step.text)));
+    }
+    script.extend(closing.iter().map(|step| line(step)));
+    to_toml(&file)
+}
+
+/// Returns the delay of an `after` step.
+fn due(step: &ScriptStep) -> Option<Span> {
+    let ScriptStep::Line(text) = step else { return None };
+    units::positive(text.strip_prefix("after ")?.split(' ').next()?).ok()
+}

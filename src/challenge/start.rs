@@ -1,0 +1,54 @@
+//! The state in which the player finds the cluster, once the setup has ended.
+
+use crate::challenge::Challenge;
+use crate::challenge::account::describe_node;
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_runner::story::Story;
+use sim_runner::story::narration::Names;
+use sim_runner::story::playback::{PeerHealth, Playback};
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::load;
+use sim_store::time::Time;
+
+/// The starting state of a challenge.
+#[derive(Debug)]
+pub(crate) struct ChallengeStart {
+    /// The time at which the player can first act.
+    pub(crate) at: Time,
+    /// The time at which the run ends.
+    pub(crate) end: Time,
+    pub(crate) nodes: Vec<String>,
+    /// One sentence for each node, without a full stop.
+    #[cfg_attr(not(feature = "terminal"), expect(dead_code))]
+    pub(crate) states: Vec<String>,
+    /// The first two slots and the last slot of each master, as choices for the `SLOT` placeholder.
+    pub(crate) slots: Vec<u16>,
+}
+
+impl ChallengeStart {
+    /// Runs the challenge without any of the player's steps.
+    pub(crate) fn of(challenge: &Challenge) -> Result<ChallengeStart, Box<Rejected>> {
+        let plan = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
+        let options = Options { without_logs: true, ..Options::default() };
+        let story = Story::of(&plan, &options, &mut Silence);
+        let (at, names) = (story.began + challenge.begins, Names::of(&plan.roster));
+        let mut state = Playback::of(&story);
+        state.go_to(at);
+        let (mut states, mut slots) = (Vec::new(), Vec::new());
+        for node in plan.roster.members() {
+            let is_marked = plan
+                .roster
+                .members()
+                .any(|peer| state.unhealthy_peers(peer).get(&node) == Some(&PeerHealth::Failed));
+            let mark = if is_marked { "; it is marked as FAIL" } else { "" };
+            let is = describe_node(&story, &names, &state, node);
+            states.push(format!("{} is {is}{mark}", names.of_node(node)));
+            let own = state.own_slots(node);
+            slots.extend(own.iter().take(2).chain(own.iter().last()).map(|slot| slot.number()));
+        }
+        slots.sort_unstable();
+        slots.dedup();
+        Ok(ChallengeStart { at, end: story.ended, nodes: plan.roster.names(), states, slots })
+    }
+}

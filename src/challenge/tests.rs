@@ -1,0 +1,153 @@
+use super::*;
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_runner::story::Story;
+use sim_store::time::Time;
+
+/// Returns a built-in challenge with a shorter time limit, which keeps the tests fast.
+fn short(name: &str) -> Challenge {
+    let mut challenge = Challenge::named(name).unwrap();
+    let wait = challenge.ground.rfind("wait ").unwrap();
+    challenge.ground.replace_range(wait.., "wait 15s\"]");
+    challenge.lasts = Span::secs(15);
+    challenge
+}
+
+/// Returns a challenge with the given additional keys and script.
+fn custom(keys: &str, script: &str) -> Result<Challenge, String> {
+    let text = format!(
+        "config = {{ cluster-node-timeout = 1000 }}\n\
+         cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
+         [challenge]\ntask = ''\nwhy = ''\nsolution = []\n{keys}\n[script]\nsteps = [{script}]"
+    );
+    Challenge::read(1, "custom", &text)
+}
+
+#[track_caller]
+fn review(challenge: &Challenge, steps: &[&str]) -> AttemptReview {
+    challenge.review_steps("steps", &steps.join("\n")).unwrap_or_else(|error| panic!("{error}"))
+}
+
+#[track_caller]
+fn explanation(challenge: &Challenge, steps: &[&str]) -> String {
+    let AttemptResult::NotYet(why) = review(challenge, steps).result else { panic!("solved") };
+    why
+}
+
+#[test]
+fn no_node_changes_its_view_after_the_setup() {
+    for name in names() {
+        let challenge = Challenge::named(name).unwrap();
+        let plan = load(name, challenge.ground.as_bytes(), &[]).unwrap();
+        let begins = Time::ZERO + challenge.begins;
+        let options = Options { until: Some(begins + Span::secs(3)), ..Options::default() };
+        let story = Story::of(&plan, &options, &mut Silence);
+        let late = story.turns.iter().find(|event| event.matters() && event.at > begins);
+        assert!(late.is_none(), "{name}: {late:?}");
+    }
+}
+
+#[test]
+fn starting_state_follows_the_setup() {
+    let states = |name| ChallengeStart::of(&short(name)).unwrap().states;
+    assert_eq!(
+        states("one-kill")[4],
+        "7004 is down (killed), and was a replica of 7001; it is marked as FAIL"
+    );
+    let joined = states("both-sides");
+    assert_eq!(joined[0], "7000 is a master with slots 0-5460");
+    assert_eq!(joined[5], "7005 is a master with no slots");
+}
+
+#[test]
+fn steps_before_the_end_of_the_setup_are_delayed_together() {
+    let review = review(&short("one-kill"), &["after 1s kill 7001", "after 3s kill 7000"]);
+    let times: Vec<Time> = review.moves.iter().map(|(at, _)| *at).collect();
+    assert_eq!(times, [Time(5_000_000), Time(7_000_000)]);
+}
+
+#[test]
+fn typos_and_queries_neither_count_nor_change_the_run() {
+    let challenge = short("one-kill");
+    let typos = [
+        "kil 7000",
+        "kill",
+        "kill 7009",
+        "after 6s kill 7004",
+        "redis-cli -p 7000 clustr nodes",
+        "redis-cli -p 7000 get",
+        "redis-cli -p 7000 cluster forget 7001",
+        "redis-cli -p 7004 flushall",
+    ];
+    let query = "after 6s redis-cli -p 7000 cluster keyslot a";
+    let clean = review(&challenge, &["after 5s kill 7001", query]);
+    let noisy = review(&challenge, &[&typos[..], &["after 5s kill 7001", query]].concat());
+    assert!(matches!(&clean.result, AttemptResult::Done(solution) if solution.steps == 1));
+    assert_eq!((&noisy.result, &noisy.scenario), (&clean.result, &clean.scenario));
+    assert_eq!(noisy.ignored.len(), typos.len(), "{:?}", noisy.ignored);
+    assert!(noisy.ignored[0].1.ends_with("did you mean `kill`?"), "{:?}", noisy.ignored);
+}
+
+#[test]
+fn allowed_command_that_the_node_rejects_does_not_count() {
+    let review = review(&short("old-votes"), &["redis-cli -p 7000 cluster failover"]);
+    assert_eq!(review.moves, []);
+    assert!(review.ignored[0].1.contains("You should send CLUSTER FAILOVER to a replica"));
+}
+
+#[test]
+fn forbidden_command_is_refused_if_the_node_executes_it() {
+    let challenge = short("one-kill");
+    for command in ["cluster delslots 0", "shutdown nosave", "debug segfault", "-r 2 ping"] {
+        let error = challenge.review_steps("steps", &format!("redis-cli -p 7000 {command}"));
+        assert!(error.unwrap_err().to_string().contains("not allowed"), "{command}");
+    }
+}
+
+#[test]
+fn win_is_decided_when_the_goal_is_reached_and_a_loss_at_the_time_limit() {
+    let challenge = short("one-kill");
+    let AttemptReview { decided: won, scenario: plan, .. } =
+        review(&challenge, &["after 5s kill 7001"]);
+    let is_down = |at: Time| {
+        let text =
+            plan.replace("\"wait 15s\"", &format!("'wait {}us', 'expect cluster fail'", at.0));
+        let plan = load("check", text.as_bytes(), &[]).unwrap();
+        Story::of(&plan, &Options::default(), &mut Silence).summary.failure.is_none()
+    };
+    assert!(is_down(won) && !is_down(Time(won.0 - 100_000)), "{won:?}");
+    assert_eq!(review(&challenge, &["after 5s kill 7000"]).decided, Time(15_000_000));
+}
+
+#[test]
+fn failed_attempt_is_explained_by_its_events() {
+    assert_eq!(
+        explanation(&short("lost-write"), &["after 5s kill 7000"]),
+        "7000 was marked as FAIL. 7003 was elected in epoch 7 and replaced 7000 after 3.78 s. \
+         Clients could not write to slots 0-5460 for 3.78 s. No acknowledged write was lost; the \
+         goal is at least 10"
+    );
+    assert_eq!(
+        explanation(&short("one-kill"), &["after 5s kill 7003"]),
+        "7003 was marked as FAIL. All slots were served throughout. At the end, the cluster is ok \
+         according to 7000, 7001, 7002 and 7005; the goal is that every node rejects requests"
+    );
+    let why = explanation(&short("healthy-master"), &["after 5s cut 7000 -> 7004"]);
+    assert!(why.starts_with("7000 and 7004 were flagged as PFAIL, but no quorum"), "{why}");
+}
+
+#[test]
+fn custom_challenge_is_explained_without_quoting_its_goal() {
+    let keys = "tools = ['pause NODE for TIME']\nsteps = ['expect 7000 knows 5 nodes']";
+    let challenge = custom(keys, "'after 1s kill 7005', 'wait 12s'").unwrap();
+    assert_eq!(challenge.begins, Span::secs(2));
+    let why = explanation(&challenge, &["after 4s pause 7000 for 5s"]);
+    assert!(why.contains("7003 was elected in epoch 7 and replaced 7000 after"), "{why}");
+    assert!(why.ends_with("The goal is not met at the end: 7000 knows 6 nodes"), "{why}");
+}
+
+#[test]
+fn begins_must_follow_the_setup() {
+    let error = custom("tools = []\nbegins = '1s'", "'after 1s kill 7005', 'wait 9s'").unwrap_err();
+    assert!(error.starts_with("`begins` must be after the setup"), "{error}");
+}
