@@ -37,6 +37,7 @@ function openMenu(node) {
     select.addEventListener("change", () => (closeMenu(), act(select.value)));
     return select;
   });
+  if (!actions.length) return closeMenu();
   MENU.dataset.node = node;
   MENU.setAttribute("aria-label", `Actions for ${nameOf(node)}`);
   MENU.replaceChildren(...actions);

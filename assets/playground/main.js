@@ -66,7 +66,9 @@ addEventListener("pagehide", () => {
 
 function savedSession() {
   try {
-    return JSON.parse(sessionStorage.getItem(STORAGE_KEY));
+    const session = JSON.parse(sessionStorage.getItem(STORAGE_KEY));
+    // Earlier releases stored the whole address, and the time as `now`.
+    return session?.address ? { hash: new URL(session.address).hash, text: session.text, at: session.now } : session;
   } catch {
     return null;
   }
@@ -101,7 +103,7 @@ const OPENERS = new Map(
       }
       await openLesson(Number(number), session?.progress);
     },
-    challenge: (link, session) => playChallenge(link, Boolean(session)),
+    challenge: (link) => playChallenge(link),
     async scenario(name) {
       if (!LIBRARY.scenarios.some((known) => known.name === name)) return rejectLink(`There is no scenario ${name}.`);
       await openScenario((await ENGINE.ask({ ask: "open", name })).text);

@@ -18,7 +18,7 @@ impl From<ChallengeError> for PageError {
 /// Lists all challenges, each with a one-line description.
 pub(super) fn list() -> Result<Value, PageErrors> {
     let all = Challenge::all().map_err(|error| vec![error.into()])?;
-    let entry = |challenge: &Challenge| json!({ "name": challenge.name, "title": challenge.title, "line": challenge.line() });
+    let entry = |it: &Challenge| json!({ "name": it.name, "title": it.title, "line": it.line() });
     Ok(json!({ "challenges": all.iter().map(entry).collect::<Vec<_>>() }))
 }
 

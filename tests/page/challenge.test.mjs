@@ -3,97 +3,232 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { FILE, open as openPage, perform } from "./browser.mjs";
+import { FILE, assertFits, axeViolations, card, cluster, open as openPlayground, settle, textOf } from "./browser.mjs";
+import { assertOneMoment } from "./truth.mjs";
 
-async function open(t, address = FILE) {
-  const page = await openPage(t, address, { viewport: { width: 1440, height: 900 } });
-  await page.locator("#challenge button").first().waitFor();
+const LAPTOP = { viewport: { width: 1280, height: 800 }, reducedMotion: "reduce" };
+const PHONE = { viewport: { width: 390, height: 844 }, reducedMotion: "reduce", hasTouch: true };
+
+const setslot = (node, slot, owner) => `${node}: cluster setslot… / ${slot} / ${owner}`;
+
+// For each challenge: the allowed actions, the cards at the start, the clicks that solve it, and
+// the cards at the moment of the win. `7000: Kill` is an entry in a node's menu, and the words
+// after each `/` are the choices that follow it.
+const CHALLENGES = {
+  "one-kill": {
+    tools: ["Kill…"],
+    start: { 7001: /master/, 7004: /killed/ },
+    clicks: ["7001: Kill"],
+    won: { 7001: /killed/ },
+  },
+  "lost-write": {
+    tools: ["Kill…", "Start…", "Cut one way…", "Cut both ways…"],
+    start: { 7000: /master/, 7003: /replica/ },
+    clicks: ["7000: Cut one way… / 7003", "+1 s", "7000: Kill"],
+    won: { 7003: /master/ },
+  },
+  "no-copy": {
+    tools: ["Kill…", "Start…"],
+    start: { 7000: /master/, 7003: /replica/ },
+    clicks: ["7000: Kill", "+1 s", "7000: Start"],
+    won: { 7000: /master/, 7003: /replica/ },
+  },
+  "circle": {
+    tools: ["cluster setslot…"],
+    start: { 7002: /replica/, 7003: /replica/ },
+    clicks: [setslot(7001, 16383, 7002)],
+    won: { 7002: /replica/ },
+  },
+  "healthy-master": {
+    tools: ["Cut one way…", "Cut both ways…"],
+    start: { 7004: /master/, 7005: /master/ },
+    clicks: ["7000: Cut one way… / 7004", "Cut one way… / 7000 / 7005"],
+    won: { 7000: /master/ },
+  },
+  "no-heir": {
+    tools: ["Kill…", "cluster forget…"],
+    start: { 7000: /master/, 7003: /replica/ },
+    clicks: ["7000: Kill", "7001: cluster forget… / 7000"],
+    won: { 7000: /killed/, 7003: /replica/ },
+  },
+  "old-votes": {
+    tools: ["cluster failover…"],
+    start: { 7003: /replica/ },
+    clicks: [
+      ...["7003: cluster failover", "+1 s", "+1 s"],
+      ...["7000: cluster failover", "+1 s", "+1 s"],
+      "7003: cluster failover",
+    ],
+    won: { 7003: /master/ },
+  },
+  "comeback": {
+    tools: ["Kill…", "Start…", "cluster bumpepoch…"],
+    start: { 7000: /master/, 7003: /replica/ },
+    clicks: ["7000: cluster bumpepoch", "7000: Kill", "+5 s", "+5 s", "+5 s", "7000: Start"],
+    won: { 7000: /master/, 7003: /replica/ },
+  },
+  "two-seconds": {
+    tools: ["Kill…", "Start…"],
+    start: { 7000: /master/, 7003: /replica/ },
+    clicks: ["7000: Kill", "+5 s", "+5 s", "7000: Start", "+1 s", "7003: Kill"],
+    won: { 7000: /replica/, 7003: /killed/ },
+  },
+  "both-sides": {
+    tools: ["Partition…", "cluster setslot…"],
+    start: { 7004: /master/, 7005: /master/ },
+    clicks: [
+      "7000: Partition… / 7004 / 7005",
+      ...[7000, 7004, 7005].map((node) => setslot(node, 0, 7004)),
+      ...[7000, 7004, 7005].map((node) => setslot(node, 1, 7005)),
+    ],
+    won: { 7000: /master/, 7003: /master/ },
+  },
+};
+
+const panel = (page) => page.locator("#task");
+const verdict = (page) => panel(page).locator(".verdict");
+const press = (within, name) => within.getByRole("button", { name, exact: true }).click();
+const opened = (page, name) =>
+  page.waitForFunction((name) => challenge?.name === name && challenge.drawn.length, name);
+
+async function open(t, link, options = LAPTOP) {
+  const page = await openPlayground(t, `${FILE}#challenge=${link}`, options);
+  await opened(page, decodeURIComponent(link).split(".")[1]);
   return page;
 }
 
-// Adds a step by editing the scenario text.
-async function addStep(page, step) {
-  const text = await page.locator("#text").inputValue();
-  const runCount = await page.evaluate(() => runCount);
-  await page.locator("#text").fill(text.replace("steps = [\n", `steps = [\n  "${step}",\n`));
-  await page.waitForFunction((before) => runCount > before, runCount);
-  await page.evaluate(() => ENGINE.last);
-}
-
-test("a solved challenge produces a link with the step count to beat", async (t) => {
-  const page = await open(t);
-  const challenge = page.locator("#challenge");
-  assert.match(await challenge.textContent(), /Lose ten acknowledged writes\. Best so far: \d steps\./);
-  await challenge.locator("select").selectOption("one-kill");
-  await challenge.getByRole("button", { name: "Play" }).click();
-  await challenge.getByText("Stop the whole cluster with one kill").waitFor();
-  await challenge.getByRole("button", { name: "Check my solution" }).click();
-  await challenge.getByText("Not yet:").waitFor();
-  await addStep(page, "after 5s kill 7001");
-  await challenge.getByRole("button", { name: "Check my solution" }).click();
-  await challenge.getByText("Solved in 1 step").waitFor();
-  await challenge.getByRole("button", { name: "Share this result" }).click();
-  const link = await page.getByLabel("Link", { exact: true }).inputValue();
-  assert.match(link, /#challenge=1\.one-kill\.1$/);
-  const other = await open(t, link);
-  await other.getByText("The sender solved this in 1 step.").waitFor();
-  assert.doesNotMatch(await other.locator("#text").inputValue(), /kill 7001/);
-});
-
-// Submits the current attempt and returns the verdict.
-async function submitAttempt(page) {
-  await page.getByRole("button", { name: "Check my solution" }).click();
-  const verdict = page.locator("#challenge .verdict");
-  await verdict.getByText(/Not yet|Solved|this challenge/).first().waitFor();
-  return verdict.textContent();
-}
-
-test("every challenge opens with its task visible", async (t) => {
-  const page = await open(t);
-  const choice = page.locator("#challenge select");
-  const names = await choice.locator("option").evaluateAll((options) => options.map(({ value }) => value));
-  assert.equal(names.length, 10);
-  for (const name of names) {
-    await choice.selectOption(name);
-    await page.getByRole("button", { name: "Play" }).click();
-    await page.waitForFunction(() => challenge && TEXT.value === challenge.text);
-    assert.ok(await page.locator("#challenge h2").evaluate((title) => title.getBoundingClientRect().top >= 0), name);
-    assert.match(await submitAttempt(page), /Not yet/, name);
-    await page.getByRole("button", { name: "Other challenges" }).click();
+// Performs an action. If `tools` is given, a node's menu must offer those that suit the node.
+async function click(page, action, tools) {
+  const [, node, names] = /^(?:(\d+): )?(.*)$/.exec(action);
+  const [first, ...choices] = names.split(" / ");
+  if (node) await card(page, node).click();
+  if (node && tools) {
+    const bare = (text) => text.replace("…", "");
+    const menu = await cluster(page).locator(".menu").locator("button, select").allTextContents();
+    assert.deepEqual(menu.map(bare), tools.map(bare).filter((tool) => (tool === "Start") === (first === "Start")));
   }
+  await press(node ? cluster(page).getByRole("group", { name: `Actions for ${node}` }) : page, first);
+  for (const choice of choices) await press(panel(page), choice);
+  await settle(page);
+  await assertOneMoment(page);
+}
+
+async function assertCards(page, expected, message) {
+  for (const [node, text] of Object.entries(expected)) {
+    assert.match(await card(page, node).locator(".role").textContent(), text, `${message}: ${node}`);
+  }
+}
+
+// Runs in the page. Records every verdict that is on the screen before the moment that decides it.
+function watchVerdicts() {
+  window.earlyVerdicts = [];
+  const check = () => {
+    const shown = document.querySelector("#task .verdict");
+    const decided = Math.min(challenge?.reviews.get(TEXT.value)?.decided, challenge?.end);
+    if (shown && now < decided) earlyVerdicts.push([shown.textContent, now, decided]);
+  };
+  new MutationObserver(check).observe(document.body, { subtree: true, childList: true, characterData: true });
+}
+
+for (const [device, options] of Object.entries({ laptop: LAPTOP, phone: PHONE })) {
+  test(`all challenges can be solved by clicking on a ${device}`, async (t) => {
+    const page = await open(t, "1.one-kill", options);
+    await page.evaluate(watchVerdicts);
+    for (const [name, { tools, start, clicks, won }] of Object.entries(CHALLENGES)) {
+      await opened(page, name);
+      await assertOneMoment(page);
+      await assertCards(page, start, `${name} at the start`);
+      await assertFits(page);
+      const isScrolled = (body) => body.scrollHeight > body.clientHeight + 1;
+      assert.ok(!(await page.locator("#task-body").evaluate(isScrolled)), `${name}: the task does not fit`);
+      const offered = panel(page).getByRole("group", { name: "Allowed actions" }).getByRole("button");
+      assert.deepEqual(await offered.allTextContents(), tools);
+      assert.ok(await page.locator("#heal").isHidden());
+      for (const action of clicks) {
+        assert.equal(await verdict(page).count(), 0, `${name}: before ${action}`);
+        await click(page, action, tools);
+      }
+      // Some goals are reached as soon as the node has executed the last command.
+      if (!(await verdict(page).count())) await click(page, "Play the outcome");
+      assert.match(await verdict(page).textContent(), /^Solved in \d steps?, matching the best/, name);
+      await assertOneMoment(page);
+      await assertCards(page, won, `${name} at the win`);
+      const bands = (await cluster(page).locator(".band").allTextContents()).join();
+      if (name === "one-kill" || name === "two-seconds") assert.match(bands, /no reply.*refused/);
+      if (name === "lost-write") assert.match(bands, /\d\d writes lost/);
+      if (name !== "both-sides") await panel(page).getByRole("link", { name: "Next challenge" }).click();
+    }
+    assert.deepEqual(await page.evaluate(() => earlyVerdicts), []);
+    assert.deepEqual(await axeViolations(page), []);
+  });
+}
+
+test("a failed attempt is played and explained, and rewinding removes the verdict", async (t) => {
+  const page = await open(t, "1%2Elost-write%2E3");
+  await page.getByText("The sender solved this in 3 steps.").waitFor();
+  await press(panel(page), "Kill…");
+  assert.deepEqual(await axeViolations(page), []);
+  await click(page, "7000");
+  assert.deepEqual(await axeViolations(page), []);
+  await click(page, "Play the outcome");
+  assert.match(await verdict(page).textContent(), /^Not yet/);
+  const account = await panel(page).textContent();
+  assert.match(account, /7003 was elected in epoch 7 and replaced 7000 after [\d.]+ s\./);
+  assert.match(account, /No acknowledged write was lost; the goal is at least 10\./);
+  await assertCards(page, { 7003: /master/ }, "after the failover");
+  assert.deepEqual(await axeViolations(page), []);
+  await click(page, "Previous step");
+  assert.equal(await verdict(page).count(), 0);
+  await click(page, "Remove kill 7000");
+  assert.doesNotMatch(await textOf(page), /kill 7000/);
 });
 
-test("the lost-write challenge can be solved with a cut link and a kill", async (t) => {
-  const page = await open(t, `${FILE}#challenge=1.lost-write`);
-  for (const action of ["+5 s", "cut 7000 7003", "+1 s", "Kill 7000"]) await perform(page, action);
-  assert.match(await submitAttempt(page), /Solved in 2 steps/);
+test("the setup cannot be rewound, and typos and forbidden commands do not enter the attempt", async (t) => {
+  const page = await open(t, "1.one-kill");
+  await click(page, "Previous step");
+  assert.equal(await page.evaluate(() => now), 5_000_000);
+  const before = await textOf(page);
+  const refusals = {
+    "cluster forget 7001": /Ignored .*Unknown node 7001/,
+    "clustr nodes": /Ignored .*unknown command/,
+    "cluster delslots 0": /not allowed in this challenge/,
+  };
+  for (const [command, reason] of Object.entries(refusals)) {
+    await page.locator("#command").fill(command);
+    await page.locator("#command").press("Enter");
+    await page.locator("#notice").getByText(reason).waitFor();
+    assert.equal(await textOf(page), before);
+  }
+  await page.locator("#command").fill("cluster info");
+  await page.locator("#command").press("Enter");
+  await page.locator("#printed").getByText("cluster_state:ok").waitFor();
+  for (const action of ["7001: Kill", "Play the outcome", "Share"]) await click(page, action);
+  assert.match(await page.getByLabel("Link", { exact: true }).inputValue(), /#challenge=1\.one-kill\.1$/);
+  await click(page, "Previous step");
+  assert.equal(await verdict(page).count(), 0);
 });
 
-test("editing the scenario does not change how a challenge is judged", async (t) => {
-  const page = await open(t, `${FILE}#challenge=1.one-kill`);
-  const text = await page.locator("#text").inputValue();
-  const edits = [
-    // Without replicas, killing any node would solve the challenge.
-    text.replace(/replicas-per-master += 1/, "replicas-per-master = 0").replace('"after 1s kill 7004"', '"after 5s kill 7000"'),
-    // An unrelated scenario in which the cluster goes down.
-    '[cluster]\nmasters = 3\nformed = true\n[script]\nsteps = [\n  "after 5s kill 7000",\n  "wait 90s",\n]',
+test("a stored attempt of an earlier release keeps its verdict, whatever else was edited", async (t) => {
+  const stored = (replicas, step) =>
+    `[cluster]\nmasters = 3\nreplicas-per-master = ${replicas}\nformed = true\n` +
+    `[script]\nsteps = [\n  "${step}",\n  "wait 90s",\n]\n`;
+  const attempts = [
+    [stored(1, "after 1ms kill 7001"), /^Solved in 1 step/],
+    [stored(0, "after 5s kill 7000"), /^Not yet/],
   ];
-  for (const edit of edits) {
-    assert.notEqual(edit, text);
-    await page.evaluate((edit) => (replaceText(edit), run()), edit);
-    assert.match(await submitAttempt(page), /Not yet/);
+  for (const [text, expected] of attempts) {
+    const session = `{ address: location.href, text: ${JSON.stringify(text)}, now: 1000 }`;
+    const script = `sessionStorage.setItem("playground", JSON.stringify(${session}))`;
+    const page = await open(t, "1.one-kill", { ...LAPTOP, script: `if (top === window) ${script}` });
+    await click(page, "Play the outcome");
+    assert.match(await verdict(page).textContent(), expected);
+    await assertCards(page, { 7004: /killed/ }, "the setup is restored");
   }
-});
-
-test("a percent-encoded link opens its challenge", async (t) => {
-  const page = await open(t, `${FILE}#challenge=1%2Eone-kill%2E1`);
-  await page.getByText("The sender solved this in 1 step.").waitFor();
-  await page.waitForFunction(() => runCount > 0 && TEXT.value === challenge.text && $("lesson").hidden);
 });
 
 test("an invalid link reports the reason", async (t) => {
-  const later = await open(t, `${FILE}#challenge=9.one-kill.1`);
-  await later.getByText("this link was created by a newer version of the simulator").waitFor();
-  const unknown = await open(t, `${FILE}#challenge=1.pineapple`);
-  await unknown.getByText("one of: one-kill, lost-write").waitFor();
+  const page = await openPlayground(t, `${FILE}#challenge=9.one-kill.1`);
+  await page.getByText("this link was created by a newer version of the simulator").waitFor();
+  await page.evaluate(() => (location.hash = "#challenge=1.pineapple"));
+  await page.getByText("one of: one-kill, lost-write").waitFor();
 });
