@@ -20,6 +20,8 @@ pub(super) const COLUMNS_MIN: usize = 60;
 pub(super) const LINES_MIN: usize = 16;
 /// With `--at`, idle shards are summarised if the node list would be longer than this.
 const LINES_ALL: usize = 40;
+/// The height of the legend, including the blank line above it.
+const LEGEND_LINES: usize = 3;
 const LEGEND: &str = "· no answer   ? PFAIL (1/2: one failure report, and the quorum is two)";
 const SERVICE_LEGEND: &str =
     "✕ FAIL   ▲ in an election   clients: ━ served  ▒ refused  ░ no answer";
@@ -105,12 +107,15 @@ impl<'s> WatchedRun<'s> {
         let mut lines = self.head(viewport, playback, size);
         lines.push(self.milestone_labels(viewport, lanes, size.columns));
         let mut end: Vec<StyledLine> = self.clients(playback);
-        if !size.is_excerpt {
+        let rows = self.timeline.shards.len() + self.members();
+        // Drop the legend if that is enough to show every node.
+        let spare = size.lines.and_then(|all| all.checked_sub(lines.len() + rows + end.len()));
+        if !size.is_excerpt && spare.is_none_or(|spare| spare >= LEGEND_LINES) {
             end.push(StyledLine::default());
             end.extend(legend(size.columns));
         }
         let free = size.lines.map_or(LINES_ALL, |all| all.saturating_sub(lines.len() + end.len()));
-        let is_short = self.timeline.shards.len() + self.members() > free;
+        let is_short = rows > free;
         let nodes = self.nodes(viewport, playback, lanes, size.columns, is_short);
         let free = if size.lines.is_none() { nodes.len() } else { free };
         let is_all = nodes.len() <= free;

@@ -13,6 +13,7 @@ use sim_node::effect::notice::NodeRole;
 use sim_runner::story::narration::{duration, the_slots};
 use sim_runner::story::playback::{ElectionProgress, PeerHealth, Playback, ShardService};
 use sim_runner::story::timeline::Shard;
+use sim_scenario::units::plural;
 use sim_scenario::visible::Visible;
 use sim_store::time::Span;
 
@@ -87,7 +88,7 @@ impl WatchedRun<'_> {
         let services: Vec<ShardService> =
             counted.iter().map(|shard| playback.service(shard)).collect();
         let worst = services.iter().copied().max().unwrap_or(ShardService::NoSlots);
-        let line = counts(&format!("{} other shards", counted.len()), &services, &SERVICES);
+        let line = counts(&plural(counted.len(), "other shard"), &services, &SERVICES);
         lines.push(with_lane(line, lanes.of_shards(counted, worst, at)));
         let nodes =
             counted.iter().flat_map(|shard| [&shard.master].into_iter().chain(&shard.replicas));
@@ -95,7 +96,8 @@ impl WatchedRun<'_> {
         let states: Vec<LaneState> =
             nodes.iter().map(|&node| LaneState::of(playback, node)).collect();
         let worst = states.iter().copied().max().unwrap_or(LaneState::Healthy);
-        let line = counts(&format!("  {} other nodes", nodes.len()), &states, &NODE_STATES);
+        let line =
+            counts(&format!("  {}", plural(nodes.len(), "other node")), &states, &NODE_STATES);
         lines.push(with_lane(line, lanes.of_nodes(&nodes, worst, at)));
         lines
     }
