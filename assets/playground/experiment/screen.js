@@ -152,7 +152,8 @@ class TradeoffScreen {
       return `Simulating: ${Math.floor(share * 100)}%. The numbers are provisional.`;
     }
     const isChart = $("tradeoff-table").hidden;
-    const hollow = isChart && points.some((point) => point.unreplaced) ? " Hollow: some crashes led to no failover." : "";
+    const hasHollow = isChart && points.some((point) => point.unreplaced);
+    const hollow = hasHollow ? " Hollow: some crashes led to no failover." : "";
     const ranges = `${isChart ? "Bars" : "Brackets"}: 80% of the detection times, and the rate's 95% interval.`;
     return `${outline.runs} runs per timeout and measure. ${ranges}${hollow}`;
   }
