@@ -181,6 +181,19 @@ test("a failed attempt is played and explained, and rewinding removes the verdic
   assert.equal(await verdict(page).count(), 0);
   await click(page, "Remove kill 7000");
   assert.doesNotMatch(await textOf(page), /kill 7000/);
+  // Dragging cuts a link, but cannot heal it, because the challenge does not allow that.
+  for (let drags = 0; drags < 2; drags++) {
+    await card(page, 7000).dragTo(card(page, 7003));
+    await settle(page);
+  }
+  assert.deepEqual((await textOf(page)).match(/(cut|heal) 7000 <-> 7003/g), ["cut 7000 <-> 7003"]);
+  for (const action of ["Play the outcome", "Back to my last step", "Kill… / Cancel", "Start over"]) {
+    await click(page, action);
+  }
+  await page.evaluate(() => skip(100));
+  await page.getByText("You made no move.").waitFor();
+  await click(page, "Try again");
+  assert.deepEqual([await verdict(page).count(), await page.evaluate(() => now)], [0, 0]);
 });
 
 test("the setup cannot be rewound, and typos and forbidden commands do not enter the attempt", async (t) => {
