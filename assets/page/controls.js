@@ -25,7 +25,7 @@ function redraw() {
   SLIDER.value = Math.round(position * SLIDER.max);
   const summary = captions.map(([what]) => what).join(" ");
   SLIDER.setAttribute("aria-valuetext", `${duration(now.at - ZERO)}: ${summary}`);
-  drawClock(stopAt(now));
+  drawClock();
 }
 
 function drawNow(position) {
@@ -38,22 +38,24 @@ function showPlaybackFrame(moment) {
   const before = now;
   now = moment;
   const hasChanged = moment.counts.some((count, run) => count !== before.counts[run]);
-  if (hasChanged || performance.now() - drawn > REFRESH) redraw();
+  const leavesStop = moment.at !== before.at && before.at === STOPS[stopAt(before)]?.at;
+  if (hasChanged || leavesStop || performance.now() - drawn > REFRESH) redraw();
   else {
     RUNS.forEach((run) => run.drawTime(now.at));
     drawNow(positionOf(now));
+    drawClock();
   }
   RUNS.forEach((run) => run.fly(before.at, now.at, rate()));
   HOST.passed?.(now.at);
 }
 
-// Formats the current time relative to the first milestone.
-function clockText() {
-  const first = RUNS[0].milestones[0]?.text ?? "start";
-  return stopAt(now) < 0 ? "before any event" : `${((now.at - ZERO) / 1e6).toFixed(3)} s after the ${first}`;
-}
+// The name of the event at time zero. It may have no milestone, or be reported slightly later.
+const ORIGIN = RUNS[0].milestones.find(({ step, at }) => step === 0 && at - ZERO < 50_000)?.text ?? "start";
 
-function drawClock(stop) {
+const clockText = () => (now.counts.some(Boolean) ? `${elapsedText(now.at)} after the ${ORIGIN}` : "before any event");
+
+function drawClock() {
+  const stop = stopAt(now);
   document.getElementById("clock").replaceChildren(element("b", {}, clockText()), ` ${RUNS[0].clockAt(now.at)} UTC`);
   document.getElementById("link").href = momentHash();
   document.getElementById("back").disabled = stop < 0;
@@ -102,7 +104,9 @@ const goBack = () => {
 const goForward = () => goToStop(stopAt(now) + 1);
 
 // The stop index of each milestone.
-const MILESTONE_STOPS = unique(RUNS.flatMap(({ steps, milestones }, run) => milestones.map(({ step }) => stopOf(run, steps[step])))).sort((a, b) => a - b);
+const MILESTONE_STOPS = unique(
+  RUNS.flatMap(({ steps, milestones }, run) => milestones.map(({ step }) => stopOf(run, steps[step]))),
+).sort((a, b) => a - b);
 
 const goToNextMilestone = () => goToStop(MILESTONE_STOPS.find((stop) => stop > stopAt(now)) ?? STOPS.length - 1);
 const goToPreviousMilestone = () => goToStop(MILESTONE_STOPS.findLast((stop) => stop < stopAt(now)) ?? -1);
@@ -181,6 +185,8 @@ addEventListener(
 document.title = RUNS[0].title;
 document.getElementById("link").hidden = Boolean(HOST.moved);
 document.body.classList.toggle("inside", Boolean(HOST.moved));
+// Large clusters keep their matrix, because it has the search box.
+document.body.classList.toggle("uneventful", !STOPS.length && Boolean(document.querySelector(".search[hidden]")));
 document.getElementById("run").textContent = RUNS.map(({ about }) => about).join(" · ");
 if (RUNS.length > 1) {
   const button = document.getElementById("difference");

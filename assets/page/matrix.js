@@ -9,9 +9,7 @@ const IS_GROUPED = MEMBERS.length > MATRIX_MAX;
 
 const SUBJECTS = (() => {
   if (!IS_GROUPED) return MEMBERS;
-  const suspected = new Set(
-    EVENTS.filter(({ is }) => is === "suspect" || is === "fail").map(({ about }) => about),
-  );
+  const suspected = new Set(EVENTS.filter(({ is }) => is === "suspect" || is === "fail").map(({ about }) => about));
   return MEMBERS.filter((node) => suspected.has(node)).slice(0, MATRIX_MAX);
 })();
 
@@ -23,22 +21,16 @@ const CELL_LABELS = {
   unknown: ["–", "does not know"],
 };
 
-// The length of the prefix shared by all column names. The prefix is dropped when there are many
-// columns.
-const COMMON_PREFIX = (() => {
-  const names = SUBJECTS.map(nameOf);
-  const isCommon = (length) => names.every((name) => name.slice(0, length) === names[0].slice(0, length) && name.length > length + 1);
-  let length = 0;
-  while (SUBJECTS.length > 7 && isCommon(length + 1)) length += 1;
-  return length;
-})();
-const columnHead = (about) => element("th", { "scope": "col", "title": nameOf(about), "aria-label": nameOf(about) }, nameOf(about).slice(COMMON_PREFIX));
+const IS_WIDE = SUBJECTS.length > 6;
+const columnName = IS_WIDE ? abbreviator(SUBJECTS) : nameOf;
+const columnHead = (about) =>
+  element("th", { "scope": "col", "title": nameOf(about), "aria-label": nameOf(about) }, columnName(about));
 
 const ROWS = element("tbody");
 MATRIX.append(
   element(
     "table",
-    { class: SUBJECTS.length > 7 || IS_GROUPED ? "small" : "" },
+    { class: `${IS_WIDE ? "small" : ""} ${IS_GROUPED ? "grouped" : ""}` },
     element("thead", {}, element("tr", {}, element("td"), ...SUBJECTS.map(columnHead))),
     ROWS,
   ),
@@ -64,7 +56,8 @@ function cellOf(state, node, about) {
 
 function fillCell(cell, kind, names, about) {
   const [sign, verb] = CELL_LABELS[kind.split(" ")[0]] ?? ["", ""];
-  const description = verb && `${names} ${verb} ${nameOf(about)}${kind.endsWith("unheard") ? " (traffic from it is blocked)" : ""}`;
+  const description =
+    verb && `${names} ${verb} ${nameOf(about)}${kind.endsWith("unheard") ? " (traffic from it is blocked)" : ""}`;
   if (cell.className === kind && cell.title === description) return;
   cell.className = kind;
   cell.textContent = sign;

@@ -32,9 +32,7 @@ const countAt = (at) => firstWhere(EVENTS, (event) => event.at > at);
 // The initial slot map, built from each node's own claims.
 const OPENING_SLOTS = (() => {
   const owners = new Int32Array(SLOTS).fill(NO_OWNER);
-  RUN.opening.nodes.forEach((own, node) =>
-    own.slots.forEach(([first, last]) => owners.fill(node, first, last + 1)),
-  );
+  RUN.opening.nodes.forEach((own, node) => own.slots.forEach(([first, last]) => owners.fill(node, first, last + 1)));
   return new SlotMap(owners, true);
 })();
 
@@ -45,7 +43,8 @@ const UNKNOWN_PEER = {
   epoch: 0,
   health: "well",
   since: 0,
-  by: null,
+  // The masters whose failure reports made this node mark the peer as FAIL.
+  quorum: [],
   reports: new Set(),
 };
 
@@ -98,6 +97,8 @@ class State {
       slots: OPENING_SLOTS,
       peers: new PeerTable(AGREED),
       election: null,
+      // True between the start of the process and the loading of nodes.conf.
+      isStarting: false,
       // The values of the tracked keys on this node.
       keys: new Map(),
     }));
@@ -154,6 +155,17 @@ class State {
     return this.nodes[node].peers.unhealthyPeers();
   }
 
+  // Returns the node's scheduled, running or recently won election, or null. A replica that gives
+  // up because its master is back does not report it, so every phase has a deadline.
+  election(node) {
+    const { up, election } = this.nodes[node];
+    if (!up || !election) return null;
+    const { master } = this.own(node);
+    const isNeeded =
+      election.phase === "waits" && master !== null && this.peer({ node, about: master }).health === "fail";
+    return isNeeded || this.time <= election.until ? election : null;
+  }
+
   isCut(from, to) {
     return this.cut.has(from * RUN.nodes.length + to);
   }
@@ -183,7 +195,7 @@ class State {
 const updatePeer = (state, { node, about }, what) => state.nodes[node].peers.change(about, what);
 
 const health = (word) => (state, event) =>
-  updatePeer(state, event, { health: word, since: event.at, by: event.by ?? null });
+  updatePeer(state, event, { health: word, since: event.at, quorum: event.reporters ?? [] });
 
 function setLinks(state, ways, isCut) {
   for (const [from, to] of ways) {
@@ -203,7 +215,13 @@ const CHANGES = {
     Object.assign(nodeState, { up: true, how: null });
     // A paused process keeps its state, whereas a restarted one begins with an empty view.
     if (how === "resumed") return;
-    Object.assign(nodeState, { ok: false, slots: new SlotMap(), peers: new PeerTable([]), election: null });
+    Object.assign(nodeState, {
+      ok: false,
+      slots: new SlotMap(),
+      peers: new PeerTable([]),
+      election: null,
+      isStarting: true,
+    });
     nodeState.peers.change(node, { known: true });
   },
   "partition"(state, { groups }) {
@@ -235,6 +253,7 @@ const CHANGES = {
     const nodeState = state.nodes[node];
     if (ok && !nodeState.ok) nodeState.timesOk += 1;
     nodeState.ok = ok;
+    if (ok) nodeState.isStarting = false;
   },
   "lost": (state, { node, writes }) => (state.nodes[node].lost += writes),
   "candidate"(state, { node, at, delay }) {
@@ -245,8 +264,10 @@ const CHANGES = {
       got: new Set(),
     };
   },
-  "election"(state, { node, epoch }) {
-    state.nodes[node].election = { phase: "asks", epoch, given: new Set(), got: new Set() };
+  "election"(state, { node, at, epoch }) {
+    // An election times out after two node timeouts, but no sooner than after two seconds.
+    const until = at + Math.max(2 * RUN.nodes[node].timeout, 2000) * 1000;
+    state.nodes[node].election = { phase: "asks", epoch, until, given: new Set(), got: new Set() };
   },
   "vote": (state, { node, to }) => state.nodes[to].election?.given.add(node),
   "voted": (state, { node, by }) => state.nodes[node].election?.got.add(by),
@@ -254,9 +275,9 @@ const CHANGES = {
   "observed"(state, { node, kind }) {
     if (kind === "gives-up") state.nodes[node].election = null;
   },
-  "promoted"(state, { node }) {
-    const { election } = state.nodes[node];
-    if (election) election.phase = "won";
+  "promoted"(state, { node, voters }) {
+    const nodeState = state.nodes[node];
+    nodeState.election = nodeState.election && voters.length ? { ...nodeState.election, phase: "won" } : null;
   },
   "key"(state, { node, key, value }) {
     const { keys } = state.nodes[node];
@@ -265,7 +286,12 @@ const CHANGES = {
   },
   "known": (state, event) => updatePeer(state, event, { known: true }),
   "forgotten": (state, { node, about }) => state.nodes[node].peers.forget(about),
-  "role": (state, event) => updatePeer(state, event, { master: event.master }),
+  "role"(state, event) {
+    updatePeer(state, event, { master: event.master });
+    if (event.node !== event.about) return;
+    state.nodes[event.node].isStarting = false;
+    if (event.master !== null) state.nodes[event.node].election = null;
+  },
   "epoch": (state, event) => updatePeer(state, event, { epoch: event.epoch }),
   "slots"(state, { node, runs, to }) {
     const nodeState = state.nodes[node];

@@ -33,6 +33,7 @@ mod sweep;
 mod terminal;
 mod test;
 mod timeline;
+mod tradeoff;
 mod vary;
 #[cfg(unix)]
 mod verify;
@@ -116,8 +117,9 @@ fn run(args: &CliArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliR
         CliCommand::Why(args) => why::run(args, out),
         CliCommand::Page(args) => page::run(args, err),
         CliCommand::Graph(args) => graph::run(args, out, err),
-        CliCommand::Lesson(args) => lesson::run(args, out),
+        CliCommand::Lesson(args) => lesson::run(args, color, out),
         CliCommand::Challenge(args) => challenge::run(args, out),
+        CliCommand::Tradeoff(args) => tradeoff::run(args, out),
         CliCommand::Playground(args) => playground::run(args),
         CliCommand::Examples(args) => examples::run(args, out),
         CliCommand::New(args) => new::run(args, out),
