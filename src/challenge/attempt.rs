@@ -48,6 +48,9 @@ pub(crate) struct AttemptReview {
     pub(crate) moves: Vec<(Time, String)>,
     /// The steps that were left out, each with the reason.
     pub(crate) ignored: Vec<(String, String)>,
+    /// The first ignored step that could not be parsed.
+    #[cfg_attr(not(feature = "terminal"), allow(dead_code))]
+    pub(crate) first_invalid: Option<String>,
     /// The delay that was added to every move because the first one preceded the end of the setup.
     pub(crate) delay: Span,
     /// The scenario that was run, without the goal.
@@ -75,6 +78,7 @@ pub(super) fn review(
             kind => kept.push((step, kind)),
         }
     }
+    let first_invalid = ignored.first().map(|(step, _)| step.clone());
     kept.sort_by_key(|(step, _)| step.at);
     let options = Options {
         without_logs: true,
@@ -109,7 +113,16 @@ pub(super) fn review(
         let moves: Vec<_> = moves.map(|(it, _)| (story.began + it.at, it.text.clone())).collect();
         let (result, decided, settled) = outcome::verdict(challenge, &story, &moves);
         let scenario = scenario_with(challenge, &timed, &[])?;
-        return Ok(AttemptReview { result, decided, settled, moves, ignored, delay, scenario });
+        return Ok(AttemptReview {
+            result,
+            decided,
+            settled,
+            moves,
+            ignored,
+            first_invalid,
+            delay,
+            scenario,
+        });
     }
 }
 

@@ -42,7 +42,13 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
     match review.result {
         AttemptResult::NotYet(why) => {
             sheet.paragraph(&format!("Not yet: {why}."))?;
-            Ok(ExitStatus::Failure)
+            // The typo may be the reason, so it is reported as bad input.
+            review.first_invalid.map_or(Ok(ExitStatus::Failure), |step| {
+                Err(CliError::usage(
+                    format!("invalid step `{}`", Visible(&step)),
+                    &format!("`sim challenge {}` lists the allowed steps", challenge.name),
+                ))
+            })
         }
         AttemptResult::Done(feat) => {
             sheet.heading(&feat.sentence(challenge.best()))?;

@@ -128,6 +128,11 @@ fn teach(found: &OpenLesson, runs: u32, color: Color, sheet: &mut LessonWriter<'
     if !lesson.more.is_empty() {
         sheet.heading("Try it")?;
         sheet.paragraph(&lesson.more)?;
+        if lesson.more.contains("`+") {
+            sheet.paragraph(
+                "In a scenario, the playground's button `+5 s` is the step `wait 5s`.",
+            )?;
+        }
         let again = Visible(&found.argument);
         writeln!(
             sheet.out,

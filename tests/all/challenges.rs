@@ -92,6 +92,17 @@ fn a_mistyped_command_does_not_spoil_a_solution() {
 }
 
 #[test]
+fn an_invalid_step_is_an_error_unless_the_others_solve_the_challenge() {
+    let exit_code = |steps: &[&str]| {
+        let mut sim = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+        sim.args(["challenge", "one-kill"]).args(steps).output().unwrap().status.code()
+    };
+    assert_eq!(exit_code(&["kill 7003"]), Some(1));
+    assert_eq!(exit_code(&["kil 7001"]), Some(2));
+    assert_eq!(exit_code(&["kil 7001", "kill 7001"]), Some(0));
+}
+
+#[test]
 fn released_links_open_their_challenges() {
     let links = [
         "1.one-kill.1",
