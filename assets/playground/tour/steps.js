@@ -142,8 +142,8 @@ const TOUR_STEPS = (() => {
           at,
           messages: [ping, run.pong(ping)],
           during: "Each node counts the masters that suspect A.",
-          sentence: `Declaring a failure takes a *quorum*, a majority of all masters (${quorum} of ${masters}, counting
-            A), but C still gets pongs from A, so B’s report stays the only one.`,
+          sentence: `Declaring a failure takes a *quorum*, reports from a majority of all masters, here ${quorum} of
+            ${masters}, but C still gets pongs from A, so B’s report stays the only one.`,
         };
       },
     },
