@@ -14,17 +14,21 @@ const NAMES = new Map(RUN.nodes.map(({ id, name }) => [id, name]));
 // Replaces node IDs with node names, which are easier to tell apart.
 const readable = (text) => text.replace(/\b[0-9a-f]{40}\b/g, (id) => NAMES.get(id) ?? `${id.slice(0, 8)}…`);
 
-// Returns the node's log up to `now`, highlighting the lines written during the current step.
-function logOf(node, now, step) {
-  const lines = RUN.log.filter(([at, owner]) => owner === node && at <= now).slice(-LINES_MAX);
-  if (!lines.length) return [`${nameOf(node)} has not logged anything yet.`];
+// Returns the node's log so far, highlighting the lines written during the current step.
+function logOf(state, node, step) {
+  // Several steps can share a timestamp. The lines with that timestamp wait for the node's last
+  // one.
+  const isPending = EVENTS.slice(state.applied, countAt(state.time)).some((event) => event.node === node);
+  const isWritten = (at) => at < state.time || (at === state.time && !isPending);
+  const lines = RUN.log.filter(([at, owner]) => owner === node && isWritten(at)).slice(-LINES_MAX);
+  if (!lines.length)
+    return [
+      `${nameOf(node)} has not logged anything yet. This is its CLUSTER NODES output:\n\n`,
+      ...clusterNodes(state, node),
+    ];
   const isOfStep = (at) => step && at >= step.events[0].at && at <= step.at;
   return lines.map(([at, , level, text]) => {
-    const line = element(
-      "div",
-      isOfStep(at) ? { class: "now" } : {},
-      `${clockAt(at)} ${level} ${readable(text)}`,
-    );
+    const line = element("div", isOfStep(at) ? { class: "now" } : {}, `${clockAt(at)} ${level} ${readable(text)}`);
     return line;
   });
 }
@@ -42,9 +46,7 @@ function clusterNodes(state, node) {
     return element(
       "div",
       {},
-      [id(about), RUN.nodes[about].address, role, master === null ? "-" : id(master), epoch, ...slots].join(
-        " ",
-      ),
+      [id(about), RUN.nodes[about].address, role, master === null ? "-" : id(master), epoch, ...slots].join(" "),
     );
   });
   const others = CLUSTER.length - MEMBERS.length;
@@ -52,12 +54,12 @@ function clusterNodes(state, node) {
 }
 
 function drawPanel(state, step) {
-  const node = chosen ?? step?.nodes.find((acting) => MEMBERS.includes(acting)) ?? MEMBERS[0];
+  const node = chosen ?? STEPS[stepAt(state.applied)]?.nodes.find((acting) => MEMBERS.includes(acting)) ?? MEMBERS[0];
   if (node === undefined) return;
   const isLog = BOX.querySelector("[name=panel]:checked").value === "log";
   NODE_SELECT.value = chosen ?? "";
   NODE_SELECT.options[0].textContent = `auto: ${nameOf(node)}`;
-  PANEL.replaceChildren(...(isLog ? logOf(node, state.time, step) : clusterNodes(state, node)));
+  PANEL.replaceChildren(...(isLog ? logOf(state, node, step) : clusterNodes(state, node)));
   PANEL.scrollTop = isLog ? PANEL.scrollHeight : 0;
 }
 
@@ -69,16 +71,32 @@ function choose(node) {
   redraw();
 }
 
+// Opens or closes the secondary views. The choice is kept on the body, where it survives a new run.
+function showDetails(isOpen) {
+  document.body.classList.toggle("detailed", isOpen && !IS_SIDE_BY_SIDE);
+  part("more").setAttribute("aria-expanded", isOpen);
+  drawTimelines();
+  redraw();
+}
+
+const isDetailed = () => document.body.classList.contains("detailed");
+part("more").setAttribute("aria-expanded", isDetailed());
+part("more").addEventListener("click", () => showDetails(!isDetailed()));
+
 // The search box for large clusters. It also matches suffixes, so `42` finds 7042.
 const FIND = part("find");
 part("search").hidden = !IS_GROUPED;
 part("panel-head").addEventListener("submit", (event) => event.preventDefault());
 FIND.addEventListener("input", () => {
   const wanted = FIND.value.trim();
-  const found = wanted && (MEMBERS.find((node) => nameOf(node) === wanted) ?? MEMBERS.find((node) => nameOf(node).endsWith(wanted)));
+  const found =
+    wanted &&
+    (MEMBERS.find((node) => nameOf(node) === wanted) ?? MEMBERS.find((node) => nameOf(node).endsWith(wanted)));
   FIND.setAttribute("aria-invalid", Boolean(wanted) && found === undefined);
   if (typeof found !== "number") return;
   choose(found);
+  // On a small screen, the search box is on top of the stage and would hide the menu.
+  if (HOST.actions && getComputedStyle(BOX.querySelector("aside")).display !== "contents") showDetails(false);
   openMenu(found);
 });
 

@@ -15,14 +15,20 @@ function closeMenu() {
 function nodeStatus(state, node) {
   const { up, how } = state.nodes[node];
   const cut = MEMBERS.filter((other) => other !== node && (state.isCut(node, other) || state.isCut(other, node)));
-  return { name: nameOf(node), up, how, cut: cut.map(nameOf), others: MEMBERS.filter((other) => other !== node).map(nameOf) };
+  return {
+    name: nameOf(node),
+    up,
+    how,
+    cut: cut.map(nameOf),
+    others: MEMBERS.filter((other) => other !== node).map(nameOf),
+  };
 }
 
 function openMenu(node) {
   if (!HOST.actions) return;
   const actions = HOST.actions(nodeStatus(state, node)).map(({ text, title, choices, act }) => {
     if (!choices) {
-      const button = element("button", { type: "button", title }, text);
+      const button = element("button", { type: "button", class: "control", title }, text);
       button.addEventListener("click", () => (closeMenu(), act()));
       return button;
     }
@@ -31,21 +37,24 @@ function openMenu(node) {
     select.addEventListener("change", () => (closeMenu(), act(select.value)));
     return select;
   });
+  if (!actions.length) return closeMenu();
   MENU.dataset.node = node;
   MENU.setAttribute("aria-label", `Actions for ${nameOf(node)}`);
   MENU.replaceChildren(...actions);
   MENU.hidden = false;
+  MENU.style.left = MENU.style.top = "0";
   const card = CARDS.get(node);
   // In a large cluster, a node found through the search box may not have a card.
   if (!card) {
     MENU.prepend(element("b", {}, nameOf(node)));
-    MENU.style.left = MENU.style.top = "0";
     return STAGE.append(MENU);
   }
-  // Position the menu below the node's name, keeping it inside the stage.
+  // Position the menu below the node's name, or above its card if the stage ends too soon.
   const left = Math.max(0, Math.min(card.offsetLeft, STAGE.clientWidth - MENU.offsetWidth));
   MENU.style.left = `${left}px`;
-  MENU.style.top = `${card.offsetTop + Math.min(card.offsetHeight, 3.4 * rem())}px`;
+  const lowest = STAGE.scrollTop + STAGE.clientHeight - MENU.offsetHeight;
+  const below = card.offsetTop + Math.min(card.offsetHeight, 2.6 * rem());
+  MENU.style.top = `${Math.max(0, below <= lowest ? below : Math.min(lowest, card.offsetTop - MENU.offsetHeight))}px`;
   // Insert the menu after the card so that it is next in the tab order.
   card.after(MENU);
 }
@@ -56,7 +65,10 @@ STAGE.addEventListener("keydown", (event) => {
   closeMenu();
 });
 // Use the event path because a redraw may already have detached the clicked element.
-STAGE.addEventListener("click", (event) => !event.composedPath().some((part) => part.matches?.(".card, .menu")) && closeMenu());
+STAGE.addEventListener(
+  "click",
+  (event) => !event.composedPath().some((part) => part.matches?.(".card, .menu")) && closeMenu(),
+);
 
 // The card where the current drag started, or null if there is no drag.
 let dragStart = null;

@@ -1,6 +1,9 @@
-// Startup: loads the engine, then opens the scenario in the URL or the first lesson.
+// The playground screen: opens the lesson, challenge or scenario that the URL fragment names.
 
-let ENGINE;
+// The built-in lessons, challenges and scenarios. They are loaded when the screen is first shown.
+let LIBRARY = null;
+// The fragment of the content that is open.
+let openedHash = null;
 
 // `run` executes the scenario and displays the result. If the scenario is invalid, the previous
 // result stays visible. This counter is used to discard stale replies.
@@ -11,20 +14,51 @@ async function run() {
   if (number !== runCount) return false;
   showErrors(reply.mistakes ?? (reply.failure ? [reply.failure] : []));
   document.body.classList.toggle("wrong", Boolean(reply.mistakes));
+  if (!lesson && !challenge) drawScenarioTask(reply);
   if (reply.mistakes) return false;
   runResult = reply;
   drawNodeSelect();
-  drawSettings(runResult.settings);
+  drawSettings();
+  drawActions();
   showResult();
   return true;
+}
+
+// Loads a scenario and rewinds to its start.
+async function begin(text) {
+  stopTime();
+  now = 0;
+  replaceText(text);
+  markUndoStart();
+  return run();
+}
+
+// Fills the side panel for a scenario that is neither a lesson nor a challenge.
+function drawScenarioTask({ page, mistakes, failure }) {
+  const advice = mistakes
+    ? "The picture shows the last valid scenario until the errors are fixed."
+    : "Press Run to play the scenario. Click a node to inject a fault, or send it a command below.";
+  const problem = mistakes ? mistakes[0].message : failure && `The run ends early: ${failure.message}`;
+  drawTask({
+    kicker: "Scenario",
+    title: mistakes ? "Invalid scenario" : page.title || "Untitled",
+    body: [paragraph(advice), problem ? paragraph(problem, { class: "verdict bad" }) : ""],
+    actions: [button("Edit the scenario", () => showTool("script")), button("Settings", () => showTool("settings"))],
+  });
+}
+
+// Opens a scenario's text. If it is invalid, the editor shows its errors beside a default cluster.
+async function openScenario(text) {
+  if (!runResult) await begin((await ENGINE.ask({ ask: "open", name: LIBRARY.lessons[0].name })).text);
+  if (!(await begin(text))) showTool("script");
 }
 
 // The session is saved in `sessionStorage` so that it survives a reload.
 const STORAGE_KEY = "playground";
 addEventListener("pagehide", () => {
-  const all = { address: location.href, lesson: lesson?.name, text: TEXT.value, now };
+  const session = { hash: openedHash, progress: lesson?.progress, text: TEXT.value, at: now };
   try {
-    if (runResult) sessionStorage.setItem(STORAGE_KEY, JSON.stringify(all));
+    if (runResult) sessionStorage.setItem(STORAGE_KEY, JSON.stringify(session));
   } catch {
     // Some browsers disable storage for file: URLs.
   }
@@ -32,88 +66,119 @@ addEventListener("pagehide", () => {
 
 function savedSession() {
   try {
-    const all = JSON.parse(sessionStorage.getItem(STORAGE_KEY));
-    return all?.address === location.href ? all : null;
+    const session = JSON.parse(sessionStorage.getItem(STORAGE_KEY));
+    // Earlier releases stored the whole address, and the time as `now`.
+    return session?.address ? { hash: new URL(session.address).hash, text: session.text, at: session.now } : session;
   } catch {
     return null;
   }
 }
 
-// Restores a saved session.
-async function resume({ lesson, text, now: at }) {
-  if (lesson) await openLesson(lesson);
-  else await begin(text);
-  replaceText(text);
-  if (await run()) seek(at);
-}
-
-// Loads a scenario and rewinds to its start.
-async function begin(text) {
-  stopTime();
-  now = 0;
-  $("scenarios").value = "";
-  replaceText(text);
-  return run();
-}
-
-$("scenarios").addEventListener("change", async () => {
-  const name = $("scenarios").value;
-  if (!name) return;
-  closeLesson();
-  const { text } = await ENGINE.ask({ ask: "open", name });
-  await begin(text);
-  $("scenarios").value = name;
-});
-
 $("computing").addEventListener("click", () => ENGINE.cancel());
 
-async function start() {
-  ENGINE = new Engine(await loadModule());
-  const [{ html }, { scenarios, lessons, words, versions }] = await Promise.all([ENGINE.ask({ ask: "viewer" }), ENGINE.ask({ ask: "library" })]);
-  $("lessons").append(...lessons.map(({ name, title }, at) => element("option", { value: name }, `${at + 1}. ${title}`)));
-  $("scenarios").append(
-    ...scenarios
-      .filter(({ name }) => !name.startsWith("lessons/"))
-      .map(({ name, title }) => element("option", { value: name }, title)),
-  );
+async function loadPlayground() {
+  const replies = await Promise.all(["viewer", "library", "challenges"].map((ask) => ENGINE.ask({ ask })));
+  const { html, scenarios, lessons, challenges, words, versions } = Object.assign({}, ...replies);
+  LIBRARY = { lessons, challenges, scenarios: scenarios.filter(({ name }) => !name.startsWith("lessons/")) };
+  const challengeEntry = ({ name, title, line }) => [`#challenge=1.${name}`, title ?? line];
+  drawPicker([
+    { title: "Lessons", isNumbered: true, entries: lessons.map(({ title }, at) => [`#lesson=${at + 1}`, title]) },
+    { title: "Challenges", isNumbered: true, entries: challenges.map(challengeEntry) },
+    { title: "Scenarios", entries: LIBRARY.scenarios.map(({ name, title }) => [`#scenario=${name}`, title || name]) },
+  ]);
   $("server").append(...versions.map(({ name, title }) => element("option", { value: name }, title)));
-  $("words").append(
-    ...Object.entries(words).flatMap(([word, meaning]) => [
-      element("dt", {}, ...prose(word)),
-      element("dd", {}, ...prose(meaning)),
-    ]),
-  );
-  await openFrame(html);
-  const last = savedSession();
-  const opening = (last ? resume(last) : openWanted(lessons[0].name)).then(openChallenges);
-  // Opening a link in the same tab only changes the fragment, possibly before startup has finished.
-  // Challenge links are handled in challenge.js.
-  addEventListener("hashchange", () => CHALLENGE_HASH.test(location.hash) || opening.then(() => openWanted(lessons[0].name)));
-  await opening;
-}
-
-// Matches the URL fragments that this version supports: an empty fragment, a scenario or a
-// challenge.
-const KNOWN_HASH = /^$|^#(s|challenge)=/;
-
-async function openWanted(first) {
-  if (!KNOWN_HASH.test(location.hash)) notice("This link was created by a newer version of the playground. Showing the first lesson instead.");
-  try {
-    const text = await textFromUrl();
-    if (text !== null && (await begin(text))) return closeLesson();
-    if (text !== null) {
-      await openLesson(first);
-      replaceText(text);
-      return void (await run());
-    }
-  } catch {
-    notice("This link is incomplete and may have been truncated. Showing the first lesson instead.");
+  for (const [word, meaning] of Object.entries(words)) {
+    $("words").append(element("dt", {}, ...prose(word)), element("dd", {}, ...prose(meaning)));
   }
-  await openLesson(first);
+  await openFrame(html);
 }
 
-start().catch((error) => {
-  const isFile = location.protocol === "file:" && !document.getElementById("module");
-  if (isFile) location.replace("playground.html");
-  else notice(`This browser cannot run the simulator: ${error.message}. Use a browser from 2023 or later, with support for WebAssembly and compression streams.`);
-});
+// The functions that open each kind of fragment. They return false, after showing a notice, if the
+// link is invalid.
+const OPENERS = new Map(
+  Object.entries({
+    async lesson(number, session) {
+      if (!/^\d+$/.test(number) || !LIBRARY.lessons[number - 1]) {
+        return rejectLink(`There is no lesson ${number}: lessons are numbered from 1 to ${LIBRARY.lessons.length}.`);
+      }
+      await openLesson(Number(number), session?.progress);
+    },
+    challenge: (link) => playChallenge(link),
+    async scenario(name) {
+      if (!LIBRARY.scenarios.some((known) => known.name === name)) return rejectLink(`There is no scenario ${name}.`);
+      await openScenario((await ENGINE.ask({ ask: "open", name })).text);
+    },
+    async s(code) {
+      const text = await textFromLink(code).catch(() => null);
+      return text === null ? rejectLink(TRUNCATED_LINK) : openScenario(text);
+    },
+  }),
+);
+const TRUNCATED_LINK = "This link is incomplete and may have been truncated.";
+
+function rejectLink(problem) {
+  notice(`${problem} Showing the first lesson instead.`);
+  return false;
+}
+
+async function openHash(hash, session) {
+  const [, kind, encoded] = /^#(\w+)=(.*)$/.exec(hash) ?? [];
+  if (!OPENERS.has(kind)) return rejectLink("This link was created by a newer version of the playground.");
+  let value;
+  try {
+    value = decodeURIComponent(encoded);
+  } catch {
+    return rejectLink(TRUNCATED_LINK);
+  }
+  return OPENERS.get(kind)(value, session);
+}
+
+function replaceHash(hash) {
+  // The user may have moved on to another screen while the content was loading.
+  if (!$("playground-screen").hidden) history.replaceState(null, "", hash);
+  return hash;
+}
+
+async function openWanted() {
+  const saved = LIBRARY ? null : savedSession();
+  if (!LIBRARY) await loadPlayground();
+  if ($("playground-screen").hidden) return;
+  // `#playground` returns to the content that was open last.
+  const hash = location.hash === "#playground" ? replaceHash(openedHash ?? saved?.hash ?? "#lesson=1") : location.hash;
+  if (hash === openedHash) return;
+  const session = saved?.hash === hash ? saved : null;
+  await queue;
+  closeLesson();
+  closeChallenge();
+  restrict(null);
+  notice();
+  showTool(null);
+  showTerminal(false);
+  openedHash = hash;
+  if ((await openHash(hash, session)) === false) {
+    openedHash = location.hash === hash ? replaceHash("#lesson=1") : "#lesson=1";
+    await openLesson(1);
+  } else if (session) {
+    await restoreMark(session);
+  }
+}
+
+// Links are opened one after another, because each takes several requests to the engine.
+let opening = Promise.resolve();
+
+function showPlayground() {
+  const done = opening.then(openWanted);
+  opening = done.catch(() => {});
+  return done;
+}
+
+// Opens the content of the current fragment again, from its start.
+function reopenPlayground() {
+  openedHash = null;
+  return showPlayground();
+}
+
+function hidePlayground() {
+  stopTime();
+  $("picker").close();
+}

@@ -12,6 +12,8 @@ mod error;
 mod heartbeats;
 mod integer;
 mod run;
+mod tour;
+mod tradeoff;
 
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -19,13 +21,16 @@ use serde_json::json;
 use crate::page;
 use crate::playground::error::PageError;
 use crate::playground::integer::JsInteger;
+use crate::playground::tradeoff::Disturbances;
 use crate::shipped::{BuiltIn, GLOSSARY};
+use crate::tradeoff::TradeoffSample;
 use sim_runner::lesson::{self, GoalResult, prepare_figure};
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::load;
 use sim_scenario::plan::lesson::{Check, Lesson};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
+use sim_store::time::Span;
 
 #[derive(Debug, Deserialize)]
 #[serde(tag = "ask", rename_all = "kebab-case", deny_unknown_fields)]
@@ -41,6 +46,8 @@ enum PageRequest {
     Run { name: String, text: String },
     /// Returns the pings and pongs in the ten seconds starting at `from`.
     Beats { text: String, from: JsInteger },
+    /// Runs a scenario of the guided tour, optionally with another node timeout in milliseconds.
+    Tour { scenario: tour::TourScenario, timeout: Option<u16> },
     /// Adds a step to the scenario. `at` is the time of the step and `lasts` is the current length
     /// of the script, both in microseconds.
     Act { text: String, at: JsInteger, step: String, lasts: JsInteger },
@@ -52,6 +59,15 @@ enum PageRequest {
     Answer { lesson: String, question: LessonQuestion, answer: String },
     /// Checks whether a scenario reaches a lesson's goal.
     Judge { lesson: String, text: String },
+    /// Describes the timeout experiment.
+    Tradeoff { under: Disturbances },
+    /// Measures one timeout of the experiment. `samples` holds the results so far.
+    TradeoffPoint {
+        under: Disturbances,
+        timeout_us: JsInteger,
+        runs: JsInteger,
+        samples: Vec<TradeoffSample>,
+    },
     /// Lists the built-in challenges.
     Challenges,
     /// Returns the challenge that a link refers to.
@@ -96,6 +112,7 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
         PageRequest::Open { name } => to_json(&open(&name)?),
         PageRequest::Run { name, text } => run::reply(&name, &text)?,
         PageRequest::Beats { text, from } => to_json(&heartbeats::beats(&text, from.0)?),
+        PageRequest::Tour { scenario, timeout } => to_json(&tour::run(scenario, timeout)?),
         PageRequest::Act { text, at, step, lasts } => {
             to_json(&json!({ "text": edit::act(&text, at.0, &step, lasts.0)? }))
         }
@@ -115,6 +132,10 @@ fn reply(request: PageRequest) -> Result<Vec<u8>, PageErrors> {
             to_json(&json!({ "right": asked.is_right(&answer), "answer": asked.answer }))
         }
         PageRequest::Judge { lesson, text } => to_json(&judge(&lesson, &text)?),
+        PageRequest::Tradeoff { under } => to_json(&tradeoff::outline(under)),
+        PageRequest::TradeoffPoint { under, timeout_us, runs, samples } => {
+            to_json(&tradeoff::point(under, Span(timeout_us.0), runs.0, samples)?)
+        }
         PageRequest::Challenges => to_json(&challenge::list()?),
         PageRequest::Challenge { link } => to_json(&challenge::open(&link)?),
         PageRequest::Attempt { challenge, text } => to_json(&challenge::judge(&challenge, &text)?),
@@ -168,7 +189,7 @@ fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
         Check::Question(question) => {
             json!({ "text": question.text, "choices": question.choices, "typed": true })
         }
-        Check::Goal(goal) => json!({ "text": goal.text, "typed": false }),
+        Check::Goal(goal) => json!({ "text": goal.text, "typed": false, "without": goal.without }),
     });
     Ok(json!({
         "text": initial,

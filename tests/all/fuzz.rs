@@ -1,9 +1,14 @@
 //! Tests that fuzzing results depend only on the seeds, and that findings can be replayed.
 
 mod causes;
+mod cuts;
 mod defects;
+mod exhaustive;
+mod first_new;
 mod generation;
+mod own_cluster;
 mod removed_rules;
+mod report;
 mod stored;
 
 use std::collections::BTreeSet;

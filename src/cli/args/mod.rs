@@ -8,6 +8,7 @@ mod scenario;
 mod seeds;
 #[cfg(unix)]
 mod serve;
+mod tradeoff;
 #[cfg(unix)]
 mod verify;
 
@@ -22,8 +23,10 @@ pub(super) use scenario::{
     TimelineFormat, WatchArgs, WhyArgs, WhyFormat, version_key,
 };
 pub(super) use seeds::{
-    FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs, SweepArgs, SweepFormat,
+    ExhaustiveArgs, FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs, SweepArgs,
+    SweepFormat,
 };
+pub(super) use tradeoff::{TradeoffArgs, TradeoffFormat};
 
 #[cfg(unix)]
 pub(super) use serve::{ServeArgs, ServeSpeed};
@@ -76,8 +79,8 @@ pub(super) enum CliCommand {
     Graph(GraphArgs),
     /// Run a scenario with many seeds and print timing statistics.
     Sweep(SweepArgs),
-    /// Search for fault schedules that violate an invariant.
-    Fuzz(FuzzArgs),
+    /// Search for fault schedules that lose data or cause an outage.
+    Fuzz(Box<FuzzArgs>),
     /// Check simulation results against real servers.
     #[cfg(unix)]
     Verify(VerifyArgs),
@@ -85,6 +88,8 @@ pub(super) enum CliCommand {
     Lesson(LessonArgs),
     /// Try to break a cluster in as few steps as possible.
     Challenge(ChallengeArgs),
+    /// Compare node timeouts by detection time and false failovers.
+    Tradeoff(TradeoffArgs),
     /// Generate a web page that runs the simulator in a browser.
     Playground(PlaygroundArgs),
     /// Predict how a fault would affect an existing cluster.

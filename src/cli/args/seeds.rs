@@ -7,6 +7,9 @@ use clap::{Subcommand, ValueEnum};
 use crate::cli::args::JobsArgs;
 use crate::cli::servers::ServerArgs;
 use sim_runner::sweep::Seeds;
+use sim_tools::fuzz::exhaustive::{
+    PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
+};
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SweepArgs {
@@ -58,8 +61,16 @@ pub(in crate::cli) struct SweepArgs {
     pub(in crate::cli) without_each: bool,
 }
 
+const FUZZ_EXAMPLES: &str = "\
+Examples:
+  sim fuzz --as valkey-9.1 --for 1m       all kinds of faults
+  sim fuzz shop.toml --exhaustive 1       every single partition of your cluster
+  sim fuzz --on-server PROGRAM --for 1h   your own build instead of the model
+
+See `sim help fuzzing` for details.";
+
 #[derive(Debug, clap::Args)]
-#[command(args_conflicts_with_subcommands = true)]
+#[command(args_conflicts_with_subcommands = true, after_help = FUZZ_EXAMPLES)]
 pub(in crate::cli) struct FuzzArgs {
     #[command(subcommand)]
     pub(in crate::cli) action: Option<FuzzAction>,
@@ -72,7 +83,7 @@ pub(in crate::cli) struct FuzzArgs {
 pub(in crate::cli) enum FuzzAction {
     /// Merge the results of several campaigns or shards.
     Merge(MergeArgs),
-    /// Shrink a scenario that violates an invariant.
+    /// Shrink a scenario that fails an `expect` step, and report whether its cause is known.
     Shrink(ShrinkArgs),
     /// Write an HTML report of a campaign's findings.
     Report(ReportArgs),
@@ -80,19 +91,28 @@ pub(in crate::cli) enum FuzzAction {
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SearchArgs {
-    /// A scenario that provides the cluster, settings and workloads. The fuzzer generates only the
-    /// faults.
+    /// A scenario that provides the cluster, settings and workloads. The fuzzer generates the
+    /// faults, and also searches for schedules that fail one of the scenario's `expect` steps.
     #[arg(value_name = "SCENARIO")]
     pub(in crate::cli) scenario: Option<PathBuf>,
+
+    /// Override a setting of the scenario, for example `config.cluster-node-timeout=5000`.
+    #[arg(long, value_name = "KEY=VALUE", requires = "scenario")]
+    pub(in crate::cli) set: Vec<String>,
 
     /// The profile used to generate test cases: `default`, `partitions`, or a file (see `sim man
     /// fuzz`).
     #[arg(long, value_name = "PROFILE", default_value = "default")]
     pub(in crate::cli) profile: String,
 
-    /// Print this seed's test case as a scenario and exit.
-    #[arg(long, value_name = "SEED", conflicts_with_all = ["seeds", "time", "out", "shard"])]
-    pub(in crate::cli) show: Option<u64>,
+    /// Print the test case of a seed, or the shrunk scenario of a finding, and exit. With `--out`,
+    /// the campaign is read from that directory.
+    #[arg(long, value_name = "SEED|ID", conflicts_with_all = ["seeds", "time", "shard"])]
+    pub(in crate::cli) show: Option<String>,
+
+    /// Print every finding and the complete coverage, instead of one screen.
+    #[arg(long, conflicts_with_all = ["show", "with_each"])]
+    pub(in crate::cli) full: bool,
 
     /// The server version to simulate, for example `redis-8.10` or `valkey-9.1` (see
     /// `sim versions`).
@@ -112,7 +132,7 @@ pub(in crate::cli) struct SearchArgs {
     #[arg(long, value_name = "FIRST..LAST", allow_hyphen_values = true)]
     pub(in crate::cli) seeds: Option<Seeds>,
 
-    /// How long to search, for example `10m`. If neither `--for` nor `--seeds` is given, the first
+    /// How long to search and shrink, for example `10m`. If neither `--for` nor `--seeds` is given, the first
     /// 10,000 seeds are tested.
     #[arg(long = "for", value_name = "TIME")]
     pub(in crate::cli) time: Option<String>,
@@ -120,7 +140,7 @@ pub(in crate::cli) struct SearchArgs {
     #[command(flatten)]
     pub(in crate::cli) jobs: JobsArgs,
 
-    /// Save the campaign and its findings in this directory. If it already contains a campaign,
+    /// Save the campaign, its findings and the full report in this directory. If it already contains a campaign,
     /// resume it.
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) out: Option<PathBuf>,
@@ -128,14 +148,62 @@ pub(in crate::cli) struct SearchArgs {
     /// Replay each finding on this `redis-server` or `valkey-server`, and record the result in the
     /// finding's scenario file. Can be repeated.
     #[cfg(unix)]
-    #[arg(long, value_name = "PROGRAM", requires = "out")]
+    #[arg(long, value_name = "PROGRAM", requires = "out", conflicts_with = "on_server")]
     pub(in crate::cli) server: Vec<PathBuf>,
+
+    /// Search on this `redis-server` or `valkey-server` instead of the model, on virtual time
+    /// (Linux only). Findings are also shrunk on it.
+    #[arg(long, value_name = "PROGRAM", conflicts_with_all = ["version", "without", "with_each"])]
+    pub(in crate::cli) on_server: Option<PathBuf>,
 
     /// Split the seeds into shards and run only one, for example `0/4` for the first of four. If
     /// the index is omitted (`/4`), it is read from HQ_TASK_ID, SLURM_ARRAY_TASK_ID or
     /// JOB_COMPLETION_INDEX.
     #[arg(long, value_name = "I/N")]
     pub(in crate::cli) shard: Option<String>,
+
+    #[command(flatten)]
+    pub(in crate::cli) schedules: ExhaustiveArgs,
+}
+
+#[derive(Debug, clap::Args)]
+pub(in crate::cli) struct ExhaustiveArgs {
+    /// Run every schedule of up to K partitions instead of random faults. Without a scenario, the
+    /// cluster has three masters with one replica each.
+    #[arg(
+        long,
+        value_name = "K",
+        value_parser = clap::value_parser!(u8).range(1..=i64::from(PARTITIONS_MAX)),
+        conflicts_with_all = ["seeds", "with_each"]
+    )]
+    pub(in crate::cli) exhaustive: Option<u8>,
+
+    /// The durations of a partition, in multiples of the node timeout T [default:
+    /// 0.5T,1T,1.5T,2T,5T,30T,forever for a single partition, otherwise 1.5T,5T,forever].
+    #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "exhaustive")]
+    pub(in crate::cli) durations: Vec<PartitionDuration>,
+
+    /// How long the network is healed between two partitions. With `overlap`, the next partition is
+    /// added to the current one [default: 0T,overlap].
+    #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "exhaustive")]
+    pub(in crate::cli) gaps: Vec<PartitionGap>,
+
+    /// The shapes of a partition [default: two-way,one-way,bridged].
+    #[arg(long, value_name = "LIST", value_delimiter = ',', requires = "exhaustive")]
+    pub(in crate::cli) shapes: Vec<PartitionShape>,
+
+    /// Partition the cluster between `nodes`, `hosts` or `zones` [default: nodes].
+    #[arg(long, value_name = "UNITS", requires = "exhaustive")]
+    pub(in crate::cli) between: Option<PartitionUnit>,
+
+    /// The number of seeds per schedule [default: 3 for a single partition, otherwise 1].
+    #[arg(
+        long,
+        value_name = "N",
+        value_parser = clap::value_parser!(u32).range(1..),
+        requires = "exhaustive"
+    )]
+    pub(in crate::cli) runs: Option<u32>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -144,9 +212,17 @@ pub(in crate::cli) struct MergeArgs {
     #[arg(value_name = "DIR", required = true)]
     pub(in crate::cli) from: Vec<PathBuf>,
 
+    /// The server on which the campaigns ran. It is needed to shrink their failures.
+    #[arg(long, value_name = "PROGRAM")]
+    pub(in crate::cli) on_server: Option<PathBuf>,
+
     /// The directory for the merged campaign.
     #[arg(long, value_name = "DIR")]
     pub(in crate::cli) out: Option<PathBuf>,
+
+    /// Print every finding and the complete coverage, instead of one screen.
+    #[arg(long)]
+    pub(in crate::cli) full: bool,
 
     #[command(flatten)]
     pub(in crate::cli) jobs: JobsArgs,

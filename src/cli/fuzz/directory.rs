@@ -11,25 +11,31 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::error::{CliError, CliResult};
+use crate::cli::fuzz::on_server::{self, ServerRecord};
 use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::seeds::{self, Gap, TriedSeeds};
+use crate::cli::fuzz::{HTML_REPORT, TEXT_REPORT};
 use crate::cli::output;
+use sim_engine::invariants::Harm;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
 use sim_tools::fuzz::campaign::{Campaign, Finding, Hit, ShrinkCache};
 use sim_tools::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
+use sim_tools::fuzz::exhaustive::SearchBounds;
+use sim_tools::fuzz::on_server::ServerEvidence;
 use sim_tools::fuzz::profile::Profile;
 use sim_tools::fuzz::shrink::Shrunk;
 use sim_tools::fuzz::tally::Tally;
-use sim_tools::fuzz::{BaseScenario, Signature};
+use sim_tools::fuzz::{BaseScenario, Signature, harm};
 use sim_tools::report::fuzz::directory_name_in;
 use sim_tools::report::fuzz::replay::{self, Replay};
 
-/// The format version of [`STATE`]. Version 1, which is still accepted, identifies violations by
-/// message instead of by ID.
-const VERSION: u32 = 2;
+/// The format version of [`STATE`]. Increase it whenever the checker's verdicts change: older
+/// versions are still accepted, but their results are kept apart (see [`super::earlier`]). Version 1
+/// identifies violations by message instead of by ID.
+const VERSION: u32 = 3;
 /// The program version. Seeds and results are not comparable across versions.
 const PROGRAM: &str = env!("CARGO_PKG_VERSION");
 
@@ -37,20 +43,50 @@ const STATE: &str = "campaign.json";
 const PROFILE: &str = "profile.toml";
 const BASE_SCENARIO: &str = "ground.toml";
 const FINDINGS: &str = "findings";
+/// The results of an earlier checker, which form a campaign directory of their own.
+const EARLIER: &str = "earlier-checker";
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct CampaignState {
+    /// The format version of the build that produced the results.
+    version: u32,
+    /// The bounds of an exhaustive search, whose test cases are numbered like seeds.
+    exhaustive: Option<SearchBounds>,
     tried: Vec<TriedSeeds>,
     pub(super) tally: Tally,
     pub(super) cut: ShrinkCache,
+    /// The real server on which the test cases ran, or `None` for the model.
+    pub(super) server: Option<ServerRecord>,
 }
 
 impl CampaignState {
     /// Creates the state for a new campaign. `last` is the last seed, or `None` if the campaign has
     /// only a time limit.
-    pub(super) fn new(part: SeedShard, first: u64, last: Option<u64>) -> CampaignState {
+    pub(super) fn new(
+        campaign: &Campaign,
+        part: SeedShard,
+        first: u64,
+        last: Option<u64>,
+    ) -> CampaignState {
         let tried = vec![TriedSeeds { first, part, count: 0, last }];
-        CampaignState { tried, tally: Tally::default(), cut: ShrinkCache::new() }
+        CampaignState {
+            version: VERSION,
+            exhaustive: campaign.profile.exhaustive.as_ref().map(|it| it.bounds().clone()),
+            tried,
+            tally: Tally::default(),
+            cut: ShrinkCache::new(),
+            server: None,
+        }
+    }
+
+    /// Returns true if the results come from an earlier version of the invariant checker.
+    pub(super) fn is_of_earlier_checker(&self) -> bool {
+        self.version < VERSION
+    }
+
+    /// Returns true if the campaign has a fixed range of seeds.
+    pub(super) fn is_bounded(&self) -> bool {
+        self.tried.iter().all(|tried| tried.last.is_some())
     }
 
     /// Returns up to `count` untried seeds of this shard, none greater than `last`.
@@ -75,7 +111,7 @@ impl CampaignState {
     /// A time-limited campaign keeps its findings. A campaign with a fixed seed range rebuilds them
     /// from the cached results, so that an interruption does not change the outcome.
     pub(super) fn begin_shrinking(&mut self) {
-        if self.tried.iter().all(|tried| tried.last.is_some()) {
+        if self.is_bounded() {
             self.cut.found.clear();
         }
     }
@@ -92,6 +128,8 @@ impl CampaignState {
 struct CampaignFile {
     v: u32,
     program: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exhaustive: Option<SearchBounds>,
     tried: Vec<TriedSeeds>,
     tally: Tally,
     cut: Vec<StoredShrink>,
@@ -102,6 +140,8 @@ struct CampaignFile {
     explained: Option<Vec<StoredTriage<bool>>>,
     #[serde(default)]
     found: Vec<StoredFinding>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    server: Option<ServerRecord>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -116,6 +156,11 @@ struct StoredShrink {
     cause: Option<ViolationCause>,
     #[serde(default)]
     versions: Vec<String>,
+    /// Missing in files written by older builds, in which case the scenario is run again.
+    #[serde(default)]
+    harm: Option<Harm>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    on_server: Option<ServerEvidence>,
 }
 
 impl StoredShrink {
@@ -130,7 +175,15 @@ impl StoredShrink {
             }
             None => ViolationOrigin::of(&file, &self.breaks),
         };
-        Shrunk { file, proposals: self.proposals, cause, versions }
+        let harm = self.harm.unwrap_or_else(|| harm::of_scenario(&file));
+        Shrunk {
+            file,
+            proposals: self.proposals,
+            cause,
+            versions,
+            harm,
+            on_server: self.on_server.clone(),
+        }
     }
 }
 
@@ -164,6 +217,8 @@ impl From<&CampaignState> for CampaignFile {
             breaks: breaks.clone(),
             left: shrunk.as_ref().map(|shrunk| replay::text(&shrunk.file)),
             proposals: shrunk.as_ref().map_or(0, |shrunk| shrunk.proposals),
+            harm: shrunk.as_ref().map(|shrunk| shrunk.harm),
+            on_server: shrunk.as_ref().and_then(|shrunk| shrunk.on_server.clone()),
             cause: shrunk.as_ref().map(|shrunk| shrunk.cause.clone()),
             versions: shrunk
                 .iter()
@@ -177,14 +232,17 @@ impl From<&CampaignState> for CampaignFile {
             also: also.clone(),
         });
         CampaignFile {
-            v: VERSION,
+            // Violations are always written as IDs, which version 1 lacks.
+            v: state.version.max(2),
             program: PROGRAM.to_owned(),
+            exhaustive: state.exhaustive.clone(),
             tried: state.tried.clone(),
             tally: state.tally.clone(),
             cut: cut.collect(),
             likely: StoredTriage::list(&state.cut.likely),
             explained: Some(StoredTriage::list(&state.cut.explained)),
             found: found.collect(),
+            server: state.server.clone(),
         }
     }
 }
@@ -215,7 +273,14 @@ impl From<CampaignFile> for CampaignState {
         };
         let found = written.found.into_iter().map(|it| ((it.breaks, it.seed), it.also)).collect();
         let cut = ShrinkCache { shrunk, likely, explained, found };
-        CampaignState { tried: written.tried, tally: written.tally, cut }
+        CampaignState {
+            version: written.v,
+            exhaustive: written.exhaustive,
+            tried: written.tried,
+            tally: written.tally,
+            cut,
+            server: written.server,
+        }
     }
 }
 
@@ -230,6 +295,7 @@ impl CampaignDir {
         path: &Path,
         campaign: &Campaign,
         new: CampaignState,
+        err: &mut dyn io::Write,
     ) -> CliResult<(Option<CampaignDir>, CampaignState)> {
         if !path.join(STATE).exists() {
             let dir = CampaignDir::create(path, campaign)?;
@@ -237,10 +303,18 @@ impl CampaignDir {
             return Ok((Some(dir), new));
         }
         let (before, mut state) = read(path)?;
+        on_server::check_same(path, state.server.as_ref(), new.server.as_ref())?;
+        state.server.clone_from(&new.server);
         let differs = |what: &str| {
             let message = format!("{} contains a campaign with a different {what}", path.display());
             CliError::usage(message, "use a new `--out` directory for this campaign")
         };
+        if state.exhaustive != new.exhaustive {
+            return Err(differs("`--exhaustive` setting or different bounds"));
+        }
+        if before.ground != campaign.ground {
+            return Err(differs("scenario"));
+        }
         if before.profile != campaign.profile {
             let message =
                 format!("{} contains a campaign with a different profile", path.display());
@@ -251,14 +325,23 @@ impl CampaignDir {
             );
             return Err(CliError::Usage(message, hint));
         }
-        if before.ground != campaign.ground {
-            return Err(differs("scenario"));
-        }
         let key = |state: &CampaignState| {
             state.tried.iter().map(|one| (one.first, one.part)).collect::<Vec<_>>()
         };
         if key(&state) != key(&new) {
             return Err(differs("first seed or shard"));
+        }
+        if state.is_of_earlier_checker() {
+            let (kept, dir) = (set_aside(path)?, CampaignDir(path.to_owned()));
+            dir.save(&new)?;
+            // The message is only informational, so ignore write errors.
+            let _ = writeln!(
+                err,
+                "the invariant checker has changed, so all test cases run again; the earlier \
+                 results are now in {}",
+                kept.display()
+            );
+            return Ok((Some(dir), new));
         }
         // A resumed campaign may have a different last seed.
         for (tried, new) in state.tried.iter_mut().zip(&new.tried) {
@@ -286,17 +369,21 @@ impl CampaignDir {
         Ok(dir)
     }
 
+    pub(super) fn path(&self) -> &Path {
+        &self.0
+    }
+
     pub(super) fn findings(&self) -> PathBuf {
         self.0.join(FINDINGS)
     }
 
     /// Returns the name of a finding's subdirectory.
-    pub(super) fn finding_name(&self, finding: &Finding) -> String {
-        directory_name_in(&self.findings(), finding)
+    pub(super) fn finding_name(&self, finding: &Finding, all: &[Finding]) -> String {
+        directory_name_in(&self.findings(), finding, all)
     }
 
     /// Writes a file atomically, creating its parent directories.
-    fn write(&self, name: &str, text: &str) -> CliResult<()> {
+    pub(super) fn write(&self, name: &str, text: &str) -> CliResult<()> {
         let path = self.0.join(name);
         let named = |error: io::Error| CliError::Create(path.display().to_string(), error);
         if let Some(parent) = path.parent() {
@@ -332,7 +419,8 @@ impl CampaignDir {
         findings: &[Finding],
         is_end: bool,
     ) -> CliResult<()> {
-        let names: Vec<String> = findings.iter().map(|it| self.finding_name(it)).collect();
+        let names: Vec<String> =
+            findings.iter().map(|it| self.finding_name(it, findings)).collect();
         for old in fs::read_dir(self.findings()).into_iter().flatten().flatten() {
             let is_ours = old.path().join("scenario.toml").exists();
             if is_end
@@ -354,6 +442,29 @@ impl CampaignDir {
         }
         Ok(())
     }
+}
+
+/// Moves an earlier checker's results from `dir` to a subdirectory, and returns its path.
+///
+/// The state file is copied and stays in place until the caller replaces it, so an interrupted move
+/// is simply repeated.
+fn set_aside(dir: &Path) -> CliResult<PathBuf> {
+    let kept = dir.join(EARLIER);
+    let named = |error: io::Error| CliError::Create(kept.display().to_string(), error);
+    fs::create_dir_all(&kept).map_err(named)?;
+    for name in [STATE, PROFILE, BASE_SCENARIO].into_iter().filter(|it| dir.join(it).exists()) {
+        let (bytes, copy) = (fs::read(dir.join(name)).map_err(named)?, kept.join(name));
+        if fs::read(&copy).is_ok_and(|existing| existing != bytes) {
+            let message = format!("{} contains another campaign", kept.display());
+            return Err(CliError::usage(message, "move it elsewhere, then resume again"));
+        }
+        output::replace(&copy, |file| file.write_all(&bytes)).map_err(named)?;
+    }
+    for name in [FINDINGS, HTML_REPORT, TEXT_REPORT].into_iter().filter(|it| dir.join(it).exists())
+    {
+        output::rename(&dir.join(name), &kept.join(name)).map_err(named)?;
+    }
+    Ok(kept)
 }
 
 /// Returns the profile of the campaign in `path`, if there is one.
@@ -394,7 +505,11 @@ fn read(path: &Path) -> CliResult<(Campaign, CampaignState)> {
         }
         Err(_) => None,
     };
-    Ok((Campaign { profile: profile.map_err(CliError::Rejected)?, ground: base }, written.into()))
+    let mut campaign = Campaign { profile: profile.map_err(CliError::Rejected)?, ground: base };
+    if let Some(bounds) = written.exhaustive.clone() {
+        campaign = campaign.exhaustive(bounds).map_err(|error| invalid(error.to_string()))?;
+    }
+    Ok((campaign, written.into()))
 }
 
 /// Merges the shards in `folders` into one campaign.
@@ -406,10 +521,28 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
             all = Some((campaign, state));
             continue;
         };
+        on_server::check_same(path, state.server.as_ref(), joint.server.as_ref())?;
         let fail = |what: &str, hint: &str| {
             let message = format!("{} {what}", path.display());
             Err(CliError::usage(message, hint))
         };
+        if state.is_of_earlier_checker() != joint.is_of_earlier_checker() {
+            let earlier = if state.is_of_earlier_checker() { path } else { &folders[0] };
+            let message = format!(
+                "{} has results of an earlier invariant checker, which cannot be merged with new ones",
+                earlier.display()
+            );
+            return Err(CliError::usage(
+                message,
+                "rerun the command of that shard, then merge again",
+            ));
+        }
+        if state.exhaustive != joint.exhaustive {
+            return fail(
+                "has a different `--exhaustive` setting or different bounds",
+                "only shards of the same campaign can be merged",
+            );
+        }
         if (&campaign.profile, &campaign.ground) != (&first.profile, &first.ground) {
             return fail(
                 "has a different profile or scenario",
@@ -427,7 +560,11 @@ pub(super) fn merged(folders: &[PathBuf]) -> CliResult<(Campaign, CampaignState)
         joint.tally.merge(&state.tally);
         joint.cut.shrunk.extend(state.cut.shrunk);
         joint.cut.likely.extend(state.cut.likely);
-        joint.cut.reset_findings();
+        match joint.is_of_earlier_checker() {
+            // These findings cannot be rebuilt, because that would run the current checker.
+            true => joint.cut.found.extend(state.cut.found),
+            false => joint.cut.reset_findings(),
+        }
     }
     let mut all = all.ok_or_else(|| {
         CliError::usage("no campaigns to merge", "pass one or more campaign directories")

@@ -1,11 +1,16 @@
 //! `sim fuzz`: searches for fault schedules that violate an invariant, and shrinks them.
 
+mod base;
 mod directory;
+mod earlier;
+mod exhaustive;
+mod on_server;
 mod part;
 #[cfg(unix)]
 mod real;
 mod search;
 mod seeds;
+mod show;
 
 use std::cell::Cell;
 use std::io;
@@ -15,6 +20,7 @@ use std::time::Duration;
 use crate::cli::args::{FuzzAction, FuzzArgs, MergeArgs, ReportArgs, SearchArgs, ShrinkArgs};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::directory::{CampaignDir, CampaignState};
+use crate::cli::fuzz::on_server::ServerRecord;
 use crate::cli::fuzz::part::SeedShard;
 use crate::cli::fuzz::search::{CampaignRun, Limits};
 use crate::cli::fuzz::seeds::{GAPS_MAX, Gap};
@@ -29,16 +35,21 @@ use sim_store::rules::Version;
 use sim_tools::fuzz::campaign::{Campaign, Finding};
 use sim_tools::fuzz::cause::RuleChange;
 use sim_tools::fuzz::kind::FaultKind;
+use sim_tools::fuzz::on_server::FuzzedServer;
 use sim_tools::fuzz::profile::{Profile, VariedSetting};
-use sim_tools::fuzz::{BaseScenario, Signature, shrink, trial};
-use sim_tools::report::fuzz::{FuzzReport, effects, page, replay};
+use sim_tools::fuzz::{Signature, embed_files, shrink, trial};
+use sim_tools::report::fuzz::exhaustive::verdict;
+use sim_tools::report::fuzz::{FuzzReport, ReplayCommand, ReportContext, effects, page, replay};
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 10_000;
 /// The default number of test cases for `--with-each`, which reruns every test case once per rule.
 const WITH_EACH: u64 = 200;
-/// The exit code for a campaign that has untried seeds or that ran out of time while shrinking.
+/// The exit code for a merged campaign or an exhaustive search that has untried test cases.
 const INCOMPLETE: u8 = 4;
+
+const TEXT_REPORT: &str = "report.txt";
+const HTML_REPORT: &str = "report.html";
 
 const REPORTS: OutputKind = OutputKind {
     name: "a `sim fuzz` report",
@@ -58,11 +69,11 @@ pub(super) fn run(args: &FuzzArgs, out: &mut dyn io::Write, err: &mut dyn io::Wr
 }
 
 fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
-    let campaign = campaign(args)?;
-    if let Some(seed) = args.show {
-        out.write_all(replay::text(&campaign.plan(Seed(seed))).as_bytes())?;
-        return Ok(ExitStatus::Success);
+    if let Some(id) = &args.show {
+        return show::run(id, args, out);
     }
+    let server = on_server::probe(args.on_server.as_ref())?;
+    let campaign = campaign(args, server.as_ref())?;
     if args.with_each {
         return with_each(&campaign, args, out);
     }
@@ -76,23 +87,29 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
             CliError::Usage(message, error.hint.unwrap_or_default())
         })
     });
+    let last_case = exhaustive::last_case(&campaign);
     let limits = Limits {
         time: time.transpose()?,
-        last: match (args.seeds, &args.time) {
-            (Some(seeds), _) => seeds.last().0,
+        last: match (last_case.or(args.seeds.map(|seeds| seeds.last().0)), &args.time) {
+            (Some(last), _) => last,
             (None, Some(_)) => u64::MAX,
             (None, None) => DEFAULT_CASES - 1,
         },
     };
     let signals = Signals::watch();
-    let new = CampaignState::new(part, first, limits.time.is_none().then_some(limits.last));
+    let last = last_case.or(limits.time.is_none().then_some(limits.last));
+    let mut new = CampaignState::new(&campaign, part, first, last);
+    new.server = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
     let (dir, state) = match &args.out {
-        Some(path) => CampaignDir::open(path, &campaign, new)?,
+        Some(path) => CampaignDir::open(path, &campaign, new, err)?,
         None => (None, new),
     };
-    let mut run = CampaignRun { campaign, state, dir, jobs: jobs::pool(&args.jobs)?, signals };
+    let mut run =
+        CampaignRun { campaign, server, state, dir, jobs: jobs::pool(&args.jobs)?, signals };
+    show::note_unsaved_input(args);
+    exhaustive::announce(&run, err)?;
     let (findings, interruption) = run.search(&limits, err)?;
-    let outcome = report(&run.state, &findings, run.dir.as_ref(), out)?;
+    let outcome = report(&run, &findings, show::command(args), args.full, out)?;
     #[cfg(unix)]
     if let Some(folder) = run.dir.as_ref().filter(|_| !servers.is_empty()) {
         out.flush()?;
@@ -105,7 +122,10 @@ fn search(args: &SearchArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -
         }
     }
     match interruption {
-        Some(interruption) => Err(interruption.error(run.dir.is_some(), outcome)),
+        Some(interruption) => Err(interruption.error(run.dir.is_some())),
+        None if outcome == ExitStatus::Success => {
+            on_server::check_completed(&run.state.tally).map(|()| outcome)
+        }
         None => Ok(outcome),
     }
 }
@@ -135,7 +155,7 @@ fn uses_first_default(dir: &Path) -> bool {
 }
 
 /// Builds the campaign's profile and base scenario from the command-line arguments.
-fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
+fn campaign(args: &SearchArgs, server: Option<&FuzzedServer>) -> CliResult<Campaign> {
     let mut profile = match Profile::named(&args.profile) {
         Some(_)
             if args.profile == "default" && args.out.as_deref().is_some_and(uses_first_default) =>
@@ -160,19 +180,25 @@ fn campaign(args: &SearchArgs) -> CliResult<Campaign> {
     if let Some(name) = &args.version {
         profile.version = Some(versions::named(name)?.0);
     }
-    let base = args.scenario.as_ref().map(|path| {
-        let file = load::parse(path)?;
-        BaseScenario::of(file).map_err(|error| {
-            let message =
-                format!("cannot use {} as the base scenario for fuzzing", load::name(path));
-            CliError::Usage(message, error.to_string())
-        })
-    });
+    for change in profile.rules.iter().filter(|change| change.rule.is_retired()) {
+        input::warn(&change.rule.retirement_warning());
+    }
+    // A stored campaign keeps the generator that it was started with.
+    if args.out.as_deref().and_then(directory::profile).is_some_and(|it| it.is_first_generator()) {
+        profile.use_first_generator();
+    }
+    if let Some(server) = server {
+        on_server::restrict(server, &mut profile)?;
+    }
+    let base = args.scenario.as_ref().map(|path| base::load(path, &args.set, &profile));
     let mut campaign = Campaign { profile, ground: base.transpose()? };
+    if let Some(server) = server {
+        on_server::check(server, &campaign)?;
+    }
     if args.without.is_some() {
         enable_known_fixes(&mut campaign)?;
     }
-    Ok(campaign)
+    exhaustive::apply(&args.schedules, campaign)
 }
 
 /// Turns on AOF and the fixes for all known weaknesses. Explicit rule overrides take precedence.
@@ -196,28 +222,75 @@ fn enable_known_fixes(campaign: &mut Campaign) -> CliResult<()> {
     Ok(())
 }
 
+/// Prints the report, and saves the full one in the campaign's directory.
 fn report(
-    state: &CampaignState,
+    run: &CampaignRun,
     findings: &[Finding],
-    dir: Option<&CampaignDir>,
+    mut replay: ReplayCommand,
+    is_full: bool,
     out: &mut dyn io::Write,
 ) -> CliResult {
-    let report = FuzzReport { tally: &state.tally, findings };
-    report.write(dir.map(CampaignDir::findings).as_deref(), out)?;
-    Ok(report.worst_new().map_or(ExitStatus::Success, ExitStatus::from))
+    let report = FuzzReport { tally: &run.state.tally, findings };
+    replay.run_args.extend(run.state.server.iter().flat_map(ServerRecord::run_args));
+    let details = run.dir.as_ref().map(|dir| dir.path().join(TEXT_REPORT));
+    let context = ReportContext { replay, details, ..context(&run.campaign, &run.state) };
+    let folder = run.dir.as_ref().map(CampaignDir::findings);
+    if let Some(dir) = &run.dir {
+        let mut text = Vec::new();
+        report.write_full(&context, folder.as_deref(), &mut text)?;
+        dir.write(TEXT_REPORT, &String::from_utf8_lossy(&text))?;
+        dir.write(HTML_REPORT, &page::page_in(report.tally, findings, &context))?;
+    }
+    match is_full {
+        true => report.write_full(&context, folder.as_deref(), out)?,
+        false => report.write_screen(&context, out)?,
+    }
+    Ok(match context.failed_promises.is_empty() {
+        true => report.worst_new().map_or(ExitStatus::Success, ExitStatus::from),
+        false => ExitStatus::Failure,
+    })
+}
+
+/// Returns the context that all forms of the report share.
+fn context(campaign: &Campaign, state: &CampaignState) -> ReportContext {
+    let is_promised =
+        |it: &&Signature| it.is_crash() || campaign.ground.iter().any(|base| base.promises(it));
+    let failed_promises: Vec<Signature> =
+        state.tally.broken.keys().filter(is_promised).cloned().collect();
+    let has_promises = campaign.ground.iter().any(|base| base.has_promises());
+    let notes = match &campaign.profile.exhaustive {
+        _ if state.is_of_earlier_checker() => earlier::NOTE.map(str::to_owned).into(),
+        Some(space) => verdict(space, &state.tally),
+        None if has_promises && failed_promises.is_empty() => {
+            vec!["The scenario's `expect` steps did not fail in any test case.".to_owned()]
+        }
+        None => Vec::new(),
+    };
+    let notes =
+        [state.server.iter().flat_map(|it| it.notes(&state.tally)).collect(), notes].concat();
+    ReportContext { notes, failed_promises, ..ReportContext::default() }
 }
 
 /// Runs `sim fuzz merge`.
 fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
-    let (campaign, state) = directory::merged(&args.from)?;
+    let (campaign, mut state) = directory::merged(&args.from)?;
+    let server = on_server::probe(args.on_server.as_ref())?;
+    let record = ServerRecord::of(server.as_ref(), args.on_server.as_ref());
+    on_server::check_same(&args.from[0], state.server.as_ref(), record.as_ref())?;
+    state.server = record;
     let dir = args.out.as_ref().map(|path| CampaignDir::create(path, &campaign)).transpose()?;
     let jobs = jobs::pool(&args.jobs)?;
-    let mut search = CampaignRun { campaign, state, dir, jobs, signals: Signals::watch() };
-    let (findings, cuts) = search.shrink_failures(None)?;
-    let outcome = report(&search.state, &findings, search.dir.as_ref(), out)?;
+    let mut search = CampaignRun { campaign, server, state, dir, jobs, signals: Signals::watch() };
+    let (findings, cuts) = search.shrink_failures()?;
+    // Any shard can rebuild a finding, because they all have the same settings.
+    let replay = show::command_for_dir(args.out.as_ref().unwrap_or(&args.from[0]));
+    let outcome = report(&search, &findings, replay, args.full, out)?;
     let gaps = search.state.gaps();
     match cuts {
-        Some(interruption) => Err(interruption.error(false, outcome)),
+        Some(interruption) => Err(interruption.error(false)),
+        None if gaps.is_empty() && outcome == ExitStatus::Success => {
+            on_server::check_completed(&search.state.tally).map(|()| outcome)
+        }
         None if gaps.is_empty() => Ok(outcome),
         None => Err(incomplete(&gaps)),
     }
@@ -226,15 +299,22 @@ fn merge(args: &MergeArgs, out: &mut dyn io::Write) -> CliResult {
 /// Runs `sim fuzz report`.
 fn write_report(args: &ReportArgs, out: &mut dyn io::Write) -> CliResult {
     let (campaign, mut state) = directory::merged(std::slice::from_ref(&args.from))?;
-    let path = args.output.clone().unwrap_or_else(|| args.from.join("report.html"));
+    let path = args.output.clone().unwrap_or_else(|| args.from.join(HTML_REPORT));
     let output = OutputFile::at(&path, REPORTS)?;
-    state.begin_shrinking();
     let is_complete = Cell::new(true);
-    let findings = campaign.findings(&state.tally, &mut state.cut, || {
-        is_complete.set(false);
-        false
+    let findings = earlier::findings(&state).unwrap_or_else(|| {
+        state.begin_shrinking();
+        if state.server.is_some() {
+            let (findings, are_all) = FuzzedServer::stored_findings(&state.tally, &mut state.cut);
+            is_complete.set(are_all);
+            return findings;
+        }
+        campaign.findings(&state.tally, &mut state.cut, || {
+            is_complete.set(false);
+            false
+        })
     });
-    let text = page::page(&state.tally, &findings);
+    let text = page::page_in(&state.tally, &findings, &context(&campaign, &state));
     output.write(|file| file.write_all(text.as_bytes()))?;
     writeln!(out, "{}", path.display())?;
     if !is_complete.get() {
@@ -261,21 +341,21 @@ fn incomplete(gaps: &[Gap]) -> CliError {
 /// Runs `sim fuzz shrink`.
 fn shrink_file(args: &ShrinkArgs, out: &mut dyn io::Write) -> CliResult {
     let name = load::name(&args.file);
-    let file = load::parse(&args.file)?;
+    let text = load::text(&args.file)?;
+    load::load_quietly(&args.file, &text, &[])?;
+    let file = sim_scenario::parse(&name, &text, &[]).map_err(CliError::Rejected)?;
+    let file = embed_files(file.clone(), &input::ScenarioFiles::of(&args.file)).unwrap_or(file);
     let plan = trial::load(&file).map_err(CliError::Rejected)?;
-    let verdict = trial::judge(&plan);
-    let expected = trial::expected(&plan);
-    let is_expected = |broken: &&Signature| expected.contains(&broken.invariant);
-    let Some(target) = verdict.broken.iter().find(is_expected) else {
-        let hint = "to be shrunk, a scenario must violate an invariant that its last `expect invariants` step checks";
-        return Err(CliError::usage(format!("{name} does not violate any invariant"), hint));
+    let Some(target) = &trial::first_failure(&plan) else {
+        let message = format!("{name} does not violate any invariant or expectation");
+        let hint = "to be shrunk, a scenario must fail an `expect` step, or violate an invariant that its last `expect invariants` step checks";
+        return Err(CliError::usage(message, hint));
     };
-    // If shrinking fails, retry without the injected defects.
-    let shrunk = jobs::pool(&args.jobs)?.install(|| {
-        let without_defects = || shrink::shrink(&trial::without_defects(&file)?, target);
-        shrink::shrink(&file, target).or_else(without_defects)
-    });
-    let file = shrunk.map_or(file, |shrunk| shrunk.file);
-    out.write_all(replay::annotated(&file, target).as_bytes())?;
+    let shrunk = jobs::pool(&args.jobs)?.install(|| shrink::shrink(&file, target));
+    let text = match shrunk {
+        Some(shrunk) => replay::diagnosed(&shrunk, target),
+        None => replay::annotated(&file, target),
+    };
+    out.write_all(text.as_bytes())?;
     Ok(ExitStatus::Success)
 }

@@ -5,8 +5,10 @@
 mod catalogue;
 mod debugging;
 mod measure;
+mod properties;
 mod random;
 mod run;
+mod search;
 mod story;
 mod upstream;
 

@@ -5,15 +5,19 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use crate::fuzz::coverage::Reached;
+pub use crate::fuzz::promise::broken_promises;
+use crate::fuzz::promise::is_promise;
 use crate::fuzz::signature::Signature;
+use crate::fuzz::trigger::EventLog;
 use sim_engine::invariants::{Invariant, Report};
-use sim_engine::world::Observer;
-use sim_runner::runner::record::{Ending, Silence};
-use sim_runner::runner::{self, LateSeed, Options};
+use sim_engine::world::observe::{Observer, Record, Wants};
+use sim_runner::runner::record::{Ending, Silence, Summary};
+use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
+use sim_store::id::Ids;
 use sim_store::time::{EventId, Time};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +45,23 @@ pub(super) fn read(text: &str) -> Result<Plan, Box<Rejected>> {
     sim_scenario::load("plan.toml", text.as_bytes(), &[])
 }
 
+pub(super) fn parse(text: &str) -> Option<ScenarioFile> {
+    sim_scenario::parse("plan.toml", text.as_bytes(), &[]).ok()
+}
+
+/// Validates the settings of a scenario, ignoring its steps, workloads and lesson.
+pub(super) fn load_nodes(file: &ScenarioFile) -> Option<Plan> {
+    let settings = ScenarioFile { workload: Vec::new(), lesson: None, ..file.clone() };
+    sim_scenario::load_settings(settings).ok()
+}
+
+/// Returns a copy of `plan` that does not stop at a violated invariant.
+pub(super) fn without_invariant_steps(plan: &Plan) -> Plan {
+    let mut plan = plan.clone();
+    plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
+    plan
+}
+
 /// Returns the invariants named by the last `expect invariants` step, or all invariants if there is
 /// no such step.
 #[must_use]
@@ -65,83 +86,119 @@ pub fn without_defects(file: &ScenarioFile) -> Option<ScenarioFile> {
     (fixed != *file).then_some(fixed)
 }
 
-/// Returns a copy of `file` without rule overrides, or `None` if it has none.
-pub(super) fn without_changed_rules(file: &ScenarioFile) -> Option<ScenarioFile> {
-    let mut baseline = file.clone();
-    baseline.cluster.as_mut()?.value.rules.take()?;
-    Some(baseline)
-}
-
 /// Runs a test case, stopping early once the cluster is quiescent.
 #[must_use]
 pub fn judge(plan: &Plan) -> TrialResult {
-    run(plan, true)
+    run(plan, &options(true)).0
+}
+
+/// Like [`judge`], but also reports each failed `expect` step as a broken promise. A test case with
+/// promises never stops early, because they must see the same state as in `sim run`.
+#[must_use]
+pub fn judge_with_promises(plan: &Plan) -> TrialResult {
+    judge_and_log(plan).0
+}
+
+/// Like [`judge_with_promises`], but also returns the events of the run.
+pub(super) fn judge_and_log(plan: &Plan) -> (TrialResult, EventLog) {
+    if !plan.steps.iter().any(|planned| is_promise(&planned.step)) {
+        let (result, _, log) = run(plan, &options(true));
+        return (result, log);
+    }
+    let mut last = None;
+    let promises = broken_promises(plan, |plan| {
+        let (result, summary, log) = run(plan, &options(false));
+        last = Some((result, log));
+        summary
+    });
+    let (mut result, log) = last.expect("`broken_promises` runs the plan at least once");
+    result.broken.extend(promises);
+    (result, log)
+}
+
+/// Like [`judge`], but stops at `until` and also returns the events of the run.
+pub(super) fn judge_until(plan: &Plan, until: Option<Time>) -> (TrialResult, EventLog) {
+    let (result, _, log) = run(plan, &Options { until, ..options(true) });
+    (result, log)
+}
+
+/// Returns the promise at which `sim run` stops, or else the first violation of an [`expected`]
+/// invariant.
+#[must_use]
+pub fn first_failure(plan: &Plan) -> Option<Signature> {
+    let (result, summary, _) = run(plan, &options(false));
+    let failure = summary.failure.filter(|_| summary.ending == Ending::Unexpected);
+    let failed = failure.and_then(|failure| plan.steps.iter().find(|it| it.span == failure.span));
+    if let Some(promise) = failed.filter(|planned| is_promise(&planned.step)) {
+        return Some(Signature::of_promise(&promise.text));
+    }
+    let expected = expected(plan);
+    result.broken.into_iter().find(|it| expected.iter().any(|&invariant| it.violates(invariant)))
 }
 
 /// Runs a test case to the end of its script, as `sim run` does.
 #[must_use]
 pub fn judge_to_the_end(plan: &Plan) -> TrialResult {
-    run(plan, false)
+    run(plan, &options(false)).0
 }
 
 /// Returns the `targets` that [`judge`] would report. Stops early once all of them have occurred.
 pub(super) fn triggered(plan: &Plan, targets: &[&Signature]) -> BTreeSet<Signature> {
-    run_for(plan, targets, options(true), None).broken
-}
-
-/// Returns true if `plan` triggers `target` when it is reseeded partway through the run.
-pub(super) fn violates_with(plan: &Plan, target: &Signature, late_seed: LateSeed) -> bool {
-    !run_for(plan, &[target], options(true), Some(late_seed)).broken.is_empty()
+    run_for(plan, targets, options(true)).broken
 }
 
 /// Returns true if both [`judge`] and [`judge_to_the_end`] would report `target` by the time
 /// `until`.
 pub(super) fn violates(plan: &Plan, target: &Signature, until: Option<Time>) -> bool {
-    let run =
-        |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) }, None);
+    let run = |ends_at_rest| run_for(plan, &[target], Options { until, ..options(ends_at_rest) });
     let early = run(true);
     // Both runs are identical until the first one stops early. If the violation occurred before
     // then, skip the second run.
-    !early.broken.is_empty() && (early.is_cut_short || !run(false).broken.is_empty())
+    !early.broken.is_empty() && (early.is_final || !run(false).broken.is_empty())
 }
 
 /// Returns when `plan` triggers `target`, or `None` if it never does. Returns `Some(None)` if the
 /// violation is a missed deadline rather than a specific event.
 pub(super) fn violation_time(plan: &Plan, target: &Signature) -> Option<Option<Time>> {
+    if target.promise().is_some() {
+        return violates(plan, target, None).then_some(None);
+    }
     let is_broken = |report: &Report| report.violations().any(|it| target.is_of(it));
     let report = runner::run_until_violation(plan, &options(true), None, &is_broken).report?;
     let violation = report.violations().find(|violation| target.is_of(violation))?;
     Some((violation.event != EventId::OUTSIDE).then_some(violation.at))
 }
 
-/// Returns the number of events in a run of `plan`.
-pub(super) fn event_count(plan: &Plan) -> u64 {
-    runner::run(plan, &options(true), &mut Silence).summary.stats.events
-}
-
 /// The result of a run that looks only for specific violations.
 struct TargetedRun {
     /// The target violations that occurred.
     broken: BTreeSet<Signature>,
-    /// Whether the run stopped early because all targets had occurred.
-    is_cut_short: bool,
+    /// Whether a run to the end of the script would report the same targets.
+    is_final: bool,
 }
 
-fn run_for(
-    plan: &Plan,
-    targets: &[&Signature],
-    options: Options,
-    late_seed: Option<LateSeed>,
-) -> TargetedRun {
+fn run_for(plan: &Plan, targets: &[&Signature], options: Options) -> TargetedRun {
+    if targets.iter().any(|target| target.promise().is_some()) {
+        let options = Options { ends_at_rest: false, ..options };
+        let mut report = None;
+        let mut broken = broken_promises(plan, |plan| {
+            let finished = runner::run_until_violation(plan, &options, None, &|_| false);
+            report = finished.report;
+            finished.summary
+        });
+        broken.extend(report.iter().flat_map(Report::violations).map(Signature::of));
+        broken.retain(|signature| targets.contains(&signature));
+        return TargetedRun { broken, is_final: true };
+    }
     let is_broken =
         |report: &Report, target: &Signature| report.violations().any(|it| target.is_of(it));
     let is_enough = |report: &Report| targets.iter().all(|target| is_broken(report, target));
-    let finished = runner::run_until_violation(plan, &options, late_seed, &is_enough);
+    let finished = runner::run_until_violation(plan, &options, None, &is_enough);
     let report = finished.report.unwrap_or_default();
     let broken = targets.iter().copied().filter(|target| is_broken(&report, target));
     TargetedRun {
         broken: broken.cloned().collect(),
-        is_cut_short: finished.summary.ending == Ending::Unheard,
+        is_final: finished.summary.ending == Ending::Unheard,
     }
 }
 
@@ -149,20 +206,30 @@ fn options(ends_at_rest: bool) -> Options {
     Options { judged: true, without_logs: true, ends_at_rest, ..Options::default() }
 }
 
-/// Runs `plan` with an extra observer and returns the invariant report.
-pub(super) fn watch(plan: &Plan, observer: Box<dyn Observer>) -> Report {
-    let finished = runner::run_watched(plan, &options(true), &mut Silence, Some(observer));
-    finished.report.unwrap_or_default()
+/// Counts the protocol decisions of a run and logs its events.
+#[derive(Default)]
+struct TrialObserver(Reached, EventLog);
+
+impl Observer for TrialObserver {
+    fn wants(&self) -> Wants {
+        self.0.wants().or(self.1.wants())
+    }
+
+    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        self.0.record(record, ids);
+        self.1.record(record, ids);
+    }
 }
 
-fn run(plan: &Plan, ends_at_rest: bool) -> TrialResult {
-    let options = options(ends_at_rest);
-    let reached = Rc::new(RefCell::new(Reached::default()));
-    let observer = Some(Box::new(Rc::clone(&reached)) as Box<dyn Observer>);
-    let finished = runner::run_watched(plan, &options, &mut Silence, observer);
+fn run(plan: &Plan, options: &Options) -> (TrialResult, Summary, EventLog) {
+    let observer = Rc::new(RefCell::new(TrialObserver::default()));
+    let finished =
+        runner::run_watched(plan, options, &mut Silence, Some(Box::new(Rc::clone(&observer))));
+    let TrialObserver(reached, log) = observer.take();
     let report = finished.report.unwrap_or_default();
     let broken = report.violations().map(Signature::of).collect();
-    TrialResult { ending: finished.summary.ending, broken, report, reached: reached.take() }
+    let ending = finished.summary.ending;
+    (TrialResult { ending, broken, report, reached }, finished.summary, log)
 }
 
 #[cfg(test)]

@@ -30,6 +30,10 @@ impl Servers {
         match *self {}
     }
 
+    pub fn default_hash(&self) -> u64 {
+        match *self {}
+    }
+
     pub fn title(&self, _: &Plan) -> String {
         match *self {}
     }
@@ -57,6 +61,16 @@ pub fn run(
 }
 
 pub use run as run_coarse;
+
+pub fn run_variant(
+    _: &Plan,
+    _: &Plan,
+    servers: &Servers,
+    _: &Options,
+    _: &mut dyn Sink,
+) -> Result<RealFinished, RunError> {
+    match *servers {}
+}
 
 pub fn run_with_stop(
     _: &Plan,

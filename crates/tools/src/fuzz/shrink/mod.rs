@@ -21,8 +21,12 @@
 //! that seed and the loop restarts. Otherwise, shrinking is done, and [`cause`](super::cause)
 //! analyses the result.
 //!
-//! A candidate must also preserve the original cause. If the violation depended on an injected
-//! defect or a rule override, the candidate must pass when the defect or override is removed.
+//! A candidate must also stay in the class of the original failure (`FailureClass`). Otherwise, a
+//! rare bug could shrink to a common weakness with the same signature, or a lost shard to one lost
+//! write.
+//!
+//! A promise is a statement about one cluster, so its size and settings are kept. `promise` rejects
+//! the candidates that break it trivially.
 //!
 //! Candidates run in parallel, but the first successful candidate in proposal order is always
 //! chosen, so the result is deterministic.
@@ -30,8 +34,8 @@
 mod added;
 mod candidate;
 mod nodes;
-#[cfg(all(feature = "servers", unix))]
 mod predicate;
+mod promise;
 mod renumber;
 mod settings;
 mod times;
@@ -39,24 +43,32 @@ mod times;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
+pub(super) use predicate::shrink_violation_while;
 #[cfg(all(feature = "servers", unix))]
 pub(crate) use predicate::shrink_while;
 
 use crate::fuzz::cause::{ViolationCause, ViolationOrigin};
-use crate::fuzz::change::custom_override_reverts;
 use crate::fuzz::evidence::own_seed_and_others;
 use crate::fuzz::find_first::find_first;
+use crate::fuzz::harm;
+use crate::fuzz::on_server::ServerEvidence;
+use crate::fuzz::promise::is_promise;
 use crate::fuzz::shrink::candidate::{ParsedCase, ParsedStep};
+use crate::fuzz::shrink::promise::PromiseGuard;
 use crate::fuzz::signature::Signature;
+use crate::fuzz::triage::{FailureClass, HarmClass};
 use crate::fuzz::trial;
-use sim_engine::invariants::Invariant;
+use sim_engine::invariants::{Harm, Invariant};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
+use sim_scenario::plan::Plan;
 use sim_scenario::step::{Entry, Step};
 use sim_store::time::{Span, Time};
 
 /// The number of extra seeds to try before rejecting a candidate.
 const SEEDS: u64 = 6;
+/// The number of steps up to which a test case counts as short, including the final wait and check.
+const SHORT: usize = 6;
 /// How long a candidate may run past the time of the original violation. Most candidates pass, so
 /// stopping them early saves a lot of time.
 const DEADLINE_SLACK: Span = Span::secs(3);
@@ -70,27 +82,44 @@ pub struct Shrunk {
     pub cause: ViolationCause,
     /// The versions affected by the violation.
     pub versions: Vec<&'static str>,
+    /// The harm of running `file` to its end.
+    pub harm: Harm,
+    /// The run of `file` on a real server, if it was shrunk there.
+    pub on_server: Option<ServerEvidence>,
 }
 
 /// Shrinks `file` as far as possible while it still triggers `target`.
 ///
-/// Returns `None` if `file` does not trigger `target`. Also returns `None` if `file` has injected
-/// defects but triggers `target` even without them.
+/// Returns `None` if `file` does not trigger `target`.
 #[must_use]
 pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
-    let goal =
-        ShrinkGoal { target, until: None, needs_changed_rules: false, tried: &Mutex::default() };
+    let tried = Mutex::default();
+    let goal = ShrinkGoal::new(target, &tried);
     let file = goal.with_some_seed(file)?;
-    let needs_changed_rules =
-        has_changed_rules(&file) && goal.passes_without(&file, trial::without_changed_rules);
-    let violated_at =
-        trial::load(&file).ok().and_then(|plan| trial::violation_time(&plan, target)?);
-    let until = violated_at.map(|at| at + DEADLINE_SLACK);
-    ShrinkGoal { until, needs_changed_rules, tried: &Mutex::default(), ..goal }.shrink(file)
+    let plan = trial::load(&file).ok()?;
+    let (guard, class) = (PromiseGuard::of(&plan, target), FailureClass::of(&plan, target));
+    let until = trial::violation_time(&plan, target).flatten().map(|at| at + DEADLINE_SLACK);
+    // The harm is only known at the end of a run.
+    let until = until.filter(|_| class.harm == HarmClass::Minor);
+    let (guard, class) = (guard.as_ref(), Some(&class));
+    let search = |runs_to_the_end| {
+        let tried = &Mutex::default();
+        ShrinkGoal { target, until, class, guard, runs_to_the_end, tried }.search(&file)
+    };
+    // `sim run` replays the result to its end, and a few violations go away by then. Checking every
+    // candidate for that is only worthwhile if the first result turns out to be one of them.
+    let (mut plan, proposals) =
+        search(false).filter(|(plan, _)| goal.violates(&plan.file())).or_else(|| search(true))?;
+    let ViolationOrigin { cause, versions } = ViolationOrigin::of(&plan.file(), target);
+    name_the_invariant(&mut plan, target);
+    let file = plan.file();
+    let harm = harm::of_scenario(&file);
+    Some(Shrunk { file, proposals, cause, versions, harm, on_server: None })
 }
 
-fn has_changed_rules(file: &ScenarioFile) -> bool {
-    trial::load(file).is_ok_and(|plan| !custom_override_reverts(&plan).is_empty())
+/// Returns true if `file` triggers `target` with its own seed or one of a few others.
+pub(super) fn reproduces(file: &ScenarioFile, target: &Signature) -> bool {
+    ShrinkGoal::new(target, &Mutex::default()).with_some_seed(file).is_some()
 }
 
 /// The conditions that every accepted candidate must satisfy.
@@ -100,17 +129,25 @@ struct ShrinkGoal<'a> {
     /// When to stop running a candidate. `None` if the violation is a missed deadline rather than a
     /// specific event.
     until: Option<Time>,
-    /// If true, a candidate is only accepted if the violation depends on its rule overrides.
-    needs_changed_rules: bool,
+    /// The class of the original failure.
+    class: Option<&'a FailureClass>,
+    /// The extra conditions that apply if the target is a promise.
+    guard: Option<&'a PromiseGuard<'a>>,
+    /// Whether the violation must also show in a run that does not stop early.
+    runs_to_the_end: bool,
     /// Caches whether each candidate triggered the violation, keyed by its text. Later passes
     /// propose many of the same candidates again.
     tried: &'a Mutex<BTreeMap<String, bool>>,
 }
 
-impl ShrinkGoal<'_> {
-    /// Runs the passes to a fixed point, then determines the cause of the result.
-    fn shrink(self, file: ScenarioFile) -> Option<Shrunk> {
-        let plan = ParsedCase::new(&file)?;
+impl<'a> ShrinkGoal<'a> {
+    fn new(target: &'a Signature, tried: &'a Mutex<BTreeMap<String, bool>>) -> ShrinkGoal<'a> {
+        ShrinkGoal { target, until: None, class: None, guard: None, runs_to_the_end: true, tried }
+    }
+
+    /// Runs the passes to a fixed point. Returns the result and the number of proposals.
+    fn search(self, file: &ScenarioFile) -> Option<(ParsedCase, u64)> {
+        let plan = ParsedCase::new(file)?;
         let mut search = ShrinkSearch { plan, goal: self, proposals: 0, with_other_seeds: false };
         // One pass can create opportunities for another, so repeat until no pass makes progress.
         // Other seeds make each rejected candidate several times more expensive, so try them last,
@@ -122,45 +159,24 @@ impl ShrinkGoal<'_> {
                 while search.pass() {}
             }
             search.with_other_seeds = true;
-            if !search.pass() {
+            if !self.is_worth_other_seeds(&search.plan) || !search.pass() {
                 break;
             }
             search.with_other_seeds = false;
         }
-        let ShrinkSearch { mut plan, proposals, .. } = search;
-        let ViolationOrigin { cause, versions } = ViolationOrigin::of(&plan.file(), self.target);
-        name_the_invariant(&mut plan, self.target);
-        Some(Shrunk { file: plan.file(), proposals, cause, versions })
+        Some((search.plan, search.proposals))
+    }
+
+    /// Returns false for a short test case that seems to show a known weakness. Most findings are
+    /// of this kind, and the round with other seeds costs as much as all earlier rounds.
+    fn is_worth_other_seeds(self, plan: &ParsedCase) -> bool {
+        plan.steps.len() > SHORT || self.class.is_none_or(|class| class.triggers.is_empty())
     }
 
     /// Tries a few seeds, and returns a copy of `file` with the first one that triggers the
-    /// violation. Returns `None` if none does, or if that seed triggers it for a different reason.
+    /// violation.
     fn with_some_seed(self, file: &ScenarioFile) -> Option<ScenarioFile> {
-        let found = with_few_seeds(file).find(|file| self.violates(file))?;
-        self.keeps_its_cause(&found).then_some(found)
-    }
-
-    fn accepts(self, file: &ScenarioFile) -> bool {
-        self.violates(file) && self.keeps_its_cause(file)
-    }
-
-    /// Returns true if the violation still depends on the injected defects or rule overrides.
-    /// Unmodified nodes can produce the same signature through an unrelated race.
-    fn keeps_its_cause(self, file: &ScenarioFile) -> bool {
-        self.passes_without(file, trial::without_defects)
-            && (!self.needs_changed_rules
-                || self.passes_without(file, trial::without_changed_rules))
-    }
-
-    /// Applies `without` to `file`, and returns true if the result passes with several seeds. Also
-    /// returns true if there was nothing to remove.
-    fn passes_without(
-        self,
-        file: &ScenarioFile,
-        without: fn(&ScenarioFile) -> Option<ScenarioFile>,
-    ) -> bool {
-        without(file)
-            .is_none_or(|baseline| !with_few_seeds(&baseline).any(|file| self.violates(&file)))
+        with_few_seeds(file).find(|file| self.violates(file))
     }
 
     fn violates(self, file: &ScenarioFile) -> bool {
@@ -168,13 +184,23 @@ impl ShrinkGoal<'_> {
         let tried = || self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         let known = tried().get(&text).copied();
         known.unwrap_or_else(|| {
-            // An invalid candidate counts as passing. `trial::violates` also checks a full-length
-            // run, because that is how `sim run` will replay the result.
-            let breaks = trial::read(&text)
-                .is_ok_and(|plan| trial::violates(&plan, self.target, self.until));
-            tried().insert(text, breaks);
-            breaks
+            // An invalid candidate counts as passing.
+            let is_accepted = trial::read(&text).is_ok_and(|plan| self.accepts(&plan));
+            tried().insert(text, is_accepted);
+            is_accepted
         })
+    }
+
+    fn accepts(self, plan: &Plan) -> bool {
+        let ShrinkGoal { target, until, .. } = self;
+        let Some(class) = self.class else { return trial::violates(plan, target, until) };
+        if let Some(guard) = self.guard {
+            return guard.accepts(plan) && class.admits(&FailureClass::of(plan, target));
+        }
+        let (result, log) = trial::judge_until(plan, until);
+        result.broken.contains(target)
+            && class.admits(&FailureClass::of_run(plan, target, &result.report, &log))
+            && (!self.runs_to_the_end || trial::violates(plan, target, until))
     }
 }
 
@@ -195,11 +221,13 @@ impl ShrinkSearch<'_> {
     /// Runs each pass once. The passes that save the most simulation time go first. Returns true if
     /// any candidate was accepted.
     fn pass(&mut self) -> bool {
-        let mut is_smaller = self.accept_first(settings::without_clients(&self.plan));
+        let may_change_cluster = self.goal.guard.is_none();
+        let mut is_smaller = self.accept_first(without_other_checks(&self.plan, self.goal.target));
+        is_smaller |= self.accept_first(settings::without_clients(&self.plan));
         is_smaller |= self.drop_steps();
-        is_smaller |= self.accept_repeatedly(nodes::smaller);
+        is_smaller |= may_change_cluster && self.accept_repeatedly(nodes::smaller);
         is_smaller |= self.accept_repeatedly(added::fewer);
-        is_smaller |= self.accept_repeatedly(settings::simpler);
+        is_smaller |= may_change_cluster && self.accept_repeatedly(settings::simpler);
         is_smaller
     }
 
@@ -210,7 +238,7 @@ impl ShrinkSearch<'_> {
             let file = plan.file();
             let found = match self.with_other_seeds {
                 true => self.goal.with_some_seed(&file)?,
-                false => self.goal.accepts(&file).then_some(file)?,
+                false => self.goal.violates(&file).then_some(file)?,
             };
             let mut plan = plan.clone();
             plan.settings.seed = found.seed;
@@ -232,18 +260,23 @@ impl ShrinkSearch<'_> {
     fn drop_steps(&mut self) -> bool {
         let mut is_smaller = false;
         let mut size = self.plan.steps.len().div_ceil(2);
+        // The chunks before `start` have been tried at this size.
+        let mut start = 0;
         while size > 0 {
-            let steps = &self.plan.steps;
+            let steps = self.plan.steps.clone();
             let without = |from: usize| {
                 let (before, after) = (&steps[..from], &steps[from + size..]);
                 self.plan.with_steps([before, after].concat())
             };
-            // Always keep the last step, which checks the invariants.
-            let proposals = (0..steps.len().saturating_sub(size)).step_by(size).map(without);
+            // If the target is an invariant, keep the last step, which checks it.
+            let end = steps.len() + usize::from(self.goal.guard.is_some());
+            let proposals = (start..end.saturating_sub(size)).step_by(size).map(without);
             if self.accept_first(proposals.collect()) {
                 is_smaller = true;
+                start =
+                    steps.iter().zip(&self.plan.steps).take_while(|(old, new)| old == new).count();
             } else {
-                size /= 2;
+                (size, start) = (size / 2, 0);
             }
         }
         is_smaller
@@ -256,6 +289,18 @@ impl ShrinkSearch<'_> {
         }
         is_smaller
     }
+}
+
+/// Returns a candidate without the `expect` steps that do not check `target`, if there are any.
+fn without_other_checks(plan: &ParsedCase, target: &Signature) -> Vec<ParsedCase> {
+    let is_other = |step: &ParsedStep| match (step.step(), target.promise()) {
+        (Some(Step::ExpectInvariants(_)), promise) => promise.is_some(),
+        (Some(other), promise) => is_promise(other) && promise != Some(step.text()),
+        (None, _) => false,
+    };
+    let steps: Vec<_> = plan.steps.iter().filter(|step| !is_other(step)).cloned().collect();
+    let is_smaller = (1..plan.steps.len()).contains(&steps.len());
+    is_smaller.then(|| plan.with_steps(steps)).into_iter().collect()
 }
 
 /// Returns candidates with simpler durations in the step at index `at`.
@@ -308,6 +353,6 @@ mod tests {
         let cluster = format!("nodes = '''\n{listing}'''");
         let (plan, _) = read_on(&cluster, "after 3568ms kill cache-1:6379 for 6379ms");
         let simpler = with_simpler_times(&plan, 0);
-        assert_eq!(simpler[0].steps[0].text(), "after 10s kill cache-1:6379 for 6379ms");
+        assert_eq!(simpler[0].steps[0].text(), "after 3s kill cache-1:6379 for 6379ms");
     }
 }

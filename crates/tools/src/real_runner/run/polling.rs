@@ -4,6 +4,7 @@
 //! is therefore queried after a turn, immediately if it has logged something, and otherwise at a
 //! limited rate. Polling is needed because some changes, such as PFAIL, are not logged.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::real_runner::run::nodes::{NodeState, RealNodes};
@@ -13,21 +14,30 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::interpreter::info_field;
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::Step;
 use sim_store::resp::{Args, Reply, args};
+use sim_store::text::log::Level;
 use sim_store::time::{Span, Time};
 
 /// The minimum interval between two queries of a node while changes are likely. This bounds the
 /// error of event times.
 const ACTIVE_INTERVAL: Span = Span::millis(20);
+/// Replaces [`ACTIVE_INTERVAL`] in a scenario that checks properties. Their bounds are seconds, the
+/// important changes are logged, and frequent queries would cost more than the servers' own work.
+const RELAXED_INTERVAL: Span = Span::millis(400);
 /// The interval once the cluster is quiescent.
 const QUIET_INTERVAL: Span = Span::secs(1);
 
 pub(super) struct Polling {
-    commands: [Args; 2],
+    commands: [Args; 3],
     nodes: Vec<NodePolling>,
     /// How long changes remain likely after a fault, an admin command or another change.
     aftermath: Span,
     active_until: Time,
+    active_interval: Span,
+    /// The time until which the script is waiting for a change.
+    watched_until: Time,
     /// With delay or loss, a node can become suspect at any time. A cut has a steady state.
     has_erratic_paths: bool,
     /// Increases whenever the result of a condition may have changed.
@@ -39,17 +49,21 @@ struct NodePolling {
     last_query: Time,
     /// True if the node has had a turn since its last query.
     is_stale: bool,
+    last_reply: Time,
 }
 
 impl Polling {
     pub(super) fn new(states: &[NodeState]) -> Polling {
         let timeout = states.iter().filter_map(|state| state.node_timeout).max();
+        let [info, nodes] = NodeSnapshot::commands();
         Polling {
-            commands: NodeSnapshot::commands(),
+            commands: [info, nodes, args(["ROLE"])],
             nodes: vec![NodePolling::default(); states.len()],
             // A silent peer is pinged after half a timeout, and flagged one timeout later.
             aftermath: timeout.unwrap_or_default().times(2) + QUIET_INTERVAL,
             active_until: Time::ZERO,
+            active_interval: ACTIVE_INTERVAL,
+            watched_until: Time::ZERO,
             has_erratic_paths: false,
             version: 0,
         }
@@ -57,7 +71,11 @@ impl Polling {
 
     fn due(&self, node: &NodePolling) -> Option<Time> {
         let is_active = self.has_erratic_paths || node.last_query < self.active_until;
-        let interval = if is_active { ACTIVE_INTERVAL } else { QUIET_INTERVAL };
+        let interval = match is_active {
+            _ if node.last_query < self.watched_until => ACTIVE_INTERVAL,
+            true => self.active_interval,
+            false => QUIET_INTERVAL,
+        };
         node.is_stale.then_some(node.last_query + interval)
     }
 }
@@ -72,19 +90,26 @@ impl RealNodes {
         self.polling.aftermath = Span::ZERO;
     }
 
+    /// Queries only as often as the property checks need, if the plan has a step for them. Nodes
+    /// that do not log their resyncs still have to be polled closely.
+    pub(super) fn poll_as_needed_by(&mut self, plan: &Plan) {
+        let is_check = |it: &PlannedStep| matches!(it.step, Step::ExpectInvariants(_));
+        if plan.steps.iter().any(is_check)
+            && plan.nodes.iter().all(|node| node.config.loglevel <= Level::Notice)
+        {
+            self.polling.active_interval = RELAXED_INTERVAL;
+        }
+    }
+
     /// Keeps the queries frequent for the time being, because the script is waiting for a change.
     pub(super) fn watch_closely(&mut self) {
-        self.stay_active(QUIET_INTERVAL);
+        self.polling.watched_until = self.now() + QUIET_INTERVAL;
     }
 
     /// Makes the queries frequent until the effects of an event have died down.
     pub(super) fn note_activity(&mut self) {
         self.polling.version += 1;
-        self.stay_active(self.polling.aftermath);
-    }
-
-    fn stay_active(&mut self, span: Span) {
-        self.polling.active_until = self.polling.active_until.max(self.now() + span);
+        self.polling.active_until = self.now() + self.polling.aftermath;
     }
 
     pub(super) fn note_fault(&mut self) {
@@ -136,9 +161,19 @@ impl RealNodes {
         let replies = self.call(node, &self.polling.commands);
         let phase = &mut self.states[node.index()].phase;
         match replies.as_deref() {
-            Some([info, nodes]) => {
+            Some([info, nodes, role]) => {
                 *phase = Running;
+                let last = std::mem::replace(&mut self.polling.nodes[node.index()].last_reply, now);
+                if status == Blocked {
+                    self.record(TraceEvent::Stalled(node, now.since(last)));
+                }
+                // A link that is up must never appear to belong to another master.
+                let master = synced_master(role).and_then(|address| self.node_at(address));
+                if master != self.states[node.index()].master_link {
+                    self.set_master_link(node, None);
+                }
                 self.update_snapshot(node, info, nodes);
+                self.set_master_link(node, master);
                 if self.states[node.index()].is_loading {
                     self.check_loaded(node);
                 }
@@ -147,6 +182,12 @@ impl RealNodes {
             _ => {}
         }
         self.collect();
+    }
+
+    fn set_master_link(&mut self, node: NodeNo, master: Option<NodeNo>) {
+        if std::mem::replace(&mut self.states[node.index()].master_link, master) != master {
+            self.record(TraceEvent::MasterLink { node, up: master.is_some() });
+        }
     }
 
     fn update_snapshot(&mut self, node: NodeNo, info: &Reply, nodes: &Reply) {
@@ -199,9 +240,18 @@ impl RealNodes {
         if replies.first().is_some_and(|it| it.error().is_none_or(|it| !it.starts_with("LOADING")))
         {
             self.states[node.index()].is_loading = false;
+            self.record(TraceEvent::Loaded(node));
             self.data_changes.push(Cause::Restart(node));
         }
     }
+}
+
+/// Returns the master's address from a replica's reply to ROLE, if the replica has synced.
+fn synced_master(role: &Reply) -> Option<SocketAddr> {
+    let Reply::Array(fields) = role else { return None };
+    let [_, ip, Reply::Int(port), state, _] = &fields[..] else { return None };
+    let address = SocketAddr::new(ip.text()?.parse().ok()?, u16::try_from(*port).ok()?);
+    (state.text()? == "connected").then_some(address)
 }
 
 /// Compares two replies to CLUSTER NODES, except for the times of the last ping and pong. It also

@@ -1,0 +1,40 @@
+//! Links each notice to the command or process start that caused it.
+
+use crate::invariants::per_node::PerNode;
+use crate::world::observe::RecordPayload;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::AdminCommand;
+
+/// The cause of a batch of notices.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct NoticeTrigger {
+    /// The administrative command that the node is executing.
+    pub(crate) order: Option<AdminCommand>,
+    /// Whether the notices describe the state that the node loaded at startup.
+    pub(crate) is_start: bool,
+}
+
+/// The trigger of each node's current batch.
+#[derive(Debug, Default)]
+pub(super) struct NoticeTriggers(PerNode<NoticeTrigger>);
+
+impl NoticeTriggers {
+    /// Returns the trigger of a record. Must be called for every record.
+    pub(super) fn of(&mut self, what: &RecordPayload<'_>) -> NoticeTrigger {
+        match *what {
+            RecordPayload::Started { node, .. } => *self.0.of(node) = NoticeTrigger::default(),
+            RecordPayload::Notice { node, notice } => {
+                let current = self.0.of(node);
+                match notice {
+                    Notice::Ordered(order) => current.order = Some(order),
+                    Notice::Myself(_) if current.order.is_none() => current.is_start = true,
+                    Notice::AllTold => return std::mem::take(current),
+                    _ => {}
+                }
+                return *current;
+            }
+            _ => {}
+        }
+        NoticeTrigger::default()
+    }
+}
