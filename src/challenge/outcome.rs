@@ -66,8 +66,8 @@ fn last_change(story: &Story<'_>, timeline: &Timeline) -> Time {
     rows.chain(states.map(|event| event.at)).fold(story.began, Time::max)
 }
 
-/// Returns a time from which a goal step that passed at the end of the run would have passed too.
-/// If the recorded events do not determine the step's result, this is the end of the run.
+/// Returns the time by which a passing goal step was satisfied. Falls back to the end of the run
+/// for steps that cannot be evaluated from the recorded events.
 fn met_since(story: &Story<'_>, step: &Step, settled: Time) -> Time {
     match step {
         Step::StopWorkload(_) => story.began,

@@ -5,7 +5,7 @@ use std::mem;
 
 use crate::cli::watch::FAINT;
 
-/// A writer that breaks pages between paragraphs. Text is held back until the next flush.
+/// A pager that pauses between paragraphs. Output is buffered until the next flush.
 pub(super) struct LessonPager<'o> {
     out: &'o mut dyn Write,
     /// The height of the terminal, or `None` to disable paging.

@@ -46,7 +46,7 @@ impl Player {
         }
     }
 
-    /// Creates a player for a lesson that starts playing at `position`.
+    /// Creates a lesson player, starting at `position`.
     pub(super) fn in_lesson(position: PlaybackPosition) -> Player {
         let viewport = Viewport { position, ..Viewport::default() };
         Player { viewport, is_in_lesson: true, ..Player::new() }

@@ -34,12 +34,12 @@ impl<'r> StillPrinter<'r> {
         StillPrinter { run, playback: Playback::of(run.story), lanes: run.lanes(columns), columns }
     }
 
-    /// Prints the frame at a time, with the title and the legend.
+    /// Prints the frame for time `at`, with the title and the legend.
     pub(in crate::cli) fn frame(&mut self, at: Time, out: &mut dyn Write) -> io::Result<()> {
         write_lines(&self.lines(at, false), out)
     }
 
-    /// Prints the frame at a time, without the title and the legend.
+    /// Prints the frame for time `at`, without the title and the legend.
     pub(in crate::cli) fn excerpt(&mut self, at: Time, out: &mut dyn Write) -> io::Result<()> {
         write_lines(&self.lines(at, true), out)
     }

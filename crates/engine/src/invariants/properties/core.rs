@@ -89,8 +89,7 @@ fn largest_clique(
     masters: &BTreeSet<NodeIx>,
     state: &ObservedState,
 ) -> BTreeMap<NodeIx, NodeNo> {
-    // Peers can drop and add a forgotten node again and again, so it must not displace a stable
-    // member.
+    // Membership can flap after CLUSTER FORGET, so prefer nodes that were never forgotten.
     let is_stable_master = |id: &NodeIx| masters.contains(id) && !state.operator.is_removed(*id);
     nodes.sort_by_key(|(id, _)| (state.operator.is_removed(*id), !masters.contains(id)));
     let is_linked = |a, b| state.faults.is_connected(a, b) && state.are_mutual_peers(a, b);
