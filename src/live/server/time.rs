@@ -1,0 +1,67 @@
+//! Advances virtual time between steps, and decides how long the event loop may sleep.
+
+use std::time::Duration;
+
+use crate::live::clock::Speed;
+use crate::live::server::LiveCluster;
+use sim_store::time::{Span, Time};
+
+/// How far virtual time may run ahead of the wall clock while a client waits for a reply.
+const LEAD: Span = Span::millis(5);
+/// The poll timeout when no client is waiting. The simulation may fall behind by this much, which
+/// is harmless because no client can observe it between polls.
+const IDLE: Duration = Duration::from_millis(100);
+/// The maximum amount of virtual time to simulate between polls when the cluster includes real
+/// servers. This limits the latency that those servers see.
+const PEERS: Span = Span::millis(20);
+/// The interval at which watched conditions are evaluated.
+const WATCHES: Duration = Duration::from_millis(5);
+
+impl LiveCluster<'_> {
+    /// Advances the simulation to the current time. If the cluster includes real servers, time
+    /// advances in small increments so that they can keep up.
+    pub(super) fn advance_time(&mut self) {
+        let now = self.session.now();
+        let mut due = self.clock.due(now, self.launched.elapsed());
+        if !self.peers.is_empty() {
+            due = due.min(now + PEERS);
+        }
+        if due > now && !self.session.is_in_step() {
+            self.session.pass(due);
+        }
+    }
+
+    /// Returns the timeout for the next poll.
+    pub(super) fn poll_timeout(&self) -> Duration {
+        let has_input = self.unread.iter().any(|&token| self.can_be_read(token));
+        if has_input || self.peers.has_unread() || self.queue.has_step() {
+            return Duration::ZERO;
+        }
+        let is_idle = self.watches.is_empty() && self.queue.replays.is_empty();
+        let idle = if is_idle { IDLE } else { WATCHES };
+        let next = self.session.next_event().unwrap_or(Time(u64::MAX));
+        match self.awaited > 0 || self.clock.speed == Speed::Max || !self.peers.is_empty() {
+            true => self.clock.until(next, self.launched.elapsed()).min(idle),
+            false => idle,
+        }
+    }
+
+    /// Runs slightly ahead of the wall clock, so that waiting clients get their replies
+    /// immediately.
+    pub(super) fn run_ahead_for_replies(&mut self) {
+        if self.awaited == 0 || self.session.is_in_step() {
+            return;
+        }
+        let now = self.session.now();
+        let wall = match self.clock.speed {
+            Speed::Real => self.clock.due(now, self.launched.elapsed()),
+            Speed::Max | Speed::Step => now,
+        };
+        let limit = wall + LEAD;
+        while self.awaited > 0 && self.session.now() < limit {
+            // This also counts events that are not replies, but at worst the call returns early.
+            self.session.advance_until_client_events(self.awaited, limit);
+            self.deliver_client_events();
+        }
+    }
+}
