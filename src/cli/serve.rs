@@ -109,6 +109,7 @@ fn serve(
     };
     let supervisor = Supervisor::start(command, announce).map_err(cannot_start)?;
     let served = server.serve_with(|| supervisor.control());
+    let _ = write!(err, "{}", server.unmodelled());
     // The server is dropped after the recording is saved. This closes the ports even if the command
     // is still running.
     let (saved, exit_code) =

@@ -21,6 +21,7 @@ use crate::live::ports::{PortState, RealPort};
 use crate::live::server::requests::ControlQueue;
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
+use sim_node::effect::UnmodelledRequests;
 use sim_runner::runner::session::SessionCondition;
 use sim_scenario::diagnostic::Rejected;
 use sim_store::resp::Args;
@@ -108,6 +109,8 @@ pub struct LiveCluster<'a> {
     buffer: Vec<u8>,
     /// A reusable buffer for the commands read from one connection.
     commands: Vec<Args>,
+    /// The requests for unmodelled features before the last `SIM RESET`.
+    earlier_unmodelled: UnmodelledRequests,
     is_over: bool,
 }
 
@@ -184,6 +187,7 @@ impl<'a> LiveCluster<'a> {
             queue: ControlQueue::default(),
             buffer: vec![0; 64 << 10],
             commands: Vec::new(),
+            earlier_unmodelled: UnmodelledRequests::default(),
             is_over: false,
         };
         server.session.listen();
@@ -195,6 +199,14 @@ impl<'a> LiveCluster<'a> {
     #[must_use]
     pub fn session(&self) -> &LiveSession<'a> {
         &self.session
+    }
+
+    /// Returns the unmodelled features that clients have requested, across all resets.
+    #[must_use]
+    pub fn unmodelled(&self) -> UnmodelledRequests {
+        let mut all = self.earlier_unmodelled.clone();
+        all.merge(self.session.unmodelled());
+        all
     }
 
     /// Serves clients until `SIM SHUTDOWN`, or until `should_continue` returns false.

@@ -61,6 +61,7 @@ mod scenarios;
 mod searches;
 mod serve;
 mod serve_control;
+mod served_replies;
 mod signals;
 mod slot_migration;
 mod snapshot_tests;

@@ -11,6 +11,7 @@ pub mod end;
 pub mod memory;
 pub mod notice;
 pub(crate) mod unframe;
+mod unmodelled;
 
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ use sim_store::time::{Span, Wall};
 pub use crate::wire::link::{LinkEnd, LinkId, LinkLoss};
 pub use end::Exit;
 pub use notice::Notice;
+pub use unmodelled::UnmodelledRequests;
 
 /// An event that the engine delivers to a node.
 #[derive(Debug)]
@@ -240,9 +242,11 @@ pub struct Outbox {
     pub owes_rest: bool,
     /// The memory budget that all nodes share.
     pub memory: memory::MemoryLedger,
+    /// The requests to any node for features that are not modelled.
+    pub unmodelled: UnmodelledRequests,
 }
 
-/// A clone keeps the connection numbers and the memory ledger, but has no pending effects and no
+/// A clone keeps the connection numbers and the ledgers, but has no pending effects and no
 /// observers.
 impl Clone for Outbox {
     fn clone(&self) -> Outbox {
@@ -253,6 +257,7 @@ impl Clone for Outbox {
             owes_rest: self.owes_rest,
             audience: self.audience,
             memory: self.memory.clone(),
+            unmodelled: self.unmodelled.clone(),
             ..Outbox::default()
         }
     }

@@ -150,7 +150,9 @@ impl LiveCluster<'_> {
 
     /// Resets the cluster to its initial state and disconnects all clients.
     fn reset(&mut self) -> Result<(), String> {
+        let unmodelled = self.unmodelled();
         self.session = (self.begin)().map_err(|rejected| rejected.render())?;
+        self.earlier_unmodelled = unmodelled;
         self.session.listen();
         self.peers.reset();
         self.began = self.session.now();

@@ -321,6 +321,12 @@ impl<P: Program> World<P> {
         self.fingerprint.value()
     }
 
+    /// Returns the unmodelled features that clients have requested from any node.
+    #[must_use]
+    pub fn unmodelled(&self) -> &sim_node::effect::UnmodelledRequests {
+        &self.out.unmodelled
+    }
+
     /// Registers an observer for all subsequent events.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
         self.out.audience += u32::from(observer.wants().beliefs);

@@ -8,6 +8,7 @@ use sim_node::Node;
 use sim_node::config::Config;
 use sim_node::effect::{Ctx, Input, LinkEnd, LinkId};
 use sim_node::process::{Boot, Death};
+use sim_node::table::PeerIx;
 use sim_store::keys::dump::Dump;
 use sim_store::keys::footprint::MemoryTally;
 use sim_store::keys::keyspace::Keyspace;
@@ -44,6 +45,9 @@ pub trait Program: Sized {
 
     /// Initialises the process as a replica that is already in sync and has loaded the given dump.
     fn settle_upstream(&mut self, _link: LinkId, _sent: &Arc<Dump>, _ctx: &mut Ctx<'_>) {}
+
+    /// Sets the replication offsets that the process knows for the members of its cluster.
+    fn settle_offsets(&mut self, _offsets: &[(PeerIx, u64)]) {}
 
     /// Replaces the process's random streams.
     fn reseed(&mut self, _stream: &dyn Fn(Purpose) -> Stream) {}
@@ -105,6 +109,10 @@ impl Program for Node {
 
     fn settle_upstream(&mut self, link: LinkId, sent: &Arc<Dump>, ctx: &mut Ctx<'_>) {
         Node::settle_upstream(self, ctx, link, sent);
+    }
+
+    fn settle_offsets(&mut self, offsets: &[(PeerIx, u64)]) {
+        Node::settle_offsets(self, offsets);
     }
 
     fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {

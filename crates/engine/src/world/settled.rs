@@ -34,9 +34,19 @@ impl<P: Program> World<P> {
         for &node in members.iter().filter(|node| present(node)) {
             self.settle(node, formation, &members);
         }
+        let mut offsets = Vec::new();
         for FormedMaster { node: master, replicas, .. } in &formation.masters {
-            let both = replicas.iter().filter(|replica| present(replica) && present(master));
-            both.for_each(|&replica| self.attach(replica, *master));
+            for replica in replicas.iter().filter(|replica| present(replica) && present(master)) {
+                let offset = self.attach(*replica, *master).filter(|&offset| offset > 0);
+                let Some(offset) = offset else { continue };
+                for node in [master, replica] {
+                    let at = members.iter().position(|member| member == node);
+                    offsets.extend(at.map(|at| (PeerIx::nth(at), offset)));
+                }
+            }
+        }
+        for &node in members.iter().filter(|node| present(node)) {
+            self.with_program(node, |program, _| program.settle_offsets(&offsets));
         }
     }
 
@@ -76,23 +86,21 @@ impl<P: Program> World<P> {
         self.call_and_execute(node, |program, ctx| program.settle(&links, ctx));
     }
 
-    /// Connects a replica to its master as if the initial sync had already completed.
-    fn attach(&mut self, replica: NodeNo, master: NodeNo) {
+    /// Connects a replica to its master as if the initial sync had already completed. Returns the
+    /// replication offset of both, or `None` if the replica is not attached.
+    fn attach(&mut self, replica: NodeNo, master: NodeNo) -> Option<u64> {
         let replica_config = self.machines[replica.index()].setup.config.clone();
         if !replica_config.can_sync_from(&self.machines[master.index()].setup.config) {
             // The replica connects by itself, and its attempts to sync fail.
-            return;
+            return None;
         }
         let link = self.open_connection(replica, master, Kind::Replication);
         let end = self.network.link_end(link.other());
         let sent = self.call_and_execute(master, |program, ctx| {
             program.settle_replica(&end, &replica_config, ctx)
-        });
-        if let Some(sent) = sent.flatten() {
-            self.call_and_execute(replica, |program, ctx| {
-                program.settle_upstream(link, &sent, ctx)
-            });
-        }
+        })??;
+        self.call_and_execute(replica, |program, ctx| program.settle_upstream(link, &sent, ctx));
+        sent.keys.position.map(|position| position.offset)
     }
 
     /// Creates an established connection without a handshake.

@@ -18,6 +18,12 @@ use sim_store::slot::Slot;
 
 /// The releases that queue a command in a transaction even if its keys have left a migrating slot.
 const CHECKS_KEYS_ONLY_AT_EXEC: Since = Since::valkey(9, 0);
+/// The releases that route an EXEC like a shard channel command if its transaction contains one.
+const EXEC_KNOWS_CHANNELS: Since = Since::redis(7, 2);
+/// The releases that route SUNSUBSCRIBE like a read of keys, so that a replica redirects it.
+const UNSUBSCRIBE_READS_KEYS: Since = Since::redis_only(8, 2);
+/// The releases that accept SUNSUBSCRIBE for any channel on any node.
+const UNSUBSCRIBE_IS_LOCAL: Since = Since::redis_only(8, 10);
 
 /// The reason this node cannot serve a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +50,8 @@ pub enum Redirect {
 struct KeySummary<'a> {
     /// True if the client has sent READONLY.
     readonly: bool,
+    /// True if a command takes shard channels in place of keys.
+    has_channels: bool,
     first: &'a [u8],
     /// The first key's slot and the node that owns that slot.
     target: Option<(Slot, PeerIx)>,
@@ -100,6 +108,7 @@ pub(crate) fn check(
         for (queued, args) in &queue {
             collect_keys(node, queued, args, &mut keys, ctx)?;
         }
+        keys.has_channels &= EXEC_KNOWS_CHANNELS.is_in(node.config.version.release());
     } else {
         collect_keys(node, spec, args, &mut keys, ctx)?;
         let is_queued = || node.clients.get(client).is_some_and(|it| it.transaction.is_some());
@@ -147,6 +156,15 @@ fn collect_keys<'a>(
     keys: &mut KeySummary<'a>,
     ctx: &mut Ctx<'_>,
 ) -> Result<(), Redirect> {
+    let mut is_channel = is_about_shard_channels(spec);
+    if is_channel && spec.name == "sunsubscribe" {
+        let release = node.config.version.release();
+        if UNSUBSCRIBE_IS_LOCAL.is_in(release) {
+            return Ok(());
+        }
+        is_channel = !UNSUBSCRIBE_READS_KEYS.is_in(release);
+    }
+    keys.has_channels |= is_channel;
     for at in spec.key_positions(args) {
         let key = Key::from(&args[at]);
         let slot = key.slot;
@@ -169,7 +187,7 @@ fn collect_keys<'a>(
             // Repeating the first key does not count as a multi-key request.
             Some(_) => keys.multiple |= keys.first != key.bytes,
         }
-        if (keys.migrating.is_some() || keys.importing) && !is_about_shard_channels(spec) {
+        if (keys.migrating.is_some() || keys.importing) && !is_channel {
             let is_here = node.look_up(ctx, key).is_some();
             keys.missing |= !is_here;
             keys.present |= is_here;
@@ -188,7 +206,7 @@ fn decide(
     (slot, owner): (Slot, PeerIx),
     (writes, transaction_writes): (impl Fn() -> bool, impl Fn() -> bool),
 ) -> Result<(), Redirect> {
-    let is_channel = is_about_shard_channels(spec);
+    let is_channel = keys.has_channels;
     let setting = || node.config.get("cluster-allow-pubsubshard-when-down");
     if !node.bus.state_ok && is_channel {
         if setting().as_deref() == Some("no") {

@@ -9,11 +9,15 @@ use crate::config::{Config, DisklessLoad};
 use crate::effect::{Ctx, LinkEnd, LinkId};
 use crate::replication::downstream::{Replica, ReplicaStage};
 use crate::replication::pending_replicas::PendingReplica;
+use crate::table::PeerIx;
 use crate::wire::replication::StreamCommand;
 use sim_store::keys::dump::Dump;
 use sim_store::keys::keyspace::Keyspace;
 use sim_store::keys::rdb::RdbFormat;
-use sim_store::rules::Rule;
+use sim_store::rules::{Rule, Since};
+
+/// Since Redis 7.0, a replica with offset 0 counts as empty: CLUSTER SLOTS omits it, for example.
+const OFFSET_ZERO_MEANS_EMPTY: Since = Since::redis(7, 0);
 
 impl Config {
     /// Returns the format in which a replica with this configuration receives the RDB of `master`.
@@ -49,7 +53,7 @@ impl Node {
         let replica = Replica::new(end.id, caller, unix_now);
         self.replication.replicas.push(replica);
         self.begin_backlog(ctx);
-        let (version, format) = (self.config.version, replica_config.sync_format(&self.config));
+        let format = replica_config.sync_format(&self.config);
         let is_diskless = self.config.repl_diskless_sync || format != self.config.rdb_format();
         let leaves_file = !is_diskless && !self.config.deletes_sync_files();
         if leaves_file && self.server.storage.file.is_none() {
@@ -58,8 +62,11 @@ impl Node {
         // A long-running replica would have received PINGs by now. This matters in the versions
         // that assume that a replica with offset 0 is empty, and in those that could otherwise
         // resync the replica partially from the file of this sync.
-        let needs_ping = version.has(Rule::DelaysAreShort)
-            || leaves_file && version.has(Rule::RestartedMastersKeepHistory);
+        let needs_ping = [&self.config, replica_config]
+            .iter()
+            .any(|config| OFFSET_ZERO_MEANS_EMPTY.is_in(config.version.release()))
+            || self.config.version.has(Rule::DelaysAreShort)
+            || leaves_file && self.config.version.has(Rule::RestartedMastersKeepHistory);
         if needs_ping && self.replication.history.offset == 0 {
             self.replication.history.feed(&StreamCommand::Ping);
         }
@@ -72,6 +79,16 @@ impl Node {
         }
         self.count_good_replicas();
         Some(Arc::new(dump))
+    }
+
+    /// Records the replication offsets that the other members would have announced on the bus.
+    pub fn settle_offsets(&mut self, offsets: &[(PeerIx, u64)]) {
+        let bus = &mut self.bus;
+        for &(peer, offset) in offsets {
+            if peer != bus.myself && peer.index() < bus.table.order().len() {
+                bus.table.peer_mut(peer).repl_offset = offset;
+            }
+        }
     }
 
     /// Sets this node up as a fully synced replica on `link`, with `dump` as its dataset.

@@ -9,6 +9,7 @@ use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::downstream::{NO_MASTER_LINK, Replica};
 use crate::replication::pending_replicas::PendingReplica;
 use crate::wire::replication::ReplMessage;
+use sim_store::commands::error::CommandError;
 use sim_store::resp::Reply;
 
 impl Node {
@@ -37,10 +38,10 @@ impl Node {
     }
 
     /// Returns the error for `PSYNC` from a client, which is not modelled.
-    pub(crate) fn psync_refusal(&self) -> &'static str {
+    pub(crate) fn psync_refusal(&self) -> CommandError {
         match self.replication.lacks_master() {
-            true => NO_MASTER_LINK,
-            false => "ERR 'psync' is not modelled for clients",
+            true => CommandError::fixed(NO_MASTER_LINK),
+            false => CommandError::not_modelled("psync"),
         }
     }
 }

@@ -458,6 +458,12 @@ impl<'a> LiveSession<'a> {
     pub fn fingerprint(&self) -> u64 {
         self.stage().world.fingerprint()
     }
+
+    /// Returns the unmodelled features that clients have requested in this session.
+    #[must_use]
+    pub fn unmodelled(&self) -> &sim_node::effect::UnmodelledRequests {
+        self.stage().world.unmodelled()
+    }
 }
 
 /// Returns the `at +TIME` prefix for a recorded step.

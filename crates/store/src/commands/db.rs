@@ -94,7 +94,7 @@ impl<'a> Db<'a> {
 
     /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
     pub(super) fn is(&self, at: usize, keyword: &str) -> bool {
-        self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
+        error::is_keyword(&self.args[at], keyword)
     }
 
     pub(super) fn integer(&self, at: usize) -> Result<i64, CommandError> {

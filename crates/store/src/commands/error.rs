@@ -12,8 +12,24 @@ pub const NOT_AUTHENTICATED: &str = "NOAUTH Authentication required.";
 pub const BAD_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
 /// An error reply, starting with its code.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CommandError(Cow<'static, str>);
+#[derive(Debug, Clone)]
+pub struct CommandError(ErrorText);
+
+#[derive(Debug, Clone)]
+enum ErrorText {
+    Fixed(&'static str),
+    Owned(String),
+    /// The message, and the name of the feature that is not modelled. Boxed to keep results small.
+    NotModelled(Box<(String, String)>),
+}
+
+impl PartialEq for CommandError {
+    fn eq(&self, other: &CommandError) -> bool {
+        self.as_str() == other.as_str()
+    }
+}
+
+impl Eq for CommandError {}
 
 /// The result of a command that replies immediately.
 pub type CommandResult = Result<Reply, CommandError>;
@@ -57,7 +73,7 @@ impl CommandError {
 
     /// Creates an error from a constant message that includes the error code.
     pub const fn fixed(text: &'static str) -> CommandError {
-        CommandError(Cow::Borrowed(text))
+        CommandError(ErrorText::Fixed(text))
     }
 
     /// Creates an error from a message that includes the error code. Line breaks are replaced with
@@ -67,7 +83,7 @@ impl CommandError {
         if text.bytes().any(|byte| matches!(byte, b'\r' | b'\n')) {
             text = text.replace(['\r', '\n'], " ");
         }
-        CommandError(Cow::Owned(text))
+        CommandError(ErrorText::Owned(text))
     }
 
     /// Creates an error with the code `ERR`.
@@ -75,9 +91,24 @@ impl CommandError {
         CommandError::coded(format_args!("ERR {text}"))
     }
 
-    /// Returns the error for a Redis command that the simulator does not implement.
-    pub fn not_modelled(command: &str) -> CommandError {
-        CommandError::err(format_args!("'{command}' is not modelled here"))
+    /// Returns the error for a command, option or setting that the real server has and the simulator
+    /// does not. `feature` names it without the client's keys or values, such as `debug restart`.
+    ///
+    /// A handler must return this as `Err`, so that the request is counted.
+    pub fn not_modelled(feature: &str) -> CommandError {
+        const NAME_MAX: usize = 100;
+        let printable = |character: char| if character.is_control() { ' ' } else { character };
+        let feature: String = feature.chars().take(NAME_MAX).map(printable).collect();
+        let text = format!("ERR '{feature}' is not modelled here");
+        CommandError(ErrorText::NotModelled(Box::new((text, feature))))
+    }
+
+    /// Returns the name of the feature if this error comes from [`not_modelled`](Self::not_modelled).
+    pub fn unmodelled_feature(&self) -> Option<&str> {
+        match &self.0 {
+            ErrorText::NotModelled(parts) => Some(&parts.1),
+            ErrorText::Fixed(_) | ErrorText::Owned(_) => None,
+        }
     }
 
     /// Returns the error for a wrong number of arguments.
@@ -96,19 +127,40 @@ impl CommandError {
 
     /// Returns the text, including the code.
     pub fn as_str(&self) -> &str {
-        &self.0
+        match &self.0 {
+            ErrorText::Fixed(text) => text,
+            ErrorText::Owned(text) => text,
+            ErrorText::NotModelled(parts) => &parts.0,
+        }
     }
 }
 
 impl From<CommandError> for Reply {
     fn from(error: CommandError) -> Reply {
-        Reply::Error(error.0.into_owned())
+        Reply::Error(match error.0 {
+            ErrorText::Owned(text) => text,
+            _ => error.as_str().to_owned(),
+        })
     }
 }
 
 /// Converts an argument to text for messages.
 pub fn text(argument: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(argument)
+}
+
+/// Returns true if an argument is `keyword`, ignoring case. Redis compares keywords as C strings,
+/// so it ignores everything from the first zero byte on. valkey-cli 9.1 depends on this.
+#[inline]
+pub fn is_keyword(argument: &[u8], keyword: &str) -> bool {
+    argument.split_at_checked(keyword.len()).is_some_and(|(word, rest)| {
+        matches!(rest, [] | [0, ..]) && word.eq_ignore_ascii_case(keyword.as_bytes())
+    })
+}
+
+/// Converts an argument to a lowercase keyword for matching. See [`is_keyword`].
+pub fn keyword(argument: &[u8]) -> String {
+    text(argument.split(|&byte| byte == 0).next().unwrap_or_default()).to_ascii_lowercase()
 }
 
 /// Parses a database index.

@@ -41,7 +41,7 @@ impl<'a> CommandCall<'a, '_> {
 
     /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
     pub(crate) fn is(&self, at: usize, keyword: &str) -> bool {
-        self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
+        error::is_keyword(&self.args[at], keyword)
     }
 
     /// Parses an integer argument.

@@ -44,6 +44,9 @@ pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
             let text = format!("DEBUG PANIC called at Unix time {now}");
             Bug::Panic(text.into(), "debug.c:476")
         }
+        "protocol" if call.args.len() == 3 && call.is(2, "attrib") => {
+            return Err(CommandError::not_modelled("debug protocol attrib"));
+        }
         "protocol" if call.args.len() == 3 => return Ok(protocol(call)),
         _ => return answer(call, &subcommand).map(CommandOutcome::Reply),
     };
@@ -77,7 +80,6 @@ fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
             });
         }
         "push" => CommandError::err("RESP2 is not supported by this command").into(),
-        "attrib" => CommandError::err("'debug protocol attrib' is not modelled here").into(),
         _ => CommandError::err(
             "Wrong protocol type name. Please use one of the following: \
              string|integer|double|bignum|null|array|set|map|attrib|push|verbatim|true|false",
@@ -132,7 +134,7 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
         ("reload", _) => reload(call),
         ("loadaof", _) => load_append_only_file(call),
         (known, _) if NOT_MODELLED.contains(&known) => {
-            Err(CommandError::err(format_args!("'debug {known}' is not modelled here")))
+            Err(CommandError::not_modelled(&format!("debug {known}")))
         }
         _ => Err(call.unknown_subcommand()),
     }
@@ -145,8 +147,7 @@ fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
         match text(option).to_ascii_lowercase().as_str() {
             "nosave" => saves = false,
             option @ ("merge" | "noflush") => {
-                let error = format_args!("'debug reload {option}' is not modelled here");
-                return Err(CommandError::err(error));
+                return Err(CommandError::not_modelled(&format!("debug reload {option}")));
             }
             _ => {
                 return Err(CommandError::fixed(
@@ -171,8 +172,7 @@ fn load_append_only_file(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (node, ctx) = (&mut *call.node, &mut *call.ctx);
     if !node.config.appendonly {
         // A real server would exit here unless an old AOF existed.
-        let error = "ERR 'debug loadaof' is not modelled here without an append-only file";
-        return Err(CommandError::fixed(error));
+        return Err(CommandError::not_modelled("debug loadaof without an append-only file"));
     }
     node.touch_watched_keys();
     node.begin_append_only_file(ctx);

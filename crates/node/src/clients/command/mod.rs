@@ -136,6 +136,7 @@ fn dispatch(
     }
     let Some(spec) = spec else {
         let error = unknown::command(args, release);
+        ctx.out.unmodelled.note(&error);
         return reject(node, client, None, error);
     };
     let mut flags = ClientFlags::default();
@@ -196,6 +197,7 @@ fn check(
     }
     if matches!(spec.action, Action::NotModelled) {
         let error = CommandError::not_modelled(spec.name);
+        ctx.out.unmodelled.note(&error);
         return Err(reject(node, client, Some(spec), error));
     }
     let mut slot = None;
@@ -304,7 +306,10 @@ fn call(
         // `check` has already rejected these commands.
         Action::NotModelled | Action::NameOnly => Ok(CommandOutcome::Replies(Vec::new())),
     });
-    let mut outcome = result.unwrap_or_else(CommandOutcome::from);
+    let mut outcome = result.unwrap_or_else(|error| {
+        call.ctx.out.unmodelled.note(&error);
+        error.into()
+    });
     call.check_reply(&mut outcome);
     let instead = call.rewritten;
     node.clients.tracked.writer = outer;

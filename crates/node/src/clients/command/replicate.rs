@@ -47,5 +47,5 @@ pub(super) fn sync(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `PSYNC id offset`.
 pub(super) fn psync(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    Err(CommandError::fixed(call.node.psync_refusal()))
+    Err(call.node.psync_refusal())
 }

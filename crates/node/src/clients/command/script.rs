@@ -192,7 +192,7 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
         ("debug", 3) if call.is(2, "no") => Ok(Reply::ok()),
         ("debug", 3) if call.is(2, "yes") || call.is(2, "sync") => {
-            Err(CommandError::err("'script debug' is not modelled here"))
+            Err(CommandError::not_modelled("script debug"))
         }
         ("debug", 3) => Err(CommandError::err("Use SCRIPT DEBUG YES/SYNC/NO")),
         _ => Err(call.unknown_subcommand()),

@@ -74,9 +74,7 @@ pub(super) fn syntax_error(args: &[Vec<u8>], release: Release) -> CommandError {
 /// Returns the error for a command that exists in `release` but is not modelled.
 fn not_modelled(args: &[Vec<u8>], release: Release) -> Option<CommandError> {
     let (since, name) = later(args).filter(|_| is_later_and_not_modelled(args))?;
-    since.is_in(release).then(|| {
-        CommandError::err(format_args!("'{}' is not modelled here", name.replace('|', " ")))
-    })
+    since.is_in(release).then(|| CommandError::not_modelled(&name.replace('|', " ")))
 }
 
 #[cfg(test)]

@@ -166,10 +166,14 @@ impl ScriptHost for NodeHost<'_, '_> {
     fn call(&mut self, command: Args) -> Result<Reply, String> {
         let release = self.node.config.version.release();
         let Some(spec) = self.find(&command)? else {
-            return Ok(unknown::command(&command, release).into());
+            let error = unknown::command(&command, release);
+            self.ctx.out.unmodelled.note(&error);
+            return Ok(error.into());
         };
         if matches!(spec.action, Action::NotModelled) || spec.name == "migrate" {
-            return Ok(CommandError::not_modelled(spec.name).into());
+            let error = CommandError::not_modelled(spec.name);
+            self.ctx.out.unmodelled.note(&error);
+            return Ok(error.into());
         }
         self.check(spec)?;
         acl::check_in_script(self.node, self.client, spec, &command)?;

@@ -1,0 +1,115 @@
+//! Tests for replies of `sim serve` that involve several nodes, and for its list of unmodelled
+//! requests. The expected replies were measured on real servers.
+#![cfg(unix)]
+
+use std::io::{BufRead as _, BufReader, Read as _};
+use std::process::{Command, Stdio};
+
+use redis_cluster_sim::resp::Reply;
+
+use crate::support::served::{Client, Served, serve};
+
+const LATER: [&str; 5] = ["redis-7.0", "redis-8.2", "redis-8.10", "valkey-8.1", "valkey-9.1"];
+
+/// Serves three masters and their replicas. The first shard has `b`, and the third has `a`.
+fn cluster(version: &str) -> Served {
+    serve(&["--as", version, "--speed", "step"])
+}
+
+/// Flattens a reply into its values, separated by spaces.
+fn flat(reply: &Reply) -> String {
+    match reply {
+        Reply::Array(items) => items.iter().map(flat).collect::<Vec<_>>().join(" "),
+        Reply::Int(number) => number.to_string(),
+        other => other.text().or(other.error()).unwrap_or("nil").to_owned(),
+    }
+}
+
+fn ask(client: &mut Client, command: &str) -> String {
+    flat(&client.call(&command.split(' ').collect::<Vec<_>>()))
+}
+
+#[test]
+fn a_settled_cluster_lists_its_replicas_at_once() {
+    for version in LATER.into_iter().chain(["6.2.3", "redis-7.2"]) {
+        let served = cluster(version);
+        for node in 0..6 {
+            let mut client = Client::connect(served.port + node);
+            let slots = ask(&mut client, "CLUSTER SLOTS");
+            for replica in 3..6 {
+                let address = format!("127.0.0.1 {}", served.port + replica);
+                assert!(slots.contains(&address), "{version}: {slots}");
+            }
+            if version != "6.2.3" {
+                let shards = ask(&mut client, "CLUSTER SHARDS");
+                assert_eq!(shards.matches("health online").count(), 6, "{version}: {shards}");
+            }
+        }
+    }
+}
+
+#[test]
+fn shard_channel_commands_are_routed_as_in_each_version() {
+    for version in LATER {
+        let served = cluster(version);
+        let moved = |slot, node| format!("MOVED {slot} 127.0.0.1:{}", served.port + node);
+        let mut replica = Client::connect(served.port + 3);
+        let foreign = ask(&mut replica, "SUNSUBSCRIBE a");
+        let confirms = version == "redis-8.10";
+        assert_eq!(
+            foreign,
+            if confirms { "sunsubscribe a 0".to_owned() } else { moved(15_495, 2) }
+        );
+        let own = ask(&mut replica, "SUNSUBSCRIBE b");
+        let confirms = version != "redis-8.2";
+        assert_eq!(own, if confirms { "sunsubscribe b 0".to_owned() } else { moved(3_300, 0) });
+        ask(&mut replica, "MULTI");
+        assert_eq!(ask(&mut replica, "SPUBLISH b message"), "QUEUED");
+        let expected = if version == "redis-7.0" { moved(3_300, 0) } else { "0".to_owned() };
+        assert_eq!(ask(&mut replica, "EXEC"), expected, "{version}");
+    }
+}
+
+#[test]
+fn a_keyword_ends_at_a_zero_byte() {
+    let mut served = cluster("valkey-9.1");
+    let mut source = Client::connect(served.port);
+    let target = ask(&mut Client::connect(served.port + 1), "CLUSTER MYID");
+    assert_eq!(ask(&mut source, "SET b 1 NX\0ignored"), "OK");
+    let migrate = format!("CLUSTER MIGRATESLOTS SLOTSRANGE\0 3300 3300 NODE {target}");
+    assert_eq!(ask(&mut source, &migrate), "OK");
+    served.sim("wait 5s");
+    assert_eq!(ask(&mut source, "GET b"), format!("MOVED 3300 127.0.0.1:{}", served.port + 1));
+}
+
+#[test]
+fn unmodelled_requests_are_listed_on_exit() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+    command.args(["serve", "--port", "0", "--as", "redis-8.10"]).stderr(Stdio::piped());
+    let mut program = command.spawn().unwrap();
+    let mut stderr = BufReader::new(program.stderr.take().unwrap());
+    let mut lines = stderr.by_ref().lines().map(Result::unwrap);
+    let ready = lines.find(|line| line.starts_with("ready: ")).unwrap();
+    let control_port: u16 = ready.rsplit(' ').next().unwrap().parse().unwrap();
+    let port = control_port + 1;
+    let mut served = Served { program, port, control_port, control: Client::connect(control_port) };
+
+    let mut client = Client::connect(port);
+    assert_eq!(ask(&mut client, "VCARD b"), "ERR 'vcard' is not modelled here");
+    for command in ["MULTI", "DEBUG RESTART", "EXEC", "NONSENSE", "GET"] {
+        ask(&mut client, command);
+    }
+    served.sim("reset");
+    let caught = "redis.pcall('vcard', 'b') redis.pcall('pfselftest') return 1";
+    assert_eq!(Client::connect(port).call(&["EVAL", caught, "0"]), Reply::Int(1));
+    served.sim("shutdown");
+
+    let mut rest = String::new();
+    stderr.read_to_string(&mut rest).unwrap();
+    let expected = "note: clients requested features that are not modelled:
+  debug restart (1 request)
+  pfselftest (1 request)
+  vcard (2 requests)
+";
+    assert!(rest.contains(expected), "{rest}");
+}
