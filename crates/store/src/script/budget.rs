@@ -15,6 +15,9 @@ pub const WORK_MAX: u64 = 400_000_000;
 /// The maximum Lua heap size. This also keeps tokens below the 1 GB at which the lexer's counters
 /// overflow (CVE-2025-46819).
 pub(super) const HEAP_MAX: usize = 512 << 20;
+/// The part of the heap that does not count against the memory budget. A script that stays below
+/// this size is also never interrupted by the garbage collector.
+pub(super) const SMALL_HEAP: usize = 2 << 20;
 /// The recursion limit for native code, such as nested JSON, MessagePack or pattern backtracking.
 pub(super) const DEPTH_MAX: usize = 2_000;
 /// The maximum number of values that a Lua C function can return (`LUAI_MAXCSTACK`).
@@ -45,18 +48,29 @@ pub(super) struct ScriptBudget {
     left: Cell<u64>,
     heap_limit: Cell<usize>,
     is_out_of_memory: Cell<bool>,
+    /// True if the limits are those of a first attempt in a reused interpreter.
+    is_attempt: Cell<bool>,
     /// The error message for a killed script.
-    kill_message: &'static str,
+    kill_message: Cell<&'static str>,
+}
+
+impl Default for ScriptBudget {
+    fn default() -> ScriptBudget {
+        ScriptBudget {
+            left: Cell::new(WORK_MAX),
+            heap_limit: Cell::new(HEAP_MAX),
+            is_out_of_memory: Cell::new(false),
+            is_attempt: Cell::new(false),
+            kill_message: Cell::new(""),
+        }
+    }
 }
 
 impl ScriptBudget {
-    pub(super) fn new(work: u64, kill_message: &'static str) -> ScriptBudget {
-        ScriptBudget {
-            left: Cell::new(work),
-            heap_limit: Cell::new(HEAP_MAX),
-            is_out_of_memory: Cell::new(false),
-            kill_message,
-        }
+    pub(super) fn reset(&self, work: u64, kill_message: &'static str) {
+        self.left.set(work);
+        self.is_out_of_memory.set(false);
+        self.kill_message.set(kill_message);
     }
 
     /// Installs the instruction hook that charges this budget, and registers the budget for
@@ -80,7 +94,7 @@ impl ScriptBudget {
             return Err(ScriptError::plain(OUT_OF_MEMORY));
         }
         self.left.set(self.left.get().saturating_sub(units as u64));
-        if self.is_spent() { Err(ScriptError::plain(self.kill_message)) } else { Ok(()) }
+        if self.is_spent() { Err(ScriptError::plain(self.kill_message.get())) } else { Ok(()) }
     }
 
     pub(super) fn left(&self) -> u64 {
@@ -91,11 +105,29 @@ impl ScriptBudget {
         self.left.get() == 0
     }
 
-    /// Limits the heap to `bytes`, or to [`HEAP_MAX`] if that is less.
-    pub(super) fn limit_heap(&self, lua: &Lua, bytes: u64) -> Result<()> {
-        let limit = usize::try_from(bytes).unwrap_or(usize::MAX).clamp(1, HEAP_MAX);
+    /// Limits the heap to [`SMALL_HEAP`] plus the host's allowance, or to [`HEAP_MAX`] if that is
+    /// less. An attempt keeps its own limit, which is lower.
+    pub(super) fn limit_heap(&self, lua: &Lua, allowance: u64) -> Result<()> {
+        if self.is_attempt() {
+            return Ok(());
+        }
+        let allowance = usize::try_from(allowance).unwrap_or(usize::MAX);
+        self.set_heap_limit(lua, allowance.saturating_add(SMALL_HEAP).min(HEAP_MAX))
+    }
+
+    /// Limits the heap of an attempt to `bytes`.
+    pub(super) fn limit_attempt(&self, lua: &Lua, bytes: usize) -> Result<()> {
+        self.is_attempt.set(true);
+        self.set_heap_limit(lua, bytes)
+    }
+
+    fn set_heap_limit(&self, lua: &Lua, limit: usize) -> Result<()> {
         self.heap_limit.set(limit);
         lua.set_memory_limit(limit).map(drop)
+    }
+
+    pub(super) fn is_attempt(&self) -> bool {
+        self.is_attempt.get()
     }
 
     /// Checks that a buffer outside the Lua heap also fits within the heap limit.

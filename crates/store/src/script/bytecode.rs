@@ -9,7 +9,11 @@
 //! The input always comes from our own compiler, in the `ldump.c` format. Scripts cannot supply
 //! bytecode.
 
+mod isolation;
+
 use std::ffi::c_int;
+
+pub(super) use self::isolation::is_isolated;
 
 /// The metering functions. The chunk returned by [`instrument`] takes them as arguments in this
 /// order.
@@ -42,6 +46,7 @@ mod op {
     pub(super) const GETUPVAL: u32 = 4;
     pub(super) const GETGLOBAL: u32 = 5;
     pub(super) const GETTABLE: u32 = 6;
+    pub(super) const SETGLOBAL: u32 = 7;
     pub(super) const SELF: u32 = 11;
     pub(super) const CONCAT: u32 = 21;
     pub(super) const JMP: u32 = 22;
@@ -274,9 +279,13 @@ impl LuaPrototype<'_> {
     }
 
     fn names_wrapper(&self, constant: u32) -> bool {
-        match self.constants.get(constant as usize) {
-            Some((STRING, [name @ .., 0])) => WRAPPED.iter().any(|it| it.as_bytes() == name),
-            _ => false,
+        self.string_constant(constant).is_some_and(|name| WRAPPED.contains(&name))
+    }
+
+    fn string_constant(&self, index: u32) -> Option<&str> {
+        match self.constants.get(index as usize)? {
+            (STRING, [text @ .., 0]) if text.len() <= SHORT_STRING => str::from_utf8(text).ok(),
+            _ => None,
         }
     }
 }

@@ -14,6 +14,13 @@ pub(super) const SANDBOX: &str = "=sandbox";
 /// The metering functions that instrumented code calls. See [`bytecode`].
 pub(super) type OperandMeters = (Function, Function, Function);
 
+/// An instrumented main function.
+pub(super) struct CompiledScript {
+    pub(super) function: Function,
+    /// True if running the function cannot change the interpreter. See [`bytecode::is_isolated`].
+    pub(super) is_isolated: bool,
+}
+
 /// Checks the syntax of a script, and returns the compiler's message if it is invalid.
 pub(super) fn check_syntax(text: &[u8], name: &str) -> std::result::Result<(), String> {
     let lua = Lua::new_with(StdLib::NONE, LuaOptions::new()).map_err(message)?;
@@ -27,7 +34,7 @@ pub(super) fn metered(
     text: &[u8],
     name: &str,
     meters: OperandMeters,
-) -> Result<std::result::Result<Function, String>> {
+) -> Result<std::result::Result<CompiledScript, String>> {
     /// The peak memory needed to instrument a chunk, as a multiple of the chunk's size.
     const EXPANSION: usize = 16;
     let budget = ScriptBudget::of(lua);
@@ -38,10 +45,12 @@ pub(super) fn metered(
     };
     budget.spend(chunk.len() * SOURCE_BYTE_COST)?;
     budget.check_buffer(lua, chunk.len() * EXPANSION)?;
+    let is_isolated = bytecode::is_isolated(&chunk);
     let Some(chunk) = bytecode::instrument(&chunk) else {
         return Ok(Err("function or expression too complex".to_owned()));
     };
-    lua.load(chunk).set_name(name).set_mode(ChunkMode::Binary).call(meters).map(Ok)
+    let function = lua.load(chunk).set_name(name).set_mode(ChunkMode::Binary).call(meters)?;
+    Ok(Ok(CompiledScript { function, is_isolated }))
 }
 
 /// Compiles source text. Precompiled bytecode is rejected because Lua does not verify it.

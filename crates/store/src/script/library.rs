@@ -1,13 +1,17 @@
 //! Loading of function libraries. While a library is being loaded, its code has access to a
 //! restricted API that mainly allows registering functions.
 //!
-//! Because every call gets a fresh interpreter, the library is loaded again for each FCALL.
+//! Because no Lua state outlives a call, the library is loaded again for each FCALL.
 
-use mlua::{Function, Lua, MultiValue, Result, Scope, Table, Value};
+use std::rc::Rc;
+
+use mlua::{Function, Lua, MultiValue, Result, Table, Value};
 
 use super::budget::{CALL_COST, COMMAND_COST};
 use super::error::ScriptError;
-use super::{Release, ScriptMode, ScriptRun, server};
+use super::interpreter::bind;
+use super::state::ScriptRun;
+use super::{Release, ScriptMode, server};
 use crate::keys::library::{FLAGS, LibraryFunction};
 use crate::rules::{ByRelease, Since};
 
@@ -32,46 +36,45 @@ fn refusal(name: &str, is_duplicate: bool, release: Release) -> Option<String> {
     }
 }
 
-impl ScriptRun<'_> {
-    /// Builds the restricted `redis` table that a library sees while loading. Registered functions
-    /// are stored in `callbacks`.
-    pub(super) fn library_api<'scope, 'env: 'scope>(
-        &'env self,
-        lua: &Lua,
-        scope: &'scope Scope<'scope, 'env>,
-        callbacks: &Table,
-    ) -> Result<Table> {
-        let redis = lua.create_table()?;
-        let callbacks = callbacks.clone();
-        let register = move |_: &Lua, args: MultiValue| {
-            let (function, callback) = self.registration(args)?;
-            let mut registered = self.registered.borrow_mut();
-            let bytes = function.name.len() + function.description.as_ref().map_or(0, Vec::len);
-            self.budget.spend(COMMAND_COST + bytes * (4 + registered.len()))?;
-            let is_duplicate = registered.iter().any(|other| other.name == function.name);
-            if let Some(refusal) = refusal(&function.name, is_duplicate, self.call.release) {
-                return match VALIDATES_AFTER_LOADING.is_in(self.call.release) {
-                    true => {
-                        self.refusal.borrow_mut().get_or_insert(refusal);
-                        Ok(())
-                    }
-                    false => Err(ScriptError::coded(refusal)),
-                };
-            }
-            callbacks.raw_set(function.name.as_str(), callback)?;
-            registered.push(function);
-            Ok(())
-        };
-        redis.raw_set("register_function", scope.create_function(register)?)?;
-        // Only log during FUNCTION LOAD, not when the library is reloaded for a call.
-        let is_loaded_by_client = self.call.mode == ScriptMode::Library;
-        let log = move |lua: &Lua, args: MultiValue| match is_loaded_by_client {
-            true => self.log(lua, args),
-            false => self.budget.spend(CALL_COST).map(|()| Value::Nil),
-        };
-        redis.raw_set("log", scope.create_function(log)?)?;
-        server::set_constants(&redis, self.call.release)?;
-        Ok(redis)
+/// Builds `native.api`, the restricted `redis` table that a library sees while loading. Registered
+/// functions are stored in `native.callbacks`, which the sandbox replaces for each call.
+pub(super) fn install(run: &Rc<ScriptRun>, lua: &Lua, native: &Table) -> Result<()> {
+    let redis = lua.create_table()?;
+    let shared = native.clone();
+    let register = move |run: &ScriptRun, _: &Lua, args: MultiValue| {
+        run.register(args, &shared.raw_get("callbacks")?)
+    };
+    redis.raw_set("register_function", bind(run, lua, register)?)?;
+    // Only log during FUNCTION LOAD, not when the library is reloaded for a call.
+    let log = |run: &ScriptRun, lua: &Lua, args: MultiValue| match run.mode.get() {
+        ScriptMode::Library => run.log(lua, args),
+        _ => run.budget.spend(CALL_COST).map(|()| Value::Nil),
+    };
+    redis.raw_set("log", bind(run, lua, log)?)?;
+    server::set_constants(&redis, run.release)?;
+    native.raw_set("api", redis)
+}
+
+impl ScriptRun {
+    /// Implements `redis.register_function`.
+    fn register(&self, args: MultiValue, callbacks: &Table) -> Result<()> {
+        let (function, callback) = self.registration(args)?;
+        let mut registered = self.registered.borrow_mut();
+        let bytes = function.name.len() + function.description.as_ref().map_or(0, Vec::len);
+        self.budget.spend(COMMAND_COST + bytes * (4 + registered.len()))?;
+        let is_duplicate = registered.iter().any(|other| other.name == function.name);
+        if let Some(refusal) = refusal(&function.name, is_duplicate, self.release) {
+            return match VALIDATES_AFTER_LOADING.is_in(self.release) {
+                true => {
+                    self.refusal.borrow_mut().get_or_insert(refusal);
+                    Ok(())
+                }
+                false => Err(ScriptError::coded(refusal)),
+            };
+        }
+        callbacks.raw_set(function.name.as_str(), callback)?;
+        registered.push(function);
+        Ok(())
     }
 
     /// Parses the arguments of `redis.register_function`, either positional or as a table.

@@ -9,6 +9,10 @@ pub(super) fn general(number: f64, digits: usize) -> String {
         return if number > 0.0 { "inf" } else { "-inf" }.to_owned();
     }
     let digits = digits.max(1);
+    // Most numbers in scripts are small integers, which are much faster to format.
+    if digits >= 10 && number != 0.0 && f64::from(number as i32) == number {
+        return (number as i32).to_string();
+    }
     let scientific = format!("{number:.*e}", digits - 1);
     // Rust always writes the exponent.
     let (mantissa, exponent) = scientific.split_once('e').unwrap_or((&scientific, "0"));

@@ -184,43 +184,55 @@ protect(G, {
     end,
 })
 
--- Returns a function that loads a library and then calls its function `name`, unless `name` is
--- empty. The library can only access `api` while it is loading. Its registered functions can access
+-- A library can only access `native.api` while it is loading. Its registered functions can access
 -- the normal script globals.
-local function open(load, api, callbacks, name)
-    protect(api, {
-        __index = function(_, member)
-            error(missing(member), 2)
-        end,
-    })
-    local is_loaded = false
-    local globals = {}
-    protect(globals, {
-        __index = function(_, global)
-            local value
-            if is_loaded then
-                value = rawget(G, global)
-                if value == nil then
-                    value = made(global)
-                end
-            elseif global == "redis" or global == "server" and native.globals.server then
-                value = api
-            end
+protect(native.api, {
+    __index = function(_, member)
+        error(missing(member), 2)
+    end,
+})
+local is_loaded, library_globals = false, {}
+protect(library_globals, {
+    __index = function(_, global)
+        local value
+        if is_loaded then
+            value = rawget(G, global)
             if value == nil then
-                error(missing(global), 2)
+                value = made(global)
             end
-            return value
-        end,
-    })
-    setfenv(load, globals)
+        elseif global == "redis" or global == "server" and native.globals.server then
+            value = native.api
+        end
+        if value == nil then
+            error(missing(global), 2)
+        end
+        return value
+    end,
+})
+
+-- Resets the sandbox's own state, and returns the function to run. For a library, that function
+-- loads it and then calls its function `name`, unless `name` is empty.
+local function prepare(main, keys, arguments, name)
+    if count > 0 then
+        numbers, count = setmetatable({}, { __mode = "k" }), 0
+    end
+    -- Functions receive their keys and arguments as parameters instead of globals.
+    rawset(G, "KEYS", not name and keys or nil)
+    rawset(G, "ARGV", not name and arguments or nil)
+    if not name then
+        return main
+    end
+    local callbacks = {}
+    native.callbacks, is_loaded = callbacks, false
+    setfenv(main, library_globals)
     return function()
-        load()
+        main()
         is_loaded = true
         if name ~= "" then
-            local result = callbacks[name](native.keys, native.arguments)
+            local result = callbacks[name](keys, arguments)
             return result
         end
     end
 end
 
-return xpcall, open
+return xpcall, prepare

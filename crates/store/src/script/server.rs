@@ -1,11 +1,16 @@
 //! The `redis` table that scripts use to call the server. Valkey also exposes it as `server`.
 
-use mlua::{Lua, MultiValue, Result, Scope, Table, Value};
+use std::rc::Rc;
 
+use mlua::{Lua, MultiValue, Result, Table, Value};
+
+use super::bridge::HostRequest;
 use super::budget::{self, COMMAND_COST, COPIED_BYTES, VALUE_COST};
 use super::error::ScriptError;
+use super::interpreter::bind;
 use super::numbers::general;
-use super::{Release, STRUCTURED_ERRORS, ScriptMode, ScriptRun, values};
+use super::state::ScriptRun;
+use super::{Release, STRUCTURED_ERRORS, values};
 use crate::keys::footprint::Footprint;
 use crate::resp::Args;
 use crate::resp3::Reply;
@@ -44,7 +49,7 @@ const LEVELS: [(&str, Level); 4] = [
 const REPLICATION: [(&str, i64); 5] =
     [("REPL_NONE", 0), ("REPL_AOF", 1), ("REPL_SLAVE", 2), ("REPL_REPLICA", 2), ("REPL_ALL", 3)];
 
-type NativeFunction = fn(&ScriptRun<'_>, &Lua, MultiValue) -> Result<Value>;
+type NativeFunction = fn(&ScriptRun, &Lua, MultiValue) -> Result<Value>;
 
 const FUNCTIONS: [(&str, NativeFunction); 11] = [
     ("call", |run, lua, args| run.call(lua, args, true)),
@@ -61,20 +66,11 @@ const FUNCTIONS: [(&str, NativeFunction); 11] = [
 ];
 
 /// Builds the globals that are added to the standard Lua environment.
-pub(super) fn globals<'scope, 'env: 'scope>(
-    run: &'env ScriptRun<'_>,
-    lua: &Lua,
-    scope: &'scope Scope<'scope, 'env>,
-) -> Result<Table> {
+pub(super) fn globals(run: &Rc<ScriptRun>, lua: &Lua) -> Result<Table> {
     let globals = lua.create_table()?;
-    // Functions receive their keys and arguments as parameters instead of globals.
-    if run.call.mode == ScriptMode::Script {
-        globals.raw_set("KEYS", sequence(lua, run.call.keys)?)?;
-        globals.raw_set("ARGV", sequence(lua, run.call.arguments)?)?;
-    }
     let redis = lua.create_table()?;
     for (name, function) in FUNCTIONS {
-        let function = scope.create_function(move |lua, args| {
+        let function = bind(run, lua, move |run, lua, args| {
             run.budget.spend(budget::call_cost(&args))?;
             function(run, lua, args)
         })?;
@@ -83,10 +79,10 @@ pub(super) fn globals<'scope, 'env: 'scope>(
     for (name, flags) in REPLICATION {
         redis.raw_set(name, flags)?;
     }
-    let release = run.call.release;
+    let release = run.release;
     set_constants(&redis, release)?;
     if HAS_ACL_CHECK.is_in(release) {
-        let allows = scope.create_function(move |lua, args| run.allows(lua, &args))?;
+        let allows = bind(run, lua, |run, lua, args| run.allows(lua, &args))?;
         redis.raw_set("acl_check_cmd", allows)?;
     }
     globals.raw_set("redis", &redis)?;
@@ -146,11 +142,11 @@ fn set_versions(redis: &Table, release: Release) -> Result<()> {
     redis.raw_set("SERVER_NAME", "valkey")
 }
 
-impl ScriptRun<'_> {
+impl ScriptRun {
     /// Formats an API error. Redis 6.2 prefixes the message with the source line, while later
     /// releases prefix it with `ERR`.
     fn refusal(&self, lua: &Lua, text: &str) -> String {
-        if STRUCTURED_ERRORS.is_in(self.call.release) {
+        if STRUCTURED_ERRORS.is_in(self.release) {
             return format!("ERR {text}");
         }
         let location = lua.inspect_stack(1, |frame| {
@@ -162,7 +158,7 @@ impl ScriptRun<'_> {
 
     /// Creates an API error without a line number, even in Redis 6.2.
     fn api_error(&self, text: &str) -> mlua::Error {
-        match STRUCTURED_ERRORS.is_in(self.call.release) {
+        match STRUCTURED_ERRORS.is_in(self.release) {
             true => ScriptError::coded(format!("ERR {text}")),
             false => ScriptError::plain(text),
         }
@@ -175,11 +171,10 @@ impl ScriptRun<'_> {
         // mlua can only hold references to 8,000 values at once, so release the arguments before
         // converting the reply.
         drop(args);
-        self.share_memory(lua)?;
-        let reply = command.and_then(|command| self.host.borrow_mut().call(command));
-        self.share_memory(lua)?;
-        let processed = self.host.borrow_mut().take_processed_bytes();
-        self.budget.spend(usize::try_from(processed).unwrap_or(usize::MAX) / COPIED_BYTES)?;
+        let reply = match command {
+            Ok(command) => self.request(lua, HostRequest::Command(command))?,
+            Err(text) => Err(text),
+        };
         if let Ok(reply) = &reply {
             self.budget.spend(conversion_cost(reply))?;
         }
@@ -189,7 +184,7 @@ impl ScriptRun<'_> {
             Ok(reply) => {
                 return values::to_lua(lua, reply.into_resp2().into(), &Value::Boolean(false));
             }
-            Err(text) => (self.refusal(lua, &text), STRUCTURED_ERRORS.is_in(self.call.release)),
+            Err(text) => (self.refusal(lua, &text), STRUCTURED_ERRORS.is_in(self.release)),
         };
         match raises {
             true => Err(mlua::Error::external(ScriptError { text: error, is_coded })),
@@ -208,7 +203,7 @@ impl ScriptRun<'_> {
 
     /// Converts Lua arguments to a command.
     fn command_args(&self, args: &MultiValue) -> std::result::Result<Args, String> {
-        let release = self.call.release;
+        let release = self.release;
         if args.is_empty() {
             return Err(NO_ARGUMENTS.get(release).to_owned());
         }
@@ -228,7 +223,7 @@ impl ScriptRun<'_> {
             let text = self.refusal(lua, "wrong number or type of arguments");
             return values::field(lua, "err", text);
         };
-        if name == "ok" || !STRUCTURED_ERRORS.is_in(self.call.release) {
+        if name == "ok" || !STRUCTURED_ERRORS.is_in(self.release) {
             return values::field(lua, name, text);
         }
         self.budget.spend(text.as_bytes().len())?;
@@ -252,7 +247,7 @@ impl ScriptRun<'_> {
 
     /// Returns the name that error messages use for the API table.
     pub(super) fn api_name(&self) -> &'static str {
-        if HAS_SERVER_API.is_in(self.call.release) { "server" } else { "redis" }
+        if HAS_SERVER_API.is_in(self.release) { "server" } else { "redis" }
     }
 
     /// Implements `redis.log(level, text, …)`.
@@ -270,11 +265,11 @@ impl ScriptRun<'_> {
         };
         let Some((_, level)) = usize::try_from(level).ok().and_then(|level| LEVELS.get(level))
         else {
-            return Err(self.api_error(INVALID_LEVEL.get(self.call.release)));
+            return Err(self.api_error(INVALID_LEVEL.get(self.release)));
         };
         let words = words.iter().filter_map(|word| lua.coerce_string(word.clone()).ok().flatten());
         let words: Vec<Vec<u8>> = words.map(|word| word.as_bytes().to_vec()).collect();
-        self.host.borrow_mut().log(*level, &words.join(&b' '));
+        let _ = self.request(lua, HostRequest::Log(*level, words.join(&b' ')))?;
         Ok(Value::Nil)
     }
 
@@ -300,7 +295,7 @@ impl ScriptRun<'_> {
         let flags = args.front().map(|flags| lua.coerce_integer(flags.clone())).transpose()?;
         match flags.flatten() {
             Some(flags @ 0..=3) => {
-                self.host.borrow_mut().set_replication(flags & 2 != 0);
+                let _ = self.request(lua, HostRequest::Replication(flags & 2 != 0))?;
                 Ok(Value::Nil)
             }
             _ => Err(self.api_error(
@@ -313,8 +308,8 @@ impl ScriptRun<'_> {
     fn allows(&self, lua: &Lua, args: &MultiValue) -> Result<bool> {
         self.budget.spend(budget::call_cost(args))?;
         self.charge_copy(lua, args)?;
-        let command = self.command_args(args);
-        let allowed = command.and_then(|command| self.host.borrow().allows(&command));
-        allowed.map_err(|text| self.api_error(&text))
+        let command = self.command_args(args).map_err(|text| self.api_error(&text))?;
+        let allowed = self.request(lua, HostRequest::AclCheck(command))?;
+        allowed.map(|reply| reply == Reply::Boolean(true)).map_err(|text| self.api_error(&text))
     }
 }

@@ -1,5 +1,6 @@
 //! Tests of the script sandbox and its resource limits.
 
+use super::budget::OUT_OF_MEMORY;
 use super::*;
 
 /// Replies to every command with its arguments.

@@ -1,7 +1,7 @@
 //! EVAL, EVALSHA and SCRIPT.
 //!
-//! A node only stores script sources. The interpreter is recreated for each call because nodes must
-//! be cloneable. Builds without the `scripts` feature have no interpreter.
+//! A node only stores script sources, because nodes must be cloneable and an interpreter is not.
+//! Builds without the `scripts` feature have no interpreter.
 
 mod busy;
 #[cfg(feature = "scripts")]

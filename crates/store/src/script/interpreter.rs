@@ -1,0 +1,244 @@
+//! Builds a sandboxed interpreter and runs compiled scripts in it.
+
+use std::rc::Rc;
+
+use mlua::state::{GcIncParams, GcMode};
+use mlua::{
+    FromLuaMulti, Function, IntoLuaMulti, Lua, LuaOptions, LuaString, StdLib, Table, Value,
+};
+
+use super::bridge::HostJournal;
+use super::budget::{self, CALL_COST, COPIED_BYTES, OUT_OF_MEMORY, SMALL_HEAP, ScriptBudget};
+use super::compile::{self, CompiledScript, OperandMeters, SandboxChunk};
+use super::error::ScriptError;
+use super::state::ScriptRun;
+use super::{
+    ScriptCall, ScriptEnding, ScriptMode, ScriptRandom, bits, json, library, msgpack, numbers,
+    packed, pattern, server, stack, values,
+};
+use crate::keys::library::LibraryFunction;
+use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::rules::version::Release;
+
+const STRICT_SANDBOX: Since = Since::redis(7, 0);
+
+static METERED: SandboxChunk = SandboxChunk::new(include_str!("metered.lua"));
+static SANDBOX: SandboxChunk = SandboxChunk::new(include_str!("sandbox.lua"));
+
+/// The results of one call.
+pub(super) struct ScriptOutcome {
+    pub(super) reply: Reply,
+    pub(super) ending: ScriptEnding,
+    pub(super) random: ScriptRandom,
+    /// The functions that a library registered, or the reason why they were rejected.
+    pub(super) functions: Result<Vec<LibraryFunction>, String>,
+}
+
+/// A Lua state with the script API of one release.
+pub(super) struct LuaInterpreter {
+    pub(super) run: Rc<ScriptRun>,
+    meters: OperandMeters,
+    /// Lua's own `xpcall`.
+    protected_call: Function,
+    /// Resets the sandbox for a call, and returns the function to run.
+    prepare: Function,
+    /// The error handler.
+    describe: Function,
+    pub(super) lua: Lua,
+}
+
+impl LuaInterpreter {
+    pub(super) fn new(release: Release) -> mlua::Result<LuaInterpreter> {
+        let libraries = StdLib::TABLE | StdLib::STRING | StdLib::MATH;
+        let lua = Lua::new_with(libraries, LuaOptions::new())?;
+        let run = Rc::new(ScriptRun::new(release));
+        run.budget.install(&lua)?;
+        let native = lua.create_table()?;
+        let mut removed = vec!["dofile", "loadfile", "require", "module", "package"];
+        if STRICT_SANDBOX.is_in(release) {
+            removed.extend(["getfenv", "setfenv", "newproxy", "print"]);
+        }
+        native.raw_set("removed", removed)?;
+        native.raw_set("null", Value::NULL)?;
+        install_replacements(&run, &lua, &native)?;
+        let meters = install_meters(&lua, &native)?;
+        native.raw_set("library", budget::function(&lua, bundled_library)?)?;
+        native.raw_set("globals", server::globals(&run, &lua)?)?;
+        library::install(&run, &lua, &native)?;
+        let (protected_call, prepare) = SANDBOX.load(&lua)?.call(native)?;
+        let describe = bind(&run, &lua, |run, lua, error: Value| Ok(run.describe(lua, &error)))?;
+        Ok(LuaInterpreter { run, meters, protected_call, prepare, describe, lua })
+    }
+
+    /// Compiles the source of a call. The inner `Result` holds the message of a syntax error.
+    pub(super) fn compile(
+        &self,
+        call: ScriptCall<'_>,
+    ) -> mlua::Result<Result<CompiledScript, String>> {
+        compile::metered(&self.lua, call.text, call.mode.chunk_name(), self.meters.clone())
+    }
+
+    /// Compiles and runs a script with its full work and memory budget.
+    pub(super) fn run_once(
+        self,
+        call: ScriptCall<'_>,
+        journal: &mut HostJournal<'_>,
+        random: ScriptRandom,
+    ) -> ScriptOutcome {
+        self.run.begin(call, call.work, random);
+        let compiled = (self.run.budget.limit_heap(&self.lua, journal.first_heap_allowance))
+            .and_then(|()| self.compile(call));
+        let reply = compiled.and_then(|compiled| match compiled {
+            Ok(script) => {
+                self.postpone_collection()?;
+                self.execute(call, &script.function, journal)
+            }
+            Err(error) if call.mode == ScriptMode::Script => Ok(Reply::err(error)),
+            Err(error) => Ok(Reply::err(format!("Error compiling function: {error}"))),
+        });
+        self.outcome(reply, journal)
+    }
+
+    /// Schedules the next garbage collection for when the heap reaches [`SMALL_HEAP`]. A collection
+    /// clears weak tables and can change the order of `pairs`, and a reused interpreter never
+    /// collects during a call.
+    fn postpone_collection(&self) -> mlua::Result<()> {
+        const DEFAULT_PAUSE: usize = 200;
+        let set_pause = |percent: usize| {
+            self.lua.gc_set_mode(GcMode::Incremental(GcIncParams::default().pause(percent as _)));
+        };
+        // The pause is relative to the live heap, and takes effect at the end of a cycle.
+        self.lua.gc_collect()?;
+        set_pause((SMALL_HEAP * 100 / self.lua.used_memory()).max(DEFAULT_PAUSE));
+        self.lua.gc_collect()?;
+        set_pause(DEFAULT_PAUSE);
+        Ok(())
+    }
+
+    /// Runs a compiled script or function library.
+    pub(super) fn execute(
+        &self,
+        call: ScriptCall<'_>,
+        script: &Function,
+        journal: &mut HostJournal<'_>,
+    ) -> mlua::Result<Reply> {
+        let (lua, run) = (&self.lua, &self.run);
+        let keys = server::sequence(lua, call.keys)?;
+        let arguments = server::sequence(lua, call.arguments)?;
+        let name = (call.mode != ScriptMode::Script).then_some(call.digest);
+        let main: Function = self.prepare.call((script, keys, arguments, name))?;
+        let outcome: (bool, Value) =
+            run.host.connect(lua, journal, || self.protected_call.call((main, &self.describe)))?;
+        // The error handler is not called for a failed allocation.
+        if let (false, Value::String(error)) = &outcome {
+            let _ = run.check_limits(&error.as_bytes());
+        }
+        Ok(match outcome {
+            (true, value) => values::reply(lua, &value, call.release, run.uses_resp3.get())?,
+            _ if run.budget.is_out_of_memory() => Reply::err(OUT_OF_MEMORY),
+            (false, Value::String(error)) => {
+                Reply::Error(error.to_string_lossy().replace(['\r', '\n'], " "))
+            }
+            (false, _) => Reply::err("the script failed"),
+        })
+    }
+
+    /// Collects the results of the call that has just ended.
+    pub(super) fn outcome(
+        &self,
+        reply: mlua::Result<Reply>,
+        journal: &HostJournal<'_>,
+    ) -> ScriptOutcome {
+        let (run, budget) = (&self.run, &self.run.budget);
+        let reply = reply.unwrap_or_else(|error| {
+            let error = ScriptError::from(&error);
+            // Outside a protected call, an error can only come from an exceeded limit or a failed
+            // allocation.
+            let _ = run.check_limits(error.text.as_bytes());
+            Reply::err(error.text)
+        });
+        let is_heap_over_budget = budget.is_out_of_memory() && budget.is_heap_reduced();
+        let ending = if is_heap_over_budget || journal.is_out_of_memory() {
+            ScriptEnding::OutOfMemory
+        } else if budget.is_spent() {
+            ScriptEnding::Endless
+        } else {
+            ScriptEnding::Finished
+        };
+        let functions = run.refusal.take().map_or_else(|| Ok(run.registered.take()), Err);
+        ScriptOutcome { reply, ending, random: run.random.get(), functions }
+    }
+}
+
+/// Creates a Lua function that has access to the state of the running script.
+pub(super) fn bind<A: FromLuaMulti, R: IntoLuaMulti>(
+    run: &Rc<ScriptRun>,
+    lua: &Lua,
+    body: impl Fn(&ScriptRun, &Lua, A) -> mlua::Result<R> + 'static,
+) -> mlua::Result<Function> {
+    let run = Rc::clone(run);
+    lua.create_function(move |lua, args| body(&run, lua, args))
+}
+
+/// Defines the native functions with which the sandbox replaces parts of the standard library.
+fn install_replacements(run: &Rc<ScriptRun>, lua: &Lua, native: &Table) -> mlua::Result<()> {
+    let locate = |run: &ScriptRun, lua: &Lua, error: Value| {
+        let message: LuaString = lua.unpack(run.caught(lua, error)?)?;
+        lua.create_string(stack::locate(lua, &message.as_bytes()))
+    };
+    native.raw_set("locate", bind(run, lua, locate)?)?;
+    native.raw_set("random", bind(run, lua, |run, lua, args| run.random(lua, &args))?)?;
+    let seed = |run: &ScriptRun, _: &Lua, seed: f64| {
+        run.budget.spend(CALL_COST)?;
+        run.random.set(ScriptRandom::seeded(numbers::truncated(seed)));
+        Ok(())
+    };
+    native.raw_set("randomseed", bind(run, lua, seed)?)?;
+    native.raw_set("caught", bind(run, lua, ScriptRun::caught)?)?;
+    let protect = |run: &ScriptRun, _: &Lua, table: Table| {
+        run.protected.borrow_mut().insert(table.to_pointer() as usize);
+        Ok(())
+    };
+    native.raw_set("protect", bind(run, lua, protect)?)?;
+    native.raw_set("rep", bind(run, lua, ScriptRun::repeat)?)?;
+    native.raw_set("rawset", bind(run, lua, ScriptRun::raw_set)?)?;
+    native.raw_set("setmetatable", bind(run, lua, ScriptRun::set_metatable)?)
+}
+
+/// Wraps Lua's library functions so that their cost is charged to the script's budget. Returns the
+/// metering functions that instrumented code calls.
+fn install_meters(lua: &Lua, native: &Table) -> mlua::Result<OperandMeters> {
+    native.raw_set("COPIED_BYTES", COPIED_BYTES)?;
+    native.raw_set("HOOK_PERIOD", budget::HOOK_PERIOD)?;
+    let spend = |lua: &Lua, units: f64| ScriptBudget::of(lua).spend(units as usize);
+    native.raw_set("spend", lua.create_function(spend)?)?;
+    let to_int = |_: &Lua, number: f64| Ok(numbers::truncated(number) as i32);
+    native.raw_set("to_int", budget::function(lua, to_int)?)?;
+    pattern::register(lua, native)?;
+    let meters: OperandMeters = METERED.load(lua)?.call(native)?;
+    let shared = meters.clone();
+    let compile = move |lua: &Lua, (text, name): (LuaString, LuaString)| {
+        let name = name.to_string_lossy();
+        // Lua treats the chunk name as a C string, so truncate it at the first NUL.
+        let name = name.split('\0').next().unwrap_or_default();
+        // A syntax error is returned to the script as `nil, message`.
+        let compiled = compile::metered(lua, &text.as_bytes(), name, shared.clone())?;
+        Ok(compiled.map(|script| script.function))
+    };
+    native.raw_set("compile", budget::function(lua, compile)?)?;
+    Ok(meters)
+}
+
+/// Builds a library (`bit`, `cjson`, `cmsgpack` or `struct`) on first use.
+fn bundled_library(lua: &Lua, name: Value) -> mlua::Result<Option<Table>> {
+    let Value::String(name) = name else { return Ok(None) };
+    let make = match &*name.as_bytes() {
+        b"bit" => bits::library,
+        b"cjson" => json::library,
+        b"cmsgpack" => msgpack::library,
+        b"struct" => packed::library,
+        _ => return Ok(None),
+    };
+    make(lua).map(Some)
+}
