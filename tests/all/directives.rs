@@ -17,7 +17,7 @@ member = true
 config = { cluster-databases = 16 }
 [script]
 steps = [
-  "send on 7000 config set hz 20 notify-keyspace-events KEA",
+  "send on 7000 config set hz 20 active-expire-effort 5",
   "redis-cli --cluster call 127.0.0.1:7000 config set cluster-ping-interval 100",
   "redis-cli -p 7000 config get shutdown-timeout hz",
 ]
@@ -39,7 +39,7 @@ fn ignored_directives_are_reported_with_their_location() {
                 "warning: redis.conf:2: `maxmemory`",
                 "warning: a.toml:3: `timeout`",
                 "warning: a.toml:13: `cluster-databases`",
-                "warning: a.toml:16: `notify-keyspace-events`",
+                "warning: a.toml:16: `active-expire-effort`",
                 "warning: a.toml:17: `cluster-ping-interval`",
             ],
             "{command}"

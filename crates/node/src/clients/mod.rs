@@ -9,6 +9,7 @@ pub mod client;
 pub mod command;
 pub(crate) mod endpoint;
 pub mod info;
+mod notifications;
 mod output;
 pub mod pubsub;
 pub mod redirect;

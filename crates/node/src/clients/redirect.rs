@@ -16,6 +16,10 @@ use sim_store::keys::keyspace::Key;
 use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
 
+/// Before Redis 7.0, checking whether a key of an open slot is present counts as a read: it expires
+/// the key, and reports a hit or a miss.
+const CHECK_HAS_NO_EFFECTS: Since = Since::redis(7, 0);
+
 /// The releases that queue a command in a transaction even if its keys have left a migrating slot.
 const CHECKS_KEYS_ONLY_AT_EXEC: Since = Since::valkey(9, 0);
 /// The releases that route an EXEC like a shard channel command if its transaction contains one.
@@ -188,7 +192,12 @@ fn collect_keys<'a>(
             Some(_) => keys.multiple |= keys.first != key.bytes,
         }
         if (keys.migrating.is_some() || keys.importing) && !is_channel {
-            let is_here = node.look_up(ctx, key).is_some();
+            let is_here = match CHECK_HAS_NO_EFFECTS.is_in(node.config.version.release()) {
+                true => node.keys.get(key).is_some_and(|entry| {
+                    entry.expires.is_none_or(|deadline| ctx.now.millis() <= deadline)
+                }),
+                false => node.look_up(ctx, key).is_some(),
+            };
             keys.missing |= !is_here;
             keys.present |= is_here;
         }

@@ -26,6 +26,7 @@ pub use crate::config::newer_directives::{LaterDirective, later};
 pub(crate) use crate::config::persistence::ShutdownFlags;
 use crate::config::setting::{AppendFsync, Mismatch, SavePoint};
 pub use crate::config::support::Support;
+use sim_store::commands::EventClass;
 use sim_store::rules::{ByRelease, Defects, Rule, Rules, Since, Timing, Version};
 use sim_store::text::glob;
 use sim_store::text::log::Level;
@@ -93,6 +94,8 @@ pub struct Config {
     pub slowlog_max_len: u64,
     pub hz: u32,
     pub loglevel: Level,
+    /// `notify-keyspace-events`.
+    pub keyspace_events: EventClass,
     /// The values of directives that have no typed field, stored as text.
     pub kept: BTreeMap<&'static str, String>,
     /// The lines of the config file, as last read or rewritten.
@@ -146,6 +149,7 @@ impl Default for Config {
             slowlog_max_len: 128,
             hz: 10,
             loglevel: Level::Notice,
+            keyspace_events: EventClass::default(),
             kept: BTreeMap::new(),
             lines: Vec::new(),
             version: Version::default(),
@@ -270,6 +274,10 @@ impl Config {
             find(name).filter(|it| !self.is_removed(it)).ok_or_else(|| missing(name))?;
         let setting =
             directive.kind.parse(value).map_err(|wrong| refused(directive.name, wrong))?;
+        if matches!(directive.kind, setting::SettingKind::Events) {
+            setting::check_events(value, self.version.release())
+                .map_err(|wrong| refused(directive.name, wrong))?;
+        }
         directive.set(self, setting);
         Ok(())
     }

@@ -3,6 +3,9 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use sim_store::commands::EventClass;
+use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
 use sim_store::text::number;
 
 /// The kind of value that a directive accepts.
@@ -30,7 +33,7 @@ pub enum SettingKind {
     OutputLimits,
     /// One or more of these options of SHUTDOWN.
     ShutdownOptions(&'static [&'static str]),
-    /// Keyspace notification flags.
+    /// Keyspace notification flags. `check_events` validates them, as they depend on the release.
     Events,
     /// Accepts only the empty string, because `replicaof` is not allowed in cluster mode.
     NoMaster,
@@ -166,15 +169,33 @@ impl SettingKind {
             SettingKind::OutputLimits if !is_output_limits(text) => {
                 "argument must be groups of: normal|replica|pubsub hard-limit soft-limit seconds"
             }
-            SettingKind::Events if !text.chars().all(|c| "KEg$lshzxetmdA".contains(c)) => {
-                "argument must contain only the characters KEg$lshzxetmdA"
-            }
             SettingKind::NoMaster if !text.is_empty() => {
                 "argument must be empty: use CLUSTER REPLICATE in a cluster"
             }
             _ => return Ok(()),
         };
         Err(Mismatch::Unsaid(problem))
+    }
+}
+
+/// Validates the value of `notify-keyspace-events`.
+pub(super) fn check_events(text: &str, release: Release) -> Result<(), Mismatch> {
+    /// The letters that the error lists. Redis 6.2 gives no reason.
+    const LISTED: ByRelease<Option<&str>> = ByRelease(
+        None,
+        &[
+            (Since::redis(7, 0), Some("Ag$lshzxeKEtmdn")),
+            (Since::redis(8, 8), Some("Ag$lshzxeKEtmdnocaSTIV")),
+        ],
+    );
+    match (EventClass::parse(text, release), LISTED.get(release)) {
+        (Some(_), _) => Ok(()),
+        (None, Some(listed)) => {
+            Err(redis_error(format!("Invalid event class character. Use '{listed}'.")))
+        }
+        (None, None) => {
+            Err(Mismatch::Unsaid("argument must contain only the characters KEg$lshzxetmdA"))
+        }
     }
 }
 

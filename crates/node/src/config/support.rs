@@ -29,7 +29,6 @@ pub(super) const AOF_REWRITES: Support =
 pub(super) const AOF_SYNC: Support = Ignored("the append-only file is synced during a rewrite too");
 pub(super) const AOF_TAIL: Support =
     Ignored("the append-only file never ends in a partial command");
-pub(super) const NOTIFICATIONS: Support = Ignored("keyspace notifications are never sent");
 pub(super) const EXPIRY: Support = Ignored("each cron run deletes all expired keys");
 pub(super) const ACL: Support = Ignored(
     "a server starts with only the default user, and new users get the default permissions",

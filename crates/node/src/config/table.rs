@@ -8,9 +8,10 @@ use crate::config::setting::{AppendFsync, Setting, SettingKind, absolute, merge_
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
     ACL, ANNOUNCEMENTS, AOF_REWRITES, AOF_SYNC, AOF_TAIL, BUFFERS, EVICTION, EXPIRY,
-    IDLE_CONNECTIONS, NOTIFICATIONS, SCRIPT_EFFECTS, STREAM_NODES, TCP_OPTIONS,
+    IDLE_CONNECTIONS, SCRIPT_EFFECTS, STREAM_NODES, TCP_OPTIONS,
 };
 use crate::config::{Config, DisklessLoad, Mode};
+use sim_store::commands::EventClass;
 use sim_store::rules::{ByRelease, Since};
 use sim_store::text::log::Level;
 
@@ -167,6 +168,16 @@ const HZ: Directive = special(
         if let Setting::Number(number) = setting {
             config.hz = number.clamp(1, 500) as u32;
         }
+    },
+);
+
+const KEYSPACE_EVENTS: Directive = special(
+    "notify-keyspace-events",
+    SettingKind::Events,
+    |config| config.keyspace_events.letters(config.version.release()),
+    |config, setting| {
+        let flags = EventClass::parse(&setting.to_string(), config.version.release());
+        config.keyspace_events = flags.unwrap_or_default();
     },
 );
 
@@ -419,7 +430,7 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     OUTPUT_LIMITS,
     fixed("unixsocketperm", None, SettingKind::Text, "0", Irrelevant),
     fixed("replicaof", Some("slaveof"), SettingKind::NoMaster, "", Modelled),
-    kept("notify-keyspace-events", None, SettingKind::Events, "", NOTIFICATIONS),
+    KEYSPACE_EVENTS,
     kept("bind", None, SettingKind::Text, "", Modelled),
     kept("oom-score-adj-values", None, SettingKind::Text, "0 200 800", Irrelevant),
     in_files("cluster-config-file", "nodes.conf"),

@@ -1,7 +1,7 @@
 //! BITFIELD and BITFIELD_RO.
 
 use crate::commands::bits::{SKIPS_UNCHANGED_BITS, bit, grow_to_bit, offset, set_bit};
-use crate::commands::{CommandError, CommandResult, Db, string};
+use crate::commands::{CommandError, CommandResult, Db, EventClass, string};
 use crate::resp3::Reply;
 use crate::text::number;
 
@@ -146,7 +146,7 @@ fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResul
     let (replies, changes): (Vec<Reply>, Vec<bool>) =
         actions.iter().map(|(field, action)| act(bytes, *field, *action)).unzip();
     let changes = changes.iter().filter(|is_changed| **is_changed || counts).count();
-    db.changed(&key, changes);
+    db.edited(key, EventClass::STRING, "setbit", changes);
     Ok(Reply::Array(replies))
 }
 

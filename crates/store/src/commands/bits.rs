@@ -2,7 +2,7 @@
 
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::string::{MAX_BYTES, read, write};
-use crate::commands::{CommandError, Db};
+use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint;
 use crate::keys::keyspace::{Key, Value};
 use crate::resp3::Reply;
@@ -55,6 +55,7 @@ pub(super) fn grow_to_bit<'c>(
     db.reserve_string(&key, last_bit / 8 + 1)?;
     if is_new {
         db.keys_mut().insert(key, Value::String(Vec::new()));
+        db.created(&key);
     }
     db.keys_mut().make_raw(key);
     let bytes = write(db, key)?.ok_or(CommandError::WRONG_TYPE)?;
@@ -77,7 +78,7 @@ pub fn setbit(db: &mut Db<'_>) -> CommandResult {
     let before = bit(bytes, at);
     set_bit(bytes, at, on);
     if always_counts || before != on || !was_long {
-        db.touched(&key);
+        db.modified(&key, EventClass::STRING, "setbit");
     }
     Ok(Reply::Int(i64::from(before)))
 }

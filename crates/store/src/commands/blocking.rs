@@ -3,12 +3,19 @@
 //! changes.
 
 use crate::commands::list::ListEnd;
+use crate::commands::list_move::MoveBatch;
 use crate::commands::sorted_set::ScoreEnd;
 use crate::commands::{CommandError, Db, error};
 use crate::keys::stream::StreamId;
 use crate::resp3::Reply;
-use crate::text::number;
+use crate::rules::Since;
+use crate::text::long_double::LongDouble;
+use crate::text::{float, number};
 use crate::time::Millis;
+
+/// Before Redis 7.0, a timeout of less than a millisecond becomes 0, which blocks forever.
+const ROUNDS_TIMEOUT_UP: Since = Since::redis(7, 0);
+const CHECKS_TIMEOUT_RANGE: Since = Since::redis(7, 2);
 
 /// The result of a command that may block.
 pub type BlockingResult = Result<BlockingOutcome, CommandError>;
@@ -62,6 +69,8 @@ pub struct ListPop {
     pub(super) target: Option<(Vec<u8>, ListEnd)>,
     /// The COUNT of LMPOP and BLMPOP.
     pub count: Option<usize>,
+    /// The options of BLMOVEM.
+    pub(super) batch: Option<MoveBatch>,
 }
 
 /// A request to pop from the first non-empty sorted set in `keys`.
@@ -92,8 +101,24 @@ fn deadline(millis: i64, now: Millis) -> Result<Option<Millis>, CommandError> {
 impl Db<'_> {
     /// Parses the argument at index `at` as a timeout in seconds, and returns the deadline.
     pub(super) fn deadline_in_seconds(&self, at: usize) -> Result<Option<Millis>, CommandError> {
-        let invalid = CommandError::fixed("ERR timeout is not a float or out of range");
-        deadline(number::millis_of_seconds(self.arg(at)).ok_or(invalid)?, self.now)
+        let (word, release) = (self.arg(at), self.release);
+        let seconds = LongDouble::parse(word).and_then(|_| float::parse_lax(word));
+        let seconds =
+            seconds.ok_or(CommandError::fixed("ERR timeout is not a float or out of range"))?;
+        // Prefer decimal arithmetic, because a binary rounding error would add a millisecond.
+        let millis = match number::millis_of_seconds(word) {
+            Some(millis) if millis as f64 / 1_000.0 == seconds => millis,
+            _ if ROUNDS_TIMEOUT_UP.is_in(release) => (seconds * 1_000.0).ceil() as i64,
+            _ => (seconds * 1_000.0) as i64,
+        };
+        match millis.checked_add(self.now.0) {
+            Some(_) => deadline(millis, self.now),
+            None if CHECKS_TIMEOUT_RANGE.is_in(release) => {
+                Err(CommandError::fixed("ERR timeout is out of range"))
+            }
+            // The conversion overflows in Redis, and gives a negative number.
+            None => deadline(i64::MIN, self.now),
+        }
     }
 
     /// Blocks the client, or replies with `nothing` if blocking is not allowed, such as inside a
@@ -118,9 +143,9 @@ impl Db<'_> {
         let end = parse_end(self.arg(at))?;
         let count = match &self.args[at + 1..] {
             [] => 1,
-            [keyword, count] if keyword.eq_ignore_ascii_case(b"count") => {
-                let invalid = CommandError::fixed("ERR count should be greater than 0");
-                error::count(count).ok().filter(|&count| count > 0).ok_or(invalid)?
+            [keyword, count, extra @ ..] if keyword.eq_ignore_ascii_case(b"count") => {
+                let count = error::positive_count(count)?;
+                extra.is_empty().then_some(count).ok_or(CommandError::SYNTAX)?
             }
             _ => return Err(CommandError::SYNTAX),
         };

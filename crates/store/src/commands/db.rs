@@ -1,14 +1,22 @@
 //! The context in which a data-type command runs.
 
+use crate::commands::EventClass;
 use crate::commands::error::{self, CommandError, CommandResult};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::keyspace::{Key, Keyspace, StoredValue, Value};
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
 use crate::rng::Stream;
+use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::slot::{Slot, SlotSet};
 use crate::time::Millis;
+
+pub(super) const QUOTES_COMMAND_NAME: Since = Since::redis(7, 0);
+/// Before Redis 7.0, the sources of a command that stores its result count no hits or misses.
+const SOURCES_ARE_READS: Since = Since::redis(7, 0);
+/// Valkey reports `expired` instead of `del` when a command sets a deadline in the past.
+const PAST_DEADLINE_EXPIRES: Since = Since::valkey(8, 1);
 
 /// The services that a command needs from the server that executes it.
 pub trait DbHost {
@@ -30,6 +38,8 @@ pub trait DbHost {
     /// Notifies the clients that are watching, tracking or blocked on the key, and adds `changes`
     /// to the dirty counter. A command that makes no changes is not propagated.
     fn touch(&mut self, key: &[u8], changes: usize);
+    /// Publishes a keyspace notification. `fields` are the hash fields that the event affected.
+    fn notify(&mut self, class: EventClass, event: &str, key: &[u8], fields: &[&[u8]]);
 
     /// Propagates a command immediately.
     fn propagate(&mut self, command: Args);
@@ -78,6 +88,8 @@ pub struct Db<'a> {
     pub now: Millis,
     /// The release whose behaviour is modelled.
     pub release: Release,
+    /// The enabled keyspace notifications.
+    pub events: EventClass,
 }
 
 impl<'a> Db<'a> {
@@ -101,6 +113,15 @@ impl<'a> Db<'a> {
         error::integer(self.arg(at))
     }
 
+    /// Returns the error for a TTL that is out of range.
+    pub(super) fn invalid_expire_time(&self) -> CommandError {
+        let name = self.name;
+        CommandError::err(match QUOTES_COMMAND_NAME.is_in(self.release) {
+            true => format!("invalid expire time in '{name}' command"),
+            false => format!("invalid expire time in {name}"),
+        })
+    }
+
     pub(super) fn keys(&self) -> &Keyspace {
         self.server.keys()
     }
@@ -118,6 +139,15 @@ impl<'a> Db<'a> {
         self.server.look_up(key.into()).map(|entry| &entry.value)
     }
 
+    /// Returns the value of an input key of a command that `stores` its result or replies with it.
+    pub(super) fn source(&mut self, key: Key<'_>, stores: bool) -> Option<&Value> {
+        if stores && !SOURCES_ARE_READS.is_in(self.release) {
+            self.expire_if_needed(key);
+            return self.keys().get(key).map(|entry| &entry.value);
+        }
+        self.read(key)
+    }
+
     /// Returns the value of a key for writing.
     pub(super) fn write<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut Value> {
         let key = key.into();
@@ -131,14 +161,41 @@ impl<'a> Db<'a> {
     }
 
     /// Sets a key and clears its TTL. Fails if the value does not fit in the memory budget.
-    pub fn put<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) -> Result<(), CommandError> {
+    pub(super) fn put<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) -> Result<(), CommandError> {
         let key = key.into();
         self.server.reserve(value.footprint())?;
+        self.prepare_to_set(key, value.type_name());
         let keys = self.keys_mut();
         keys.insert(key, value);
         persist(keys, key);
         self.touched(&key);
         Ok(())
+    }
+
+    /// Expires a key that is about to be set to a value of type `new`, and reports its creation or
+    /// replacement.
+    fn prepare_to_set(&mut self, key: Key<'_>, new: &str) {
+        self.expire_if_needed(key);
+        if self.events.any(EventClass::REPLACEMENTS) {
+            match self.type_at(key) {
+                None => self.created(&key),
+                old => self.overwritten(&key, old, new),
+            }
+        }
+    }
+
+    /// Deletes a key and recreates it with `entry`, as RENAME, COPY and RESTORE do. `events` are
+    /// the generic events to report, with their keys.
+    pub fn recreate(&mut self, key: Key<'_>, entry: StoredValue, events: &[(&str, &[u8])]) {
+        let (old, new) = (self.type_at(key), entry.value.type_name());
+        self.keys_mut().remove(key);
+        self.keys_mut().insert_entry(&key, entry);
+        self.created(&key);
+        self.touched(&key);
+        for (event, key) in events {
+            self.notify(EventClass::GENERIC, event, key);
+        }
+        self.overwritten(&key, old, new);
     }
 
     /// Stores `value`, which has `len` elements, and replies with `len`. If the value is empty,
@@ -147,25 +204,86 @@ impl<'a> Db<'a> {
         if len == 0 {
             self.delete(key);
         } else {
+            let class = match value {
+                Value::List(_) => EventClass::LIST,
+                Value::Set(_) => EventClass::SET,
+                _ => EventClass::SORTED_SET,
+            };
+            let event = match self.name {
+                "sort" => "sortstore",
+                "georadius" | "georadiusbymember" => "georadiusstore",
+                name => name,
+            };
             self.put(key, value)?;
+            self.notify(class, event, &key);
         }
         Ok(Reply::Int(len as i64))
     }
 
-    /// Sets a key to a string value and clears its TTL.
+    /// Sets a key to a string value, clears its TTL and reports a `set` event.
     pub(super) fn put_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
-        let (key, keys) = (key.into(), self.keys_mut());
+        let key = key.into();
+        self.replace_string(key, string);
+        self.notify(EventClass::STRING, "set", &key);
+    }
+
+    /// Sets a key to a string value and clears its TTL.
+    #[inline]
+    pub(super) fn replace_string(&mut self, key: Key<'_>, string: &[u8]) {
+        if self.events.any(EventClass::REPLACEMENTS) || self.keys().expiring() > 0 {
+            self.prepare_to_set(key, "string");
+        }
+        let keys = self.keys_mut();
         keys.insert_string(key, string);
         persist(keys, key);
         self.touched(&key);
     }
 
-    /// Deletes a key, and returns true if it existed.
+    /// Stores the modified value of a string, which may be new, and keeps its TTL.
+    pub(super) fn update_string(&mut self, key: Key<'_>, string: &[u8]) {
+        if self.events.any(EventClass::REPLACEMENTS) && self.type_at(key).is_none() {
+            self.created(&key);
+        }
+        self.keys_mut().insert_string(key, string);
+    }
+
+    /// Returns the time at which a key expires.
+    pub(super) fn deadline_of(&self, key: Key<'_>) -> Option<Millis> {
+        self.keys().get(key).and_then(|entry| entry.expires)
+    }
+
+    /// Sets the TTL of a key and reports an `expire` event.
+    pub(super) fn expire_at(&mut self, key: Key<'_>, deadline: Millis) {
+        self.keys_mut().set_expiry(key, Some(deadline));
+        self.notify(EventClass::GENERIC, "expire", &key);
+    }
+
+    /// Returns true if a key with this deadline has to be deleted at once. A replica waits for its
+    /// master instead.
+    pub fn has_passed(&self, deadline: Millis) -> bool {
+        deadline <= self.now && !self.server.is_replica()
+    }
+
+    /// Deletes a key because the command gave it a deadline in the past.
+    pub(super) fn expire_now(&mut self, key: Key<'_>) {
+        if self.keys_mut().remove(key).is_none() {
+            return;
+        }
+        match PAST_DEADLINE_EXPIRES.is_in(self.release) {
+            true => self.notify(EventClass::EXPIRED, "expired", &key),
+            false => self.notify(EventClass::GENERIC, "del", &key),
+        }
+        self.touched(&key);
+        self.propagate_instead([b"DEL", key.bytes]);
+    }
+
+    /// Deletes a key and reports a `del` event. Returns true if the key existed.
     pub fn delete<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
         let key = key.into();
         let deleted = self.keys_mut().remove(key).is_some();
         if deleted {
             self.touched(&key);
+            self.notify(EventClass::GENERIC, "del", &key);
         }
         deleted
     }
@@ -190,7 +308,24 @@ impl<'a> Db<'a> {
         }
     }
 
-    /// Deletes the key if it holds an empty list, set or sorted set.
+    /// Records a single modification of a key and reports it as `event`.
+    #[inline]
+    pub(super) fn modified(&mut self, key: &[u8], class: EventClass, event: &str) {
+        self.touched(key);
+        self.notify(class, event, key);
+    }
+
+    /// Records `changes` modifications of a collection and reports them as `event`. Deletes the key
+    /// if it is now empty. Does nothing if `changes` is zero.
+    pub(super) fn edited(&mut self, key: Key<'_>, class: EventClass, event: &str, changes: usize) {
+        if changes > 0 {
+            self.notify(class, event, &key);
+            self.remove_if_empty(key);
+            self.server.touch(&key, changes);
+        }
+    }
+
+    /// Deletes the key if it holds an empty list, set or sorted set, and reports a `del` event.
     pub(super) fn remove_if_empty(&mut self, key: Key<'_>) {
         let is_empty = match self.keys().get(key).map(|entry| &entry.value) {
             Some(Value::List(list)) => list.is_empty(),
@@ -200,6 +335,7 @@ impl<'a> Db<'a> {
         };
         if is_empty {
             self.keys_mut().remove(key);
+            self.notify(EventClass::GENERIC, "del", &key);
         }
     }
 

@@ -44,6 +44,11 @@ impl CommandError {
     pub const NOT_AN_INT: CommandError = CommandError::fixed(
         "ERR value is out of range, value must between -2147483648 and 2147483647",
     );
+    /// An argument that may be negated is the smallest 64-bit integer.
+    pub const NOT_NEGATABLE: CommandError = CommandError::fixed(
+        "ERR value is out of range, value must between -9223372036854775807 and \
+         9223372036854775807",
+    );
     /// An argument is not a floating-point number.
     pub const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
     /// The error for a negative count.
@@ -192,6 +197,12 @@ pub(super) fn counted(argument: &[u8]) -> Result<usize, CommandError> {
 pub fn count(argument: &[u8]) -> Result<usize, CommandError> {
     let number = number::parse(argument).and_then(|number| usize::try_from(number).ok());
     number.ok_or(CommandError::NOT_POSITIVE)
+}
+
+/// Parses the COUNT of a command that pops or moves several elements.
+pub(super) fn positive_count(argument: &[u8]) -> Result<usize, CommandError> {
+    let invalid = CommandError::fixed("ERR count should be greater than 0");
+    count(argument).ok().filter(|&count| count > 0).ok_or(invalid)
 }
 
 /// Parses an integer (§9.0.5).

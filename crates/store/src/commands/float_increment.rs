@@ -1,6 +1,6 @@
 //! INCRBYFLOAT and HINCRBYFLOAT.
 
-use crate::commands::{CommandError, CommandResult, Db, hash};
+use crate::commands::{CommandError, CommandResult, Db, EventClass, hash};
 use crate::keys::keyspace::Value;
 use crate::resp3::Reply;
 use crate::text::long_double::{LongDouble, LongDoubleText};
@@ -25,8 +25,8 @@ pub fn incrbyfloat(db: &mut Db<'_>) -> CommandResult {
     };
     let before = before.ok_or(CommandError::NOT_A_FLOAT)?;
     let after = sum(before, LongDouble::parse(db.arg(2)).ok_or(CommandError::NOT_A_FLOAT)?)?;
-    db.keys_mut().insert_string(key, after.as_bytes());
-    db.touched(&key);
+    db.update_string(key, after.as_bytes());
+    db.modified(&key, EventClass::STRING, "incrbyfloat");
     // Propagate as SET so that differences in float precision cannot make replicas diverge.
     db.propagate_instead([b"SET", key.bytes, after.as_bytes(), b"KEEPTTL"]);
     Ok(Reply::bulk(after))

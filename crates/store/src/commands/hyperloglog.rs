@@ -1,7 +1,7 @@
 //! HyperLogLog commands: PFADD, PFCOUNT and PFMERGE.
 
 use crate::commands::string::{read, write};
-use crate::commands::{CommandError, CommandResult, Db};
+use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::hyperloglog::{BadHyperLogLog, HyperLogLog};
 use crate::resp3::Reply;
 
@@ -26,9 +26,10 @@ pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
     let changes = raised + usize::from(is_new);
     if changes > 0 {
         all.invalidate_cache();
-        db.keys_mut().insert_string(key, &all.write());
+        db.update_string(key, &all.write());
         db.keys_mut().make_raw(key);
         db.server.touch(&key, changes);
+        db.notify(EventClass::STRING, "pfadd", &key);
     }
     Ok(Reply::Int(i64::from(changes > 0)))
 }
@@ -81,8 +82,8 @@ pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
     all.iter().for_each(|one| greatest.merge(one));
     sum.merge(&greatest);
     sum.invalidate_cache();
-    db.keys_mut().insert_string(key, &sum.write());
+    db.update_string(key, &sum.write());
     db.keys_mut().make_raw(key);
-    db.touched(&key);
+    db.modified(&key, EventClass::STRING, "pfadd");
     Ok(Reply::ok())
 }

@@ -1,7 +1,7 @@
 //! Commands that work on keys of any type, such as DEL, RENAME and EXPIRE.
 
 use crate::commands::error::{self, CommandResult, text};
-use crate::commands::{CommandError, Db, TimeUnit};
+use crate::commands::{CommandError, Db, EventClass, TimeUnit};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{StoredValue, Value};
 use crate::resp3::Reply;
@@ -11,7 +11,7 @@ use crate::text::glob;
 use crate::time::Millis;
 
 /// Since Redis 7.0, replicas receive a Unix time instead of a relative TTL.
-pub(super) const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);
+pub const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);
 
 /// Implements DEL and UNLINK, which are indistinguishable to clients.
 pub fn del(db: &mut Db<'_>) -> CommandResult {
@@ -132,27 +132,22 @@ impl ExpireOptions {
 
 /// Implements `EXPIRE|PEXPIRE|EXPIREAT|PEXPIREAT key time [NX|XX|GT|LT]`.
 pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
-    let key = db.arg(1);
-    let time = db.integer(2)?;
+    let key = db.key(1);
     let options = ExpireOptions::parse(&db.args[3..])?;
-    let Some(deadline) = unit.deadline(time, db.now) else {
-        return Err(CommandError::err(format_args!("invalid expire time in {}", db.name)));
-    };
+    let deadline = unit.deadline(db.integer(2)?, db.now).ok_or_else(|| db.invalid_expire_time())?;
     if !db.exists(key) {
         return Ok(Reply::Int(0));
     }
-    let before = db.keys().get(key).and_then(|entry| entry.expires);
-    if !options.allow(before, deadline) {
+    if !options.allow(db.deadline_of(key), deadline) {
         return Ok(Reply::Int(0));
     }
-    if deadline <= db.now && !db.server.is_replica() {
-        db.delete(key);
-        db.propagate_instead([b"DEL", key]);
+    if db.has_passed(deadline) {
+        db.expire_now(key);
     } else {
-        db.keys_mut().set_expiry(key, Some(deadline));
-        db.touched(key);
+        db.expire_at(key, deadline);
+        db.touched(&key);
         if PROPAGATES_ABSOLUTE_TTL.is_in(db.release) {
-            db.propagate_instead([b"PEXPIREAT", key, deadline.to_string().as_bytes()]);
+            db.propagate_instead([b"PEXPIREAT", key.bytes, deadline.to_string().as_bytes()]);
         }
     }
     Ok(Reply::Int(1))
@@ -181,7 +176,7 @@ pub fn persist(db: &mut Db<'_>) -> CommandResult {
     let key = db.arg(1);
     let persisted = db.exists(key) && db.keys_mut().set_expiry(key, None).is_some();
     if persisted {
-        db.touched(key);
+        db.modified(key, EventClass::GENERIC, "persist");
     }
     Ok(Reply::Int(i64::from(persisted)))
 }
@@ -209,15 +204,13 @@ fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
     if !db.exists(from) {
         return Err(CommandError::NO_SUCH_KEY);
     }
-    if from == to || (!overwrite && db.exists(to)) {
+    if from == to || (db.exists(to) && !overwrite) {
         return Ok(false);
     }
-    db.keys_mut().remove(to);
     if let Some(entry) = db.keys_mut().remove(from) {
-        db.keys_mut().insert_entry(to, entry);
+        db.touch(from);
+        db.recreate(to.into(), entry, &[("rename_from", from), ("rename_to", to)]);
     }
-    db.touch(from);
-    db.touched(to);
     Ok(true)
 }
 
@@ -250,15 +243,13 @@ pub fn copy(db: &mut Db<'_>) -> CommandResult {
     if from == to {
         return Err(CommandError::SAME_OBJECT);
     }
-    if !db.exists(from) || (db.exists(to) && !replace) {
+    if db.source(from.into(), true).is_none() || (db.exists(to) && !replace) {
         return Ok(Reply::Int(0));
     }
     db.server.reserve(db.keys().get(from).map_or(0, Footprint::footprint))?;
-    db.keys_mut().remove(to);
     if let Some(entry) = db.keys().get(from).cloned() {
-        db.keys_mut().insert_entry(to, entry);
+        db.recreate(to.into(), entry, &[("copy_to", to)]);
     }
-    db.touched(to);
     Ok(Reply::Int(1))
 }
 

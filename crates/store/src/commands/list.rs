@@ -1,10 +1,20 @@
 //! List commands.
 
 use crate::commands::error::{self, CommandResult, integer};
-use crate::commands::{CommandError, Db};
+use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::{Key, Value};
 pub(super) use crate::keys::list::List;
 use crate::resp3::Reply;
+use crate::rules::{ByRelease, Since};
+
+/// Since Redis 7.0, a pop with a count returns an array for a list and a null array for a missing
+/// key, even if the count is 0.
+const COUNTED_POP_RETURNS_ARRAY: Since = Since::redis(7, 0);
+const REJECTS_SMALLEST_RANK: Since = Since::redis(7, 2);
+const ZERO_RANK_HINT: ByRelease<&str> = ByRelease(
+    ", ...",
+    &[(Since::redis(7, 0), " ... or use negative to start from the end of the list")],
+);
 
 /// The LEFT (head) or RIGHT (tail) end of a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,6 +39,20 @@ impl ListEnd {
         match self {
             ListEnd::Head => "LPOP",
             ListEnd::Tail => "RPOP",
+        }
+    }
+
+    pub(super) fn push_event(self) -> &'static str {
+        match self {
+            ListEnd::Head => "lpush",
+            ListEnd::Tail => "rpush",
+        }
+    }
+
+    pub(super) fn pop_event(self) -> &'static str {
+        match self {
+            ListEnd::Head => "lpop",
+            ListEnd::Tail => "rpop",
         }
     }
 
@@ -57,9 +81,10 @@ impl ListEnd {
 
 accessors!(List, List);
 
-/// Records `changes` to a list, and deletes the key if the list is now empty.
-pub(super) fn changed<'k>(db: &mut Db<'_>, key: impl Into<Key<'k>>, changes: usize) {
-    let key = key.into();
+/// Records `changes` to a list and reports them as `event`, even if there are none. Deletes the key
+/// if the list is now empty.
+pub(super) fn changed(db: &mut Db<'_>, key: Key<'_>, event: &str, changes: usize) {
+    db.notify(EventClass::LIST, event, &key);
     db.remove_if_empty(key);
     db.server.touch(&key, changes);
 }
@@ -73,7 +98,7 @@ pub fn push(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
         end.push(list, element.clone());
     }
     let len = list.len();
-    changed(db, key, elements.len());
+    changed(db, key, end.push_event(), elements.len());
     Ok(Reply::Int(len as i64))
 }
 
@@ -93,7 +118,7 @@ pub fn linsert(db: &mut Db<'_>) -> CommandResult {
     let Some(at) = list.iter().position(|other| other == pivot) else { return Ok(Reply::Int(-1)) };
     list.insert(at + after, element.to_vec());
     let len = list.len();
-    changed(db, key, 1);
+    changed(db, key, "linsert", 1);
     Ok(Reply::Int(len as i64))
 }
 
@@ -131,7 +156,7 @@ pub fn lset(db: &mut Db<'_>) -> CommandResult {
     let at = resolve_index(integer(index)?, list.len())
         .ok_or(CommandError::fixed("ERR index out of range"))?;
     list.set(at, element.to_vec());
-    changed(db, key, 1);
+    changed(db, key, "lset", 1);
     Ok(Reply::ok())
 }
 
@@ -143,13 +168,19 @@ pub fn pop(db: &mut Db<'_>, end: ListEnd) -> CommandResult {
         [_, _, count] => Some(error::count(count)?),
         _ => return Err(CommandError::arity(db.name)),
     };
-    if count == Some(0) {
+    let returns_array = count.is_some() && COUNTED_POP_RETURNS_ARRAY.is_in(db.release);
+    if count == Some(0) && !returns_array {
         return Ok(Reply::NilArray);
     }
-    let Some(list) = write(db, key)? else { return Ok(Reply::Nil) };
+    let Some(list) = write(db, key)? else {
+        return Ok(if returns_array { Reply::NilArray } else { Reply::Nil });
+    };
+    if count == Some(0) {
+        return Ok(Reply::Array(Vec::new()));
+    }
     let take = count.unwrap_or(1).min(list.len());
     let mut popped: Vec<Reply> = (0..take).filter_map(|_| end.pop(list)).map(Reply::Bulk).collect();
-    changed(db, key, take);
+    changed(db, key, end.pop_event(), take);
     Ok(match count {
         Some(_) => Reply::Array(popped),
         None => popped.pop().unwrap_or(Reply::Nil),
@@ -173,7 +204,7 @@ pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
     let range = resolve_range(start, end, list.len());
     let removed = list.len() - range.len();
     list.trim(range);
-    changed(db, key, removed);
+    changed(db, key, "ltrim", removed);
     Ok(Reply::ok())
 }
 
@@ -198,10 +229,13 @@ fn search(db: &Db<'_>) -> Result<LposOptions, CommandError> {
         if db.is(name, "rank") {
             search.rank = db.integer(value)?;
             if search.rank == 0 {
-                return Err(CommandError::fixed(
-                    "ERR RANK can't be zero: use 1 to start from the first match, 2 from the \
-                     second, ...",
-                ));
+                return Err(CommandError::err(format_args!(
+                    "RANK can't be zero: use 1 to start from the first match, 2 from the second{}",
+                    ZERO_RANK_HINT.get(db.release)
+                )));
+            }
+            if search.rank == i64::MIN && REJECTS_SMALLEST_RANK.is_in(db.release) {
+                return Err(CommandError::NOT_NEGATABLE);
             }
         } else if db.is(name, "count") {
             search.count = Some(positive("ERR COUNT can't be negative")?);
@@ -260,7 +294,7 @@ pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     if !to_remove.is_empty() {
         let is_kept = |(at, _): &(usize, &Vec<u8>)| to_remove.binary_search(at).is_err();
         *list = list.iter().enumerate().filter(is_kept).map(|(_, other)| other.clone()).collect();
-        changed(db, key, to_remove.len());
+        changed(db, key, "lrem", to_remove.len());
     }
     Ok(Reply::Int(to_remove.len() as i64))
 }
@@ -277,7 +311,8 @@ pub fn move_element(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> CommandResul
         to.push(list, element.clone());
     }
     db.touch(&target);
-    changed(db, source, 1);
+    db.notify(EventClass::LIST, to.push_event(), &target);
+    changed(db, source, from.pop_event(), 1);
     Ok(Reply::Bulk(element))
 }
 

@@ -2,11 +2,15 @@
 
 use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, ListPop};
 use crate::commands::list::{self, List, ListEnd};
-use crate::commands::{CommandError, CommandResult, Db};
+use crate::commands::{CommandError, CommandResult, Db, EventClass, list_move};
 use crate::keys::keyspace::Value;
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
+use crate::rules::Since;
 use crate::time::Millis;
+
+/// Earlier releases do not signal the key to WATCH and tracking when they serve a blocked client.
+const SERVED_POP_TOUCHES_KEY: Since = Since::redis(7, 0);
 
 /// Pops from a non-empty list. Returns the reply and the command to propagate.
 fn pop(list: &mut List, key: &[u8], popping: &ListPop) -> (Reply, Args) {
@@ -29,7 +33,7 @@ fn pop_first(db: &mut Db<'_>, popping: &ListPop) -> Result<Option<Reply>, Comman
         let before = list.len();
         let (reply, words) = pop(list, key, popping);
         let taken = before - list.len();
-        list::changed(db, key, taken);
+        list::changed(db, key.into(), popping.from.pop_event(), taken);
         db.server.propagate_instead(words);
         return Ok(Some(reply));
     }
@@ -47,12 +51,12 @@ fn pop_or_block(db: &mut Db<'_>, popping: ListPop) -> BlockingResult {
 pub fn pop_one_or_block(db: &mut Db<'_>, from: ListEnd) -> BlockingResult {
     let last = db.args.len() - 1;
     let (until, keys) = (db.deadline_in_seconds(last)?, db.args[1..last].to_vec());
-    pop_or_block(db, ListPop { until, keys, from, target: None, count: None })
+    pop_or_block(db, ListPop { until, keys, from, target: None, count: None, batch: None })
 }
 
 fn multi_pop(db: &Db<'_>, first: usize, until: Option<Millis>) -> Result<ListPop, CommandError> {
     let (keys, from, count) = db.multi_pop(first, ListEnd::parse)?;
-    Ok(ListPop { until, keys, from, target: None, count: Some(count) })
+    Ok(ListPop { until, keys, from, target: None, count: Some(count), batch: None })
 }
 
 /// Implements `LMPOP numkeys key [key …] LEFT|RIGHT [COUNT count]`.
@@ -73,9 +77,8 @@ pub fn move_or_block(db: &mut Db<'_>, from: ListEnd, to: ListEnd) -> BlockingRes
     let (source, target) = (db.arg(1), db.arg(2));
     if list::write(db, source.into())?.is_none() {
         let (keys, target) = (vec![source.to_vec()], Some((target.to_vec(), to)));
-        return Ok(
-            db.block(KeyWait::List(ListPop { until, keys, from, target, count: None }), Reply::Nil)
-        );
+        let popping = ListPop { until, keys, from, target, count: None, batch: None };
+        return Ok(db.block(KeyWait::List(popping), Reply::Nil));
     }
     propagate_move(db, source, target, from, to);
     list::move_element(db, from, to).map(BlockingOutcome::Done)
@@ -106,6 +109,9 @@ pub fn serve(
     popping: &ListPop,
 ) -> Result<Option<Reply>, CommandError> {
     let Some(Value::List(list)) = db.write(key) else { return Ok(None) };
+    if let (Some(batch), Some((target, to))) = (popping.batch, &popping.target) {
+        return list_move::move_batch(db, (key, popping.from), (target, *to), batch);
+    }
     let reply = match &popping.target {
         None => {
             let (reply, words) = pop(list, key, popping);
@@ -124,10 +130,9 @@ pub fn serve(
             Reply::Bulk(element)
         }
     };
-    if matches!(db.write(key), Some(Value::List(list)) if list.is_empty()) {
-        db.keys_mut().remove(key);
-    }
-    if popping.count.is_some() {
+    db.notify(EventClass::LIST, popping.from.pop_event(), key);
+    db.remove_if_empty(key.into());
+    if popping.count.is_some() || SERVED_POP_TOUCHES_KEY.is_in(db.release) {
         db.touch(key);
     }
     Ok(Some(reply))
@@ -136,5 +141,6 @@ pub fn serve(
 fn push(db: &mut Db<'_>, key: &[u8], to: ListEnd, element: &[u8]) -> Result<(), CommandError> {
     to.push(list::write_or_create(db, key.into())?, element.to_vec());
     db.touch(key);
+    db.notify(EventClass::LIST, to.push_event(), key);
     Ok(())
 }

@@ -35,6 +35,7 @@ macro_rules! accessors {
         ) -> Result<&'d mut $type, CommandError> {
             if !db.exists(key) {
                 db.keys_mut().insert(key, Value::$variant(<$type>::default()));
+                db.created(&key);
             }
             write(db, key)?.ok_or(CommandError::WRONG_TYPE)
         }
@@ -46,6 +47,7 @@ pub mod bits;
 pub mod blocking;
 mod db;
 pub mod error;
+mod events;
 pub mod float_increment;
 pub mod geo;
 pub mod hash;
@@ -54,10 +56,12 @@ pub mod hyperloglog;
 pub mod key;
 pub mod lcs;
 pub mod list;
+pub mod list_move;
 pub mod list_pop;
 mod random_member;
 pub mod scan;
 pub mod set;
+pub mod set_count;
 pub mod sort;
 pub mod sorted_set;
 pub mod stream;
@@ -66,6 +70,7 @@ mod time_unit;
 
 pub use db::{Db, DbHost};
 pub use error::{CommandError, CommandResult};
+pub use events::EventClass;
 pub use time_unit::TimeUnit;
 
 /// The iteration order over a sorted set or a stream.

@@ -131,9 +131,9 @@ fn look_up(db: &mut Db<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
 }
 
 /// Returns the elements of a list, set or sorted set in their stored order.
-fn elements(db: &mut Db<'_>, descending: bool) -> Result<Vec<Vec<u8>>, CommandError> {
-    let key = db.key(1);
-    Ok(match db.read(key) {
+fn elements(db: &mut Db<'_>, options: &SortOptions<'_>) -> Result<Vec<Vec<u8>>, CommandError> {
+    let (key, descending) = (db.key(1), options.keeps_order() && options.descending);
+    Ok(match db.source(key, options.target.is_some()) {
         None => Vec::new(),
         Some(Value::List(list)) if descending => list.iter().rev().cloned().collect(),
         Some(Value::List(list)) => list.iter().cloned().collect(),
@@ -192,7 +192,7 @@ fn sorted(
 /// Implements SORT.
 pub fn sort(db: &mut Db<'_>) -> CommandResult {
     let mut options = SortOptions::parse(db)?;
-    let mut found = elements(db, options.keeps_order() && options.descending)?;
+    let mut found = elements(db, &options)?;
     let is_set = matches!(db.keys().get(db.key(1)).map(|it| &it.value), Some(Value::Set(_)));
     if options.keeps_order() && is_set && options.target.is_some() {
         // Set order is unspecified, so force a sort to make sure that replicas store the same list.

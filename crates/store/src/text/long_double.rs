@@ -3,6 +3,8 @@
 //! INCRBYFLOAT uses this type, and its rounding is visible to clients: 5.6 + 5000 gives
 //! 5005.60000000000000009.
 
+use std::cmp::Ordering;
+
 use num_bigint::BigUint;
 
 /// The mantissa width in bits.
@@ -29,7 +31,12 @@ pub enum LongDoubleText {
 }
 
 impl LongDouble {
-    const ZERO: LongDouble = LongDouble { is_negative: false, mantissa: 0, exponent: 0 };
+    pub(crate) const ZERO: LongDouble = LongDouble { is_negative: false, mantissa: 0, exponent: 0 };
+    pub(crate) const MAX: LongDouble = LongDouble {
+        is_negative: false,
+        mantissa: u64::MAX,
+        exponent: EXPONENTS.end - MANTISSA as i64,
+    };
 
     /// Parses a number. The whole input must be valid.
     #[must_use]
@@ -109,6 +116,20 @@ impl LongDouble {
             false => (other.is_negative, two - one),
         };
         LongDouble::rounded(is_negative, &sum, exponent)
+    }
+
+    pub(crate) fn negated(self) -> LongDouble {
+        LongDouble { is_negative: !self.is_negative, ..self }
+    }
+
+    /// Compares two values numerically. Equal values can have different representations.
+    pub(crate) fn compare(self, other: LongDouble) -> Ordering {
+        // The difference only overflows if the signs differ.
+        match self.plus(other.negated()).unwrap_or(self) {
+            LongDouble { mantissa: 0, .. } => Ordering::Equal,
+            LongDouble { is_negative: true, .. } => Ordering::Less,
+            _ => Ordering::Greater,
+        }
     }
 
     /// Formats the number with up to 17 decimal places.

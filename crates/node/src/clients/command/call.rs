@@ -6,6 +6,7 @@ use crate::clients::command::error::{self, CommandError};
 use crate::clients::command::spec::Spec;
 use crate::clients::command::{help, lookup, unknown};
 use crate::effect::{Ctx, LinkId};
+use sim_store::commands::EventClass;
 use sim_store::keys::keyspace::{Key, StoredValue, Value};
 use sim_store::resp::{Args, args};
 use sim_store::resp3::Reply;
@@ -94,6 +95,22 @@ impl Node {
     ) -> Option<&StoredValue> {
         let key = key.into();
         let expired = self.expire_if_needed(ctx, key);
+        self.look_up_live(ctx, key, expired)
+    }
+
+    /// Returns a key unless it has `expired`, and records a keyspace hit or miss.
+    #[inline]
+    pub(super) fn look_up_live(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        key: Key<'_>,
+        expired: bool,
+    ) -> Option<&StoredValue> {
+        if self.config.keyspace_events.any(EventClass::KEY_MISS)
+            && (expired || self.keys.get(key).is_none())
+        {
+            self.notify(ctx, EventClass::KEY_MISS, "keymiss", &key);
+        }
         let found = if expired { None } else { self.keys.get(key) };
         let stats = &mut self.server.stats;
         match found {
@@ -156,6 +173,7 @@ impl Node {
         self.keys.remove(key);
         self.clients.touch(key);
         self.server.stats.expired += 1;
+        self.notify(ctx, EventClass::EXPIRED, "expired", key);
         self.propagate(ctx, args([b"DEL", key]));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::end::Bug;
-use sim_store::commands::{Db, DbHost};
+use sim_store::commands::{Db, DbHost, EventClass};
 use sim_store::keys::keyspace::{Key, Keyspace, StoredValue};
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
@@ -13,7 +13,8 @@ impl CommandCall<'_, '_> {
     #[inline]
     pub(super) fn db(&mut self) -> Db<'_> {
         let (now, release) = (self.now(), self.release());
-        Db { name: self.spec.name, args: self.args, slot: self.slot, now, release, server: self }
+        let (name, events) = (self.spec.name, self.node.config.keyspace_events);
+        Db { name, args: self.args, slot: self.slot, now, release, events, server: self }
     }
 }
 
@@ -27,6 +28,10 @@ impl DbHost for CommandCall<'_, '_> {
     }
 
     fn look_up(&mut self, key: Key<'_>) -> Option<&StoredValue> {
+        // Only the master decides when a key expires, so its commands see every key.
+        if self.node.replication.master.is_some() && CommandCall::is_from_master(self) {
+            return self.node.look_up_live(self.ctx, key, false);
+        }
         self.node.look_up(self.ctx, key)
     }
 
@@ -45,6 +50,10 @@ impl DbHost for CommandCall<'_, '_> {
     fn touch(&mut self, key: &[u8], changes: usize) {
         self.node.clients.touch(key);
         self.add_dirty(changes);
+    }
+
+    fn notify(&mut self, class: EventClass, event: &str, key: &[u8], fields: &[&[u8]]) {
+        self.node.notify_fields(self.ctx, class, event, key, fields);
     }
 
     fn propagate(&mut self, command: Args) {

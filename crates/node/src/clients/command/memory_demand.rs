@@ -22,11 +22,11 @@ fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
     match spec.name {
         "get" | "getdel" | "getex" | "getset" | "mget" | "lcs" | "stralgo" | "hgetall"
         | "hkeys" | "hvals" | "smembers" | "spop" | "srandmember" | "sscan" | "zrangestore"
-        | "geosearchstore" => 1,
+        | "geosearchstore" | "digest" | "lmovem" | "blmovem" => 1,
         "dump" | "migrate" | "zdiff" | "zdiffstore" | "zinter" | "zintercard" | "zinterstore"
         | "zunion" | "zunionstore" => 2,
         "bitop" | "sdiff" | "sdiffstore" | "sinter" | "sintercard" | "sinterstore" | "sort"
-        | "sort_ro" | "sunion" | "sunionstore" => 3,
+        | "sdiffcard" | "sunioncard" | "sort_ro" | "sunion" | "sunionstore" => 3,
         // The same stream may be listed repeatedly, which multiplies the reply size.
         "xread" | "xreadgroup" => u64::from(spec.key_positions(args).len() > 1),
         _ => 0,

@@ -6,7 +6,11 @@ use crate::clients::command::outcome::{CommandOutcome, conclude};
 use crate::clients::command::transaction::{self, Execution};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, known, wait};
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
+use sim_store::commands::EventClass;
+use sim_store::commands::key::PROPAGATES_ABSOLUTE_TTL;
 use sim_store::id::Endpoint;
+use sim_store::keys::footprint::Footprint;
+use sim_store::keys::keyspace::StoredValue;
 use sim_store::keys::rdb::{self, RestoreError};
 use sim_store::resp::{self, Args, args};
 use sim_store::resp3::Reply;
@@ -79,12 +83,23 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     })?;
     let base = if options.absolute { Millis(0) } else { call.now() };
     let deadline = (ttl != 0).then(|| base + Millis(ttl));
-    if deadline.is_some_and(|deadline| deadline <= call.now()) {
+    if deadline.is_some_and(|deadline| call.db().has_passed(deadline)) {
         call.db().delete(key);
+        call.db().propagate_instead([b"DEL", key]);
         return Ok(Reply::ok());
     }
-    call.db().put(key, value)?;
-    call.node.keys.set_expiry(key, deadline);
+    call.reserve(value.footprint())?;
+    let entry = StoredValue { value, expires: deadline, raw: false };
+    call.db().recreate(key.into(), entry, &[("restore", key)]);
+    if let Some(deadline) = deadline
+        && !options.absolute
+        && PROPAGATES_ABSOLUTE_TTL.is_in(call.release())
+    {
+        let mut words = call.args.to_vec();
+        words[2] = deadline.to_string().into_bytes();
+        words.push(b"ABSTTL".to_vec());
+        call.rewritten.push(words);
+    }
     Ok(Reply::ok())
 }
 
@@ -277,6 +292,7 @@ fn apply_restore_replies(
             None if !copy => {
                 node.keys.remove(key);
                 node.clients.touch(key);
+                node.notify(ctx, EventClass::GENERIC, "del", key);
                 node.server.storage.dirty += 1;
                 deleted.push(key.clone());
             }

@@ -64,7 +64,7 @@ use crate::clients::command::spec::Action;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
-use sim_store::commands::error;
+use sim_store::commands::{EventClass, error};
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
@@ -110,9 +110,13 @@ pub fn client_disconnected(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
 /// Executes a command for a client that is not blocked and sends the reply. Then serves any clients
 /// that the command unblocked.
 fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
+    let start = ctx.out.effects.len();
     let outcome = dispatch(node, client, args, ctx);
     let asking = args[0].eq_ignore_ascii_case(b"asking");
     outcome::conclude(node, client, outcome, asking, ctx);
+    if node.config.keyspace_events != EventClass::default() {
+        node.postpone_own_events(ctx, client, start);
+    }
     blocking::serve(node, ctx);
 }
 

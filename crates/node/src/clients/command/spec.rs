@@ -87,6 +87,8 @@ pub(super) enum KeySearch {
     Fixed,
     /// The keys follow the `numkeys` argument at this index.
     Counted(usize),
+    /// Keys are laid out as `numkeys key value [key value …]`.
+    CountedPairs,
     /// Keys are laid out as `destination numkeys key [key …]`.
     DestinationAndCounted,
     /// An optional destination key follows one of these keywords. The search starts at the given
@@ -272,7 +274,8 @@ impl Spec {
     #[inline]
     pub(crate) fn key_positions(&self, args: &[Vec<u8>]) -> Positions {
         if self.keys.first == 0 {
-            return every(1, self.movable_keys(args));
+            let step = if matches!(self.key_search, KeySearch::CountedPairs) { 2 } else { 1 };
+            return every(step, self.movable_keys(args));
         }
         let last = match usize::try_from(self.keys.last) {
             Ok(last) => last,
@@ -298,6 +301,10 @@ impl Spec {
     fn movable_keys(&self, args: &[Vec<u8>]) -> Range<usize> {
         match self.key_search {
             KeySearch::Counted(at) => counted_keys(args, at),
+            KeySearch::CountedPairs => {
+                let end = 2 + 2 * counted_keys(args, 1).len();
+                if end <= args.len() { 2..end } else { NONE }
+            }
             KeySearch::Migrate => migrate_keys(args),
             KeySearch::Streams => xread_keys(args),
             KeySearch::MemoryUsage if args.len() > 2 && args[1].eq_ignore_ascii_case(b"usage") => {

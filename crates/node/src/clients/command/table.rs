@@ -8,7 +8,7 @@ use crate::clients::command::spec::Action::{
     Answer, Blocking, Control, Data, InCluster, NotModelled,
 };
 use crate::clients::command::spec::KeySearch::{
-    Counted, Destination, DestinationAndCounted, MemoryUsage, Migrate, Stralgo, Streams,
+    Counted, CountedPairs, Destination, DestinationAndCounted, MemoryUsage, Migrate, Stralgo, Streams,
 };
 use crate::clients::command::spec::bits::*;
 use crate::clients::command::spec::{Spec, V6_2, command, modelled, name_only, not_modelled};
@@ -24,7 +24,7 @@ use sim_store::commands::sorted_set::RangeKind::{Members, Ranks, Scores};
 use sim_store::commands::sorted_set::ScoreEnd::{Highest, Lowest};
 use sim_store::commands::{
     TimeUnit, bitfield, bits, float_increment, geo, hash, hash_expiry, hyperloglog, key, lcs, list,
-    list_pop, scan, set, sort, sorted_set, stream, string,
+    list_move, list_pop, scan, set, set_count, sort, sorted_set, stream, string,
 };
 use sim_store::rules::Since;
 
@@ -68,8 +68,11 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("stralgo", V6_2, -2, READONLY | MOVABLEKEYS, [0, 0, 0], &["string"], Data(lcs::stralgo)).with_keys(Stralgo),
     command("strlen", V6_2, 2, READONLY | FAST, [1, 1, 1], &["string"], Data(string::strlen)),
     command("substr", V6_2, 4, READONLY, [1, 1, 1], &["string"], Data(string::getrange)),
-    name_only("delex", V8_4), name_only("digest", V8_4), name_only("msetex", V8_4.and_valkey(9, 1)),
-    name_only("increx", V8_8), name_only("delifeq", VALKEY_9_0),
+    command("delex", V8_4, -2, WRITE | FAST, [1, 1, 1], &["string"], Data(string::delex)),
+    command("delifeq", VALKEY_9_0, 3, WRITE | FAST, [1, 1, 1], &["string"], Data(string::delifeq)),
+    command("digest", V8_4, 2, READONLY | FAST, [1, 1, 1], &["string"], Data(string::digest)),
+    command("increx", V8_8, -2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::increx)),
+    command("msetex", V8_4.and_valkey(9, 1), -4, WRITE | DENYOOM | MOVABLEKEYS, [0, 0, 0], &["string"], Data(string::msetex)).with_keys(CountedPairs),
 
     // Bitmaps
     command("bitcount", V6_2, -2, READONLY, [1, 1, 1], &["bitmap"], Data(bits::bitcount)),
@@ -141,7 +144,8 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("rpoplpush", V6_2, 3, WRITE | DENYOOM, [1, 2, 1], &["list"], Data(|db| list::move_element(db, Tail, Head))),
     command("rpush", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], Data(|db| list::push(db, Tail))),
     command("rpushx", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], Data(|db| list::push_existing(db, Tail))),
-    name_only("blmovem", V8_10), name_only("lmovem", V8_10),
+    command("blmovem", V8_10, -6, WRITE | DENYOOM, [1, 2, 1], &["list", "blocking"], Blocking(list_move::blmovem)),
+    command("lmovem", V8_10, -5, WRITE | DENYOOM, [1, 2, 1], &["list"], Data(list_move::lmovem)),
 
     // Sets
     command("sadd", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["set"], Data(set::sadd)),
@@ -161,7 +165,8 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("sscan", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["set"], Data(scan::sscan)),
     command("sunion", V6_2, -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], Data(|db| set::combine_and_reply(db, Union))),
     command("sunionstore", V6_2, -3, WRITE | DENYOOM, [1, -1, 1], &["set"], Data(|db| set::combine_and_store(db, Union))),
-    name_only("sdiffcard", V8_10), name_only("sunioncard", V8_10),
+    command("sdiffcard", V8_10, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(|db| set_count::count(db, Difference))).with_keys(Counted(1)),
+    command("sunioncard", V8_10, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(|db| set_count::count(db, Union))).with_keys(Counted(1)),
 
     // Sorted sets
     command("bzmpop", V7_0, -5, WRITE | NOSCRIPT | MOVABLEKEYS, [0, 0, 0], &["sortedset", "blocking"], Blocking(sorted_set::bzmpop)).with_keys(Counted(2)),

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use crate::commands::sorted_set::{write, write_or_create};
-use crate::commands::{CommandError, CommandResult, Db};
+use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::sorted_set::format_score;
 use crate::resp3::Reply;
 use crate::text::float;
@@ -25,8 +25,8 @@ struct ZaddOptions {
 
 impl ZaddOptions {
     /// Parses the options and returns them with the index of the first score.
-    fn parse(db: &Db<'_>) -> Result<(ZaddOptions, usize), CommandError> {
-        let mut options = ZaddOptions::default();
+    fn parse(db: &Db<'_>, increments: bool) -> Result<(ZaddOptions, usize), CommandError> {
+        let mut options = ZaddOptions { increments, ..ZaddOptions::default() };
         let (mut greater, mut less) = (false, false);
         let mut at = 2;
         while at < db.args.len() {
@@ -102,7 +102,8 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
             Some(before) => updated += usize::from(before != score),
         }
     }
-    db.set_changed(key, added + updated);
+    let event = if options.increments { "zincr" } else { "zadd" };
+    db.edited(key, EventClass::SORTED_SET, event, added + updated);
     if options.increments {
         let release = db.release;
         return Ok(last.map_or(Reply::Nil, |score| Reply::Double(format_score(score, release))));
@@ -112,11 +113,13 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
 
 /// Implements `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member …]`.
 pub fn zadd(db: &mut Db<'_>) -> CommandResult {
-    let (options, first) = ZaddOptions::parse(db)?;
+    let (options, first) = ZaddOptions::parse(db, false)?;
     add(db, options, first)
 }
 
 /// Implements `ZINCRBY key increment member`.
 pub fn zincrby(db: &mut Db<'_>) -> CommandResult {
-    add(db, ZaddOptions { increments: true, ..ZaddOptions::default() }, 2)
+    // Redis shares the parser with ZADD, so an increment such as `nx` is taken for an option.
+    let (options, first) = ZaddOptions::parse(db, true)?;
+    add(db, options, first)
 }

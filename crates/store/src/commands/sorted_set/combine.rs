@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::commands::db::QUOTES_COMMAND_NAME;
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::set::SetOperation;
 use crate::commands::sorted_set::{listed, store};
@@ -12,21 +13,23 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::text::float;
 
-const QUOTES_COMMAND_NAME: Since = Since::redis(7, 0);
+const HAS_COUNT_AGGREGATE: Since = Since::redis(8, 8);
 
 /// The AGGREGATE option, which combines the scores of a member found in several sets.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Aggregate {
     #[default]
     Sum,
     Min,
     Max,
+    /// Sums the weights of the sets that contain the member.
+    Count,
 }
 
 impl Aggregate {
     fn of(self, one: f64, other: f64) -> f64 {
         match self {
-            Aggregate::Sum => number_or_zero(one + other),
+            Aggregate::Sum | Aggregate::Count => number_or_zero(one + other),
             Aggregate::Min => one.min(other),
             Aggregate::Max => one.max(other),
         }
@@ -39,8 +42,9 @@ fn number_or_zero(number: f64) -> f64 {
 }
 
 /// The parsed arguments of a sorted set operation.
-struct CombineArgs<'a> {
-    keys: &'a [Vec<u8>],
+struct CombineArgs {
+    /// The members of each input key.
+    sources: Vec<Vec<ScoredMember>>,
     weights: Vec<f64>,
     aggregate: Aggregate,
     with_scores: bool,
@@ -55,14 +59,14 @@ enum CombinePurpose {
     Count,
 }
 
-impl CombineArgs<'_> {
-    /// Parses the arguments starting at `numkeys`.
-    fn parse<'a>(
-        db: &Db<'a>,
+impl CombineArgs {
+    /// Parses the arguments starting at `numkeys`. Like Redis, reads the keys before the options.
+    fn parse(
+        db: &mut Db<'_>,
         at: usize,
         combination: SetOperation,
         purpose: CombinePurpose,
-    ) -> Result<CombineArgs<'a>, CommandError> {
+    ) -> Result<CombineArgs, CommandError> {
         let count = db.integer(at)?;
         let count = usize::try_from(count).ok().filter(|&count| count > 0).ok_or_else(|| {
             let name = db.name;
@@ -77,8 +81,10 @@ impl CombineArgs<'_> {
         })?;
         let end = count.checked_add(at + 1).filter(|&end| end <= db.args.len());
         let end = end.ok_or(CommandError::SYNTAX)?;
+        let stores = purpose == CombinePurpose::Store;
+        let sources = db.args[at + 1..end].iter().map(|key| source(db, key, stores));
         let mut options = CombineArgs {
-            keys: &db.args[at + 1..end],
+            sources: sources.collect::<Result<_, _>>()?,
             weights: vec![1.0; count],
             aggregate: Aggregate::Sum,
             with_scores: false,
@@ -93,7 +99,7 @@ impl CombineArgs<'_> {
                 options.weights = weights(&db.args[at + 1..=at + count])?;
                 at += count;
             } else if has_weights && left >= 1 && db.is(at, "aggregate") {
-                options.aggregate = aggregate(db.arg(at + 1))?;
+                options.aggregate = aggregate(db, at + 1)?;
                 at += 1;
             } else if purpose == CombinePurpose::Show && db.is(at, "withscores") {
                 options.with_scores = true;
@@ -109,22 +115,18 @@ impl CombineArgs<'_> {
     }
 
     /// Computes the resulting sorted set.
-    fn evaluate(
-        &self,
-        db: &mut Db<'_>,
-        combination: SetOperation,
-    ) -> Result<SortedSet, CommandError> {
-        let mut sources = Vec::new();
-        for (key, weight) in self.keys.iter().zip(&self.weights) {
-            sources.push((source(db, key)?, *weight));
-        }
+    fn evaluate(&mut self, combination: SetOperation) -> SortedSet {
+        let mut sources: Vec<_> = self.sources.drain(..).zip(&self.weights).collect();
         if combination != SetOperation::Difference {
             // Floating-point addition is not associative, so process the inputs smallest first,
             // like Redis.
             sources.sort_by_key(|(source, _)| source.len());
         }
         let mut sources = sources.into_iter().map(|(source, weight)| {
-            let weighted = |it: ScoredMember| (it.member, number_or_zero(weight * it.score));
+            let weighted = |it: ScoredMember| {
+                let score = if self.aggregate == Aggregate::Count { 1.0 } else { it.score };
+                (it.member, number_or_zero(weight * score))
+            };
             source.into_iter().map(weighted).collect::<BTreeMap<_, _>>()
         });
         let mut all = sources.next().unwrap_or_default();
@@ -143,7 +145,7 @@ impl CombineArgs<'_> {
                 SetOperation::Difference => all.retain(|member, _| !source.contains_key(member)),
             }
         }
-        Ok(all.into_iter().map(|(member, score)| ScoredMember { score, member }).collect())
+        all.into_iter().map(|(member, score)| ScoredMember { score, member }).collect()
     }
 }
 
@@ -153,11 +155,12 @@ fn weights(words: &[Vec<u8>]) -> Result<Vec<f64>, CommandError> {
     weights.collect::<Option<_>>().ok_or(wrong)
 }
 
-fn aggregate(word: &[u8]) -> Result<Aggregate, CommandError> {
-    match word.to_ascii_lowercase().as_slice() {
+fn aggregate(db: &Db<'_>, at: usize) -> Result<Aggregate, CommandError> {
+    match db.arg(at).to_ascii_lowercase().as_slice() {
         b"sum" => Ok(Aggregate::Sum),
         b"min" => Ok(Aggregate::Min),
         b"max" => Ok(Aggregate::Max),
+        b"count" if HAS_COUNT_AGGREGATE.is_in(db.release) => Ok(Aggregate::Count),
         _ => Err(CommandError::SYNTAX),
     }
 }
@@ -171,8 +174,8 @@ fn limit(word: &[u8]) -> Result<usize, CommandError> {
 }
 
 /// Returns the scored members of an input key. Members of a plain set have a score of 1.
-fn source(db: &mut Db<'_>, key: &[u8]) -> Result<Vec<ScoredMember>, CommandError> {
-    match db.read(key) {
+fn source(db: &mut Db<'_>, key: &[u8], stores: bool) -> Result<Vec<ScoredMember>, CommandError> {
+    match db.source(key.into(), stores) {
         None => Ok(Vec::new()),
         Some(Value::SortedSet(set)) => Ok(set.iter().cloned().collect()),
         Some(Value::Set(set)) => {
@@ -185,21 +188,21 @@ fn source(db: &mut Db<'_>, key: &[u8]) -> Result<Vec<ScoredMember>, CommandError
 
 /// Implements ZINTER, ZUNION and ZDIFF.
 pub fn combine_and_reply(db: &mut Db<'_>, combination: SetOperation) -> CommandResult {
-    let options = CombineArgs::parse(db, 1, combination, CombinePurpose::Show)?;
-    let set = options.evaluate(db, combination)?;
+    let mut options = CombineArgs::parse(db, 1, combination, CombinePurpose::Show)?;
+    let set = options.evaluate(combination);
     Ok(listed(set.iter(), options.with_scores.then_some(db.release)))
 }
 
 /// Implements ZINTERSTORE, ZUNIONSTORE and ZDIFFSTORE.
 pub fn combine_and_store(db: &mut Db<'_>, combination: SetOperation) -> CommandResult {
-    let options = CombineArgs::parse(db, 2, combination, CombinePurpose::Store)?;
-    let (target, set) = (db.key(1), options.evaluate(db, combination)?);
+    let mut options = CombineArgs::parse(db, 2, combination, CombinePurpose::Store)?;
+    let (target, set) = (db.key(1), options.evaluate(combination));
     store(db, target, set)
 }
 
 /// Implements `ZINTERCARD numkeys key [key …] [LIMIT limit]`.
 pub fn zintercard(db: &mut Db<'_>) -> CommandResult {
-    let options = CombineArgs::parse(db, 1, SetOperation::Intersection, CombinePurpose::Count)?;
-    let len = options.evaluate(db, SetOperation::Intersection)?.len();
+    let mut options = CombineArgs::parse(db, 1, SetOperation::Intersection, CombinePurpose::Count)?;
+    let len = options.evaluate(SetOperation::Intersection).len();
     Ok(Reply::Int(len.min(options.limit) as i64))
 }

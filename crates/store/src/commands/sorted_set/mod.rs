@@ -11,7 +11,7 @@ pub use pop::{ScoreEnd, bzmpop, pop, pop_one_or_block, serve, zmpop};
 pub use range::{RangeKind, count, range, remove_range, zrangestore};
 
 use crate::commands::random_member::SampleArgs;
-use crate::commands::{CommandError, CommandResult, Db, Direction};
+use crate::commands::{CommandError, CommandResult, Db, Direction, EventClass};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::format_score;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
@@ -73,7 +73,7 @@ pub fn zrem(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let removed = write(db, key)?
         .map_or(0, |set| members.iter().filter(|member| set.remove(member).is_some()).count());
-    db.set_changed(key, removed);
+    db.edited(key, EventClass::SORTED_SET, "zrem", removed);
     Ok(Reply::Int(removed as i64))
 }
 

@@ -3,7 +3,7 @@
 use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, SortedSetPop};
 use crate::commands::error::{self, CommandResult, integer};
 use crate::commands::sorted_set::{listed, scored, write};
-use crate::commands::{CommandError, Db};
+use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
 use crate::resp::{Args, args};
@@ -29,6 +29,13 @@ impl ScoreEnd {
             Ok(ScoreEnd::Highest)
         } else {
             Err(CommandError::SYNTAX)
+        }
+    }
+
+    fn event(self) -> &'static str {
+        match self {
+            ScoreEnd::Lowest => "zpopmin",
+            ScoreEnd::Highest => "zpopmax",
         }
     }
 
@@ -77,7 +84,7 @@ pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
         _ => return Err(CommandError::SYNTAX),
     };
     let members = write(db, key)?.map(|set| end.pop(set, count)).unwrap_or_default();
-    db.set_changed(key, members.len());
+    db.edited(key, EventClass::SORTED_SET, end.event(), members.len());
     Ok(match db.args {
         // Without a count, the reply is a flat array of member and score in both RESP2 and RESP3.
         [_, _] => Reply::Array(members.first().map(|it| scored(it, release)).unwrap_or_default()),
@@ -90,7 +97,7 @@ fn pop_first(db: &mut Db<'_>, popping: &SortedSetPop) -> Result<Option<Reply>, C
     for key in &popping.keys {
         let Some(set) = write(db, key.into())? else { continue };
         let members = popping.end.pop(set, popping.count.unwrap_or(1));
-        db.set_changed(key.into(), members.len());
+        db.edited(key.into(), EventClass::SORTED_SET, popping.end.event(), members.len());
         let count = popping.count.map(|_| members.len());
         db.server.propagate_instead(popping.end.propagated(key, count));
         return Ok(Some(popped(key, &members, popping.count.is_some(), db.release)));
@@ -137,9 +144,8 @@ pub fn pop_one_or_block(db: &mut Db<'_>, end: ScoreEnd) -> BlockingResult {
 pub fn serve(db: &mut Db<'_>, key: &[u8], popping: &SortedSetPop) -> Option<Reply> {
     let Value::SortedSet(set) = db.write(key)? else { return None };
     let members = popping.end.pop(set, popping.count.unwrap_or(1));
-    if set.is_empty() {
-        db.keys_mut().remove(key);
-    }
+    db.notify(EventClass::SORTED_SET, popping.end.event(), key);
+    db.remove_if_empty(key.into());
     db.touch(key);
     db.server.propagate_instead(popping.end.propagated(key, popping.count.map(|_| members.len())));
     Some(popped(key, &members, popping.count.is_some(), db.release))

@@ -5,7 +5,8 @@ use std::ops::Range;
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::list::resolve_range;
 use crate::commands::sorted_set::{listed, read, store, write};
-use crate::commands::{CommandError, Db, Direction};
+use crate::commands::{CommandError, Db, Direction, EventClass};
+use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{RangeBound, ScoredMember, SortedSet};
 use crate::resp3::Reply;
 use crate::text::float;
@@ -131,6 +132,7 @@ impl RangeArgs<'_> {
         }
         let range = SortedRange::parse(kind, start, end)?;
         // A negative count means no limit, and a negative offset gives an empty result.
+        let skip = if kind == RangeKind::Ranks { 0 } else { skip };
         let skip = usize::try_from(skip).unwrap_or(usize::MAX);
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
         Ok(RangeArgs { range, reverse, with_scores, skip, limit })
@@ -158,8 +160,11 @@ pub fn range(db: &mut Db<'_>, named: Option<(RangeKind, Direction)>) -> CommandR
 pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
     let options = RangeArgs::parse(db, 3, None, true)?;
     let (target, source) = (db.key(1), db.key(2));
-    let found = read(db, source)?.map(|set| options.select(set)).unwrap_or_default();
-    let found = found.into_iter().cloned().collect();
+    let found = match db.source(source, true) {
+        None => SortedSet::default(),
+        Some(Value::SortedSet(set)) => options.select(set).into_iter().cloned().collect(),
+        Some(_) => return Err(CommandError::WRONG_TYPE),
+    };
     store(db, target, found)
 }
 
@@ -179,6 +184,6 @@ pub fn remove_range(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
         // Remove from the back so that the remaining indices stay valid.
         to_remove.rev().filter_map(|at| set.remove_at(at)).count()
     });
-    db.set_changed(key, removed);
+    db.edited(key, EventClass::SORTED_SET, db.name, removed);
     Ok(Reply::Int(removed as i64))
 }

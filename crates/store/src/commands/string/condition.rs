@@ -1,0 +1,93 @@
+//! Comparisons with a string's value or digest: DELEX, DELIFEQ, DIGEST and the conditions of SET.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::commands::string::{read, write};
+use crate::commands::{CommandError, CommandResult, Db, key};
+use crate::keys::keyspace::{Key, Value};
+use crate::resp3::Reply;
+use crate::rules::Since;
+
+const HAS_IFEQ: Since = Since::redis(8, 4).and_valkey(8, 1);
+const HAS_OTHER_COMPARISONS: Since = Since::redis(8, 4);
+
+/// The IFEQ, IFNE, IFDEQ or IFDNE option.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Comparison {
+    wants_equal: bool,
+    uses_digest: bool,
+}
+
+impl Comparison {
+    /// Parses the option at index `at`, if the release has it.
+    pub(super) fn named(db: &Db<'_>, at: usize) -> Option<Comparison> {
+        let options = [
+            ("ifeq", HAS_IFEQ, true, false),
+            ("ifne", HAS_OTHER_COMPARISONS, false, false),
+            ("ifdeq", HAS_OTHER_COMPARISONS, true, true),
+            ("ifdne", HAS_OTHER_COMPARISONS, false, true),
+        ];
+        let (_, _, wants_equal, uses_digest) =
+            options.into_iter().find(|(name, since, ..)| db.is(at, name) && since.is_in(db.release))?;
+        Some(Comparison { wants_equal, uses_digest })
+    }
+
+    /// Evaluates the comparison. A missing value differs from every operand.
+    pub(super) fn holds(self, value: Option<&[u8]>, operand: &[u8]) -> Result<bool, CommandError> {
+        let is_equal = match value {
+            None => false,
+            Some(value) if !self.uses_digest => value == operand,
+            Some(_) if operand.len() != 16 => {
+                return Err(CommandError::fixed("ERR must be exactly 16 hexadecimal characters"));
+            }
+            Some(value) => digest_of(value).as_bytes().eq_ignore_ascii_case(operand),
+        };
+        Ok(is_equal == self.wants_equal)
+    }
+}
+
+fn digest_of(value: &[u8]) -> String {
+    format!("{:016x}", xxh3_64(value))
+}
+
+/// Implements `DIGEST key`.
+pub fn digest(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    Ok(read(db, key)?.map_or(Reply::Nil, |value| Reply::bulk(digest_of(value))))
+}
+
+fn delete_if(db: &mut Db<'_>, key: Key<'_>, matches: bool) -> Reply {
+    if matches {
+        db.delete(key);
+        db.propagate_instead([b"DEL", key.bytes]);
+    }
+    Reply::Int(matches.into())
+}
+
+/// Implements `DELEX key [IFEQ value|IFNE value|IFDEQ digest|IFDNE digest]`.
+pub fn delex(db: &mut Db<'_>) -> CommandResult {
+    let (key, operand) = match db.args {
+        [_, _] => return key::del(db),
+        [_, _, _, operand] => (db.key(1), operand),
+        _ => return Err(CommandError::arity(db.name)),
+    };
+    let comparison = Comparison::named(db, 2)
+        .ok_or(CommandError::fixed("ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE"));
+    let matches = match db.read(key) {
+        None => false,
+        Some(Value::String(value)) => comparison?.holds(Some(value), operand)?,
+        Some(_) => {
+            return Err(CommandError::fixed(
+                "ERR Key should be of string type if conditions are specified",
+            ));
+        }
+    };
+    Ok(delete_if(db, key, matches))
+}
+
+/// Implements `DELIFEQ key value`.
+pub fn delifeq(db: &mut Db<'_>) -> CommandResult {
+    let (key, operand) = (db.key(1), db.arg(2));
+    let matches = write(db, key)?.is_some_and(|value| value[..] == *operand);
+    Ok(delete_if(db, key, matches))
+}

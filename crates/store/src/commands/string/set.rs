@@ -1,0 +1,212 @@
+//! SET and its variants, and GETEX.
+
+use crate::commands::db::QUOTES_COMMAND_NAME;
+use crate::commands::key::PROPAGATES_ABSOLUTE_TTL;
+use crate::commands::string::options::{Expiry, SetCondition, SetOptions, StringCommand};
+use crate::commands::string::{bulk_or_nil, read, write};
+use crate::commands::{CommandError, CommandResult, Db, EventClass, TimeUnit};
+use crate::keys::keyspace::Key;
+use crate::resp3::Reply;
+use crate::rules::{ByRelease, Since};
+use crate::text::number;
+use crate::time::Millis;
+
+/// Since Redis 7.0, SET with GET replies with the old value even if its condition fails.
+const GET_PRECEDES_CONDITION: Since = Since::redis(7, 0);
+/// Earlier releases store a key whose deadline has passed, and expire it later.
+const SKIPS_EXPIRED_VALUE: Since = Since::redis(8, 4).and_valkey(8, 0);
+const GETEX_CHECKS_TTL_FIRST: Since = Since::valkey(9, 1);
+const MSETEX_REPORTS_EXPIRE_FIRST: Since = Since::REDIS;
+/// The errors of MSETEX for an invalid `numkeys`, and for too few pairs.
+const MSETEX_ERRORS: ByRelease<[&str; 2]> = ByRelease(
+    ["ERR invalid numkeys value", "ERR wrong number of key-value pairs"],
+    &[(Since::VALKEY, ["ERR invalid numkeys value or out of range", "ERR syntax error"])],
+);
+
+/// Returns true if the condition in `options` allows `key` to be set.
+fn may_set(db: &mut Db<'_>, key: Key<'_>, options: &SetOptions<'_>) -> Result<bool, CommandError> {
+    match options.condition {
+        None => Ok(true),
+        Some(SetCondition::Absent) => Ok(!db.exists(key)),
+        Some(SetCondition::Present) => Ok(db.exists(key)),
+        Some(SetCondition::Value(comparison)) => {
+            comparison.holds(write(db, key)?.map(|value| &value[..]), options.operand)
+        }
+    }
+}
+
+/// Sets a key to a string, and keeps its TTL if `expiry` is KEEPTTL.
+fn replace(db: &mut Db<'_>, key: Key<'_>, value: &[u8], expiry: Expiry) {
+    let kept = (expiry == Expiry::Keyword && db.exists(key)).then(|| db.deadline_of(key)).flatten();
+    db.replace_string(key, value);
+    if kept.is_some() {
+        db.keys_mut().set_expiry(key, kept);
+    }
+}
+
+/// Implements `SET key value [condition] [GET] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]`.
+pub fn set(db: &mut Db<'_>) -> CommandResult {
+    let (key, value) = (db.key(1), db.arg(2));
+    if db.args.len() == 3 {
+        db.put_string(key, value);
+        return Ok(Reply::ok());
+    }
+    let options = SetOptions::parse(db, 3, StringCommand::Set)?;
+    let deadline = options.expiry.deadline(db)?;
+    if options.get && !GET_PRECEDES_CONDITION.is_in(db.release) && !may_set(db, key, &options)? {
+        return Ok(Reply::Nil);
+    }
+    let old = options.get.then(|| read(db, key).map(bulk_or_nil)).transpose()?;
+    if !may_set(db, key, &options)? {
+        return Ok(old.unwrap_or(Reply::Nil));
+    }
+    if let Some(deadline) = deadline {
+        set_until(db, key, value, options.expiry, deadline);
+    } else {
+        replace(db, key, value, options.expiry);
+        db.notify(EventClass::STRING, "set", &key);
+        if let Some(SetCondition::Value(_)) = options.condition {
+            // The operand could be mistaken for GET, and a replica does not need the condition.
+            let keep = (options.expiry == Expiry::Keyword).then_some(b"KEEPTTL".as_slice());
+            db.propagate_instead([b"SET", key.bytes, value].into_iter().chain(keep));
+        } else if options.get {
+            let is_get = |word: &&Vec<u8>| word.eq_ignore_ascii_case(b"get");
+            let (start, rest) = db.args.split_at(3);
+            db.propagate_instead(start.iter().chain(rest.iter().filter(|word| !is_get(word))));
+        }
+    }
+    Ok(old.unwrap_or_else(Reply::ok))
+}
+
+/// Sets a key with a TTL, and propagates the TTL in milliseconds. Before Redis 7, relative TTLs are
+/// propagated as is, so a replica only starts the countdown when it receives the command.
+fn set_until(db: &mut Db<'_>, key: Key<'_>, value: &[u8], expiry: Expiry, deadline: Millis) {
+    if SKIPS_EXPIRED_VALUE.is_in(db.release) && db.has_passed(deadline) {
+        db.expire_if_needed(key);
+        return db.expire_now(key);
+    }
+    db.put_string(key, value);
+    db.expire_at(key, deadline);
+    let (keyword, number) = match expiry.is_absolute() || PROPAGATES_ABSOLUTE_TTL.is_in(db.release) {
+        true => ("PXAT", deadline),
+        false => ("PX", deadline - db.now),
+    };
+    let number = number.to_string();
+    db.propagate_instead([b"SET", key.bytes, value, keyword.as_bytes(), number.as_bytes()]);
+}
+
+/// Implements `SETNX key value`.
+pub fn setnx(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    if db.exists(key) {
+        return Ok(Reply::Int(0));
+    }
+    db.put_string(key, db.arg(2));
+    Ok(Reply::Int(1))
+}
+
+/// Implements `SETEX|PSETEX key time value`.
+pub fn set_with_expiry(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
+    let expiry = Expiry::At { word: 2, unit };
+    if let Some(deadline) = expiry.deadline(db)? {
+        set_until(db, db.key(1), db.arg(3), expiry, deadline);
+    }
+    Ok(Reply::ok())
+}
+
+/// Implements `GETSET key value`.
+pub fn getset(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    let reply = bulk_or_nil(read(db, key)?);
+    db.put_string(key, db.arg(2));
+    db.propagate_instead([b"SET", key.bytes, db.arg(2)]);
+    Ok(reply)
+}
+
+/// Implements `GETEX key [EX s|PX ms|EXAT s|PXAT ms|PERSIST]`.
+pub fn getex(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    let expiry = SetOptions::parse(db, 2, StringCommand::GetEx)?.expiry;
+    if GETEX_CHECKS_TTL_FIRST.is_in(db.release) {
+        expiry.deadline(db)?;
+    }
+    let Some(bytes) = read(db, key)? else { return Ok(Reply::Nil) };
+    let reply = Reply::bulk(bytes);
+    match expiry.deadline(db)? {
+        Some(deadline) if db.has_passed(deadline) => db.expire_now(key),
+        Some(deadline) => {
+            db.expire_at(key, deadline);
+            db.touched(&key);
+            let is_absolute = expiry.is_absolute() || PROPAGATES_ABSOLUTE_TTL.is_in(db.release);
+            let (command, number) =
+                if is_absolute { ("PEXPIREAT", deadline) } else { ("PEXPIRE", deadline - db.now) };
+            db.propagate_instead([command.as_bytes(), key.bytes, number.to_string().as_bytes()]);
+        }
+        None if expiry == Expiry::Keyword && db.keys_mut().set_expiry(key, None).is_some() => {
+            db.modified(&key, EventClass::GENERIC, "persist");
+            db.propagate_instead([b"PERSIST", key.bytes]);
+        }
+        None => {}
+    }
+    Ok(reply)
+}
+
+/// Returns the key-value arguments of MSET or MSETNX, checking that they come in pairs.
+fn pairs<'a>(db: &Db<'a>) -> Result<&'a [Vec<u8>], CommandError> {
+    match db.args.len().is_multiple_of(2) {
+        false => Ok(&db.args[1..]),
+        true if QUOTES_COMMAND_NAME.is_in(db.release) => Err(CommandError::arity(db.name)),
+        true => Err(CommandError::fixed("ERR wrong number of arguments for MSET")),
+    }
+}
+
+/// Implements `MSET key value [key value …]`.
+pub fn mset(db: &mut Db<'_>) -> CommandResult {
+    for pair in pairs(db)?.chunks_exact(2) {
+        db.put_string(&pair[0], &pair[1]);
+    }
+    Ok(Reply::ok())
+}
+
+/// Implements `MSETNX key value [key value …]`.
+pub fn msetnx(db: &mut Db<'_>) -> CommandResult {
+    if pairs(db)?.chunks_exact(2).any(|pair| db.exists(&pair[0])) {
+        return Ok(Reply::Int(0));
+    }
+    mset(db)?;
+    Ok(Reply::Int(1))
+}
+
+/// Implements `MSETEX numkeys key value [key value …] [NX|XX] [EX s|PX ms|EXAT s|PXAT ms|KEEPTTL]`.
+pub fn msetex(db: &mut Db<'_>) -> CommandResult {
+    let [invalid_count, too_few] = MSETEX_ERRORS.get(db.release).map(CommandError::fixed);
+    let count = number::parse(db.arg(1)).filter(|count| (1..=i32::MAX.into()).contains(count));
+    let end = usize::try_from(2 + 2 * count.ok_or(invalid_count)?).unwrap_or(usize::MAX);
+    let pairs = db.args.get(2..end).ok_or(too_few)?.chunks_exact(2);
+    let options = SetOptions::parse(db, end, StringCommand::MsetEx)?;
+    let deadline = options.expiry.deadline(db)?;
+    for pair in pairs.clone() {
+        if !may_set(db, Key::from(&pair[0]), &options)? {
+            return Ok(Reply::Int(0));
+        }
+    }
+    let expires_first = MSETEX_REPORTS_EXPIRE_FIRST.is_in(db.release);
+    for pair in pairs {
+        let key = Key::from(&pair[0]);
+        replace(db, key, &pair[1], options.expiry);
+        if !expires_first {
+            db.notify(EventClass::STRING, "set", &key);
+        }
+        if let Some(deadline) = deadline {
+            db.expire_at(key, deadline);
+        }
+        if expires_first {
+            db.notify(EventClass::STRING, "set", &key);
+        }
+    }
+    if let Some(deadline) = deadline {
+        let ttl = [b"PXAT".to_vec(), deadline.to_string().into_bytes()];
+        db.propagate_instead(db.args[..end].iter().chain(&ttl));
+    }
+    Ok(Reply::Int(1))
+}
