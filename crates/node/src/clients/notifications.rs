@@ -33,7 +33,8 @@ impl Node {
     ) {
         let (enabled, event) = (self.config.keyspace_events, event.as_bytes());
         let subscriptions = &self.clients.subscriptions;
-        let has_subscribers = !subscriptions.channels.is_empty() || !subscriptions.patterns.is_empty();
+        let has_subscribers =
+            !subscriptions.channels.is_empty() || !subscriptions.patterns.is_empty();
         if !enabled.any(class) || !has_subscribers {
             return;
         }
@@ -50,10 +51,20 @@ impl Node {
         }
         let list = fields.iter().map(|field| with_length(field)).collect::<Vec<_>>().join(&b',');
         publish(EventClass::SUBKEYSPACE, "subkeyspace", &[key], &[event, b"|", &list]);
-        publish(EventClass::SUBKEYEVENT, "subkeyevent", &[event], &[&with_length(key), b"|", &list]);
+        publish(
+            EventClass::SUBKEYEVENT,
+            "subkeyevent",
+            &[event],
+            &[&with_length(key), b"|", &list],
+        );
         // A newline in the key would make the channel name ambiguous.
         for field in fields.iter().filter(|_| !key.contains(&b'\n')) {
-            publish(EventClass::SUBKEYSPACE_ITEM, "subkeyspaceitem", &[key, b"\n", field], &[event]);
+            publish(
+                EventClass::SUBKEYSPACE_ITEM,
+                "subkeyspaceitem",
+                &[key, b"\n", field],
+                &[event],
+            );
         }
         publish(EventClass::SUBKEYSPACE_EVENT, "subkeyspaceevent", &[event, b"|", key], &[&list]);
     }

@@ -89,7 +89,9 @@ pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
         .any(|(name, later)| *name == directive.name && later.eq_ignore_ascii_case(value));
     let is_number = || value.trim_start_matches('-').bytes().all(|byte| byte.is_ascii_digit());
     let may_grow = match directive.kind {
-        SettingKind::Choice(_) | SettingKind::Events => true,
+        SettingKind::Choice(_) => true,
+        // Later releases keep adding event classes.
+        SettingKind::Events => return is_word,
         SettingKind::No => value.eq_ignore_ascii_case("yes"),
         SettingKind::Integer(..) => is_number(),
         _ => false,

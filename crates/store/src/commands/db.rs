@@ -161,7 +161,11 @@ impl<'a> Db<'a> {
     }
 
     /// Sets a key and clears its TTL. Fails if the value does not fit in the memory budget.
-    pub(super) fn put<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) -> Result<(), CommandError> {
+    pub(super) fn put<'k>(
+        &mut self,
+        key: impl Into<Key<'k>>,
+        value: Value,
+    ) -> Result<(), CommandError> {
         let key = key.into();
         self.server.reserve(value.footprint())?;
         self.prepare_to_set(key, value.type_name());
@@ -297,14 +301,6 @@ impl<'a> Db<'a> {
     pub(super) fn changed(&mut self, key: &[u8], changes: usize) {
         if changes > 0 {
             self.server.touch(key, changes);
-        }
-    }
-
-    /// Records modifications of a set or sorted set, and deletes the key if it is now empty.
-    pub(super) fn set_changed(&mut self, key: Key<'_>, changes: usize) {
-        if changes > 0 {
-            self.remove_if_empty(key);
-            self.server.touch(&key, changes);
         }
     }
 

@@ -43,6 +43,7 @@ pub fn hincrbyfloat(db: &mut Db<'_>) -> CommandResult {
     let before = LongDouble::parse(before.map_or(b"0", Vec::as_slice));
     let after = sum(before.ok_or(CommandError::fixed("ERR hash value is not a float"))?, step)?;
     hash::replace(db, key, field, after.clone())?;
+    db.notify_fields("hincrbyfloat", &key, &db.args[2..3]);
     db.propagate_instead([b"HSET", key.bytes, field, after.as_bytes()]);
     if let Some(deadline) = hash::read(db, key)?.and_then(|hash| hash.deadline(field)) {
         let deadline = deadline.0.to_string();

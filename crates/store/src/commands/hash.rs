@@ -1,7 +1,7 @@
 //! Hash commands.
 
 use crate::commands::random_member::SampleArgs;
-use crate::commands::{CommandError, CommandResult, Db};
+use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::value::Hash;
 use crate::resp3::Reply;
@@ -36,7 +36,10 @@ fn put_all(db: &mut Db<'_>) -> Result<usize, CommandError> {
     if !db.args.len().is_multiple_of(2) {
         return Err(CommandError::arity(db.name));
     }
-    put(db, db.key(1), &db.args[2..])
+    let (key, pairs) = (db.key(1), &db.args[2..]);
+    let new = put(db, key, pairs)?;
+    db.notify_fields("hset", &key, pairs.iter().step_by(2));
+    Ok(new)
 }
 
 /// Implements `HSET key field value [field value …]`.
@@ -56,7 +59,7 @@ pub fn hsetnx(db: &mut Db<'_>) -> CommandResult {
     if write(db, key)?.is_some_and(|hash| hash.fields.contains_key(field)) {
         return Ok(Reply::Int(0));
     }
-    put(db, key, &db.args[2..])?;
+    put_all(db)?;
     Ok(Reply::Int(1))
 }
 
@@ -87,12 +90,17 @@ pub(super) fn values(db: &mut Db<'_>, fields: &[Vec<u8>]) -> CommandResult {
 pub fn hdel(db: &mut Db<'_>) -> CommandResult {
     let (key, fields) = (db.key(1), &db.args[2..]);
     let Some(hash) = write(db, key)? else { return Ok(Reply::Int(0)) };
-    let deleted = fields.iter().filter(|field| hash.remove(field)).count();
-    if hash.fields.is_empty() {
-        db.keys_mut().remove(key);
+    let deleted: Vec<&Vec<u8>> = fields.iter().filter(|field| hash.remove(field)).collect();
+    let (count, is_empty) = (deleted.len(), hash.fields.is_empty());
+    if count > 0 {
+        db.notify_fields("hdel", &key, deleted);
     }
-    db.changed(&key, deleted);
-    Ok(Reply::Int(deleted as i64))
+    if is_empty {
+        db.keys_mut().remove(key);
+        db.notify(EventClass::GENERIC, "del", &key);
+    }
+    db.changed(&key, count);
+    Ok(Reply::Int(count as i64))
 }
 
 pub fn hlen(db: &mut Db<'_>) -> CommandResult {
@@ -151,6 +159,7 @@ pub fn hincrby(db: &mut Db<'_>) -> CommandResult {
         .checked_add(step)
         .ok_or(CommandError::fixed("ERR increment or decrement would overflow"))?;
     replace(db, key, field, after.to_string())?;
+    db.notify_fields("hincrby", &key, &db.args[2..3]);
     Ok(Reply::Int(after))
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::commands::error::{self, CommandResult, integer};
-use crate::commands::{CommandError, Db};
+use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::value::Set;
 use crate::resp3::Reply;
@@ -15,7 +15,7 @@ pub fn sadd(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = write_or_create(db, key)?;
     let added = members.iter().filter(|member| set.insert(member)).count();
-    db.set_changed(key, added);
+    db.edited(key, EventClass::SET, "sadd", added);
     Ok(Reply::Int(added as i64))
 }
 
@@ -24,13 +24,18 @@ pub fn srem(db: &mut Db<'_>) -> CommandResult {
     let (key, members) = (db.key(1), &db.args[2..]);
     let set = write(db, key)?;
     let removed = set.map_or(0, |set| members.iter().filter(|member| set.remove(member)).count());
-    db.set_changed(key, removed);
+    db.edited(key, EventClass::SET, "srem", removed);
     Ok(Reply::Int(removed as i64))
 }
+
+/// Earlier releases signal the destination to WATCH even if it already had the member.
+const SMOVE_SKIPS_UNCHANGED_TARGET: crate::rules::Since = crate::rules::Since::redis(7, 0);
 
 /// Implements `SMOVE source destination member`.
 pub fn smove(db: &mut Db<'_>) -> CommandResult {
     let (source, target, member) = (db.key(1), db.key(2), db.arg(3));
+    db.expire_if_needed(source);
+    db.expire_if_needed(target);
     if !db.exists(source) {
         return Ok(Reply::Int(0));
     }
@@ -42,9 +47,12 @@ pub fn smove(db: &mut Db<'_>) -> CommandResult {
     if let Some(set) = write(db, source)? {
         set.remove(member);
     }
+    db.edited(source, EventClass::SET, "srem", 1);
     let added = write_or_create(db, target)?.insert(member);
-    db.touch(&target);
-    db.set_changed(source, 1 + usize::from(added));
+    db.edited(target, EventClass::SET, "sadd", usize::from(added));
+    if !SMOVE_SKIPS_UNCHANGED_TARGET.is_in(db.release) {
+        db.touch(&target);
+    }
     Ok(Reply::Int(1))
 }
 
@@ -105,7 +113,7 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
             set.remove(member);
         }
     }
-    db.set_changed(key, popped.len());
+    db.edited(key, EventClass::SET, "spop", popped.len());
     if count.is_some() && db.keys().get(key).is_none() {
         db.propagate_instead([b"DEL", key.bytes]);
     } else {

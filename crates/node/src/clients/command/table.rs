@@ -8,7 +8,8 @@ use crate::clients::command::spec::Action::{
     Answer, Blocking, Control, Data, InCluster, NotModelled,
 };
 use crate::clients::command::spec::KeySearch::{
-    Counted, CountedPairs, Destination, DestinationAndCounted, MemoryUsage, Migrate, Stralgo, Streams,
+    Counted, CountedPairs, Destination, DestinationAndCounted, MemoryUsage, Migrate, Stralgo,
+    Streams,
 };
 use crate::clients::command::spec::bits::*;
 use crate::clients::command::spec::{Spec, V6_2, command, modelled, name_only, not_modelled};

@@ -27,8 +27,9 @@ impl Comparison {
             ("ifdeq", HAS_OTHER_COMPARISONS, true, true),
             ("ifdne", HAS_OTHER_COMPARISONS, false, true),
         ];
-        let (_, _, wants_equal, uses_digest) =
-            options.into_iter().find(|(name, since, ..)| db.is(at, name) && since.is_in(db.release))?;
+        let (_, _, wants_equal, uses_digest) = options
+            .into_iter()
+            .find(|(name, since, ..)| db.is(at, name) && since.is_in(db.release))?;
         Some(Comparison { wants_equal, uses_digest })
     }
 

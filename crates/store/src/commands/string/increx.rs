@@ -128,7 +128,10 @@ impl<'a> IncrexOptions<'a> {
         }
         let lower = lower.or(is_negative(self.lower).then_some(least));
         let upper = upper.or((!is_negative(self.upper)).then_some(greatest));
-        lower.zip(upper).filter(|(lower, upper)| lower.compare(*upper).is_le()).ok_or(CROSSED_BOUNDS)
+        lower
+            .zip(upper)
+            .filter(|(lower, upper)| lower.compare(*upper).is_le())
+            .ok_or(CROSSED_BOUNDS)
     }
 
     fn add_float(&self, db: &mut Db<'_>, step: LongDouble) -> Result<Incremented, CommandError> {

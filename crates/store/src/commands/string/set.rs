@@ -87,7 +87,8 @@ fn set_until(db: &mut Db<'_>, key: Key<'_>, value: &[u8], expiry: Expiry, deadli
     }
     db.put_string(key, value);
     db.expire_at(key, deadline);
-    let (keyword, number) = match expiry.is_absolute() || PROPAGATES_ABSOLUTE_TTL.is_in(db.release) {
+    let (keyword, number) = match expiry.is_absolute() || PROPAGATES_ABSOLUTE_TTL.is_in(db.release)
+    {
         true => ("PXAT", deadline),
         false => ("PX", deadline - db.now),
     };
