@@ -2,6 +2,8 @@
 //!
 //! `tests/data/replies/record.py` makes the recordings and documents their format.
 
+mod scans;
+
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::fmt::Write as _;

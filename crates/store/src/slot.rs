@@ -13,6 +13,9 @@ pub const SLOTS: u16 = 16_384;
 pub struct Slot(u16);
 
 impl Slot {
+    /// The highest slot.
+    pub const LAST: Slot = Slot(SLOTS - 1);
+
     /// Returns the slot with this number, or `None` if it is out of range.
     #[must_use]
     pub const fn new(number: u16) -> Option<Slot> {

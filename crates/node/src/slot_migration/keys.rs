@@ -100,7 +100,7 @@ impl Node {
 
     /// Imports the keys in a received batch.
     pub(super) fn import_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId, batch: &KeyBatch) {
-        for (key, entry) in batch.dump.keys.iter().skip(batch.first).take(batch.count) {
+        for (key, entry) in batch.dump.keys.iter_from(batch.first).take(batch.count) {
             let slot = Some(Slot::of_key(key));
             for words in restore_commands(key, entry) {
                 self.apply_migrated(ctx, link, &Write::new(words, slot));

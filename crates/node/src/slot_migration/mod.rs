@@ -204,12 +204,18 @@ impl Node {
 
     /// Returns the slots whose keys are hidden from commands that list keys.
     pub(crate) fn hidden_slots(&self) -> SlotSet {
-        let mut hidden = self.incoming_slots();
+        let mut hidden = SlotSet::default();
+        self.incoming_slots().for_each(|slots| hidden.union_with(slots));
         if HIDES_UNOWNED_KEYS.is_in(self.config.version.release()) {
             let unowned = self.keys.slots().filter(|&slot| self.hides_unowned_slot(slot));
             unowned.for_each(|slot| hidden.insert(slot));
         }
         hidden
+    }
+
+    /// Returns true if the keys of `slot` are hidden from commands that list keys.
+    pub(crate) fn is_hidden(&self, slot: Slot) -> bool {
+        self.hides_unowned_slot(slot) || self.incoming_slots().any(|slots| slots.contains(slot))
     }
 
     /// Returns true if DBSIZE includes hidden keys. Redis skips the check on a master that is neither
@@ -223,21 +229,12 @@ impl Node {
     }
 
     /// Returns the slots that this node or its master is importing atomically.
-    fn incoming_slots(&self) -> SlotSet {
-        let mut incoming = SlotSet::default();
+    fn incoming_slots(&self) -> impl Iterator<Item = &SlotSet> {
         let known = &self.slot_migration;
-        if let Some(task) = known.task.as_ref().filter(|task| task.side == TaskSide::Destination) {
-            incoming.union_with(&task.slots);
-        }
-        if let Some(slots) = known.master_task.as_ref().and_then(MasterTask::incoming) {
-            incoming.union_with(slots);
-        }
-        for job in known.jobs.iter().filter(|job| !job.state.is_over()) {
-            if job.side == JobSide::Import {
-                incoming.union_with(&job.slots);
-            }
-        }
-        incoming
+        let task = known.task.iter().filter(|task| task.side == TaskSide::Destination);
+        let of_master = known.master_task.as_ref().and_then(MasterTask::incoming);
+        let jobs = known.jobs.iter().filter(|it| !it.state.is_over() && it.side == JobSide::Import);
+        task.map(|task| &task.slots).chain(of_master).chain(jobs.map(|job| &job.slots))
     }
 
     /// Handles an input that belongs to a slot migration. Returns the input if the replication code

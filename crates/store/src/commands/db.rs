@@ -30,6 +30,10 @@ pub trait DbHost {
     fn expire_if_needed(&mut self, key: Key<'_>) -> bool;
     /// Returns the slots that are hidden from KEYS, SCAN, RANDOMKEY and DBSIZE.
     fn hidden_slots(&self) -> SlotSet;
+    /// Returns true if `slot` is one of the [hidden slots](DbHost::hidden_slots).
+    fn is_hidden(&self, slot: Slot) -> bool {
+        self.hidden_slots().contains(slot)
+    }
     /// Returns true if DBSIZE currently includes the keys in hidden slots after all.
     fn counts_hidden_keys(&self) -> bool {
         false

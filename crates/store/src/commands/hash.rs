@@ -125,7 +125,7 @@ pub fn hexists(db: &mut Db<'_>) -> CommandResult {
 fn all(db: &mut Db<'_>, fields: bool, values: bool) -> CommandResult {
     let key = db.key(1);
     let hash = read(db, key)?;
-    let pairs = hash.into_iter().flat_map(|hash| &hash.fields);
+    let pairs = hash.into_iter().flat_map(|hash| hash.fields.iter());
     let shown = pairs.flat_map(|(field, value)| {
         let field = fields.then(|| Reply::bulk(field));
         field.into_iter().chain(values.then(|| Reply::bulk(value)))

@@ -44,29 +44,41 @@ pub fn keys(db: &mut Db<'_>) -> CommandResult {
 }
 
 pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
-    /// The maximum number of random picks before giving up on finding an unexpired key.
+    /// The number of picks after which a server that may not delete expired keys returns one.
     const MAX_ATTEMPTS: u32 = 100;
-    let hidden = db.server.hidden_slots();
-    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
-    for _ in 0..MAX_ATTEMPTS {
-        let Ok(len) = u32::try_from(count_visible(db)) else { break };
-        if len == 0 {
-            return Ok(Reply::Nil);
+    let mut attempts = 0;
+    while let Some(key) = random_visible_key(db) {
+        if !db.expire_if_needed(&key) {
+            return Ok(Reply::Bulk(key));
         }
-        let drawn = db.server.rng().below(len) as usize;
-        let key = {
-            let mut seen = db.keys().iter().filter(|(key, _)| is_visible(key));
-            seen.nth(drawn).map(|(key, _)| key.to_vec())
-        };
-        let Some(key) = key else {
-            break;
-        };
-        let expired = db.expire_if_needed(&key);
-        if !expired || db.keys().get(&key).is_some() {
+        attempts += u32::from(db.keys().get(&key).is_some());
+        if attempts == MAX_ATTEMPTS {
             return Ok(Reply::Bulk(key));
         }
     }
     Ok(Reply::Nil)
+}
+
+fn random_visible_key(db: &mut Db<'_>) -> Option<Vec<u8>> {
+    let draw = |db: &mut Db<'_>, len: usize| {
+        let len = u32::try_from(len).ok().filter(|&len| len > 0)?;
+        Some(db.server.rng().below(len) as usize)
+    };
+    let at = draw(db, db.keys().len())?;
+    let key = db.keys().key_at(at)?;
+    if !db.server.is_hidden(Slot::of_key(key)) {
+        return Some(key.to_vec());
+    }
+    // Hidden keys are rare, so only now is it worth visiting every slot.
+    let mut at = draw(db, count_visible(db))?;
+    let (keys, hidden) = (db.keys(), db.server.hidden_slots());
+    for slot in keys.slots().filter(|&slot| !hidden.contains(slot)) {
+        match at.checked_sub(keys.count_in_slot(slot)) {
+            Some(rest) => at = rest,
+            None => return keys.key_in_slot(slot, at).map(Vec::from),
+        }
+    }
+    None
 }
 
 pub fn dbsize(db: &mut Db<'_>) -> CommandResult {

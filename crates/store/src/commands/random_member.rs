@@ -1,4 +1,4 @@
-//! Argument parsing and sampling shared by ZRANDMEMBER and HRANDFIELD.
+//! Argument parsing and sampling shared by SPOP, SRANDMEMBER, ZRANDMEMBER and HRANDFIELD.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +6,11 @@ use crate::commands::{CommandError, Db};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::value::Value;
 use crate::text::number;
+
+/// The error for the one count that cannot be negated.
+pub(super) const COUNT_OUT_OF_RANGE: CommandError = CommandError::fixed(
+    "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
+);
 
 /// The `count` and WITHSCORES/WITHVALUES arguments.
 #[derive(Debug, Clone, Copy)]
@@ -24,10 +29,7 @@ impl SampleArgs {
         };
         let count = number::parse(count).ok_or(CommandError::NOT_AN_INTEGER)?;
         if count == i64::MIN {
-            return Err(CommandError::fixed(
-                "ERR value is out of range, value must between -9223372036854775807 and \
-                 9223372036854775807",
-            ));
+            return Err(COUNT_OUT_OF_RANGE);
         }
         let in_pairs = db.args.len() == 4 && db.is(3, keyword);
         if db.args.len() > 3 && !in_pairs {
@@ -80,6 +82,7 @@ impl Db<'_> {
             Some(Value::SortedSet(set)) => set.get(*at).map_or(0, |scored| {
                 scored.member.footprint() + u64::from(options.in_pairs) * ELEMENT_BYTES
             }),
+            Some(Value::Set(set)) => set.get_index(*at).map_or(0, |member| member.footprint()),
             _ => 0,
         };
         self.server.check_buffer(drawn.iter().map(size).sum())?;

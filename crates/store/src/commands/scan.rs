@@ -1,135 +1,241 @@
 //! SCAN, SSCAN, HSCAN and ZSCAN.
 //!
-//! In Redis, the cursor identifies a hash table bucket. In the simulator, it is an index into the
-//! ordered keys, so adding or deleting a key before the cursor can make the scan repeat or skip a
-//! key. A real Redis scan may repeat keys but never skips them.
+//! In Redis, a cursor identifies a hash table bucket. In the simulator, it is the hash of the next
+//! element, and the cursor of SCAN also has the slot above those 32 bits. Either way, a scan returns
+//! every element that is present from its start to its end.
 
-use crate::commands::error::{CommandResult, integer};
-use crate::commands::{CommandError, Db};
-use crate::keys::keyspace::Value;
+use crate::commands::error::{CommandResult, integer, text};
+use crate::commands::{CommandError, Db, hash, set, sorted_set};
+use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
+use crate::keys::keyspace::{Key, KeyCursor, StoredValue};
+use crate::keys::scan_table::ScanPage;
 use crate::keys::sorted_set::format_score;
 use crate::keys::value::Set;
 use crate::resp3::Reply;
+use crate::rules::Since;
+use crate::rules::version::Release;
 use crate::slot::Slot;
-use crate::text::glob;
+use crate::text::{glob, number};
+
+const HAS_NOVALUES: Since = Since::redis(7, 4).and_valkey(8, 0);
+const HAS_NOSCORES: Since = Since::valkey(8, 0);
+const REJECTS_UNKNOWN_TYPES: Since = Since::valkey(8, 0);
+/// Cursors are parsed with `string2ull` instead of `strtoul`.
+const REJECTS_NEGATIVE_CURSORS: Since = Since::redis(7, 4).and_valkey(8, 0);
+/// SCAN only visits one slot if the pattern has a fixed hash tag.
+const NARROWS_TO_PATTERN_SLOT: Since = Since::redis(7, 4).and_valkey(8, 0);
+
+const TYPE_NAMES: [&str; 6] = ["string", "list", "set", "zset", "hash", "stream"];
+
+/// The kind of collection that a command scans.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ScanTarget {
+    Keys,
+    Set,
+    Hash,
+    SortedSet,
+}
 
 struct ScanOptions<'a> {
     count: usize,
     pattern: Option<&'a [u8]>,
     type_name: Option<&'a [u8]>,
+    /// False with NOVALUES or NOSCORES.
+    with_values: bool,
 }
 
-fn options<'a>(args: &'a [Vec<u8>], keyspace: bool) -> Result<ScanOptions<'a>, CommandError> {
-    let mut options = ScanOptions { count: 10, pattern: None, type_name: None };
-    let mut words = args.iter();
-    while let Some(name) = words.next() {
-        let value = words.next().ok_or(CommandError::SYNTAX)?;
-        if name.eq_ignore_ascii_case(b"count") {
-            let count = integer(value)?;
-            options.count = usize::try_from(count)
-                .ok()
-                .filter(|&count| count > 0)
-                .ok_or(CommandError::SYNTAX)?;
-        } else if name.eq_ignore_ascii_case(b"match") {
-            options.pattern = Some(value);
-        } else if keyspace && name.eq_ignore_ascii_case(b"type") {
-            options.type_name = Some(value);
-        } else {
-            return Err(CommandError::SYNTAX);
+impl<'a> ScanOptions<'a> {
+    fn parse(
+        args: &'a [Vec<u8>],
+        target: ScanTarget,
+        release: Release,
+    ) -> Result<ScanOptions<'a>, CommandError> {
+        let mut options =
+            ScanOptions { count: 10, pattern: None, type_name: None, with_values: true };
+        let mut words = args.iter();
+        while let Some(name) = words.next() {
+            let mut value = || words.next().ok_or(CommandError::SYNTAX);
+            match name.to_ascii_lowercase().as_slice() {
+                b"count" => {
+                    let count = Some(integer(value()?)?).filter(|&count| count > 0);
+                    let count = count.ok_or(CommandError::SYNTAX)?;
+                    options.count = usize::try_from(count).unwrap_or(usize::MAX);
+                }
+                b"match" => options.pattern = Some(value()?),
+                b"type" if target == ScanTarget::Keys => {
+                    options.type_name = Some(type_name(value()?, release)?);
+                }
+                b"novalues" if HAS_NOVALUES.is_in(release) => {
+                    if target != ScanTarget::Hash {
+                        return Err(CommandError::err("NOVALUES option can only be used in HSCAN"));
+                    }
+                    options.with_values = false;
+                }
+                b"noscores" if HAS_NOSCORES.is_in(release) => {
+                    if target != ScanTarget::SortedSet {
+                        return Err(CommandError::err("NOSCORES option can only be used in ZSCAN"));
+                    }
+                    options.with_values = false;
+                }
+                _ => return Err(CommandError::SYNTAX),
+            }
         }
+        Ok(options)
     }
-    Ok(options)
+
+    fn matches(&self, name: &[u8]) -> bool {
+        // Redis skips the pattern `*`, so it also matches an empty name.
+        self.pattern.is_none_or(|pattern| pattern == b"*" || glob::matches(pattern, name))
+    }
+
+    /// Returns the only slot whose keys can match the pattern, if there is one (`patternHashSlot`).
+    fn pattern_slot(&self) -> Option<Slot> {
+        let pattern = self.pattern?;
+        let Some(wildcard) = pattern.iter().position(|byte| b"*?[\\".contains(byte)) else {
+            return Some(Slot::of_key(pattern));
+        };
+        let prefix = &pattern[..wildcard];
+        let open = prefix.iter().position(|&byte| byte == b'{')?;
+        let length = prefix[open + 1..].iter().position(|&byte| byte == b'}')?;
+        (length > 0).then(|| Slot::of_key(prefix))
+    }
 }
 
-impl ScanOptions<'_> {
-    fn match_key(&self, key: &[u8]) -> bool {
-        self.pattern.is_none_or(|pattern| glob::matches(pattern, key))
+fn type_name(name: &[u8], release: Release) -> Result<&[u8], CommandError> {
+    let is_known = TYPE_NAMES.iter().any(|known| name.eq_ignore_ascii_case(known.as_bytes()));
+    if !is_known && REJECTS_UNKNOWN_TYPES.is_in(release) {
+        return Err(CommandError::err(format_args!("unknown type name '{}'", text(name))));
     }
+    Ok(name)
 }
 
-/// Parses a cursor. Negative values wrap around, as with `strtoul`.
-fn cursor(word: &[u8]) -> Result<usize, CommandError> {
-    let invalid = CommandError::fixed("ERR invalid cursor");
-    let (digits, negative) = match word.strip_prefix(b"-") {
-        Some(digits) => (digits, true),
-        None => (word, false),
+/// Parses a cursor. As with `strtoul`, a sign is allowed and negative values wrap around.
+fn cursor(word: &[u8], release: Release) -> Result<u64, CommandError> {
+    const INVALID: CommandError = CommandError::fixed("ERR invalid cursor");
+    let word = match REJECTS_NEGATIVE_CURSORS.is_in(release) {
+        true if number::parse(word).is_some_and(|number| number < 0) => return Err(INVALID),
+        true => word.trim_ascii_start(),
+        false if word.is_empty() => return Ok(0),
+        false => word,
     };
-    let text = std::str::from_utf8(digits).map_err(|_| invalid.clone())?;
-    let cursor: usize = text.parse().map_err(|_| invalid)?;
-    Ok(if negative { cursor.wrapping_neg() } else { cursor })
+    let (digits, is_negative) = match word {
+        [b'-', b'+', ..] => return Err(INVALID),
+        [b'-', digits @ ..] => (digits, true),
+        digits => (digits, false),
+    };
+    let cursor: u64 = text(digits).parse().map_err(|_| INVALID)?;
+    Ok(if is_negative { cursor.wrapping_neg() } else { cursor })
 }
 
-fn page(cursor: usize, elements: Vec<Reply>) -> Reply {
+fn reply(cursor: u64, elements: Vec<Reply>) -> Reply {
     Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(elements)])
 }
 
 /// Implements `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`.
 pub fn scan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.arg(1))?;
-    let options = options(&db.args[2..], true)?;
-    let now = db.now;
-    let keys = db.keys();
-    let next = cursor.saturating_add(options.count);
-    let seen = keys.iter().skip(cursor).take(options.count).filter(|(key, entry)| {
-        let right_type = options
-            .type_name
-            .is_none_or(|name| entry.value.type_name().as_bytes().eq_ignore_ascii_case(name));
-        right_type && options.match_key(key) && entry.expires.is_none_or(|deadline| now <= deadline)
-    });
-    let hidden = db.server.hidden_slots();
-    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
-    let seen = seen.filter(|(key, _)| is_visible(key)).map(|(key, _)| Reply::bulk(key)).collect();
-    Ok(page(if next < keys.len() { next } else { 0 }, seen))
+    let cursor = cursor(db.arg(1), db.release)?;
+    let options = ScanOptions::parse(&db.args[2..], ScanTarget::Keys, db.release)?;
+    let Some(slot) = u16::try_from(cursor >> 32).ok().and_then(Slot::new) else {
+        return Ok(reply(0, Vec::new()));
+    };
+    let mut from = KeyCursor { slot, hash: cursor as u32 };
+    let narrows = NARROWS_TO_PATTERN_SLOT.is_in(db.release) && db.server.is_sharded();
+    let only = options.pattern_slot().filter(|_| narrows);
+    if let Some(slot) = only.filter(|&only| only > from.slot) {
+        from = KeyCursor { slot, hash: 0 };
+    }
+    let (next, keys) = scan_keys(db, &options, from, only.unwrap_or(Slot::LAST));
+    let next = next.map_or(0, |next| (u64::from(next.slot.number()) << 32) | u64::from(next.hash));
+    Ok(reply(next, keys))
+}
+
+/// Scans one page of keys. Returns the next cursor, and the keys that pass the filters and have not
+/// expired.
+fn scan_keys(
+    db: &mut Db<'_>,
+    options: &ScanOptions<'_>,
+    from: KeyCursor,
+    last: Slot,
+) -> (Option<KeyCursor>, Vec<Reply>) {
+    let (mut keys, mut work) = (Vec::new(), 0);
+    let mut visit = |key: Key<'_>, entry: &StoredValue| {
+        work += key.footprint();
+        let has_type = |name: &[u8]| name.eq_ignore_ascii_case(entry.value.type_name().as_bytes());
+        if options.type_name.is_none_or(has_type) && options.matches(&key) {
+            keys.push((key.slot, key.to_vec()));
+        }
+    };
+    let is_hidden = |slot| db.server.is_hidden(slot);
+    let next = db.keys().scan(from, last, options.count, &is_hidden, &mut visit);
+    db.server.note_work(work);
+    keys.retain(|(slot, bytes)| !db.expire_if_needed(Key { bytes, slot: *slot }));
+    (next, keys.into_iter().map(|(_, key)| Reply::Bulk(key)).collect())
+}
+
+/// Parses the cursor of SSCAN, HSCAN or ZSCAN. Like Redis, this ignores the bits that a table does
+/// not use.
+fn element_cursor(db: &Db<'_>) -> Result<u32, CommandError> {
+    cursor(db.arg(2), db.release).map(|cursor| cursor as u32)
+}
+
+/// Returns a page with every element, which is how Redis scans a compact encoding.
+fn whole<T>(items: impl Iterator<Item = T>) -> ScanPage<T> {
+    ScanPage { items: items.collect(), next: None }
+}
+
+/// Filters a page of names and optional values, and builds the reply.
+fn element_reply(
+    db: &mut Db<'_>,
+    options: &ScanOptions<'_>,
+    page: ScanPage<(Vec<u8>, Option<Reply>)>,
+) -> Reply {
+    let size = |(name, value): &(Vec<u8>, Option<Reply>)| {
+        name.footprint() + value.as_ref().map_or(ELEMENT_BYTES, Footprint::footprint)
+    };
+    db.server.note_work(page.items.iter().map(size).sum());
+    let matching = page.items.into_iter().filter(|(name, _)| options.matches(name));
+    let elements = matching.flat_map(|(name, value)| [Some(Reply::Bulk(name)), value]).flatten();
+    reply(page.next.map_or(0, u64::from), elements.collect())
 }
 
 /// Implements `SSCAN key cursor [MATCH pattern] [COUNT count]`.
 pub fn sscan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.arg(2))?;
-    let Some(value) = db.read(&db.args[1]) else { return Ok(page(0, Vec::new())) };
-    let Value::Set(set) = value else { return Err(CommandError::WRONG_TYPE) };
-    let (members, whole) = (set.members(), matches!(set, Set::Integers(_)));
-    let options = options(&db.args[3..], false)?;
-    let (next, range) = window(cursor, options.count, members.len(), whole);
-    let seen = members[range].iter().filter(|member| options.match_key(member));
-    Ok(page(next, seen.map(Reply::bulk).collect()))
+    let (cursor, key, args, release) = (element_cursor(db)?, db.key(1), db.args, db.release);
+    let Some(set) = set::read(db, key)? else { return Ok(reply(0, Vec::new())) };
+    let options = ScanOptions::parse(&args[3..], ScanTarget::Set, release)?;
+    let page = match set {
+        Set::Members(members) if !members.is_listpack(release) => {
+            members.page(cursor, options.count).map(Vec::from)
+        }
+        _ => whole(set.members_in(release).into_iter()),
+    };
+    Ok(element_reply(db, &options, page.map(|member| (member, None))))
 }
 
-/// Implements `HSCAN key cursor [MATCH pattern] [COUNT count]`.
+/// Implements `HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES]`.
 pub fn hscan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.arg(2))?;
-    let args = db.args;
-    let Some(value) = db.read(&args[1]) else { return Ok(page(0, Vec::new())) };
-    let Value::Hash(hash) = value else { return Err(CommandError::WRONG_TYPE) };
-    let options = options(&args[3..], false)?;
-    let (next, range) = window(cursor, options.count, hash.fields.len(), !hash.table);
-    let seen = range
-        .filter_map(|at| hash.fields.get_index(at))
-        .filter(|(field, _)| options.match_key(field))
-        .flat_map(|(field, value)| [Reply::bulk(field), Reply::bulk(value)]);
-    Ok(page(next, seen.collect()))
+    let (cursor, key, args, release) = (element_cursor(db)?, db.key(1), db.args, db.release);
+    let Some(hash) = hash::read(db, key)? else { return Ok(reply(0, Vec::new())) };
+    let options = ScanOptions::parse(&args[3..], ScanTarget::Hash, release)?;
+    let page = match hash.table {
+        true => hash.fields.page(cursor, options.count),
+        false => whole(hash.fields.iter()),
+    };
+    let page = page
+        .map(|(field, value)| (field.to_vec(), options.with_values.then(|| Reply::bulk(value))));
+    Ok(element_reply(db, &options, page))
 }
 
-/// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count]`.
+/// Implements `ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES]`.
 pub fn zscan(db: &mut Db<'_>) -> CommandResult {
-    let cursor = cursor(db.arg(2))?;
-    let (args, release) = (db.args, db.release);
-    let Some(value) = db.read(&args[1]) else { return Ok(page(0, Vec::new())) };
-    let Value::SortedSet(set) = value else { return Err(CommandError::WRONG_TYPE) };
-    let options = options(&args[3..], false)?;
-    let (next, range) = window(cursor, options.count, set.len(), !set.is_large);
-    let seen = set.range(range).filter(|it| options.match_key(&it.member));
-    let seen =
-        seen.flat_map(|it| [Reply::bulk(&it.member), Reply::bulk(format_score(it.score, release))]);
-    Ok(page(next, seen.collect()))
-}
-
-/// Returns the next cursor and the range of elements for this call. A collection with a compact
-/// encoding is returned in full by a single call.
-fn window(cursor: usize, count: usize, len: usize, whole: bool) -> (usize, std::ops::Range<usize>) {
-    if whole {
-        return (0, 0..len);
-    }
-    let start = cursor.min(len);
-    let end = start.saturating_add(count).min(len);
-    (if end < len { end } else { 0 }, start..end)
+    let (cursor, key, args, release) = (element_cursor(db)?, db.key(1), db.args, db.release);
+    let Some(set) = sorted_set::read(db, key)? else { return Ok(reply(0, Vec::new())) };
+    let options = ScanOptions::parse(&args[3..], ScanTarget::SortedSet, release)?;
+    let page = match set.is_large {
+        true => set.page(cursor, options.count),
+        false => whole(set.iter().map(|it| (&*it.member, it.score))),
+    };
+    let value = |score| options.with_values.then(|| Reply::bulk(format_score(score, release)));
+    let page = page.map(|(member, score)| (member.to_vec(), value(score)));
+    Ok(element_reply(db, &options, page))
 }

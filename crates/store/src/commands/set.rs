@@ -1,12 +1,21 @@
 //! Set commands.
 
-use std::collections::BTreeSet;
-
 use crate::commands::error::{self, CommandResult, integer};
+use crate::commands::random_member::{COUNT_OUT_OF_RANGE, SampleArgs};
 use crate::commands::{CommandError, Db, EventClass};
+use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{Key, Value};
 use crate::keys::value::Set;
 use crate::resp3::Reply;
+use crate::rules::Since;
+
+/// Redis 6.2.3 crashes on an SRANDMEMBER count that cannot be negated.
+const CHECKS_SAMPLE_COUNT: Since = Since::redis(7, 0);
+/// In Redis 6.2.3, an intersection ends at the first missing key, without checking later types.
+const INTERSECTION_CHECKS_ALL_TYPES: Since = Since::redis(7, 0);
+
+/// The cost to a script of searching for a member, relative to the cost of copying it.
+const LOOKUP_COST: u64 = 8;
 
 accessors!(Set, Set);
 
@@ -29,7 +38,7 @@ pub fn srem(db: &mut Db<'_>) -> CommandResult {
 }
 
 /// Earlier releases signal the destination to WATCH even if it already had the member.
-const SMOVE_SKIPS_UNCHANGED_TARGET: crate::rules::Since = crate::rules::Since::redis(7, 0);
+const SMOVE_SKIPS_UNCHANGED_TARGET: Since = Since::redis(7, 0);
 
 /// Implements `SMOVE source destination member`.
 pub fn smove(db: &mut Db<'_>) -> CommandResult {
@@ -76,24 +85,36 @@ pub fn scard(db: &mut Db<'_>) -> CommandResult {
 }
 
 pub fn smembers(db: &mut Db<'_>) -> CommandResult {
-    let key = db.key(1);
-    Ok(Reply::Set(bulks(read(db, key)?.map(Set::members).unwrap_or_default())))
+    let (key, release) = (db.key(1), db.release);
+    Ok(Reply::Set(bulks(read(db, key)?.map(|set| set.members_in(release)).unwrap_or_default())))
 }
 
 fn bulks(members: impl IntoIterator<Item = Vec<u8>>) -> Vec<Reply> {
     members.into_iter().map(Reply::Bulk).collect()
 }
 
-/// Picks up to `count` distinct members at random.
-fn sample(db: &mut Db<'_>, mut members: Vec<Vec<u8>>, count: usize) -> Vec<Vec<u8>> {
-    let count = count.min(members.len());
-    for at in 0..count {
-        let left = (members.len() - at) as u32;
-        let drawn = at + db.server.rng().below(left) as usize;
-        members.swap(at, drawn);
+/// Returns the set at a key that the command has already looked up and type-checked.
+fn stored<'d, 'k>(db: &'d Db<'_>, key: impl Into<Key<'k>>) -> Option<&'d Set> {
+    match &db.keys().get(key)?.value {
+        Value::Set(set) => Some(set),
+        _ => None,
     }
-    members.truncate(count);
-    members
+}
+
+/// Picks members at random from the set at the command's key. A negative count allows duplicates.
+fn sample(db: &mut Db<'_>, count: i64) -> Result<Vec<Vec<u8>>, CommandError> {
+    let key = db.key(1);
+    let len = stored(db, key).map_or(0, Set::len);
+    let drawn = db.sample_indices(len, SampleArgs { count: Some(count), in_pairs: false })?;
+    let member = |db: &Db<'_>, at| stored(db, key)?.get_index(at).map(|it| it.into_owned());
+    let (mut members, mut bytes) = (Vec::new(), 0);
+    for at in drawn {
+        let Some(member) = member(db, at) else { break };
+        bytes += member.footprint();
+        db.server.check_buffer(bytes)?;
+        members.push(member);
+    }
+    Ok(members)
 }
 
 /// Implements `SPOP key [count]`.
@@ -104,10 +125,10 @@ pub fn spop(db: &mut Db<'_>) -> CommandResult {
         [_, _, count] => Some(error::count(count)?),
         _ => return Err(CommandError::SYNTAX),
     };
-    let members = write(db, key)?.map(|set| set.members()).unwrap_or_default();
+    let wanted = write(db, key)?.map_or(0, |set| set.len()).min(count.unwrap_or(1));
     // Each member is propagated as an SREM with its own copy of the key.
-    db.check_elements(count.unwrap_or(1).min(members.len()) as u64, key.len())?;
-    let mut popped = sample(db, members, count.unwrap_or(1));
+    db.check_elements(wanted as u64, key.len())?;
+    let mut popped = sample(db, wanted as i64)?;
     if let Some(set) = write(db, key)? {
         for member in &popped {
             set.remove(member);
@@ -133,24 +154,19 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
         [_, _, count] => Some(integer(count)?),
         _ => return Err(CommandError::SYNTAX),
     };
-    let members = read(db, key)?.map(Set::members).unwrap_or_default();
+    if count == Some(i64::MIN) && CHECKS_SAMPLE_COUNT.is_in(db.release) {
+        return Err(COUNT_OUT_OF_RANGE);
+    }
+    let exists = read(db, key)?.is_some();
     Ok(match count {
-        None => sample(db, members, 1).pop().map_or(Reply::Nil, Reply::Bulk),
-        Some(count @ 0..) => Reply::Array(bulks(sample(db, members, count as usize))),
-        Some(_) if members.is_empty() => Reply::Array(Vec::new()),
-        // Negating this count overflows, which trips an assertion in Redis.
+        None if !exists => Reply::Nil,
+        None => sample(db, 1)?.pop().map_or(Reply::Nil, Reply::Bulk),
+        Some(_) if !exists => Reply::Array(Vec::new()),
         Some(i64::MIN) => {
             db.server.fail_assertion("length >= 0", "networking.c:739");
             Reply::Nil
         }
-        Some(count) => {
-            let longest = members.iter().map(Vec::len).max().unwrap_or(0);
-            db.check_elements(count.unsigned_abs(), longest)?;
-            let len = members.len() as u32;
-            let rng = db.server.rng();
-            let drawn = (0..count.unsigned_abs()).map(|_| rng.below(len) as usize);
-            Reply::Array(bulks(drawn.map(|at| members[at].clone())))
-        }
+        Some(count) => Reply::Array(bulks(sample(db, count)?)),
     })
 }
 
@@ -163,38 +179,71 @@ pub enum SetOperation {
     Difference,
 }
 
-/// Applies a set operation to the sets stored at `keys`.
+/// Looks up the inputs of a set operation and checks their types. Returns the keys that exist, or
+/// none at all if a missing key makes the result empty.
+fn inputs<'k>(
+    db: &mut Db<'_>,
+    keys: &'k [Vec<u8>],
+    operation: SetOperation,
+) -> Result<Vec<&'k Vec<u8>>, CommandError> {
+    let (mut present, mut is_empty) = (Vec::new(), false);
+    for (at, key) in keys.iter().enumerate() {
+        if read(db, key.into())?.is_some() {
+            present.push(key);
+        } else if operation == SetOperation::Intersection {
+            is_empty = true;
+            if !INTERSECTION_CHECKS_ALL_TYPES.is_in(db.release) {
+                break;
+            }
+        } else {
+            is_empty |= operation == SetOperation::Difference && at == 0;
+        }
+    }
+    Ok(if is_empty { Vec::new() } else { present })
+}
+
+/// Applies a set operation to the sets stored at `keys`. An intersection only visits the members of
+/// the smallest set, and a difference those of the first.
 fn combine(
     db: &mut Db<'_>,
     keys: &[Vec<u8>],
     operation: SetOperation,
 ) -> Result<Set, CommandError> {
-    let mut result: Option<BTreeSet<Vec<u8>>> = None;
-    for key in keys {
-        let set = read(db, key.into())?;
-        if set.is_none() && operation == SetOperation::Intersection {
-            // Like Redis, return early without type-checking the remaining keys.
-            return Ok(Set::default());
+    /// The number of copies of a member that exist at once: in a list, the result and the reply.
+    const COPIES: u64 = 3;
+    let mut keys = inputs(db, keys, operation)?;
+    if operation == SetOperation::Intersection {
+        move_smallest_to_front(db, &mut keys);
+    }
+    let visited = if operation == SetOperation::Union { keys.len() } else { keys.len().min(1) };
+    let (visited, others) = keys.split_at(visited);
+    let size = |key: &&Vec<u8>| db.keys().get(*key).map_or(0, Footprint::footprint);
+    let bytes = COPIES * visited.iter().map(size).sum::<u64>();
+    db.server.check_buffer(bytes)?;
+    db.server.note_work(bytes.saturating_mul(LOOKUP_COST + others.len() as u64));
+    let others: Vec<&Set> = others.iter().filter_map(|key| stored(db, *key)).collect();
+    let is_wanted = |member: &Vec<u8>| {
+        others.iter().all(|set| set.contains(member) == (operation == SetOperation::Intersection))
+    };
+    let mut result = Set::default();
+    for set in visited.iter().filter_map(|key| stored(db, *key)) {
+        for member in set.members_in(db.release).into_iter().filter(is_wanted) {
+            result.insert(&member);
         }
-        let members: BTreeSet<Vec<u8>> =
-            set.map(Set::members).unwrap_or_default().into_iter().collect();
-        result = Some(match (result, operation) {
-            (None, _) => members,
-            (Some(before), SetOperation::Intersection) => &before & &members,
-            (Some(before), SetOperation::Union) => &before | &members,
-            (Some(before), SetOperation::Difference) => &before - &members,
-        });
     }
-    let mut set = Set::default();
-    for member in result.unwrap_or_default() {
-        set.insert(&member);
+    Ok(result)
+}
+
+fn move_smallest_to_front(db: &Db<'_>, keys: &mut [&Vec<u8>]) {
+    let len = |at: &usize| stored(db, keys[*at]).map_or(0, Set::len);
+    if let Some(smallest) = (0..keys.len()).min_by_key(len) {
+        keys.swap(0, smallest);
     }
-    Ok(set)
 }
 
 /// Implements `SINTER|SUNION|SDIFF key [key …]`.
 pub fn combine_and_reply(db: &mut Db<'_>, operation: SetOperation) -> CommandResult {
-    Ok(Reply::Set(bulks(combine(db, &db.args[1..], operation)?.members())))
+    Ok(Reply::Set(bulks(combine(db, &db.args[1..], operation)?.members_in(db.release))))
 }
 
 /// Implements `SINTERSTORE|SUNIONSTORE|SDIFFSTORE destination key [key …]`.
@@ -210,14 +259,27 @@ pub fn sintercard(db: &mut Db<'_>) -> CommandResult {
     let end = keys.checked_add(2).filter(|&end| end <= db.args.len());
     let end =
         end.ok_or(CommandError::fixed("ERR Number of keys can't be greater than number of args"))?;
-    let limit = match &db.args[end..] {
-        [] => 0,
-        [keyword, limit] if keyword.eq_ignore_ascii_case(b"limit") => {
-            let limit = integer(limit).ok().and_then(|limit| usize::try_from(limit).ok());
-            limit.ok_or(CommandError::fixed("ERR LIMIT can't be negative"))?
+    let mut limit = usize::MAX;
+    for option in db.args[end..].chunks(2) {
+        let [keyword, number] = option else { return Err(CommandError::SYNTAX) };
+        if !keyword.eq_ignore_ascii_case(b"limit") {
+            return Err(CommandError::SYNTAX);
         }
-        _ => return Err(CommandError::SYNTAX),
-    };
-    let len = combine(db, &db.args[2..end], SetOperation::Intersection)?.len();
-    Ok(Reply::Int(if limit == 0 { len } else { len.min(limit) } as i64))
+        let number = integer(number).ok().and_then(|number| usize::try_from(number).ok());
+        limit = match number.ok_or(CommandError::fixed("ERR LIMIT can't be negative"))? {
+            0 => usize::MAX,
+            number => number,
+        };
+    }
+    let mut keys = inputs(db, &db.args[2..end], SetOperation::Intersection)?;
+    move_smallest_to_front(db, &mut keys);
+    let sets: Vec<&Set> = keys.iter().filter_map(|key| stored(db, *key)).collect();
+    let Some((smallest, others)) = sets.split_first() else { return Ok(Reply::Int(0)) };
+    let mut work = 0;
+    let members = (0..smallest.len()).filter_map(|at| smallest.get_index(at));
+    let members = members.inspect(|member| work += member.footprint());
+    let common = members.filter(|member| others.iter().all(|set| set.contains(member)));
+    let len = common.take(limit).count();
+    db.server.note_work(work.saturating_mul(LOOKUP_COST * keys.len() as u64));
+    Ok(Reply::Int(len as i64))
 }

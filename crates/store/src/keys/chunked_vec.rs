@@ -14,51 +14,51 @@ const CHUNK_LEN: usize = 512;
 pub struct ChunkedVec<T> {
     /// No chunk is empty.
     chunks: Vec<VecChunk<T>>,
-    len: usize,
 }
 
 #[derive(Clone)]
 struct VecChunk<T> {
-    /// The length of `items`, cached so that the lengths can be summed without dereferencing every
-    /// chunk.
-    len: usize,
+    /// The number of elements in this chunk and in all earlier ones.
+    end: usize,
     items: Arc<Vec<T>>,
 }
 
-impl<T> VecChunk<T> {
-    fn new(items: Vec<T>) -> VecChunk<T> {
-        VecChunk { len: items.len(), items: Arc::new(items) }
+/// Makes room for one more element. Growing by 12.5% instead of doubling wastes less memory, and an
+/// insertion into a sorted vector has to move elements anyway.
+pub(super) fn reserve_one<T>(items: &mut Vec<T>) {
+    if items.len() == items.capacity() {
+        items.reserve_exact((items.len() / 8).max(items.len().clamp(1, 4)));
     }
 }
 
 impl<T> Default for ChunkedVec<T> {
     fn default() -> ChunkedVec<T> {
-        ChunkedVec { chunks: Vec::new(), len: 0 }
+        ChunkedVec { chunks: Vec::new() }
     }
 }
 
 impl<T: Clone> ChunkedVec<T> {
     #[must_use]
     pub fn len(&self) -> usize {
-        self.len
+        self.start_of(self.chunks.len())
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.len == 0
+        self.chunks.is_empty()
+    }
+
+    /// Returns the number of elements before a chunk.
+    fn start_of(&self, chunk: usize) -> usize {
+        self.chunks[..chunk].last().map_or(0, |part| part.end)
     }
 
     /// Returns the index of the chunk that contains position `at`, and the offset within that
     /// chunk. The position just past the end belongs to the last chunk.
     fn find(&self, at: usize) -> (usize, usize) {
-        let mut rest = at;
-        for (number, part) in self.chunks.iter().enumerate() {
-            if rest < part.len || number + 1 == self.chunks.len() {
-                return (number, rest);
-            }
-            rest -= part.len;
-        }
-        (0, 0)
+        let number = self.chunks.partition_point(|part| part.end <= at);
+        let number = number.min(self.chunks.len().saturating_sub(1));
+        (number, at - self.start_of(number))
     }
 
     /// Returns the number of leading elements that satisfy the predicate, like
@@ -66,7 +66,7 @@ impl<T: Clone> ChunkedVec<T> {
     pub fn partition_point(&self, pred: impl Fn(&T) -> bool) -> usize {
         let is_whole = |part: &VecChunk<T>| part.items.last().is_some_and(&pred);
         let whole = self.chunks.partition_point(is_whole);
-        let before: usize = self.chunks[..whole].iter().map(|part| part.len).sum();
+        let before = self.start_of(whole);
         before + self.chunks.get(whole).map_or(0, |part| part.items.partition_point(pred))
     }
 
@@ -86,31 +86,38 @@ impl<T: Clone> ChunkedVec<T> {
     /// Inserts an element at index `at`.
     pub fn insert(&mut self, at: usize, item: T) {
         let (number, at) = self.find(at);
-        self.len += 1;
         let Some(part) = self.chunks.get_mut(number) else {
-            return self.chunks.push(VecChunk::new(vec![item]));
+            return self.chunks.push(VecChunk { end: 1, items: Arc::new(vec![item]) });
         };
         let items = Arc::make_mut(&mut part.items);
+        reserve_one(items);
         items.insert(at, item);
-        part.len = items.len();
-        if part.len >= CHUNK_LEN {
-            let behind = VecChunk::new(items.split_off(CHUNK_LEN / 2));
-            part.len = items.len();
-            self.chunks.insert(number + 1, behind);
+        if items.len() >= CHUNK_LEN {
+            let behind = items.split_off(CHUNK_LEN / 2);
+            items.shrink_to_fit();
+            let end = part.end;
+            part.end -= behind.len();
+            self.chunks.insert(number + 1, VecChunk { end, items: Arc::new(behind) });
         }
+        self.shift_ends(number, 1);
     }
 
     /// Removes and returns the element at index `at`.
     pub fn remove(&mut self, at: usize) -> Option<T> {
         let (number, at) = self.find(at);
-        let part = self.chunks.get_mut(number).filter(|part| at < part.len)?;
+        let part = self.chunks.get_mut(number).filter(|part| at < part.items.len())?;
         let item = Arc::make_mut(&mut part.items).remove(at);
-        part.len -= 1;
-        self.len -= 1;
-        if part.len == 0 {
+        if part.items.is_empty() {
             self.chunks.remove(number);
         }
+        self.shift_ends(number, -1);
         Some(item)
+    }
+
+    fn shift_ends(&mut self, first: usize, by: isize) {
+        self.chunks[first..]
+            .iter_mut()
+            .for_each(|part| part.end = part.end.wrapping_add_signed(by));
     }
 
     /// Iterates over a range of indices, which must be in bounds.
@@ -119,7 +126,7 @@ impl<T: Clone> ChunkedVec<T> {
         let parts = self.chunks.get(first..=last).unwrap_or_default();
         parts.iter().enumerate().flat_map(move |(number, part)| {
             let start = if number == 0 { start } else { 0 };
-            let end = if first + number == last { end } else { part.len };
+            let end = if first + number == last { end } else { part.items.len() };
             part.items[start..end.max(start)].iter()
         })
     }
@@ -127,11 +134,16 @@ impl<T: Clone> ChunkedVec<T> {
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
         self.chunks.iter().flat_map(|part| part.items.iter())
     }
+
+    /// Iterates mutably over the elements. The caller must not change their sort order.
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
+        self.chunks.iter_mut().flat_map(|part| Arc::make_mut(&mut part.items).iter_mut())
+    }
 }
 
 impl<T: Clone + PartialEq> PartialEq for ChunkedVec<T> {
     fn eq(&self, other: &ChunkedVec<T>) -> bool {
-        self.len == other.len && self.iter().eq(other.iter())
+        self.len() == other.len() && self.iter().eq(other.iter())
     }
 }
 

@@ -89,7 +89,7 @@ pub fn of_keys(keys: &Keyspace) -> Digest {
     }
     // Redis mixes in the database number first.
     all.mix(&0_u32.to_be_bytes());
-    for (key, entry) in keys.iter() {
+    for (key, entry) in keys.unordered() {
         let mut one = Digest::default();
         one.mix(key);
         one.add_entry(entry);

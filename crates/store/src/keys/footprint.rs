@@ -122,10 +122,10 @@ impl Footprint for Value {
             Value::String(bytes) => bytes.tally(tally),
             Value::List(list) => tally.all(list.iter()),
             Value::Set(Set::Integers(integers)) => integers.iter().for_each(|_| tally.object(0)),
-            Value::Set(Set::Members(members)) => tally.all(members),
+            Value::Set(Set::Members(members)) => tally.all(members.iter()),
             Value::SortedSet(set) => tally.all(set.iter().map(|scored| &scored.member)),
             Value::Hash(hash) => {
-                tally.all(hash.fields.iter().flat_map(|(field, value)| [field, value]));
+                tally.all(hash.fields.unordered().flat_map(|(field, value)| [field, value]));
                 tally.all(hash.expiring_fields().map(|(field, _)| field));
             }
             Value::Stream(stream) => {

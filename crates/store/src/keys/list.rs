@@ -13,7 +13,8 @@ const CHUNK_LEN: usize = 128;
 pub struct List {
     /// Chunks are never empty, and only the first and last can be partly filled. This makes
     /// indexing O(1).
-    chunks: VecDeque<Arc<VecDeque<Vec<u8>>>>,
+    #[expect(clippy::box_collection, reason = "boxing keeps `Value` small")]
+    chunks: Box<VecDeque<Arc<VecDeque<Vec<u8>>>>>,
 }
 
 impl List {

@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::keys::chunked_vec::ChunkedVec;
+use crate::keys::hashed_name::HashedName;
+use crate::keys::scan_table::{ScanPage, ScanTable};
 use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::text::float;
@@ -49,12 +51,19 @@ impl Eq for ScoredMember {}
 /// A sorted set. Once it has been converted to a skiplist, it is never converted back.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SortedSet {
-    by_score: ChunkedVec<ScoredMember>,
-    /// The same members sorted by bytes, for score lookups.
-    by_member: ChunkedVec<ScoredMember>,
+    index: Box<ScoreIndex>,
     /// True if the set has outgrown the ziplist encoding.
     pub is_large: bool,
 }
+
+#[derive(Debug, Clone, Default, PartialEq)]
+struct ScoreIndex {
+    by_score: ChunkedVec<ScoredMember>,
+    by_member: ScanTable<f64>,
+}
+
+// Scores are never `NaN`, so equality is reflexive.
+impl Eq for ScoreIndex {}
 
 /// A bound of a score range or a lexicographic range.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -92,93 +101,92 @@ impl<T: PartialOrd + Copy> RangeBound<T> {
 impl SortedSet {
     #[must_use]
     pub fn len(&self) -> usize {
-        self.by_score.len()
+        self.index.by_score.len()
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.by_score.is_empty()
+        self.index.by_score.is_empty()
     }
 
-    /// Returns the member's index or insertion point in `by_member`, and the member if it exists.
-    fn look_up(&self, member: &[u8]) -> (usize, Option<&ScoredMember>) {
-        let at = self.by_member.partition_point(|other| *other.member < *member);
-        (at, self.by_member.get(at).filter(|found| *found.member == *member))
-    }
-
-    fn rank_of(&self, it: &ScoredMember) -> usize {
-        let order = |other: &ScoredMember| other.sort_key().partial_cmp(&it.sort_key());
-        self.by_score.partition_point(|other| order(other) == Some(Ordering::Less))
+    fn rank_of(&self, score: f64, member: &[u8]) -> usize {
+        let order = |other: &ScoredMember| other.sort_key().partial_cmp(&(score, member));
+        self.index.by_score.partition_point(|other| order(other) == Some(Ordering::Less))
     }
 
     #[must_use]
     pub fn score(&self, member: &[u8]) -> Option<f64> {
-        self.look_up(member).1.map(|found| found.score)
+        self.index.by_member.get(member).copied()
     }
 
     /// Returns the member's zero-based rank in score order.
     #[must_use]
     pub fn rank(&self, member: &[u8]) -> Option<usize> {
-        self.look_up(member).1.map(|found| self.rank_of(found))
+        self.score(member).map(|score| self.rank_of(score, member))
     }
 
     /// Sets a member's score, which must not be `NaN`. Returns the previous score.
     pub fn insert(&mut self, member: &[u8], score: f64) -> Option<f64> {
-        let (at, found) = self.look_up(member);
-        let before = found.cloned();
-        let it = match &before {
-            Some(before) if before.score == score => return Some(score),
+        let before = self.score(member);
+        let shared = match before {
+            Some(before) if before == score => return Some(score),
             Some(before) => {
-                self.by_score.remove(self.rank_of(before));
-                ScoredMember { score, member: Arc::clone(&before.member) }
+                *self.index.by_member.get_mut(member)? = score;
+                let rank = self.rank_of(before, member);
+                self.index.by_score.remove(rank)?.member
             }
-            None => ScoredMember { score, member: member.into() },
+            None => {
+                let name = HashedName::new(member);
+                let shared = name.to_shared();
+                self.index.by_member.insert(name, score);
+                shared
+            }
         };
-        match self.by_member.get_mut(at).filter(|_| before.is_some()) {
-            Some(found) => found.score = score,
-            None => self.by_member.insert(at, it.clone()),
-        }
-        self.by_score.insert(self.rank_of(&it), it);
+        let rank = self.rank_of(score, member);
+        self.index.by_score.insert(rank, ScoredMember { score, member: shared });
         self.is_large |= self.len() > ZIPLIST_MEMBERS || member.len() > ZIPLIST_MEMBER_BYTES;
-        before.map(|before| before.score)
+        before
     }
 
     /// Removes a member and returns its score.
     pub fn remove(&mut self, member: &[u8]) -> Option<f64> {
-        let (at, found) = self.look_up(member);
-        found?;
-        let removed = self.by_member.remove(at)?;
-        self.by_score.remove(self.rank_of(&removed));
-        Some(removed.score)
+        let score = self.index.by_member.remove(member)?;
+        let rank = self.rank_of(score, member);
+        self.index.by_score.remove(rank);
+        Some(score)
     }
 
     /// Removes the member with rank `at`.
     pub fn remove_at(&mut self, at: usize) -> Option<ScoredMember> {
-        let removed = self.by_score.remove(at)?;
-        self.by_member.remove(self.look_up(&removed.member).0);
+        let removed = self.index.by_score.remove(at)?;
+        self.index.by_member.remove(&removed.member);
         Some(removed)
+    }
+
+    pub(crate) fn page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], f64)> {
+        self.index.by_member.page(cursor, count).map(|(member, score)| (member, *score))
     }
 
     /// Returns the member with rank `at`.
     #[must_use]
     pub fn get(&self, at: usize) -> Option<&ScoredMember> {
-        self.by_score.get(at)
+        self.index.by_score.get(at)
     }
 
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &ScoredMember> {
-        self.by_score.iter()
+        self.index.by_score.iter()
     }
 
     /// Iterates over a range of ranks, which must be in bounds.
     pub fn range(&self, ranks: Range<usize>) -> impl DoubleEndedIterator<Item = &ScoredMember> {
-        self.by_score.range(ranks)
+        self.index.by_score.range(ranks)
     }
 
     /// Returns the ranks of the members within a score range.
     #[must_use]
     pub fn with_scores(&self, [from, to]: [RangeBound<f64>; 2]) -> Range<usize> {
-        let start = self.by_score.partition_point(|it| from.starts_after(it.score));
-        let end = self.by_score.partition_point(|it| to.reaches(it.score));
+        let start = self.index.by_score.partition_point(|it| from.starts_after(it.score));
+        let end = self.index.by_score.partition_point(|it| to.reaches(it.score));
         start..end.max(start)
     }
 
@@ -186,8 +194,8 @@ impl SortedSet {
     /// if all scores are equal.
     #[must_use]
     pub fn between(&self, [from, to]: [RangeBound<&[u8]>; 2]) -> Range<usize> {
-        let start = self.by_score.partition_point(|it| from.starts_after(&it.member));
-        let end = self.by_score.partition_point(|it| to.reaches(&it.member));
+        let start = self.index.by_score.partition_point(|it| from.starts_after(&it.member));
+        let end = self.index.by_score.partition_point(|it| to.reaches(&it.member));
         start..end.max(start)
     }
 }
@@ -235,7 +243,7 @@ mod tests {
             while let Some(removed) = set.remove_at(set.len() / 2) {
                 prop_assert_eq!(model.remove(&*removed.member), Some(removed.score));
             }
-            prop_assert!(model.is_empty() && set.by_member.is_empty());
+            prop_assert!(model.is_empty() && set.index.by_member.len() == 0);
         }
     }
 

@@ -97,8 +97,27 @@ pub struct StreamNode {
     bytes: usize,
 }
 
+/// A stream. Its state is boxed to keep [`Value`](crate::keys::value::Value) small.
 #[derive(Debug, Clone, Default)]
-pub struct Stream {
+pub struct Stream(Box<StreamState>);
+
+impl std::ops::Deref for Stream {
+    type Target = StreamState;
+
+    fn deref(&self) -> &StreamState {
+        &self.0
+    }
+}
+
+impl std::ops::DerefMut for Stream {
+    fn deref_mut(&mut self) -> &mut StreamState {
+        &mut self.0
+    }
+}
+
+/// The entries, counters and consumer groups of a [`Stream`].
+#[derive(Debug, Clone, Default)]
+pub struct StreamState {
     /// The entries, oldest first.
     items: VecDeque<StreamEntry>,
     nodes: VecDeque<StreamNode>,

@@ -153,8 +153,7 @@ impl Node {
         }
         while let Some((key, fields)) = self.keys.take_expired_fields(now) {
             if let Some(Value::Hash(hash)) = self.keys.value_mut(&key) {
-                hash.fields.retain(|field, _| !fields.contains(field));
-                fields.iter().for_each(|field| hash.set_deadline(field, None));
+                fields.iter().for_each(|field| _ = hash.remove(field));
                 if hash.fields.is_empty() {
                     self.keys.remove(&key);
                 }

@@ -7,7 +7,7 @@ use sim_store::keys::keyspace::{Key, Keyspace, StoredValue};
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
 use sim_store::rng::Stream;
-use sim_store::slot::SlotSet;
+use sim_store::slot::{Slot, SlotSet};
 
 impl CommandCall<'_, '_> {
     #[inline]
@@ -41,6 +41,10 @@ impl DbHost for CommandCall<'_, '_> {
 
     fn hidden_slots(&self) -> SlotSet {
         self.node.hidden_slots()
+    }
+
+    fn is_hidden(&self, slot: Slot) -> bool {
+        self.node.is_hidden(slot)
     }
 
     fn counts_hidden_keys(&self) -> bool {

@@ -21,12 +21,11 @@ impl From<MemoryExceeded> for CommandError {
 fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
     match spec.name {
         "get" | "getdel" | "getex" | "getset" | "mget" | "lcs" | "stralgo" | "hgetall"
-        | "hkeys" | "hvals" | "smembers" | "spop" | "srandmember" | "sscan" | "zrangestore"
-        | "geosearchstore" | "digest" | "lmovem" | "blmovem" => 1,
+        | "hkeys" | "hvals" | "smembers" | "zrangestore" | "geosearchstore" | "digest"
+        | "lmovem" | "blmovem" => 1,
         "dump" | "migrate" | "zdiff" | "zdiffstore" | "zinter" | "zintercard" | "zinterstore"
         | "zunion" | "zunionstore" => 2,
-        "bitop" | "sdiff" | "sdiffstore" | "sinter" | "sintercard" | "sinterstore" | "sort"
-        | "sdiffcard" | "sunioncard" | "sort_ro" | "sunion" | "sunionstore" => 3,
+        "bitop" | "sort" | "sdiffcard" | "sunioncard" | "sort_ro" => 3,
         // The same stream may be listed repeatedly, which multiplies the reply size.
         "xread" | "xreadgroup" => u64::from(spec.key_positions(args).len() > 1),
         _ => 0,
@@ -58,7 +57,6 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
     let values = || values_bytes(node, spec, args, u64::from(u32::MAX));
     match spec.name {
         "keys" => node.keys.len() as u64 * ELEMENT_BYTES * MERGE_FACTOR,
-        "randomkey" | "scan" => node.keys.len() as u64 * ELEMENT_BYTES / 4,
         "pfcount" | "pfmerge" => REGISTERS * (args.len() as u64 - 1),
         "bitcount" | "bitpos" => {
             let bound = |at: usize| sim_store::text::number::parse(args.get(at)?);

@@ -78,7 +78,7 @@ pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Resu
     /// One bucket for each power of two below 2^63, plus one for empty strings.
     const BUCKETS: usize = 64;
     let mut counts = [[0_u64; BUCKETS]; KINDS.len()];
-    for (_, entry) in node.keys.iter() {
+    for (_, entry) in node.keys.unordered() {
         let (kind, size) = match &entry.value {
             Value::String(bytes) => (0, bytes.len()),
             Value::List(list) => (1, list.len()),

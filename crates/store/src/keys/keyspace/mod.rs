@@ -1,11 +1,12 @@
 //! The keys of a node, grouped by slot.
 //!
-//! Keys are ordered by slot and then by their bytes, which matches the output of CLUSTER
-//! GETKEYSINSLOT in Redis. The simulator uses the same order for KEYS and SCAN, whereas Redis
-//! returns those keys in hash table order.
+//! Keys are listed by slot and then by their bytes, which matches the output of CLUSTER
+//! GETKEYSINSLOT in Redis 6.2. The simulator uses the same order for KEYS, whereas Redis returns
+//! those keys in hash table order.
 
 mod journal;
 mod key;
+mod listing;
 mod slot_keys;
 mod slot_table;
 
@@ -25,6 +26,7 @@ use crate::slot::{Slot, SlotSet};
 use crate::time::Millis;
 
 pub use crate::keys::keyspace::key::Key;
+pub use crate::keys::keyspace::listing::KeyCursor;
 pub use crate::keys::value::Value;
 
 /// A key's value and expiry time.
@@ -90,7 +92,7 @@ impl PartialEq for Keyspace {
         (self.saved_at, self.position) == (other.saved_at, other.position)
             && self.libraries == other.libraries
             && self.len == other.len
-            && self.iter().eq(other.iter())
+            && self.unordered().eq(other.unordered())
     }
 }
 
@@ -118,7 +120,7 @@ impl Keyspace {
     pub fn entry_mut<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut StoredValue> {
         let key = key.into();
         let has_journal = self.has_journal();
-        let keys = self.table.entry_mut(key.slot)?.as_mut()?;
+        let keys = self.table.slot_mut(key.slot)?;
         // Check that the key exists first, to avoid cloning a shared slot unnecessarily.
         if has_journal || Arc::strong_count(keys) > 1 {
             let before = keys.get(&key)?;
@@ -146,18 +148,17 @@ impl Keyspace {
         let key = key.into();
         self.record_in_journal(key);
         if let Value::Hash(hash) = &value
-            && let Some(first) = hash.expiring_fields().map(|(_, deadline)| deadline).min()
+            && let Some(first) = hash.first_deadline()
         {
             self.field_deadlines.insert((first, key.to_vec()));
         }
-        let keys = self.table.slot_or_new(key.slot);
-        match keys.get_mut(&key) {
+        match self.table.slot_mut(key.slot).and_then(|keys| Arc::make_mut(keys).get_mut(&key)) {
             Some(entry) => {
                 entry.value = value;
                 entry.raw = false;
             }
             None => {
-                keys.insert(&key, StoredValue { value, expires: None, raw: false });
+                self.table.insert(key.slot, &key, StoredValue { value, expires: None, raw: false });
                 self.len += 1;
             }
         }
@@ -196,7 +197,7 @@ impl Keyspace {
     #[must_use]
     pub fn loaded(&self) -> Keyspace {
         let mut keys = self.replayed();
-        let is_raw = |keys: &&mut Arc<SlotKeys>| keys.iter().any(|(_, entry)| entry.raw);
+        let is_raw = |keys: &&mut Arc<SlotKeys>| keys.unordered().any(|(_, entry)| entry.raw);
         for keys in keys.table.occupied_mut().filter(is_raw) {
             Arc::make_mut(keys).values_mut().for_each(|entry| entry.raw = false);
         }
@@ -230,7 +231,7 @@ impl Keyspace {
 
     /// Loads `count` keys from a snapshot, starting at index `from`.
     pub fn load_part(&mut self, copy: &Keyspace, from: usize, count: usize) {
-        for (key, entry) in copy.iter().skip(from).take(count) {
+        for (key, entry) in copy.iter_from(from).take(count) {
             self.insert(key, entry.value.clone());
             self.set_expiry(key, entry.expires);
         }
@@ -238,13 +239,7 @@ impl Keyspace {
 
     pub fn remove<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<StoredValue> {
         let key = key.into();
-        self.table.slot(key.slot)?.get(&key)?;
-        let cell = self.table.entry_mut(key.slot)?;
-        let keys = Arc::make_mut(cell.as_mut()?);
-        let entry = keys.remove(&key)?;
-        if keys.len() == 0 {
-            *cell = None;
-        }
+        let entry = self.table.remove(key.slot, &key)?;
         self.journal.record(&key, Some(&entry));
         self.len -= 1;
         if let Some(deadline) = entry.expires {
@@ -278,28 +273,18 @@ impl Keyspace {
     pub fn clear(&mut self) -> usize {
         let before = self.len;
         let mut journal = std::mem::take(&mut self.journal);
-        self.iter().for_each(|(key, entry)| journal.record(key, Some(entry)));
+        self.unordered().for_each(|(key, entry)| journal.record(key, Some(entry)));
         let (copied_in, flushes) = (self.copied_in, self.flushes + 1);
         let libraries = std::mem::take(&mut self.libraries);
         *self = Keyspace { journal, copied_in, flushes, libraries, ..Keyspace::default() };
         before
     }
 
-    /// Iterates over all keys in slot order.
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
-        self.table.occupied().flat_map(|(_, keys)| keys.iter())
-    }
-
-    /// Iterates over the non-empty slots in ascending order.
-    pub fn slots(&self) -> impl Iterator<Item = Slot> {
-        self.table.occupied().map(|(slot, _)| slot)
-    }
-
     /// Adds a hash to the field expiry index. Call this after setting a field's TTL.
     pub fn note_field_deadline<'k>(&mut self, key: impl Into<Key<'k>>) {
         let key = key.into();
         let Some(StoredValue { value: Value::Hash(hash), .. }) = self.get(key) else { return };
-        if let Some(first) = hash.expiring_fields().map(|(_, deadline)| deadline).min() {
+        if let Some(first) = hash.first_deadline() {
             self.field_deadlines.insert((first, key.to_vec()));
         }
     }
@@ -319,7 +304,7 @@ impl Keyspace {
         let (_, key) = self.field_deadlines.pop_first()?;
         let fields = match self.get(&key).map(|entry| &entry.value) {
             Some(Value::Hash(hash)) => {
-                let expired = hash.expiring_fields().filter(|(_, deadline)| *deadline < now);
+                let expired = hash.expiring_fields().take_while(|(_, deadline)| *deadline < now);
                 expired.map(|(field, _)| field.to_vec()).collect()
             }
             _ => Vec::new(),
@@ -361,11 +346,6 @@ impl Keyspace {
         i64::try_from(mean).ok().map(Millis)
     }
 
-    /// Iterates over the keys of a slot in byte order (§9.14).
-    pub fn keys_in_slot(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
-        self.table.slot(slot).into_iter().flat_map(SlotKeys::iter).map(|(key, _)| key)
-    }
-
     /// Returns the number of keys in a slot (§9.13).
     #[must_use]
     pub fn count_in_slot(&self, slot: Slot) -> usize {
@@ -374,9 +354,9 @@ impl Keyspace {
 
     /// Deletes all keys in a slot and returns the number of keys deleted (§5.8.6).
     pub fn delete_slot(&mut self, slot: Slot) -> usize {
-        let Some(keys) = self.table.entry_mut(slot).and_then(Option::take) else { return 0 };
+        let Some(keys) = self.table.take_slot(slot) else { return 0 };
         self.len -= keys.len();
-        for (key, entry) in keys.iter() {
+        for (key, entry) in keys.unordered() {
             self.journal.record(key, Some(entry));
             if let Some(deadline) = entry.expires {
                 self.drop_deadline(deadline, key.to_vec());
@@ -388,7 +368,7 @@ impl Keyspace {
 
 impl Footprint for Keyspace {
     fn tally(&self, tally: &mut MemoryTally) {
-        for (key, entry) in self.iter() {
+        for (key, entry) in self.unordered() {
             key.tally(tally);
             entry.tally(tally);
         }
@@ -470,6 +450,9 @@ mod tests {
             prop_assert_eq!(keys.mean_deadline(), sum.checked_div(expiring as i64).map(Millis));
             let counted: usize = keys.slots().map(|slot| keys.count_in_slot(slot)).sum();
             prop_assert_eq!(counted, model.len());
+            let indexed: BTreeSet<&[u8]> = (0..=counted).filter_map(|at| keys.key_at(at)).collect();
+            prop_assert!(indexed.into_iter().eq(model.keys()));
+            prop_assert!(keys.iter_from(counted / 2).eq(keys.iter().skip(counted / 2)));
         }
     }
 

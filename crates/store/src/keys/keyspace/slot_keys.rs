@@ -1,21 +1,44 @@
-//! The keys of one slot, in byte order.
+//! The keys of one slot.
+//!
+//! Keys are stored in [scan order](crate::keys::scan_table), and listed in byte order.
 
-use std::collections::BTreeMap;
+use smallvec::SmallVec;
 
+use crate::keys::chunked_vec::{ChunkedVec, reserve_one};
+use crate::keys::hashed_name::{HashedName, hash_of};
 use crate::keys::keyspace::StoredValue;
+use crate::keys::scan_table::{ScanPage, ScanTable, sort_by_name};
 
-/// The maximum number of keys kept in a sorted `Vec`. Most slots only hold one or two keys.
-const FEW: usize = 32;
+/// The maximum number of keys kept in a plain `Vec`. Unless keys share a hash tag, this is enough
+/// for three million of them.
+const FEW: usize = 256;
 
-type KeyBytes = Box<[u8]>;
+type SlotEntry = (HashedName, StoredValue);
 
-/// The keys in one slot. Once a slot has switched to a `BTreeMap`, it never switches back to a
-/// `Vec`.
+/// The keys in one slot. Once a slot has switched to `Many`, it never switches back.
 #[derive(Debug, Clone)]
 pub(super) enum SlotKeys {
-    /// Sorted by key.
-    Few(Vec<(KeyBytes, StoredValue)>),
-    Many(BTreeMap<KeyBytes, StoredValue>),
+    /// So few keys that they can be sorted by bytes on demand.
+    Few(Vec<SlotEntry>),
+    Many(Box<ManyKeys>),
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct ManyKeys {
+    entries: ScanTable<StoredValue>,
+    /// The keys in byte order.
+    names: ChunkedVec<HashedName>,
+}
+
+impl ManyKeys {
+    fn rank(&self, key: &[u8]) -> usize {
+        self.names.partition_point(|other| **other < *key)
+    }
+
+    fn insert(&mut self, name: HashedName, entry: StoredValue) {
+        self.names.insert(self.rank(&name), name.clone());
+        self.entries.insert(name, entry);
+    }
 }
 
 impl Default for SlotKeys {
@@ -24,72 +47,121 @@ impl Default for SlotKeys {
     }
 }
 
-/// Binary-searches for `key`, with a fast path for a slot with a single key.
+/// Returns the index at which `key` is stored or would be inserted. Hashes are uniform, so the
+/// search starts at the expected index, which causes fewer cache misses than a binary search.
 #[inline]
-fn search(keys: &[(KeyBytes, StoredValue)], key: &[u8]) -> Result<usize, usize> {
-    match keys {
-        [(only, _)] if **only == *key => Ok(0),
-        _ => keys.binary_search_by(|(other, _)| (**other).cmp(key)),
+fn position(keys: &[SlotEntry], hash: u32, key: &[u8]) -> usize {
+    let mut at = ((u64::from(hash) * keys.len() as u64) >> 32) as usize;
+    while keys.get(at).is_some_and(|(other, _)| other.precedes(hash, key)) {
+        at += 1;
     }
+    while at > 0 && !keys[at - 1].0.precedes(hash, key) {
+        at -= 1;
+    }
+    at
+}
+
+/// Returns the index of `key`. Most slots of a simulation hold one key, which needs no hash.
+#[inline]
+fn search(keys: &[SlotEntry], key: &[u8]) -> Option<usize> {
+    let at = if keys.len() == 1 { 0 } else { position(keys, hash_of(key), key) };
+    (*keys.get(at)?.0 == *key).then_some(at)
 }
 
 impl SlotKeys {
     pub(super) fn len(&self) -> usize {
         match self {
             SlotKeys::Few(keys) => keys.len(),
-            SlotKeys::Many(keys) => keys.len(),
+            SlotKeys::Many(keys) => keys.entries.len(),
         }
     }
 
     #[inline]
     pub(super) fn get(&self, key: &[u8]) -> Option<&StoredValue> {
         match self {
-            SlotKeys::Few(keys) => search(keys, key).ok().map(|at| &keys[at].1),
-            SlotKeys::Many(keys) => keys.get(key),
+            SlotKeys::Few(keys) => search(keys, key).map(|at| &keys[at].1),
+            SlotKeys::Many(keys) => keys.entries.get(key),
         }
     }
 
     #[inline]
     pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut StoredValue> {
         match self {
-            SlotKeys::Few(keys) => search(keys, key).ok().map(|at| &mut keys[at].1),
-            SlotKeys::Many(keys) => keys.get_mut(key),
+            SlotKeys::Few(keys) => search(keys, key).map(|at| &mut keys[at].1),
+            SlotKeys::Many(keys) => keys.entries.get_mut(key),
         }
+    }
+
+    /// Returns the key at index `at` of the scan order.
+    pub(super) fn key_at(&self, at: usize) -> Option<&[u8]> {
+        let entry = match self {
+            SlotKeys::Few(keys) => keys.get(at),
+            SlotKeys::Many(keys) => keys.entries.get_index(at),
+        };
+        entry.map(|(key, _)| &**key)
     }
 
     /// Inserts a key. The key must not already exist.
     pub(super) fn insert(&mut self, key: &[u8], entry: StoredValue) {
-        if let SlotKeys::Few(keys) = self
-            && keys.len() == FEW
-        {
-            *self = SlotKeys::Many(std::mem::take(keys).into_iter().collect());
-        }
+        let name = HashedName::new(key);
         match self {
+            SlotKeys::Few(keys) if keys.len() < FEW => {
+                reserve_one(keys);
+                keys.insert(position(keys, name.hash(), key), (name, entry));
+            }
             SlotKeys::Few(keys) => {
-                let at = search(keys, key).unwrap_or_else(|at| at);
-                keys.insert(at, (key.into(), entry));
+                let mut many = ManyKeys::default();
+                keys.drain(..).for_each(|(name, entry)| many.insert(name, entry));
+                many.insert(name, entry);
+                *self = SlotKeys::Many(Box::new(many));
             }
-            SlotKeys::Many(keys) => {
-                keys.insert(key.into(), entry);
-            }
+            SlotKeys::Many(keys) => keys.insert(name, entry),
         }
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<StoredValue> {
         match self {
-            SlotKeys::Few(keys) => search(keys, key).ok().map(|at| keys.remove(at).1),
-            SlotKeys::Many(keys) => keys.remove(key),
+            SlotKeys::Few(keys) => search(keys, key).map(|at| keys.remove(at).1),
+            SlotKeys::Many(keys) => {
+                let entry = keys.entries.remove(key)?;
+                keys.names.remove(keys.rank(key));
+                Some(entry)
+            }
         }
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
+    /// Iterates over the keys in scan order.
+    pub(super) fn unordered(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
         let (few, many) = match self {
-            SlotKeys::Few(keys) => (Some(keys), None),
-            SlotKeys::Many(keys) => (None, Some(keys)),
+            SlotKeys::Few(keys) => (keys.as_slice(), None),
+            SlotKeys::Many(keys) => (&[][..], Some(keys)),
         };
-        let few = few.into_iter().flatten().map(|(key, entry)| (&**key, entry));
-        let many = many.into_iter().flatten().map(|(key, entry)| (&**key, entry));
-        few.chain(many)
+        let many = many.into_iter().flat_map(|keys| keys.entries.iter());
+        few.iter().chain(many).map(|(key, entry)| (&**key, entry))
+    }
+
+    /// Iterates over the keys in byte order, starting at index `first`, which must be in bounds.
+    pub(super) fn iter_from(&self, first: usize) -> impl Iterator<Item = (&[u8], &StoredValue)> {
+        let (mut few, many): (SmallVec<[_; 4]>, _) = match self {
+            SlotKeys::Few(keys) => (keys.iter().map(|(key, it)| (&**key, it)).collect(), None),
+            SlotKeys::Many(keys) => (SmallVec::new(), Some(keys)),
+        };
+        sort_by_name(&mut few);
+        let many = many.into_iter().flat_map(move |keys| {
+            let names = keys.names.range(first..keys.names.len());
+            names.filter_map(|key| Some((&**key, keys.entries.get(key)?)))
+        });
+        few.into_iter().skip(first).chain(many)
+    }
+
+    /// Returns about `count` keys whose hashes are at least `cursor`.
+    pub(super) fn page(&self, cursor: u32, count: usize) -> ScanPage<(&[u8], &StoredValue)> {
+        match self {
+            SlotKeys::Few(keys) => {
+                ScanPage::take(keys[position(keys, cursor, b"")..].iter(), count)
+            }
+            SlotKeys::Many(keys) => keys.entries.page(cursor, count),
+        }
     }
 
     pub(super) fn values_mut(&mut self) -> impl Iterator<Item = &mut StoredValue> {
@@ -98,7 +170,7 @@ impl SlotKeys {
             SlotKeys::Many(keys) => (None, Some(keys)),
         };
         let few = few.into_iter().flatten().map(|(_, entry)| entry);
-        few.chain(many.into_iter().flat_map(BTreeMap::values_mut))
+        few.chain(many.into_iter().flat_map(|keys| keys.entries.values_mut()))
     }
 }
 
@@ -107,6 +179,7 @@ mod tests {
     use super::*;
     use crate::keys::keyspace::Value;
     use proptest::prelude::*;
+    use std::collections::BTreeMap;
 
     fn entry(value: u8) -> StoredValue {
         StoredValue { value: Value::String(vec![value]), expires: None, raw: false }
@@ -115,10 +188,15 @@ mod tests {
     proptest! {
         #[test]
         fn few_and_many_keys_are_kept_in_byte_order(
+            present in 0..2 * FEW,
             steps in prop::collection::vec((any::<bool>(), prop::collection::vec(0..6_u8, 0..4), any::<u8>()), 0..300)
         ) {
             let mut keys = SlotKeys::default();
             let mut model = BTreeMap::new();
+            for key in (0..present).map(|number| format!("{number:0width$}", width = number % 30)) {
+                keys.insert(key.as_bytes(), entry(0));
+                model.insert(key.into_bytes(), entry(0));
+            }
             for (puts, key, value) in steps {
                 if !puts {
                     prop_assert_eq!(keys.remove(&key), model.remove(&key));
@@ -132,8 +210,11 @@ mod tests {
             }
             prop_assert_eq!(keys.len(), model.len());
             prop_assert!(model.iter().all(|(key, entry)| keys.get(key) == Some(entry)));
-            prop_assert!(keys.iter().eq(model.iter().map(|(key, entry)| (key.as_slice(), entry))));
-            prop_assert!(keys.values_mut().map(|entry| &*entry).eq(model.values()));
+            for first in [0, model.len() / 2] {
+                let expected = model.iter().skip(first).map(|(key, entry)| (key.as_slice(), entry));
+                prop_assert!(keys.iter_from(first).eq(expected));
+            }
+            prop_assert_eq!(keys.values_mut().count(), model.len());
         }
     }
 }

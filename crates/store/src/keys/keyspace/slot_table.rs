@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::keys::keyspace::StoredValue;
 use crate::keys::keyspace::slot_keys::SlotKeys;
 use crate::slot::Slot;
 
@@ -14,45 +15,89 @@ type SlotPage = [Option<Arc<SlotKeys>>; PAGE_SLOTS];
 
 /// The keys of every slot. Pages are allocated on first use.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SlotKeyTable(Vec<Option<Box<SlotPage>>>);
+pub(super) struct SlotKeyTable(Vec<CountedPage>);
+
+#[derive(Debug, Clone, Default)]
+struct CountedPage {
+    /// The number of keys in the page, which lets a search by index skip whole pages.
+    len: usize,
+    slots: Option<Box<SlotPage>>,
+}
 
 impl SlotKeyTable {
     #[inline]
     pub(super) fn slot(&self, slot: Slot) -> Option<&SlotKeys> {
-        let page = self.0.get(slot.index() / PAGE_SLOTS)?.as_ref()?;
+        let page = self.0.get(slot.index() / PAGE_SLOTS)?.slots.as_ref()?;
         page[slot.index() % PAGE_SLOTS].as_deref()
     }
 
+    /// Returns a slot's keys for modifying their values. The caller must not add or remove keys.
     #[inline]
-    pub(super) fn entry_mut(&mut self, slot: Slot) -> Option<&mut Option<Arc<SlotKeys>>> {
-        let page = self.0.get_mut(slot.index() / PAGE_SLOTS)?.as_mut()?;
-        Some(&mut page[slot.index() % PAGE_SLOTS])
+    pub(super) fn slot_mut(&mut self, slot: Slot) -> Option<&mut Arc<SlotKeys>> {
+        let page = self.0.get_mut(slot.index() / PAGE_SLOTS)?.slots.as_mut()?;
+        page[slot.index() % PAGE_SLOTS].as_mut()
     }
 
-    /// Returns a mutable reference to a slot's keys. Creates the slot if it does not exist, and
-    /// copies it first if it is shared with a clone.
-    pub(super) fn slot_or_new(&mut self, slot: Slot) -> &mut SlotKeys {
+    /// Inserts a key. The key must not already exist.
+    pub(super) fn insert(&mut self, slot: Slot, key: &[u8], entry: StoredValue) {
         let at = slot.index() / PAGE_SLOTS;
         if at >= self.0.len() {
-            self.0.resize_with(at + 1, || None);
+            self.0.resize_with(at + 1, CountedPage::default);
         }
-        let page = self.0[at].get_or_insert_with(|| Box::new([const { None }; PAGE_SLOTS]));
-        Arc::make_mut(page[slot.index() % PAGE_SLOTS].get_or_insert_default())
+        let page = &mut self.0[at];
+        page.len += 1;
+        let slots = page.slots.get_or_insert_with(|| Box::new([const { None }; PAGE_SLOTS]));
+        Arc::make_mut(slots[slot.index() % PAGE_SLOTS].get_or_insert_default()).insert(key, entry);
     }
 
-    /// Iterates over the non-empty slots and their keys in ascending order.
-    pub(super) fn occupied(&self) -> impl Iterator<Item = (Slot, &SlotKeys)> {
-        let shelves = (0..).step_by(PAGE_SLOTS).zip(&self.0);
-        shelves.filter_map(|(first, shelf)| Some((first, shelf.as_ref()?))).flat_map(
-            |(first, shelf)| {
-                let keys = (first..).zip(shelf.iter());
-                keys.filter_map(|(slot, keys)| Some((Slot::new(slot)?, keys.as_deref()?)))
-            },
-        )
+    pub(super) fn remove(&mut self, slot: Slot, key: &[u8]) -> Option<StoredValue> {
+        // Check that the key exists first, to avoid cloning a shared slot unnecessarily.
+        self.slot(slot)?.get(key)?;
+        let keys = Arc::make_mut(self.slot_mut(slot)?);
+        let entry = keys.remove(key)?;
+        if keys.len() == 0 {
+            self.take_slot(slot);
+        }
+        self.0[slot.index() / PAGE_SLOTS].len -= 1;
+        Some(entry)
+    }
+
+    /// Removes and returns all keys of a slot.
+    pub(super) fn take_slot(&mut self, slot: Slot) -> Option<Arc<SlotKeys>> {
+        let page = self.0.get_mut(slot.index() / PAGE_SLOTS)?;
+        let keys = page.slots.as_mut()?[slot.index() % PAGE_SLOTS].take()?;
+        page.len -= keys.len();
+        Some(keys)
+    }
+
+    /// Returns the slot of the key at index `at` of the whole table, and its index in that slot.
+    pub(super) fn locate(&self, mut at: usize) -> Option<(Slot, usize)> {
+        let mut is_within = |len: usize| {
+            let is_within = at < len;
+            at -= if is_within { 0 } else { len };
+            is_within
+        };
+        let page = self.0.iter().position(|page| is_within(page.len))?;
+        let mut slots = self.occupied_from(page * PAGE_SLOTS);
+        let (slot, _) = slots.find(|(_, keys)| is_within(keys.len()))?;
+        Some((slot, at))
+    }
+
+    /// Iterates over the non-empty slots from number `first` on, in ascending order.
+    pub(super) fn occupied_from(&self, first: usize) -> impl Iterator<Item = (Slot, &SlotKeys)> {
+        let pages = self.0.iter().enumerate().skip(first / PAGE_SLOTS);
+        let pages = pages.filter(|(_, page)| page.len > 0);
+        let pages = pages.filter_map(|(at, page)| Some((at * PAGE_SLOTS, page.slots.as_ref()?)));
+        pages.flat_map(move |(start, slots)| {
+            let slots = slots.iter().enumerate().skip(first.saturating_sub(start));
+            slots.filter_map(move |(at, keys)| {
+                Some((Slot::new((start + at) as u16)?, keys.as_deref()?))
+            })
+        })
     }
 
     /// Iterates mutably over the keys of each non-empty slot.
     pub(super) fn occupied_mut(&mut self) -> impl Iterator<Item = &mut Arc<SlotKeys>> {
-        self.0.iter_mut().flatten().flat_map(|shelf| shelf.iter_mut()).flatten()
+        self.0.iter_mut().filter_map(|page| page.slots.as_deref_mut()).flatten().flatten()
     }
 }

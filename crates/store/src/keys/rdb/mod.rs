@@ -274,7 +274,7 @@ mod tests {
             hash.insert(word, b"value");
         }
         set.remove(&[b'x'; 100]);
-        hash.fields.shift_remove(&[b'x'; 100][..]);
+        hash.remove(&[b'x'; 100]);
         for (value, encoding) in [(Value::Set(set), "intset"), (Value::Hash(hash), "ziplist")] {
             assert_eq!(value.encoding(), "hashtable");
             let read = restore(&dump(&value)).map(|value| value.encoding());

@@ -77,11 +77,11 @@ fn write_set(out: &mut Vec<u8>, set: &Set, kind: u8) {
     match set {
         Set::Integers(integers) => string(out, &intset::write(integers)),
         Set::Members(members) if kind == kind::SET_LISTPACK => {
-            string(out, &listpack::write(members));
+            string(out, &listpack::write(members.ordered(true)));
         }
         Set::Members(members) => {
             length(out, members.len());
-            members.iter().for_each(|member| string(out, member));
+            members.ordered(false).into_iter().for_each(|member| string(out, member));
         }
     }
 }
@@ -107,7 +107,7 @@ fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet, kind: u8, format: RdbFor
 
 fn write_hash(out: &mut Vec<u8>, hash: &Hash, kind: u8) {
     let words = hash.fields.iter().flat_map(|(field, value)| [field, value]);
-    let first = hash.expiring_fields().map(|(_, deadline)| deadline.0).min().unwrap_or_default();
+    let first = hash.first_deadline().map_or(0, |deadline| deadline.0);
     let entries = hash.fields.iter().map(|(field, value)| {
         let deadline = hash.deadline(field).map(|deadline| deadline.0);
         (field, value, deadline)

@@ -10,10 +10,11 @@ const END: u8 = 0xff;
 /// Strings of at least this length are never encoded as integers.
 const NUMBER_BYTES: usize = 32;
 
-pub(super) fn write<'a>(entries: impl IntoIterator<Item = &'a Vec<u8>>) -> Vec<u8> {
+pub(super) fn write(entries: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Vec<u8> {
     let mut out = vec![0; HEAD_BYTES];
     let (mut previous, mut tail, mut count) = (0, HEAD_BYTES, 0_usize);
     for entry in entries {
+        let entry = entry.as_ref();
         tail = out.len();
         match u8::try_from(previous).ok().filter(|&previous| previous < 254) {
             Some(previous) => out.push(previous),

@@ -1,0 +1,76 @@
+//! Lists the keys of a keyspace: in full, by index and by scan cursor.
+
+use crate::keys::keyspace::{Key, Keyspace, StoredValue};
+use crate::slot::Slot;
+
+/// A position in a scan of the keyspace. Keys are scanned by slot, and then by hash.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyCursor {
+    pub slot: Slot,
+    /// The lowest hash in `slot` that has not been scanned yet.
+    pub hash: u32,
+}
+
+impl Keyspace {
+    /// Iterates over all keys by slot, and then in byte order.
+    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
+        self.iter_from(0)
+    }
+
+    /// Like [`Keyspace::iter`], but skips the first `skipped` keys without visiting them.
+    pub fn iter_from(&self, skipped: usize) -> impl Iterator<Item = (&[u8], &StoredValue)> {
+        let start = self.table.locate(skipped);
+        let (first, offset) = start.map_or((usize::MAX, 0), |(slot, at)| (slot.index(), at));
+        self.table.occupied_from(first).flat_map(move |(slot, keys)| {
+            keys.iter_from(if slot.index() == first { offset } else { 0 })
+        })
+    }
+
+    /// Iterates over all keys without sorting them. The order only depends on the set of keys.
+    pub fn unordered(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
+        self.table.occupied_from(0).flat_map(|(_, keys)| keys.unordered())
+    }
+
+    /// Iterates over the non-empty slots in ascending order.
+    pub fn slots(&self) -> impl Iterator<Item = Slot> {
+        self.table.occupied_from(0).map(|(slot, _)| slot)
+    }
+
+    /// Iterates over the keys of a slot in byte order (§9.14).
+    pub fn keys_in_slot(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
+        self.table.slot(slot).into_iter().flat_map(|keys| keys.iter_from(0)).map(|(key, _)| key)
+    }
+
+    /// Returns the key at index `at` of [`Keyspace::unordered`].
+    pub(crate) fn key_at(&self, at: usize) -> Option<&[u8]> {
+        let (slot, at) = self.table.locate(at)?;
+        self.key_in_slot(slot, at)
+    }
+
+    pub(crate) fn key_in_slot(&self, slot: Slot, at: usize) -> Option<&[u8]> {
+        self.table.slot(slot)?.key_at(at)
+    }
+
+    /// Visits about `count` keys from `cursor` on, up to the end of slot `last`. Returns the cursor
+    /// for the next call, or `None` if no keys are left.
+    pub(crate) fn scan(
+        &self,
+        cursor: KeyCursor,
+        last: Slot,
+        mut count: usize,
+        is_hidden: &dyn Fn(Slot) -> bool,
+        visit: &mut dyn FnMut(Key<'_>, &StoredValue),
+    ) -> Option<KeyCursor> {
+        let slots = self.table.occupied_from(cursor.slot.index());
+        let slots = slots.take_while(|(slot, _)| *slot <= last);
+        for (slot, keys) in slots.filter(|(slot, _)| !is_hidden(*slot)) {
+            let page = keys.page(if slot == cursor.slot { cursor.hash } else { 0 }, count);
+            count = count.saturating_sub(page.items.len());
+            page.items.into_iter().for_each(|(bytes, entry)| visit(Key { bytes, slot }, entry));
+            if let Some(hash) = page.next {
+                return Some(KeyCursor { slot, hash });
+            }
+        }
+        None
+    }
+}
