@@ -38,6 +38,23 @@ pub struct InvalidValue {
     pub hint: Option<String>,
 }
 
+const MISSING_UNIT: &str = "missing unit";
+
+impl InvalidValue {
+    /// Adapts the error for `text` to a latency, where a bare number probably means milliseconds.
+    pub(crate) fn for_latency(mut self, text: &str) -> InvalidValue {
+        if self.problem == MISSING_UNIT && self.hint.is_some() {
+            let with_unit = |end: &str| match split_unit(end) {
+                (number, "") => format!("{number}ms"),
+                _ => end.to_owned(),
+            };
+            let ends: Vec<String> = text.split("..").map(with_unit).collect();
+            self.hint = Some(format!("did you mean `{}`?", ends.join("..")));
+        }
+        self
+    }
+}
+
 /// An inclusive range of durations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpanRange {
@@ -71,7 +88,7 @@ pub fn duration(text: &str) -> Result<Span, InvalidValue> {
     if unit.is_empty() {
         // Only suggest a unit if the result would be valid.
         let hint = scaled(number, 1_000_000).map(|_| format!("did you mean `{number}s`?"));
-        return Err(InvalidValue { problem: "missing unit".to_owned(), hint: hint.ok() });
+        return Err(InvalidValue { problem: MISSING_UNIT.to_owned(), hint: hint.ok() });
     }
     let Some(&(_, scale)) = UNITS.iter().find(|(names, _)| names.contains(&unit)) else {
         return bad_hint(format!("unknown time unit `{unit}`"), "use one of: us, ms, s, m, h");

@@ -230,6 +230,11 @@ pub fn node(word: &Word, roster: &Roster) -> Result<NodeNo, Diagnostic> {
             false if word.text.trim_matches(',').contains(',') => {
                 Some("only a single node is allowed here".into())
             }
+            false if word.text == "clients" => Some(
+                "`clients` can be one side of a path in `cut`, `heal`, `delay`, `drop 10%` and `flap`, \
+                 or part of a group in `partition`"
+                    .into(),
+            ),
             false => Some(suggest::node_hint(&word.text, &names)),
         };
         let (message, label) = match why {

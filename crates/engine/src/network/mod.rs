@@ -161,6 +161,19 @@ pub enum Probe {
     Reset,
 }
 
+/// The state of a connection as the TCP stack of one of its ends would find it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TcpReach {
+    /// Segments are acknowledged.
+    Acknowledged,
+    /// Segments arrive, but the path back is closed.
+    OneWay,
+    /// Segments do not arrive.
+    Dropped,
+    /// The peer no longer has the connection, and answers with RST.
+    Forgotten,
+}
+
 /// The outcome of sending a SYN.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Attempt {

@@ -113,6 +113,11 @@ impl Ports {
         self.all[self.numbers.get_index_of(&(bits(ip), port))?].owner
     }
 
+    /// Returns true if no machine has this address any more.
+    pub(crate) fn is_silent(&self, ip: IpAddr, port: u16) -> bool {
+        self.numbers.get_index_of(&(bits(ip), port)).is_some_and(|at| self.all[at].is_silent)
+    }
+
     /// Returns true if the port routes to `node`.
     pub(crate) fn belongs_to(&mut self, ip: IpAddr, port: u16, node: NodeNo) -> bool {
         self.port_mut(ip, port).owner == Some(node)

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::network::{ClientNo, Site};
+use crate::network::{ClientNo, Site, TcpReach};
 use crate::world::remote::{RemoteAction, RemoteLink};
 use crate::world::{ClientEvent, ClientOwner, World};
 use sim_store::resp::Args;
@@ -95,6 +95,12 @@ impl ExternalClients {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.open.is_empty() && self.pending.is_empty()
+    }
+
+    /// Returns what happens to the segments that a client sends, or `None` if it has no connection.
+    #[must_use]
+    pub fn reach(&self, world: &World, client: u32) -> Option<TcpReach> {
+        world.client_reach(*self.open.get(&client)?)
     }
 
     /// Queues an action for replay. Its time must be in the future, and actions must be queued in

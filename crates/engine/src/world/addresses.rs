@@ -47,6 +47,13 @@ impl<P: Program> World<P> {
         SocketAddr::new(setup.ip, setup.config.port)
     }
 
+    /// Returns true if a powered-off machine has left this address, as a deleted pod does, so that
+    /// connection attempts time out.
+    #[must_use]
+    pub fn is_vacated(&self, address: SocketAddr) -> bool {
+        self.network.ports().is_silent(address.ip(), address.port())
+    }
+
     /// Checks that no other running node is using the address.
     ///
     /// # Errors

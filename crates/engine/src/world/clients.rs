@@ -13,7 +13,7 @@ use std::sync::Arc;
 pub use crate::network::ClientNo;
 
 use crate::network::message::{Kind, Message};
-use crate::network::{Dial, Probe, Site};
+use crate::network::{Dial, Probe, Site, TcpReach};
 use crate::world::fingerprint::{EventTag, ExternalTag};
 use crate::world::{BudgetSpent, Program, RecordPayload, World};
 use sim_node::effect::LinkId;
@@ -232,6 +232,12 @@ impl<P: Program> World<P> {
     pub fn client_probe(&self, client: ClientNo) -> Probe {
         let link = self.clients.present.get(&client).and_then(|state| state.link);
         link.map_or(Probe::Answered, |link| self.network.probe(self.now, link))
+    }
+
+    /// Returns what happens to the segments that a client sends, or `None` if its connection is
+    /// closed.
+    pub(crate) fn client_reach(&self, client: ClientNo) -> Option<TcpReach> {
+        Some(self.network.reach(self.now, self.clients.present.get(&client)?.link?))
     }
 
     /// Pops a client's next event. Returns `None` if the client has a `ClientOwner`.

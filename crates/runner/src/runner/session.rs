@@ -3,15 +3,18 @@
 //! The caller advances time between steps, and external clients can connect. A session can be
 //! exported as a scenario that replays it exactly.
 
+mod network;
+mod references;
 mod step;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-pub use step::{DEFAULT_WAIT, FinishedStep, RunningStep};
+pub use step::{DEFAULT_WAIT, FinishedStep, ParsedStep, RunningStep};
 
 use crate::runner::record::{Silence, Sink};
 use crate::runner::{Halt, Options, Runner, Suspended};
-use sim_engine::network::{NodeNo, Site};
+use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
 use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
@@ -20,7 +23,8 @@ use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
 use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder, recording};
-use sim_scenario::step::{Command, ProcessAction, Step};
+use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
+use sim_scenario::template::BoundValue;
 use sim_store::id::NodeId;
 use sim_store::time::{Span, Time};
 
@@ -57,6 +61,8 @@ pub struct LiveSession<'a> {
     number: u64,
     /// The recorded actions of external clients. `None` once the recording has grown too large.
     recording: Option<String>,
+    /// A copy of the script's variables, which remains available while a step owns the run.
+    names: BTreeMap<String, BoundValue>,
     next_client: u32,
     /// The time and source of the most recent action.
     acted: Option<(Time, Actor)>,
@@ -148,6 +154,7 @@ impl<'a> LiveSession<'a> {
             Err(Halt::TimeUp) => Some(runner.script.limit_reached(&plan)),
             _ => None,
         };
+        let names = runner.script.names.clone();
         let run = Some(runner.suspend());
         if let Some(why) = rejected {
             return Err(Box::new(Rejected { source: plan.source, diagnostics: vec![why] }));
@@ -171,6 +178,7 @@ impl<'a> LiveSession<'a> {
             done: Vec::new(),
             number,
             recording: Some(String::new()),
+            names,
             next_client,
             acted: None,
         })
@@ -213,16 +221,6 @@ impl<'a> LiveSession<'a> {
     #[must_use]
     pub fn has_power(&self, node: NodeNo) -> bool {
         self.stage().world.has_power(node)
-    }
-
-    /// Returns true if a node's machine is powered on and is not partitioned from the clients.
-    #[must_use]
-    pub fn is_reachable(&self, node: NodeNo) -> bool {
-        let world = &self.stage().world;
-        let is_cut = |from, to| world.graph().between(from, to).cut;
-        let is_cut_off =
-            is_cut(Site::Clients, Site::Node(node)) || is_cut(Site::Node(node), Site::Clients);
-        world.has_power(node) && !is_cut_off
     }
 
     fn with_runner<T>(&mut self, sink: &mut dyn Sink, act: impl FnOnce(&mut Runner<'_>) -> T) -> T {
@@ -368,7 +366,10 @@ impl<'a> LiveSession<'a> {
     /// # Errors
     /// Returns an error if the text is not a valid condition.
     pub fn condition(&self, text: &str) -> Result<SessionCondition, StepError> {
-        let plan = self.plan_of(&format!("expect {text}"))?;
+        let mut plan = self.plan_of(&self.with_node_names(&format!("expect {text}"))?)?;
+        if let Some(step) = plan.steps.pop() {
+            plan.steps.push(self.with_variables(&plan, step)?);
+        }
         match plan.steps.last().map(|step| &step.step) {
             Some(Step::Expect(_) | Step::ExpectReply(_)) => Ok(SessionCondition(plan)),
             _ => Err(StepError::invalid("not a valid condition")),
@@ -476,13 +477,16 @@ fn seconds(time: Time) -> String {
 }
 
 /// Returns true if later steps may depend on this one. That is the case if it defines a variable or
-/// an address, or starts a node, a listener or a workload.
+/// an address, or starts a node, a listener, a workload or a background redis-cli.
 fn is_context(step: &Step) -> bool {
     use ProcessAction::{Restart, Start};
     step.moves().next().is_some()
+        || matches!(step, Step::Command(Command::RedisCli(it)) if it.manner == CliRunMode::Background)
         || matches!(
             step,
             Step::Let(..)
+                | Step::WaitForTool(_)
+                | Step::Pods(_)
                 | Step::Process(Start | Restart, _)
                 | Step::Command(Command::Server(_))
                 | Step::Listen(_)

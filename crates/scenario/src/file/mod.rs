@@ -127,6 +127,9 @@ pub struct NetworkTable {
     /// Whether to model Nagle's algorithm and delayed ACKs. Between nodes on the same host, they
     /// delay a small message until the previous message has been acknowledged. Default: true.
     pub nagle: Option<Located<bool>>,
+    /// The IPv4 address after which new pods get their addresses. Default: `10.244.0.0`, or
+    /// `127.244.0.0` in `sim serve`.
+    pub pod_network: Option<Located<String>>,
 }
 
 /// Disk settings.

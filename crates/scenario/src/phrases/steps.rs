@@ -57,6 +57,8 @@ pub(super) const SYNONYMS: &[Synonym] = &[
     ("rolling-restart", "rolling restart"),
     ("rollout status ANY EOL", "wait for pods"),
     // The network.
+    ("isolate [the] clients END", "cut clients <-> all"),
+    ("partition|isolate NODES from [the] clients END", "cut clients <-> $NODES"),
     ("isolate NODES END", "partition $NODES | rest"),
     ("partition|isolate NODES from [the] rest|others", "partition $NODES | rest"),
     ("partition|isolate NODES from PEERS END", "partition $NODES | $PEERS"),

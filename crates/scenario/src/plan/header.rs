@@ -1,5 +1,7 @@
 //! Validates the global settings: title, seed, time limit, network, disk and host.
 
+use std::net::Ipv4Addr;
+
 use crate::diagnostic::Diagnostic;
 use crate::file::{DiskTable, NetworkTable, ScenarioFile};
 use crate::located::Located;
@@ -24,6 +26,7 @@ pub(super) const LIMIT_MAX: Span = Span::secs(366 * 86_400);
 const CRASH_REPORT: Span = Span::millis(166);
 /// The typical time that a server takes to read a packet or accept a connection and then respond.
 const INPUT_TAKES: Span = Span::micros(40);
+const POD_NETWORK: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 0);
 const START_UP: Span = Span::millis(3);
 const TYPING: Span = Span::millis(200);
 
@@ -34,6 +37,7 @@ pub(super) fn read(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Header 
     let input_takes = host.and_then(|host| host.input_takes.as_ref());
     let start_up = session.and_then(|session| session.start_up.as_ref());
     let typing = session.and_then(|session| session.typing.as_ref());
+    let pods = file.network.as_ref().and_then(|network| network.pod_network.as_ref());
     Header {
         title: title(file, reader),
         seed: Seed(file.seed.as_ref().map_or(1, |seed| seed.value)),
@@ -46,6 +50,7 @@ pub(super) fn read(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Header 
             size,
         ),
         network: network(file, reader),
+        pod_network: reader.unit("an IPv4 address", pods, POD_NETWORK, pod_network),
         disks: disks(file, reader),
         host: machine(file),
         crash_report: reader.unit("a duration", crash_report, CRASH_REPORT, units::duration),
@@ -53,6 +58,11 @@ pub(super) fn read(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> Header 
         start_up: reader.unit("a duration", start_up, START_UP, units::duration),
         typing: reader.unit("a duration", typing, TYPING, units::duration),
     }
+}
+
+fn pod_network(text: &str) -> Result<Ipv4Addr, InvalidValue> {
+    let problem = "expected the start of a network, such as `10.244.0.0`";
+    text.parse().map_err(|_| InvalidValue { problem: problem.to_owned(), hint: None })
 }
 
 fn title(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> String {
@@ -89,9 +99,10 @@ fn network(file: &ScenarioFile, reader: &mut ValueReader<'_>) -> NetworkConfig {
     let what = "a duration or a range such as `200us..1ms`";
     // Zero latency is rejected, because a client that retries in a loop would stop virtual time
     // from advancing.
-    let latency = reader.unit(what, latency, default, units::nonzero_span_range);
+    let read = |text: &str| units::nonzero_span_range(text).map_err(|it| it.for_latency(text));
+    let latency = reader.unit(what, latency, default, read);
     let handshake = file.network.as_ref().and_then(|network| network.handshake.as_ref());
-    let handshake = reader.unit(what, handshake, latency, units::nonzero_span_range);
+    let handshake = reader.unit(what, handshake, latency, read);
     let flag = |of: fn(&NetworkTable) -> &Option<Located<bool>>| {
         file.network.as_ref().and_then(|table| of(table).as_ref()).is_none_or(|it| it.value)
     };

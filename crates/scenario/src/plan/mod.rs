@@ -28,7 +28,7 @@ pub(crate) use nodes::listing_mistakes;
 pub use script::defined_name;
 pub use snapshot_test::TestSettings;
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 
 use crate::diagnostic::{Diagnostic, Topic};
 use crate::file::{Directive, NodesConf, ScenarioFile};
@@ -102,6 +102,8 @@ pub struct Header {
     /// The memory limit for the data of all nodes combined, in bytes.
     pub memory_budget: u64,
     pub network: NetworkConfig,
+    /// The start of the range from which new pods get their addresses.
+    pub pod_network: Ipv4Addr,
     pub disks: DiskConfig,
     pub host: Host,
     /// The time that a crashing server spends writing its crash report.

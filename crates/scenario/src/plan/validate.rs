@@ -61,6 +61,7 @@ pub(super) fn check(
         workloads: workloads::Workloads::new(workloads),
         has_subscriber: false,
         background: None,
+        has_waited_for_background: false,
         active_faults: FaultsInForce::default(),
         errors: Vec::new(),
     };
@@ -84,6 +85,9 @@ pub(super) fn check(
     }
     if gaps.is_empty() {
         check.check_unused_workloads();
+    }
+    // A session is not strict, and may end while redis-cli is running.
+    if gaps.is_empty() && plan.strict {
         check.check_background_is_awaited();
     }
     let ScriptCheck { errors: mut mistakes, places, .. } = check;
@@ -111,7 +115,7 @@ const RAISE_LIMIT: &str = "raise `limit` at the top of the file";
 fn latest_end(step: &Step, begin: Time) -> Time {
     match step {
         Step::Wait(range) => begin + range.high,
-        Step::Pattern(Pattern::Flap { lasts, .. }) => begin + *lasts,
+        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => begin + *lasts,
         Step::Pattern(Pattern::Swizzle { nodes, every }) => {
             begin + every.times((2 * nodes.len() as u64).saturating_sub(1))
         }
@@ -154,6 +158,7 @@ struct ScriptCheck<'a> {
     has_subscriber: bool,
     /// The background redis-cli step that has not been waited for yet.
     background: Option<ByteSpan>,
+    has_waited_for_background: bool,
     active_faults: FaultsInForce,
     errors: Vec<Diagnostic>,
 }
@@ -342,7 +347,9 @@ impl ScriptCheck<'_> {
                 }
             }
             Step::WaitForTool(_) => {
-                if self.background.take().is_none() {
+                // In a session, a wait that has timed out may be repeated.
+                self.has_waited_for_background |= self.background.is_some() && !self.strict;
+                if self.background.take().is_none() && !self.has_waited_for_background {
                     let message = "no redis-cli is running in the background";
                     let label = "there is nothing to wait for";
                     let error = Diagnostic::new(message, step.span.clone(), label);

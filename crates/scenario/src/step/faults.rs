@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use crate::diagnostic::Diagnostic;
 use crate::plan::versions;
-use crate::step::network::{each, each_path, endpoints, groups, number_at_end, value_after_nodes};
+use crate::step::network::{Separation, each, each_path, endpoints, groups, number_at_end, path_list, value_after_nodes};
 use crate::step::{Pattern, Step};
 use crate::suggest;
 use crate::units::{self, InvalidValue};
@@ -92,7 +92,11 @@ fn every(cursor: &mut Cursor<'_>) -> Result<Span, Diagnostic> {
 
 /// Parses `flap NODE… | NODE… every 2s for 30s`.
 pub(super) fn flap(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    let groups = groups(cursor, "flap", |word| word == "every")?;
+    let stop = |word: &str| word == "every";
+    let separation = match cursor.ahead().iter().any(|word| word.text.ends_with("->")) {
+        true => Separation::Paths(path_list(cursor, &stop)?),
+        false => groups(cursor, "flap", stop)?,
+    };
     let every = every(cursor)?;
     cursor.keyword("for")?;
     let lasts = cursor.value("a duration", units::positive)?;
@@ -101,7 +105,10 @@ pub(super) fn flap(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
         let label = format!("expected at least {every}");
         return Err(Diagnostic::new(message, cursor.last_span(), label));
     }
-    Ok(Step::Pattern(Pattern::Flap { groups, every, lasts }))
+    Ok(Step::Pattern(match separation {
+        Separation::Groups(groups) => Pattern::Flap { groups, every, lasts },
+        Separation::Paths(paths) => Pattern::FlapPaths { paths, every, lasts },
+    }))
 }
 
 /// Parses `swizzle NODE… every 1s`.
@@ -153,7 +160,8 @@ pub(super) fn slow(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
             return Err(cursor.missing(TIME));
         }
     }
-    let takes = value_after_nodes(cursor, TIME, units::duration)?;
+    let read = |text: &str| units::duration(text).map_err(|error| error.for_latency(text));
+    let takes = value_after_nodes(cursor, TIME, read)?;
     Ok(each(&nodes, |node| Fault::SlowDisk(node, takes)))
 }
 

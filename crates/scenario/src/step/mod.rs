@@ -43,7 +43,7 @@ mod workload;
 
 pub use build::TimedStep;
 pub(crate) use direct::is_redis_command;
-pub use name::{LetValue, Selector};
+pub use name::{LetValue, Selector, ShardRole, slot_or_key};
 pub use pasted::{normalise_line, redis_prompt};
 pub use pattern::Pattern;
 pub use pods::{PodAction, PodOptions, PodStep, Readiness};

@@ -35,6 +35,26 @@ pub enum Selector {
     ReplicaOf(NodeNo),
     /// The node that this replica reports as its master.
     MasterOf(NodeNo),
+    /// The master of this slot or one of its replicas, even if that node is not running.
+    InShard(ShardRole, Slot),
+}
+
+/// The role of a node in the shard that serves a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ShardRole {
+    Master,
+    Replica,
+}
+
+impl ShardRole {
+    /// Returns the keyword used in steps.
+    #[must_use]
+    pub const fn word(self) -> &'static str {
+        match self {
+            ShardRole::Master => "master",
+            ShardRole::Replica => "replica",
+        }
+    }
 }
 
 const ANY: [(&str, Selector); 3] = [
@@ -76,21 +96,30 @@ fn selector(cursor: &mut Cursor<'_>) -> Result<Selector, Diagnostic> {
     let what = "a node selector or a CLUSTER INFO field";
     match cursor.one_of(what, &["any", "owner", "replica", "master"].map(|word| (word, word)))? {
         "any" => cursor.one_of("`node`, `master` or `replica`", &ANY),
-        "owner" => {
+        word => {
             cursor.keyword("of")?;
-            cursor.keyword("slot")?;
-            let last = u64::from(SLOTS) - 1;
-            let number = cursor.value("a slot", |text| units::count(text, 0, last))?;
-            let slot = u16::try_from(number).ok().and_then(Slot::new);
-            slot.map(Selector::OwnerOf).ok_or_else(|| cursor.missing("a slot"))
-        }
-        "replica" => {
-            cursor.keyword("of")?;
-            cursor.node().map(Selector::ReplicaOf)
-        }
-        _ => {
-            cursor.keyword("of")?;
-            cursor.node().map(Selector::MasterOf)
+            let is_by_slot = cursor.peek_is("key") || cursor.peek_is("slot");
+            Ok(match word {
+                "owner" => Selector::OwnerOf(slot_or_key(cursor)?),
+                "master" if is_by_slot => Selector::InShard(ShardRole::Master, slot_or_key(cursor)?),
+                "master" => Selector::MasterOf(cursor.node()?),
+                _ if is_by_slot => Selector::InShard(ShardRole::Replica, slot_or_key(cursor)?),
+                _ => Selector::ReplicaOf(cursor.node()?),
+            })
         }
     }
+}
+
+/// Parses `slot N`, or `key KEY` for the slot of that key.
+///
+/// # Errors
+/// Fails if the slot is invalid or a word is missing.
+pub fn slot_or_key(cursor: &mut Cursor<'_>) -> Result<Slot, Diagnostic> {
+    if cursor.take_if("key").is_some() {
+        return Ok(Slot::of_key(cursor.take("a key")?.text.as_bytes()));
+    }
+    cursor.keyword("slot")?;
+    let last = u64::from(SLOTS) - 1;
+    let number = cursor.value("a slot", |text| units::count(text, 0, last))?;
+    u16::try_from(number).ok().and_then(Slot::new).ok_or_else(|| cursor.missing("a slot"))
 }

@@ -4,7 +4,7 @@ use sim_engine::network::graph::Delay;
 use std::collections::BTreeSet;
 
 use crate::diagnostic::{Diagnostic, Topic};
-use crate::roster::NodeLookupError;
+use crate::roster::{NodeLookupError, Roster};
 use crate::source::ByteSpan;
 use crate::step::{Step, faults};
 use crate::suggest;
@@ -12,6 +12,9 @@ use crate::units::{self, InvalidValue};
 use crate::words::{Cursor, Word};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::Fault;
+
+/// The word for all clients: real ones, workloads and redis-cli.
+const CLIENTS: &str = "clients";
 
 /// Parses a list of nodes and applies `fault` to each.
 pub(super) fn on_nodes(
@@ -27,40 +30,61 @@ pub(super) fn each(nodes: &[NodeNo], fault: impl Fn(NodeNo) -> Fault) -> Step {
 }
 
 /// Builds a step that applies `fault` to every path from a node in `from` to a node in `to`.
-pub(super) fn each_path<T: From<NodeNo>>(
+pub(super) fn each_path(
     from: &[NodeNo],
     to: &[NodeNo],
-    fault: impl Fn(T, T) -> Fault,
+    fault: impl Fn(NodeNo, NodeNo) -> Fault,
 ) -> Step {
     let pairs = from.iter().flat_map(|&from| to.iter().map(move |&to| (from, to)));
-    Step::Disturb(pairs.map(|(from, to)| fault(from.into(), to.into())).collect())
+    Step::Disturb(pairs.map(|(from, to)| fault(from, to)).collect())
 }
 
 /// Parses `partition NODE… | NODE… [| …]`, where `rest` means all nodes that are not listed.
 pub(super) fn partition(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    Ok(Step::Disturb(vec![Fault::Partition(groups(cursor, "partition", |_| false)?)]))
+    Ok(Step::Disturb(vec![match groups(cursor, "partition", |_| false)? {
+        Separation::Groups(groups) => Fault::Partition(groups),
+        Separation::Paths(paths) => Fault::Cut(paths),
+    }]))
 }
 
-/// Parses `NODE… | NODE… [| …]`, up to the end of the line or a stop word.
+/// The parts of the network that a step separates.
+pub(super) enum Separation {
+    /// Groups of nodes, all of which the clients can reach.
+    Groups(Vec<Vec<NodeNo>>),
+    /// One-way paths.
+    Paths(Vec<(Site, Site)>),
+}
+
+/// Parses `NODE… | NODE… [| …]`, up to the end of the line or a stop word. One group may include
+/// `clients`.
 pub(super) fn groups(
     cursor: &mut Cursor<'_>,
     verb: &str,
     stop: impl Fn(&str) -> bool,
-) -> Result<Vec<Vec<NodeNo>>, Diagnostic> {
+) -> Result<Separation, Diagnostic> {
     let mut groups: Vec<Vec<NodeNo>> = Vec::new();
     let mut named: Vec<(NodeNo, ByteSpan)> = Vec::new();
-    let mut rest_group = None;
+    let (mut rest_group, mut clients_group) = (None, None);
+    let ends_group = |word: &str| word == "|" || stop(word);
     loop {
-        if let Some(rest) = cursor.take_if("rest") {
-            let here = (groups.len(), rest.span.clone());
-            if rest_group.replace(here).is_some() {
-                let message = "`rest` can only be used once";
-                return Err(Diagnostic::new(message, rest.span.clone(), "second `rest`"));
+        let mut nodes = Vec::new();
+        loop {
+            if let Some(word) = cursor.take_if("rest").or_else(|| cursor.take_if(CLIENTS)) {
+                let group = if word.text == CLIENTS { &mut clients_group } else { &mut rest_group };
+                if group.replace((groups.len(), word.span.clone())).is_some() {
+                    let message = format!("`{}` can only be used once", word.text);
+                    let label = format!("second `{}`", word.text);
+                    return Err(Diagnostic::new(message, word.span.clone(), label));
+                }
+            } else {
+                let stop = |word: &str| ends_group(word) || word == CLIENTS || word == "rest";
+                nodes.extend(group(cursor, &mut named, &stop)?);
             }
-            groups.push(Vec::new());
-        } else {
-            groups.push(group(cursor, &mut named, &|word| word == "|" || stop(word))?);
+            if cursor.peek().is_none_or(|word| ends_group(&word.text)) {
+                break;
+            }
         }
+        groups.push(nodes);
         if cursor.take_if("|").is_none() {
             break;
         }
@@ -72,13 +96,29 @@ pub(super) fn groups(
     }
     if let Some((group, span)) = rest_group {
         let is_named = |node: &NodeNo| named.iter().any(|(other, _)| other == node);
-        groups[group] = cursor.roster().all().filter(|node| !is_named(node)).collect();
+        groups[group].extend(cursor.roster().all().filter(|node| !is_named(node)));
         if groups[group].is_empty() {
             let message = "`rest` matches no nodes";
             return Err(Diagnostic::new(message, span, "all nodes are in other groups"));
         }
     }
-    Ok(groups)
+    Ok(match clients_group {
+        Some((clients, _)) => Separation::Paths(paths_between(cursor.roster(), &groups, clients)),
+        None => Separation::Groups(groups),
+    })
+}
+
+/// Returns the paths that cross a group boundary, if the clients are in the group with the index
+/// `clients`. Nodes that are not listed form one extra group.
+fn paths_between(roster: &Roster, groups: &[Vec<NodeNo>], clients: usize) -> Vec<(Site, Site)> {
+    let group_of = |node| groups.iter().position(|group| group.contains(&node));
+    let nodes = roster.all().map(|node| (Site::Node(node), group_of(node)));
+    let sites: Vec<_> = nodes.chain([(Site::Clients, Some(clients))]).collect();
+    let mut paths = Vec::new();
+    for &(from, here) in &sites {
+        paths.extend(sites.iter().filter(|(_, there)| *there != here).map(|&(to, _)| (from, to)));
+    }
+    paths
 }
 
 /// Parses nodes up to a stop word, rejecting any that are already in `named`.
@@ -118,33 +158,37 @@ pub(super) fn endpoints(
     Ok((from, to))
 }
 
-/// Parses `clients`, or nodes up to a stop word.
+/// Parses `clients`, or nodes up to a stop word. In a step about clients, `all` means all nodes.
 fn sites(
     cursor: &mut Cursor<'_>,
-    named: &mut Vec<(NodeNo, ByteSpan)>,
+    allows_all: bool,
     stop: &dyn Fn(&str) -> bool,
 ) -> Result<Vec<Site>, Diagnostic> {
-    if cursor.take_if("clients").is_some() {
+    if cursor.take_if(CLIENTS).is_some() {
         return Ok(vec![Site::Clients]);
     }
-    Ok(group(cursor, named, stop)?.into_iter().map(Site::Node).collect())
+    if allows_all && cursor.take_if("all").is_some() {
+        return Ok(cursor.roster().all().map(Site::Node).collect());
+    }
+    Ok(group(cursor, &mut Vec::new(), stop)?.into_iter().map(Site::Node).collect())
 }
 
 /// Returns the name of a site for error messages.
 fn site_name(cursor: &Cursor<'_>, site: Site) -> String {
     match site {
         Site::Node(node) | Site::Beside(node) => cursor.roster().name(node),
-        Site::Clients => "clients".to_owned(),
+        Site::Clients => CLIENTS.to_owned(),
     }
 }
 
 /// Parses `NODE… -> NODE…`, or `<->` for both directions. One side may be `clients`.
-fn path_spec(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
+fn path_spec(cursor: &mut Cursor<'_>, stop: &dyn Fn(&str) -> bool) -> Result<Vec<(Site, Site)>, Diagnostic> {
     const BOTH: &str = "<->";
-    let from = sites(cursor, &mut Vec::new(), &|word| word == "->" || word == BOTH)?;
+    let has_clients = cursor.ahead().iter().any(|word| word.text == CLIENTS);
+    let from = sites(cursor, has_clients, &|word| word == "->" || word == BOTH)?;
     let is_mutual = cursor.peek().is_some_and(|word| word.text == BOTH);
     let arrow = cursor.keyword(if is_mutual { BOTH } else { "->" })?.span.clone();
-    let to = sites(cursor, &mut Vec::new(), &|word| word == "and")?;
+    let to = sites(cursor, has_clients, &|word| word == "and" || stop(word))?;
     if let Some(&both) = from.iter().find(|site| to.contains(site)).filter(|_| !cursor.is_example())
     {
         let (message, label) = match both {
@@ -168,11 +212,11 @@ fn path_spec(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
     Ok(paths)
 }
 
-/// Parses `NODE… -> NODE… [and NODE… -> NODE…]`.
-fn path_list(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
+/// Parses `NODE… -> NODE… [and NODE… -> NODE…]`, up to the end of the line or a stop word.
+pub(super) fn path_list(cursor: &mut Cursor<'_>, stop: &dyn Fn(&str) -> bool) -> Result<Vec<(Site, Site)>, Diagnostic> {
     let mut paths: Vec<(Site, Site)> = Vec::new();
     loop {
-        let more = path_spec(cursor)?;
+        let more = path_spec(cursor, stop)?;
         let known: BTreeSet<&(Site, Site)> = paths.iter().collect();
         let twice = more.iter().find(|path| known.contains(path));
         if let Some(&(from, to)) = twice.filter(|_| !cursor.is_example()) {
@@ -189,7 +233,7 @@ fn path_list(cursor: &mut Cursor<'_>) -> Result<Vec<(Site, Site)>, Diagnostic> {
 
 /// Parses `cut NODE… -> NODE… [and NODE… -> NODE…]` or `cut clients <-> NODE…`.
 pub(super) fn cut(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
-    Ok(Step::Disturb(vec![Fault::Cut(path_list(cursor)?)]))
+    Ok(Step::Disturb(vec![Fault::Cut(path_list(cursor, &|_| false)?)]))
 }
 
 /// Parses `heal`, which restores all paths, or `heal NODE… -> NODE…`, which restores only some.
@@ -197,7 +241,7 @@ pub(super) fn heal(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
     if cursor.peek().is_none() {
         return Ok(Step::Disturb(vec![Fault::Heal]));
     }
-    Ok(Step::Disturb(vec![Fault::Mend(path_list(cursor)?)]))
+    Ok(Step::Disturb(vec![Fault::Mend(path_list(cursor, &|_| false)?)]))
 }
 
 /// Returns the last word of the line if it starts with a digit and is not a known node. It could be
@@ -233,10 +277,11 @@ pub(super) fn value_after_nodes<T>(
 pub(super) fn delay(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic> {
     let last = number_at_end(cursor);
     let is_delay = |word: &str| word.contains(char::is_alphabetic) || last == Some(word);
-    let (from, to) = endpoints(cursor, is_delay)?;
-    let range = value_after_nodes(cursor, "a delay such as `50ms..80ms`", units::span_range)?;
+    let paths = path_list(cursor, &is_delay)?;
+    let read = |text: &str| units::span_range(text).map_err(|error| error.for_latency(text));
+    let range = value_after_nodes(cursor, "a delay such as `50ms..80ms`", read)?;
     let delay = Delay { low: range.low, high: range.high };
-    Ok(each_path(&from, &to, |from, to| Fault::Delay(from, to, delay)))
+    Ok(Step::Disturb(paths.into_iter().map(|(from, to)| Fault::Delay(from, to, delay)).collect()))
 }
 
 /// Parses `drop 10% NODE… -> NODE…`, where the percentage may also come last, or
@@ -246,15 +291,14 @@ pub(super) fn drop(cursor: &mut Cursor<'_>, _: &Word) -> Result<Step, Diagnostic
         return faults::drop_next(cursor);
     }
     const SHARE: &str = "a percentage such as `10%`";
-    if cursor.peek().is_some_and(|word| word.text.ends_with('%')) {
-        let share = cursor.value(SHARE, units::per_mille)?;
-        let (from, to) = endpoints(cursor, |_| false)?;
-        return Ok(each_path(&from, &to, |from, to| Fault::Loss(from, to, share)));
-    }
-    let last = number_at_end(cursor);
-    let (from, to) = endpoints(cursor, |word| word.ends_with('%') || last == Some(word))?;
-    let share = value_after_nodes(cursor, SHARE, units::per_mille)?;
-    Ok(each_path(&from, &to, |from, to| Fault::Loss(from, to, share)))
+    let (share, paths) = if cursor.peek().is_some_and(|word| word.text.ends_with('%')) {
+        (cursor.value(SHARE, units::per_mille)?, path_list(cursor, &|_| false)?)
+    } else {
+        let last = number_at_end(cursor);
+        let paths = path_list(cursor, &|word| word.ends_with('%') || last == Some(word))?;
+        (value_after_nodes(cursor, SHARE, units::per_mille)?, paths)
+    };
+    Ok(Step::Disturb(paths.into_iter().map(|(from, to)| Fault::Loss(from, to, share)).collect()))
 }
 
 /// Parses `clock NODE… +30s` or `clock NODE… drift -50ppm`.

@@ -5,7 +5,7 @@ use crate::diagnostic::Diagnostic;
 use crate::step::Step;
 use crate::units;
 use crate::words::{Cursor, Word};
-use sim_engine::network::NodeNo;
+use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::schedule::RandomPartitions;
 use sim_store::time::{Span, Time};
 
@@ -20,6 +20,8 @@ pub enum Pattern {
         /// The total duration.
         lasts: Span,
     },
+    /// Like `Flap`, but for one-way paths, which may start or end at the clients.
+    FlapPaths { paths: Vec<(Site, Site)>, every: Span, lasts: Span },
     /// Isolates the nodes one at a time, then reconnects them one at a time in a different order.
     Swizzle {
         nodes: Vec<NodeNo>,

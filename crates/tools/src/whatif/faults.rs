@@ -34,7 +34,7 @@ impl Extent {
 /// Returns how long a pattern runs.
 fn length(step: &PlannedStep) -> Span {
     match &step.step {
-        Step::Pattern(Pattern::Flap { lasts, .. }) => *lasts,
+        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => *lasts,
         Step::Pattern(Pattern::Swizzle { nodes, every }) => every.times(2 * nodes.len() as u64),
         _ => Span::ZERO,
     }

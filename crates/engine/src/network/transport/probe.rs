@@ -2,7 +2,7 @@
 
 use crate::network::connection::EndState;
 use crate::network::transport::{Network, lacks_power};
-use crate::network::{Probe, Site};
+use crate::network::{Probe, Site, TcpReach};
 use sim_node::effect::LinkId;
 use sim_store::time::Time;
 
@@ -29,6 +29,18 @@ impl Network {
             // The peer's FIN is still in flight.
             EndState::Closed if close_in_flight => Probe::Answered,
             EndState::Absent | EndState::Closed | EndState::Vanished => Probe::Reset,
+        }
+    }
+
+    /// Returns what happens to the segments that one end of a connection sends.
+    pub(crate) fn reach(&self, now: Time, from: LinkId) -> TcpReach {
+        let peer = self.connection(from).end(from.other()).site().map(Site::routing_site);
+        // Messages that arrive in this microsecond may not have been delivered yet.
+        match self.probe(Time(now.0.saturating_sub(1)), from) {
+            Probe::Reset if self.is_open(from) => TcpReach::Forgotten,
+            Probe::Reset | Probe::Answered => TcpReach::Acknowledged,
+            _ if self.path(from).is_closed() || self.lacks_power(peer) => TcpReach::Dropped,
+            Probe::Unanswered => TcpReach::OneWay,
         }
     }
 }

@@ -41,12 +41,24 @@ impl Flap {
         every: Span,
         lasts: Span,
     ) -> Result<Flap, ZeroIntervalError> {
+        let paths = baseline.between(groups).into_iter().map(|(from, to)| (from.into(), to.into()));
+        Flap::of_paths(baseline.begin, paths.collect(), every, lasts)
+    }
+
+    /// Creates an iterator that cuts and restores the given one-way paths, starting at `begin`.
+    ///
+    /// # Errors
+    /// Returns an error if `every` is zero.
+    pub fn of_paths(
+        begin: Time,
+        paths: Vec<(Site, Site)>,
+        every: Span,
+        lasts: Span,
+    ) -> Result<Flap, ZeroIntervalError> {
         if every == Span::ZERO {
             return Err(ZeroIntervalError);
         }
-        let paths = baseline.between(groups).into_iter().map(|(from, to)| (from.into(), to.into()));
-        let (at, end) = (baseline.begin, baseline.begin + lasts);
-        Ok(Flap { paths: paths.collect(), every, end, at, is_cut: false })
+        Ok(Flap { paths, every, end: begin + lasts, at: begin, is_cut: false })
     }
 }
 

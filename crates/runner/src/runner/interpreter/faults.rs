@@ -72,6 +72,13 @@ impl dyn Backend<'_> + '_ {
                     network.begin + *lasts,
                 )
             }
+            Pattern::FlapPaths { paths, every, lasts } => {
+                let view = self.view();
+                let is_open = |&(from, to): &(Site, Site)| !view.paths().between(from, to).cut;
+                let paths = paths.iter().copied().filter(is_open).collect();
+                let flap = Flap::of_paths(network.begin, paths, *every, *lasts);
+                (Vec::new(), flap.ok().map(FaultPattern::from), network.begin + *lasts)
+            }
             Pattern::Swizzle { nodes, every } => {
                 let one_by_one: Vec<_> = nodes.iter().map(|&node| vec![node]).collect();
                 let schedule = swizzle(&network, nodes, *every, &mut self.script_mut().choices);

@@ -30,6 +30,7 @@ use std::collections::BTreeMap;
 pub use backend::{Backend, ScriptEvent};
 pub use commands::run_pipeline;
 pub(crate) use conditions::{WatchedCondition, status_word};
+pub(crate) use names::in_shard;
 pub use names::resolve;
 pub use queries::InquiryResult;
 pub use reasons::Observed;
@@ -70,7 +71,7 @@ pub struct ScriptState {
     /// during this time.
     pub(crate) terminal_is_taken: bool,
     pub(crate) timers: Timers,
-    names: BTreeMap<String, BoundValue>,
+    pub(crate) names: BTreeMap<String, BoundValue>,
     /// The random number generator for selectors such as `any master`.
     choices: SmallStream,
     listeners: Vec<Subscriber>,

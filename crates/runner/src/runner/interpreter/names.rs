@@ -8,12 +8,14 @@ use crate::runner::interpreter::{Backend, ClusterView};
 use crate::runner::record::{RecordEvent, StepDuration};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
+use sim_node::wire::flags::Flags;
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::{Plan, PlannedStep};
-use sim_scenario::step::{self, Command, Context, Entry, LetValue, Selector, Step};
+use sim_scenario::step::{self, Command, Context, Entry, LetValue, Selector, ShardRole, Step};
 use sim_scenario::template::{self, BoundValue, PlaceholderValue, TemplatePiece};
 use sim_scenario::words::Line;
 use sim_store::id::NodeId;
+use sim_store::slot::Slot;
 
 impl dyn Backend<'_> + '_ {
     /// Executes a step such as `let victim = any master` or `let epoch = cluster_my_epoch of 7000`.
@@ -60,6 +62,9 @@ impl dyn Backend<'_> + '_ {
 
 /// Returns the nodes that match a selector, using the role that each node reports for itself.
 fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo> {
+    if let Selector::InShard(role, slot) = selector {
+        return in_shard(plan, view, role, slot).into_iter().collect();
+    }
     let master_of = |node| view.myself(node)?.master;
     let follows =
         |replica, master| master_of(replica).is_some_and(|id| Some(id) == view.id(master));
@@ -67,6 +72,7 @@ fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo
     let matches = |&node: &NodeNo| match selector {
         // The master itself does not have to be running.
         Selector::MasterOf(replica) => follows(replica, node),
+        Selector::InShard(..) => false,
         _ if view.status(node) != ProcessStatus::Running => false,
         Selector::AnyNode => true,
         Selector::AnyMaster => as_master(node).is_some_and(|myself| myself.slot_count > 0),
@@ -77,6 +83,30 @@ fn select(plan: &Plan, view: &dyn ClusterView, selector: Selector) -> Vec<NodeNo
         Selector::ReplicaOf(master) => follows(node, master),
     };
     plan.roster.members().filter(matches).collect()
+}
+
+/// Returns the master of a slot, or its first replica, preferring one that is running.
+///
+/// Nodes disagree during a failover, so the claim with the highest config epoch wins. A master that
+/// is down keeps its slots until it is replaced.
+pub(crate) fn in_shard(
+    plan: &Plan,
+    view: &dyn ClusterView,
+    role: ShardRole,
+    slot: Slot,
+) -> Option<NodeNo> {
+    let members = || plan.roster.members();
+    let claims = members().filter_map(|node| view.find(node, view.owner(node, slot)?));
+    let master = claims.max_by_key(|it| (it.config_epoch, it.flags.any(Flags::MYSELF)))?.id;
+    let entry = |node| {
+        let id = view.id(node)?;
+        view.myself(node).or_else(|| members().find_map(|other| view.find(other, id)))
+    };
+    let matches = |&node: &NodeNo| match role {
+        ShardRole::Master => view.id(node) == Some(master),
+        ShardRole::Replica => entry(node).is_some_and(|it| it.master == Some(master)),
+    };
+    members().filter(matches).min_by_key(|&node| !view.is_up(node))
 }
 
 /// Substitutes the variables in a step and parses it again. `locate` returns the current ID and

@@ -27,8 +27,6 @@ const STATUS_DELAY: Span = Span::secs(1);
 /// failed election, but at least [`MIN_PATIENCE`].
 const TIMEOUTS_TO_STALL: u64 = 8;
 const MIN_PATIENCE: Span = Span::secs(60);
-/// The start of the range from which new pods get their addresses.
-const POD_NETWORK: u32 = Ipv4Addr::new(10, 244, 0, 0).to_bits();
 
 /// The replacement of one pod.
 pub(super) struct Replacement {
@@ -205,7 +203,8 @@ impl dyn Backend<'_> + '_ {
     fn new_address(&mut self, node: NodeNo) -> SocketAddr {
         loop {
             self.script_mut().pod_addresses += 1;
-            let ip = Ipv4Addr::from_bits(POD_NETWORK + self.script().pod_addresses);
+            let network = self.plan().header.pod_network.to_bits();
+            let ip = Ipv4Addr::from_bits(network.wrapping_add(self.script().pod_addresses));
             let moves = self.plan().steps.iter().flat_map(|it| it.step.moves()).map(|(_, to)| to);
             if self.plan().roster.addresses().chain(moves).all(|taken| taken.ip() != ip) {
                 return SocketAddr::new(ip.into(), self.view().address(node).port());

@@ -8,7 +8,7 @@
 
 use std::ops::ControlFlow;
 
-use crate::runner::record::{Ending, Record, RecordEvent, Silence, Sink};
+use crate::runner::record::{Ending, Job, Record, RecordEvent, Sink};
 use crate::runner::session::{
     Actor, DEFAULT_LIMIT, DoneStep, LiveSession, StepError, StepResult, is_context,
 };
@@ -26,7 +26,21 @@ use sim_store::time::{Span, Time};
 /// would be far too long.
 pub const DEFAULT_WAIT: Span = Span::secs(300);
 
-/// A step that has been parsed and is ready to run. Its result must be passed to
+/// A valid step whose nodes and variables are resolved. It can still be dropped without any effect.
+pub struct ParsedStep {
+    line: String,
+    plan: Plan,
+    step: PlannedStep,
+}
+
+impl ParsedStep {
+    #[must_use]
+    pub fn step(&self) -> &Step {
+        &self.step.step
+    }
+}
+
+/// A step that is ready to run. Its result must be passed to
 /// [`LiveSession::finish_step`].
 pub struct RunningStep {
     line: String,
@@ -35,6 +49,7 @@ pub struct RunningStep {
     number: u64,
     begin: Time,
     work: StepWork,
+    pace: Option<Span>,
 }
 
 enum StepWork {
@@ -68,19 +83,33 @@ impl RunningStep {
             )
     }
 
+    /// Makes the step call its pacer after every event, and at least once per `interval` of virtual
+    /// time. Returns false if the step does not advance the session's clock.
+    pub fn set_pace(&mut self, interval: Span) -> bool {
+        self.pace = Some(interval);
+        matches!(self.work, StepWork::InPlace(_))
+    }
+
     /// Executes the step until it ends or the pacer cancels it.
     pub fn run(self, pacer: Pacer<'_>) -> FinishedStep {
         let is_cancellable = self.is_cancellable();
-        let RunningStep { line, plan, step, number, begin, work } = self;
+        let RunningStep { line, plan, step, number, begin, work, pace } = self;
         let mut printed = PrintedText::default();
         let (run, outcome) = match work {
             StepWork::InPlace(run) => {
                 let options = Options { without_logs: true, ..Options::default() };
                 let mut runner = run.resume(&plan, &options, &mut printed);
                 runner.pacer = Some(pacer);
+                runner.pace = pace;
                 runner.script.span = step.span.clone();
+                let had_background = runner.interpreter().background_is_running().is_some();
                 let outcome = runner.interpreter().step(number, &step);
-                (Some(Box::new(runner.suspend())), outcome)
+                let run = runner.suspend();
+                // A background redis-cli also prints between steps, when no sink collects its output.
+                if had_background && matches!(step.step, Step::WaitForTool(_)) {
+                    printed.0.clone_from(&run.script.output);
+                }
+                (Some(Box::new(run)), outcome)
             }
             StepWork::OnCopy(copy) => {
                 let (inquiry, world) = *copy;
@@ -115,7 +144,16 @@ impl LiveSession<'_> {
     /// # Errors
     /// Returns an error if the step is invalid.
     pub fn start_step(&mut self, line: &str) -> Result<RunningStep, StepError> {
-        let mut line = line.to_owned();
+        let step = self.parse_step(line)?;
+        Ok(self.start_parsed(step))
+    }
+
+    /// Parses a step, so that the caller can inspect it before [`LiveSession::start_parsed`].
+    ///
+    /// # Errors
+    /// Returns an error if the step is invalid.
+    pub fn parse_step(&self, line: &str) -> Result<ParsedStep, StepError> {
+        let mut line = self.with_node_names(line)?;
         let plan = self.plan_of(&line)?;
         let mut step = plan.steps.last().cloned().ok_or_else(|| StepError::invalid("no step"))?;
         if step.at.is_some() {
@@ -133,13 +171,14 @@ impl LiveSession<'_> {
             line.push_str(&within);
             step.text.push_str(&within);
         }
+        let step = self.with_variables(&plan, step)?;
+        Ok(ParsedStep { line, plan, step })
+    }
+
+    /// Prepares a parsed step to run.
+    pub fn start_parsed(&mut self, ParsedStep { line, plan, step }: ParsedStep) -> RunningStep {
         self.switch_actor(Actor::Step);
         self.plan = plan.clone();
-        if step.has_names {
-            let resolved =
-                self.with_runner(&mut Silence, |runner| runner.interpreter().resolved(&step));
-            step = resolved.map_err(StepError::from_halt)?;
-        }
         let begin = self.now();
         let work = match &step.step {
             Step::ExpectReply(inquiry) if inquiry.is_read_only() => {
@@ -147,7 +186,7 @@ impl LiveSession<'_> {
             }
             _ => StepWork::InPlace(Box::new(self.run.take().expect("steps run one at a time"))),
         };
-        Ok(RunningStep { line, plan, step, number: self.number, begin, work })
+        RunningStep { line, plan, step, number: self.number, begin, work, pace: None }
     }
 
     /// Returns true while a step is running. During that time, only the step advances virtual time.
@@ -172,6 +211,7 @@ impl LiveSession<'_> {
         self.is_cut_short = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
         if let Some(run) = run {
             took = run.stage.now().since(begin);
+            self.names.clone_from(&run.script.names);
             self.run = Some(*run);
             self.catch_up();
         }
@@ -180,7 +220,8 @@ impl LiveSession<'_> {
         if outcome.is_ok() || is_unmet || self.is_cut_short {
             self.number += u64::from(!step.is_assertion());
             self.done.push(DoneStep { at: begin, line, is_unmet });
-            if is_context(&step) {
+            // After a wait for redis-cli has timed out, the process is still running.
+            if is_context(&step) && !(is_unmet && matches!(step, Step::WaitForTool(_))) {
                 self.context = self.plan.clone();
             }
         }
@@ -210,13 +251,15 @@ impl StepError {
     }
 }
 
-/// Collects the output of programs.
+/// Collects the output of programs, except for that of the background redis-cli.
 #[derive(Debug, Default)]
 struct PrintedText(String);
 
 impl Sink for PrintedText {
     fn record(&mut self, record: &Record) -> ControlFlow<()> {
-        if let RecordEvent::Output(_, _, text) = &record.what {
+        if let RecordEvent::Output(job, _, text) = &record.what
+            && *job != Job::Background
+        {
             self.0.push_str(text);
         }
         ControlFlow::Continue(())

@@ -128,7 +128,11 @@ impl<'a> Backend<'a> for Runner<'a> {
     }
 
     fn schedule_pattern(&mut self, pattern: FaultPattern, group_of: Vec<usize>) {
-        self.track_network_fault(Affected::Between(group_of), false);
+        let affected = match pattern.clone().next() {
+            Some((_, Fault::Cut(paths))) if group_of.is_empty() => Affected::Paths(paths),
+            _ => Affected::Between(group_of),
+        };
+        self.track_network_fault(affected, false);
         self.stage.add_pattern(pattern);
     }
 

@@ -34,7 +34,7 @@ use sim_engine::workload::ClientGroups;
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, Step};
-use sim_store::time::Time;
+use sim_store::time::{Span, Time};
 
 /// A simulated run.
 pub(super) struct Runner<'a> {
@@ -57,13 +57,15 @@ pub(super) struct Runner<'a> {
     /// Decides whether to end the run, given the violations found so far.
     pub(super) is_enough: Option<&'a dyn Fn(&Report) -> bool>,
     pub(super) pacer: Option<Pacer<'a>>,
+    /// The most virtual time that may pass between two calls of the pacer, if it is limited.
+    pub(super) pace: Option<Span>,
     pub(super) sampler: Option<&'a mut dyn Sampler>,
 }
 
 /// The state of a run between two steps, detached from its plan.
 pub(super) struct Suspended {
     pub(super) stage: Stage,
-    script: ScriptState,
+    pub(super) script: ScriptState,
     logs: SharedLogStore,
     began: Time,
     terminals: Terminals,
@@ -140,6 +142,7 @@ impl<'a> Runner<'a> {
             judge: None,
             is_enough: None,
             pacer: None,
+            pace: None,
             sampler: None,
         }
     }

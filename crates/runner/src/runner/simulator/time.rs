@@ -77,6 +77,7 @@ impl Runner<'_> {
     /// processes do not prevent batching, because their output is shown only when they exit.
     fn can_batch(&self) -> bool {
         self.options.live_logs == LiveLogs::None
+            && self.pace.is_none()
             && !self.sink.looks_on()
             && self.terminals.background.is_none()
             && !self.script.timers.await_deaths()
@@ -85,6 +86,9 @@ impl Runner<'_> {
     /// Executes the next event or timer. Returns false if there is none before `end`.
     pub(crate) fn next_event(&mut self, end: Time) -> RunResult<bool> {
         let due = self.script.next_timer();
+        if let Some(pace) = self.pace {
+            self.approach_next_event(end.min(due), pace)?;
+        }
         let mut happened = self.stage.step(end.min(due)).is_ok_and(|happened| happened);
         if !happened && due <= end {
             self.interpreter().run_due_timers()?;
@@ -101,6 +105,17 @@ impl Runner<'_> {
         }
         self.report_progress()?;
         Ok(happened)
+    }
+
+    /// Advances the clock in increments of `pace` until the next event or `end` is within reach.
+    /// The pacer runs after each increment, and may queue client actions.
+    fn approach_next_event(&mut self, end: Time, pace: Span) -> RunResult {
+        while self.stage.next_event().unwrap_or(NEVER).min(end) > self.stage.now() + pace {
+            // No event budget is set, so this cannot fail.
+            let _ = self.stage.run_until(self.stage.now() + pace);
+            self.report_progress()?;
+        }
+        Ok(())
     }
 
     fn report_progress(&mut self) -> RunResult {

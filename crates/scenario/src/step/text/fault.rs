@@ -20,10 +20,6 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unwrita
         let nodes: Vec<NodeNo> = faults.iter().flat_map(Fault::nodes).collect();
         names(&nodes, roster)
     };
-    let path_list = || {
-        let ways: Result<Vec<_>, UnwritableStep> = faults.iter().map(fault_path).collect();
-        ways.map(|ways| paths(&ways, roster))
-    };
     let all = |ends: &[(Site, Site)]| {
         let is_writable = |site: Site| !matches!(site, Site::Beside(_));
         match ends.iter().all(|&(from, to)| is_writable(from) && is_writable(to)) {
@@ -31,6 +27,7 @@ pub(super) fn words(faults: &[Fault], roster: &Roster) -> Result<String, Unwrita
             false => Err(UnwritableStep::NoStep(first.clone())),
         }
     };
+    let path_list = || all(&faults.iter().filter_map(fault_path).collect::<Vec<_>>());
     Ok(match first {
         // Process faults are written as `Step::Process`. There is no step for setting the clock to
         // an absolute value.
@@ -80,25 +77,24 @@ fn messages(messages: MessageMatch) -> &'static str {
     }
 }
 
-/// Returns the network path that a fault applies to. Fails for client paths, which these steps
-/// cannot express.
-fn fault_path(fault: &Fault) -> Result<(Site, Site), UnwritableStep> {
-    let path = match *fault {
-        Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => from.node().zip(to.node()),
-        Fault::Trap((from, to, _), _) | Fault::Release(from, to) => Some((from, to)),
+/// Returns the network path that a fault applies to.
+fn fault_path(fault: &Fault) -> Option<(Site, Site)> {
+    match *fault {
+        Fault::Delay(from, to, _) | Fault::Loss(from, to, _) => Some((from, to)),
+        Fault::Trap((from, to, _), _) | Fault::Release(from, to) => Some((from.into(), to.into())),
         _ => None,
-    };
-    path.map(|(from, to)| (from.into(), to.into()))
-        .ok_or_else(|| UnwritableStep::NoStep(fault.clone()))
+    }
 }
 
 /// Formats paths compactly, as in `7000 7001 -> 7002 and 7002 -> 7000 7001`.
-fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
+pub(super) fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
     let mut products: Vec<(Vec<Site>, Vec<Site>)> = Vec::new();
-    for run in ways.chunk_by(|one, next| one.0 == next.0) {
+    // One side of an arrow is either `clients` or a list of nodes.
+    let is_same_kind = |one: Site, other: Site| one.node().is_some() == other.node().is_some();
+    for run in ways.chunk_by(|one, next| one.0 == next.0 && is_same_kind(one.1, next.1)) {
         let to: Vec<Site> = run.iter().map(|path| path.1).collect();
         match products.last_mut() {
-            Some((from, same)) if *same == to => from.push(run[0].0),
+            Some((from, same)) if *same == to && is_same_kind(from[0], run[0].0) => from.push(run[0].0),
             _ => products.push((vec![run[0].0], to)),
         }
     }

@@ -33,7 +33,7 @@ use sim_store::time::{Span, Time, Wall};
 /// The error for a step or fault that cannot be written in a scenario file.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum UnwritableStep {
-    /// The fault has no step syntax, such as a delay between a client and a node.
+    /// The fault has no step syntax, such as setting a clock to an absolute value.
     #[error("no step can express this fault: {0:?}")]
     NoStep(Fault),
     #[error("this fault is scheduled before the script starts: {0:?}")]

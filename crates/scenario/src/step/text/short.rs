@@ -26,6 +26,9 @@ pub(super) fn pattern(pattern: &Pattern, roster: &Roster) -> String {
         Pattern::Flap { groups: parts, every, lasts } => {
             format!("flap {} every {every} for {lasts}", groups(parts, roster))
         }
+        Pattern::FlapPaths { paths, every, lasts } => {
+            format!("flap {} every {every} for {lasts}", super::fault::paths(paths, roster))
+        }
         Pattern::Swizzle { nodes, every } => {
             format!("swizzle {} every {every}", names(nodes, roster))
         }
@@ -45,6 +48,7 @@ pub(super) fn nameable(what: &LetValue, roster: &Roster) -> String {
         LetValue::Node(Selector::AnyMaster) => "any master".to_owned(),
         LetValue::Node(Selector::AnyReplica) => "any replica".to_owned(),
         LetValue::Node(Selector::OwnerOf(slot)) => format!("owner of slot {slot}"),
+        LetValue::Node(Selector::InShard(role, slot)) => format!("{} of slot {slot}", role.word()),
         LetValue::Node(Selector::ReplicaOf(node)) => format!("replica of {}", name(*node, roster)),
         LetValue::Node(Selector::MasterOf(node)) => format!("master of {}", name(*node, roster)),
     }

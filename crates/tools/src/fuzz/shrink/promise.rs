@@ -98,7 +98,7 @@ fn recovery_time(plan: &Plan, target: &Signature) -> Span {
         now = now.max(planned.at.map_or(Span::ZERO, |at| Span(at.0)));
         let takes = match &planned.step {
             Step::Wait(range) => range.low,
-            Step::Pattern(Pattern::Flap { lasts, .. }) => *lasts,
+            Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => *lasts,
             Step::Pattern(Pattern::Swizzle { nodes, every }) => every.times(2 * nodes.len() as u64),
             _ => Span::ZERO,
         };

@@ -108,6 +108,10 @@ fn pattern(pattern: &Pattern, nodes: &Renaming<'_>) -> Option<Pattern> {
         Pattern::Flap { groups: of, every, lasts } => {
             Pattern::Flap { groups: groups(of, nodes)?, every: *every, lasts: *lasts }
         }
+        Pattern::FlapPaths { paths, every, lasts } => {
+            let Fault::Cut(paths) = fault(&Fault::Cut(paths.clone()), nodes)? else { return None };
+            Pattern::FlapPaths { paths, every: *every, lasts: *lasts }
+        }
         Pattern::Swizzle { nodes: of, every } => {
             Pattern::Swizzle { nodes: list(of, nodes)?, every: *every }
         }
@@ -208,7 +212,7 @@ fn nameable(what: &LetValue, nodes: &Renaming<'_>) -> Option<LetValue> {
             LetValue::Node(Selector::MasterOf(nodes.node(*node)?))
         }
         LetValue::Node(
-            Selector::AnyNode | Selector::AnyMaster | Selector::AnyReplica | Selector::OwnerOf(_),
+            Selector::AnyNode | Selector::AnyMaster | Selector::AnyReplica | Selector::OwnerOf(_) | Selector::InShard(..),
         ) => what.clone(),
     })
 }

@@ -1,0 +1,45 @@
+//! The simulated network as external clients find it.
+
+use std::net::SocketAddr;
+
+use crate::runner::session::LiveSession;
+use sim_engine::network::{NodeNo, Site, TcpReach};
+
+impl LiveSession<'_> {
+    /// Returns a node's current address, which steps may have changed.
+    #[must_use]
+    pub fn address(&self, node: NodeNo) -> SocketAddr {
+        self.stage().world.address(node)
+    }
+
+    /// Returns true if a node has left this address and connection attempts time out there.
+    #[must_use]
+    pub fn is_vacated(&self, address: SocketAddr) -> bool {
+        self.stage().world.is_vacated(address)
+    }
+
+    /// Returns true if a node's machine is powered on and is not partitioned from the clients.
+    #[must_use]
+    pub fn is_reachable(&self, node: NodeNo) -> bool {
+        let world = &self.stage().world;
+        let is_cut = |from, to| world.graph().between(from, to).is_closed();
+        let is_cut_off =
+            is_cut(Site::Clients, Site::Node(node)) || is_cut(Site::Node(node), Site::Clients);
+        world.has_power(node) && !is_cut_off
+    }
+
+    /// Returns what happens to the segments that a client sends, or `None` if it has no connection.
+    #[must_use]
+    pub fn reach(&self, client: u32) -> Option<TcpReach> {
+        let stage = self.stage();
+        stage.external.reach(&stage.world, client)
+    }
+
+    /// Returns true if a path from or to the clients has a delay.
+    #[must_use]
+    pub fn delays_clients(&self) -> bool {
+        self.stage().world.graph().impaired().any(|(from, to, path)| {
+            path.delay.high.0 > 0 && [from, to].contains(&Site::Clients)
+        })
+    }
+}
