@@ -4,7 +4,7 @@ mod imported;
 mod origin;
 mod supervisor;
 
-use std::io;
+use std::io::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
 use std::process::Command;
 
@@ -67,7 +67,7 @@ fn serve(
     let (name, imported) = (load::name(path), ImportedFiles::new(ScenarioFiles::of(path)));
     let reload = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &imported);
     let file = scenario(args, origin, &reload)?;
-    let begin = || LiveSession::begin(&file, &reload);
+    let begin = || LiveSession::begin(&origin.dated(&file), &reload);
     let session = begin().map_err(|rejected| origin.error(&rejected))?;
     imported.close();
     if args.speed != ServeSpeed::Real && session.plan().nodes.iter().any(|node| node.real) {
@@ -75,8 +75,9 @@ fn serve(
             "`--speed` cannot be used with real servers, which run on the wall clock".to_owned();
         return Err(CliError::usage(message, "remove `--speed`").into());
     }
-    let virtual_nodes = session.plan().nodes.iter().filter(|node| !node.real);
-    let nodes: Vec<SocketAddr> = virtual_nodes.map(|node| node.address).collect();
+    let plan = session.plan();
+    let virtual_nodes = plan.roster.all().filter(|node| !plan.nodes[node.index()].real);
+    let nodes: Vec<SocketAddr> = virtual_nodes.map(|node| session.address(node)).collect();
     if nodes.is_empty() {
         let message = "the scenario has only real servers and no virtual nodes".to_owned();
         return Err(CliError::usage(message, "add a `[cluster]` or `[[node]]` table").into());
@@ -93,6 +94,7 @@ fn serve(
     };
     let server = LiveCluster::open_at(args.bind, session, &begin, control, speed);
     let mut server = server.map_err(ServeError::Bind)?;
+    server.on_note(|note| drop(writeln!(io::stderr(), "note: {note}")));
     let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
     let first = SocketAddr::new(args.bind.unwrap_or(first.ip()), first.port());
     let command = args.command.split_first().map(|(program, words)| {

@@ -1,9 +1,12 @@
 //! Buffering and flow control for the connection of a real client.
 
 use std::io::{ErrorKind, Read as _, Write as _};
+use std::time::Duration;
 
 use mio::net::TcpStream;
+use socket2::SockRef;
 
+use crate::live::silence;
 use sim_engine::codec::{ProtocolError, Requests, write_frame};
 use sim_store::resp::Args;
 use sim_store::resp3::Frame;
@@ -37,6 +40,10 @@ pub(super) struct RealConnection {
     pub(super) has_hung_up: bool,
     /// Whether the connection is already queued for flushing.
     pub(super) is_touched: bool,
+    /// Whether the socket drops incoming segments.
+    is_silent: bool,
+    /// Whether to close the connection at once, with RST.
+    is_aborted: bool,
 }
 
 impl RealConnection {
@@ -53,7 +60,23 @@ impl RealConnection {
             has_backlog: false,
             has_hung_up: false,
             is_touched: false,
+            is_silent: false,
+            is_aborted: false,
         }
+    }
+
+    /// Starts or stops dropping the client's segments, if the system supports that.
+    pub(super) fn set_silent(&mut self, is_silent: bool) {
+        if std::mem::replace(&mut self.is_silent, is_silent) != is_silent {
+            let _ = silence::set(&self.stream, is_silent);
+        }
+    }
+
+    /// Makes the next flush close the connection with RST.
+    pub(super) fn abort(&mut self) {
+        // If this fails, the client gets a FIN instead.
+        let _ = SockRef::from(&self.stream).set_linger(Some(Duration::ZERO));
+        self.is_aborted = true;
     }
 
     /// Reads all available commands into `commands`. Returns a protocol error if the remaining
@@ -114,6 +137,9 @@ impl RealConnection {
     /// Flushes as much output as the socket accepts. Returns false if the connection should be
     /// closed.
     pub(super) fn write(&mut self) -> bool {
+        if self.is_aborted {
+            return false;
+        }
         while self.written < self.out.len() {
             match self.stream.write(&self.out[self.written..]) {
                 Ok(0) => return false,

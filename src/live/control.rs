@@ -7,6 +7,8 @@ use sim_store::resp::Args;
 pub(super) enum ControlCommand {
     /// Runs a scenario step.
     Step(String),
+    /// Runs a scenario step without fast-forwarding virtual time.
+    RealTime(String),
     /// Replies once the condition holds, without fast-forwarding virtual time.
     Watch(String),
     /// Resets the cluster to its initial state.
@@ -20,6 +22,8 @@ pub(super) enum ControlCommand {
     Log(String),
     /// Lists the nodes with their addresses and process states.
     Nodes,
+    /// Returns the current address of a node.
+    Node(String),
     /// Returns the virtual time since the start of the session.
     Time,
     /// Returns the fingerprint of the session so far.
@@ -39,6 +43,8 @@ SIM kill 7002 for 30s                 run any scenario step (see `sim help steps
 SIM wait until cluster ok within 30s  fast-forward until a condition holds (default limit: 5 minutes)
 SIM expect 7001 sees 7000 fail        reply OK, or an error that shows the actual state
 SIM WATCH cluster ok                  block until a condition holds, without fast-forwarding
+SIM REALTIME rolling restart          run a step on the wall clock, without fast-forwarding
+SIM NODE master of key cart:2         show a node's address; steps accept such references too
 SIM RESET                             reset the cluster to its initial state
 SIM WHY [question]                    explain why an event did or did not happen
 SIM TIMELINE                          list the events so far
@@ -96,6 +102,8 @@ pub(super) fn parse(args: &Args) -> Result<ControlCommand, String> {
             false => rest,
         }),
         ("LOG", _) if !rest.is_empty() => ControlCommand::Log(rest),
+        ("NODE", _) if !rest.is_empty() => ControlCommand::Node(rest),
+        ("REALTIME", _) if !rest.is_empty() => ControlCommand::RealTime(rest),
         ("WATCH", _) if !rest.is_empty() => ControlCommand::Watch(rest),
         _ => ControlCommand::Step(line),
     })

@@ -10,10 +10,12 @@ mod analysis;
 mod clock;
 mod connection;
 mod control;
+mod listeners;
 mod outbound;
 mod peers;
 mod ports;
 mod server;
+mod silence;
 
 pub use clock::Speed;
 pub use ports::free_port;

@@ -7,6 +7,11 @@ use mio::net::TcpListener;
 use mio::{Interest, Registry, Token};
 use socket2::{Domain, Protocol, Socket, Type};
 
+use crate::live::silence;
+
+/// The length of the accept queue. The kernel may lower it.
+const BACKLOG: i32 = 4_096;
+
 /// How a node's port responds to connection attempts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum PortState {
@@ -21,7 +26,7 @@ pub(super) enum PortState {
 #[derive(Debug)]
 pub(super) struct RealPort {
     pub(super) address: SocketAddr,
-    token: Token,
+    pub(super) token: Token,
     socket: PortSocket,
 }
 
@@ -29,7 +34,10 @@ pub(super) struct RealPort {
 enum PortSocket {
     Open(TcpListener),
     Closed,
-    /// A listener with a full accept queue, which makes the kernel drop further SYNs.
+    /// A listener that drops all segments.
+    Silenced(TcpListener),
+    /// A listener with a full accept queue, which makes the kernel drop further SYNs. It is used on
+    /// systems that cannot silence a socket.
     Full(#[expect(dead_code, reason = "the sockets only need to stay open")] [Socket; 2]),
 }
 
@@ -46,41 +54,68 @@ impl RealPort {
         let is_unchanged = match &self.socket {
             PortSocket::Open(_) => state == PortState::Open,
             PortSocket::Closed => state == PortState::Refusing,
-            PortSocket::Full(_) => state == PortState::Silent,
+            PortSocket::Silenced(_) | PortSocket::Full(_) => state == PortState::Silent,
         };
         if is_unchanged {
             return Ok(());
         }
-        if let PortSocket::Open(listener) = &mut self.socket {
-            registry.deregister(listener)?;
-        }
-        self.socket = PortSocket::Closed;
+        // Closing a listener also deregisters it.
+        let listener = match std::mem::replace(&mut self.socket, PortSocket::Closed) {
+            PortSocket::Open(listener) | PortSocket::Silenced(listener) => Some(listener),
+            PortSocket::Closed | PortSocket::Full(_) => None,
+        };
         self.socket = match state {
             PortState::Refusing => PortSocket::Closed,
-            PortState::Silent => PortSocket::Full(saturated_listener(self.address)?),
-            PortState::Open => {
-                let mut listener = TcpListener::bind(self.address)?;
-                registry.register(&mut listener, self.token, Interest::READABLE)?;
-                PortSocket::Open(listener)
+            PortState::Silent if !silence::is_available() => {
+                drop(listener);
+                PortSocket::Full(saturated_listener(self.address)?)
             }
+            PortState::Silent => {
+                let listener = listener.map_or_else(|| self.listen(true, registry), Ok)?;
+                silence::set(&listener, true)?;
+                PortSocket::Silenced(listener)
+            }
+            PortState::Open => PortSocket::Open(match listener {
+                Some(listener) => silence::set(&listener, false).map(|()| listener)?,
+                None => self.listen(false, registry)?,
+            }),
         };
         Ok(())
     }
 
+    fn listen(&self, is_silent: bool, registry: &Registry) -> io::Result<TcpListener> {
+        let socket = bound_socket(self.address)?;
+        if is_silent {
+            silence::set(&socket, true)?;
+        }
+        socket.set_nonblocking(true)?;
+        socket.listen(BACKLOG)?;
+        let mut listener = TcpListener::from_std(socket.into());
+        registry.register(&mut listener, self.token, Interest::READABLE)?;
+        Ok(listener)
+    }
+
+    /// Returns the listener, unless it cannot have connections to accept.
     pub(super) fn listener(&self) -> Option<&TcpListener> {
         match &self.socket {
-            PortSocket::Open(listener) => Some(listener),
-            _ => None,
+            PortSocket::Open(listener) | PortSocket::Silenced(listener) => Some(listener),
+            PortSocket::Closed | PortSocket::Full(_) => None,
         }
     }
 }
 
+/// Creates a TCP socket that is bound to `address` and is not listening yet.
+pub(super) fn bound_socket(address: SocketAddr) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
+    socket.set_reuse_address(true)?;
+    socket.bind(&address.into())?;
+    Ok(socket)
+}
+
 /// Creates a listener with the smallest backlog, and a connection that fills it.
 fn saturated_listener(address: SocketAddr) -> io::Result<[Socket; 2]> {
-    let socket = || Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP));
-    let (listener, plug) = (socket()?, socket()?);
-    listener.set_reuse_address(true)?;
-    listener.bind(&address.into())?;
+    let listener = bound_socket(address)?;
+    let plug = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     listener.listen(0)?;
     plug.connect(&address.into())?;
     Ok([listener, plug])

@@ -1,9 +1,12 @@
 //! The event loop of `sim serve`: advances virtual time, reads requests and writes replies.
 
 mod commands;
+mod reachability;
 mod requests;
 mod sockets;
+mod steps;
 mod time;
+mod watches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind};
@@ -16,13 +19,11 @@ use mio::{Events, Interest, Poll, Token};
 use crate::live::LiveSession;
 use crate::live::clock::{Speed, VirtualClock};
 use crate::live::connection::RealConnection;
+use crate::live::listeners::NodeListeners;
 use crate::live::peers::RealPeers;
-use crate::live::ports::{PortState, RealPort};
 use crate::live::server::requests::ControlQueue;
-use sim_engine::network::NodeNo;
-use sim_engine::world::ProcessStatus;
+use crate::live::server::watches::PendingWatch;
 use sim_node::effect::UnmodelledRequests;
-use sim_runner::runner::session::SessionCondition;
 use sim_scenario::diagnostic::Rejected;
 use sim_store::resp::Args;
 use sim_store::time::Time;
@@ -72,16 +73,6 @@ enum ConnectionKind {
     Client(u32),
 }
 
-/// A pending `SIM WATCH` command, or a `wait` step that runs in real time.
-#[derive(Debug)]
-struct PendingWatch {
-    connection: Token,
-    /// The condition and its source text, or `None` for a plain delay.
-    condition: Option<(SessionCondition, String)>,
-    since: Time,
-    until: Option<Time>,
-}
-
 /// A virtual cluster that is served on real TCP ports.
 pub struct LiveCluster<'a> {
     session: LiveSession<'a>,
@@ -90,7 +81,7 @@ pub struct LiveCluster<'a> {
     poll: Poll,
     launched: Instant,
     clock: VirtualClock,
-    ports: Vec<RealPort>,
+    listeners: NodeListeners,
     control: TcpListener,
     peers: RealPeers,
     connections: BTreeMap<Token, (ConnectionKind, RealConnection)>,
@@ -111,6 +102,10 @@ pub struct LiveCluster<'a> {
     commands: Vec<Args>,
     /// The requests for unmodelled features before the last `SIM RESET`.
     earlier_unmodelled: UnmodelledRequests,
+    /// The elapsed wall-clock time at which all connections are next compared with the simulation.
+    next_sweep: Duration,
+    /// Receives the note that sockets cannot be silenced. It is `None` once that has been checked.
+    on_note: Option<fn(&str)>,
     is_over: bool,
 }
 
@@ -144,26 +139,9 @@ impl<'a> LiveCluster<'a> {
         let mut listener = TcpListener::bind(control)
             .map_err(|source| ServerError::Port { address: control, source })?;
         poll.registry().register(&mut listener, CONTROL, Interest::READABLE)?;
-        let mut taken = BTreeSet::new();
-        let nodes = session.plan().nodes.iter().enumerate();
-        let ports = nodes.map(|(at, node)| {
-            let port = node.address.port();
-            let is_local = node.address.ip().is_loopback();
-            let address = match bind {
-                // Clients follow redirections to the announced address, so it must belong to this
-                // machine.
-                Some(_) if !is_local && !is_local_address(node.address.ip()) => {
-                    return Err(ServerError::Elsewhere(node.address));
-                }
-                Some(_) if !taken.insert(port) => return Err(ServerError::Shared(port)),
-                Some(ip) => SocketAddr::new(ip, port),
-                None if is_local => node.address,
-                None => return Err(ServerError::Exposed(node.address)),
-            };
-            Ok(RealPort::closed(address, Token(at + 1)))
-        });
-        let ports = ports.collect::<Result<Vec<RealPort>, ServerError>>()?;
-        let peers = RealPeers::of(&session, ports.len() + 1);
+        let listeners = NodeListeners::new(bind, &session)?;
+        let peers = RealPeers::of(&session, CONTROL.0 + 1);
+        let next_token = CONTROL.0 + 1 + session.plan().nodes.len();
         #[expect(clippy::disallowed_methods, reason = "real clients run on the wall clock")]
         let launched = Instant::now();
         let mut server = LiveCluster {
@@ -173,8 +151,8 @@ impl<'a> LiveCluster<'a> {
             begin,
             poll,
             launched,
-            next_token: 2 * ports.len() + 1,
-            ports,
+            next_token,
+            listeners,
             peers,
             control: listener,
             connections: BTreeMap::new(),
@@ -188,11 +166,18 @@ impl<'a> LiveCluster<'a> {
             buffer: vec![0; 64 << 10],
             commands: Vec::new(),
             earlier_unmodelled: UnmodelledRequests::default(),
+            next_sweep: Duration::ZERO,
+            on_note: None,
             is_over: false,
         };
         server.session.listen();
         server.set_ports()?;
         Ok(server)
+    }
+
+    /// Sets the function that reports a fault that this system cannot fully apply to real sockets.
+    pub fn on_note(&mut self, report: fn(&str)) {
+        self.on_note = Some(report);
     }
 
     /// Returns the current session.
@@ -270,28 +255,4 @@ impl<'a> LiveCluster<'a> {
         }
         Ok(())
     }
-
-    /// Updates each real port to match the state of its virtual node.
-    fn set_ports(&mut self) -> Result<(), ServerError> {
-        self.peers.set_ports(&self.session, self.poll.registry())?;
-        for (at, port) in self.ports.iter_mut().enumerate() {
-            let node = NodeNo(at as u32);
-            if self.peers.has(node) {
-                continue;
-            }
-            let state = match self.session.status(node) {
-                _ if !self.session.is_reachable(node) => PortState::Silent,
-                ProcessStatus::Down | ProcessStatus::Starting => PortState::Refusing,
-                _ => PortState::Open,
-            };
-            port.set(state, self.poll.registry())
-                .map_err(|source| ServerError::Port { address: port.address, source })?;
-        }
-        Ok(())
-    }
-}
-
-/// Returns true if `ip` is a local address, by trying to bind it.
-fn is_local_address(ip: IpAddr) -> bool {
-    std::net::TcpListener::bind((ip, 0)).is_ok()
 }

@@ -61,6 +61,8 @@ mod scenarios;
 mod searches;
 mod serve;
 mod serve_control;
+mod serve_network;
+mod serve_steps;
 mod served_replies;
 mod signals;
 mod slot_migration;

@@ -8,29 +8,8 @@ use std::process::Command;
 
 use redis_cluster_sim::resp::Reply;
 use redis_cluster_sim::runner::record::Ending;
-use redis_cluster_sim::scenario;
 
-use crate::common;
-use crate::support::served::{Client, Served, serve, wait_until};
-
-fn pong() -> Reply {
-    Reply::Status("PONG".to_owned())
-}
-
-#[track_caller]
-fn assert_error(reply: &Reply, start: &str) {
-    assert!(reply.error().is_some_and(|error| error.starts_with(start)), "{reply:?}");
-}
-
-/// Asserts that replaying the session so far reproduces the live fingerprint. The server must be
-/// running with `--speed step`.
-#[track_caller]
-fn assert_replays(served: &mut Served, ending: Ending) {
-    let text = served.sim("scenario").text().unwrap().to_owned();
-    let summary = common::try_run(&scenario::load("session", text.as_bytes(), &[]).unwrap()).1;
-    assert_eq!(summary.ending, ending, "{text}");
-    assert_eq!(served.sim("fingerprint"), Reply::bulk(format!("{:016x}", summary.fingerprint)));
-}
+use crate::support::served::{Client, assert_error, assert_replays, pong, serve, wait_until};
 
 #[test]
 fn unbounded_wait_times_out_and_replays() {

@@ -29,6 +29,8 @@ steps = ["wait until cluster ok"]
 const DEFAULT_NAME: &str = "the default cluster";
 /// A typical loopback latency.
 const LATENCY: &str = "5us..15us";
+/// New pods need addresses that this machine can listen on.
+const POD_NETWORK: &str = "127.244.0.0";
 /// The first simulated PID. It is above Linux's maximum, so killing a PID reported by INFO can
 /// never hit a real process.
 const FIRST_PID: u32 = 5_000_000;
@@ -42,6 +44,8 @@ pub(super) struct ScenarioOrigin {
     overrides: Vec<String>,
     /// The scenario keys that were set by options such as `--real`.
     options: Vec<OptionOrigin>,
+    /// Whether the user left the start date open.
+    starts_now: bool,
     /// The scenario with every option applied except `--port`.
     pub(super) file: ScenarioFile,
 }
@@ -72,13 +76,20 @@ impl ScenarioOrigin {
             key: "cluster.first-port".to_owned(),
             option: format!("--port {port}"),
         }));
-        // Start at the current time, because clients compare timestamps with their own clock.
-        file.start.get_or_insert_with(|| Located::new(Timestamp::now().to_string()));
+        let starts_now = file.start.is_none();
+        file.start.get_or_insert_with(present_date);
         let network = file.network.get_or_insert_with(NetworkTable::default);
         network.latency.get_or_insert_with(|| Located::new(LATENCY.to_owned()));
+        network.pod_network.get_or_insert_with(|| Located::new(POD_NETWORK.to_owned()));
         let host = file.host.get_or_insert_with(HostTable::default);
         host.first_pid.get_or_insert_with(|| Located::new(FIRST_PID));
-        Ok(ScenarioOrigin { name, bytes, overrides, options, file })
+        Ok(ScenarioOrigin { name, bytes, overrides, options, starts_now, file })
+    }
+
+    /// Returns `file` for a session that begins now.
+    pub(super) fn dated(&self, file: &ScenarioFile) -> ScenarioFile {
+        let start = if self.starts_now { Some(present_date()) } else { file.start.clone() };
+        ScenarioFile { start, ..file.clone() }
     }
 
     /// Returns a copy of the scenario in which the ports of `[cluster]` start at `port`.
@@ -120,6 +131,12 @@ impl ScenarioOrigin {
     fn relocated(&self, generated: &Rejected) -> Box<Rejected> {
         Box::new(relocate(generated, &self.name, &self.bytes, &self.overrides, &self.options))
     }
+}
+
+/// Returns the default start date. It is the current time, because clients compare timestamps with
+/// their own clock.
+fn present_date() -> Located<String> {
+    Located::new(Timestamp::now().to_string())
 }
 
 /// Strips source locations that point into the default scenario, since the user did not write it.

@@ -6,12 +6,12 @@ use mio::Token;
 
 use crate::live::analysis;
 use crate::live::control::{self, ControlCommand};
-use crate::live::server::{LiveCluster, PendingWatch, ServerError};
+use crate::live::server::watches::{parse_wait, split_timeout};
+use crate::live::server::{LiveCluster, ServerError};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
-use sim_runner::runner::session::{DEFAULT_WAIT, StepError, StepResult};
+use sim_runner::runner::session::{StepError, StepResult};
 use sim_scenario::plan::Plan;
-use sim_scenario::units;
 use sim_store::resp::Reply;
 use sim_store::resp3::{self, Frame};
 use sim_store::time::Span;
@@ -21,28 +21,6 @@ use sim_store::time::Span;
 const REPLAY_STACK: usize = 8 << 20;
 
 impl LiveCluster<'_> {
-    pub(super) fn poll_watches(&mut self) {
-        for watch in std::mem::take(&mut self.watches) {
-            let now = self.session.now();
-            let is_over = watch.until.is_some_and(|until| now >= until);
-            let holds = match &watch.condition {
-                Some((condition, _)) => self.session.evaluate(condition),
-                None => is_over,
-            };
-            let reply = match &watch.condition {
-                _ if holds => took(now.since(watch.since)),
-                Some((_, text)) if is_over => {
-                    Reply::Error(format!("TIMEOUT timed out waiting for {text}"))
-                }
-                _ => {
-                    self.watches.push(watch);
-                    continue;
-                }
-            };
-            self.reply(watch.connection, reply);
-        }
-    }
-
     /// Executes a control-port command. This includes real-time steps, but no other steps.
     pub(super) fn execute(
         &mut self,
@@ -70,26 +48,6 @@ impl LiveCluster<'_> {
         let thread = thread::Builder::new().stack_size(REPLAY_STACK).spawn(work);
         self.queue.replays.push((token, thread.map_err(|error| error.to_string())?));
         Ok(None)
-    }
-
-    /// Defers the reply until the condition holds or the timeout expires.
-    fn watch(
-        &mut self,
-        connection: Token,
-        condition: Option<String>,
-        within: Option<Span>,
-    ) -> Result<(), String> {
-        let condition = match condition {
-            Some(text) => {
-                let condition = self.session.condition(&text);
-                Some((condition.map_err(|error| error.to_string())?, text))
-            }
-            None => None,
-        };
-        let since = self.session.now();
-        let until = within.map(|within| since + within);
-        self.watches.push(PendingWatch { connection, condition, since, until });
-        Ok(())
     }
 
     /// Returns the reply to a command, or `None` if it is sent later.
@@ -129,11 +87,13 @@ impl LiveCluster<'_> {
             ControlCommand::Timeline => {
                 return self.replay(token, self.replay_plan(None)?, analysis::timeline);
             }
+            ControlCommand::Node(node) => text(self.session.address(self.node(&node)?).to_string()),
             ControlCommand::Log(node) => {
+                let node = self.session.plan().name(self.node(&node)?);
                 let plan = self.replay_plan(Some(&format!("cat {node}/redis.log")))?;
                 return self.replay(token, plan, |plan| Ok(analysis::log(plan)));
             }
-            ControlCommand::Step(line) => {
+            ControlCommand::Step(line) | ControlCommand::RealTime(line) => {
                 let (condition, within) = parse_wait(&line)?;
                 return self.watch(token, condition, within).map(|()| None);
             }
@@ -142,6 +102,10 @@ impl LiveCluster<'_> {
                 return self.watch(token, Some(condition), within).map(|()| None);
             }
         }))
+    }
+
+    fn node(&self, text: &str) -> Result<NodeNo, String> {
+        self.session.node(text).map_err(|error| error.to_string())
     }
 
     fn replay_plan(&self, then: Option<&str>) -> Result<Plan, String> {
@@ -155,6 +119,8 @@ impl LiveCluster<'_> {
         self.earlier_unmodelled = unmodelled;
         self.session.listen();
         self.peers.reset();
+        self.listeners.reset();
+        self.interrupt_watches();
         self.began = self.session.now();
         self.clock.set(self.session.now(), self.launched.elapsed());
         for token in std::mem::take(&mut self.clients).into_values() {
@@ -165,10 +131,10 @@ impl LiveCluster<'_> {
     }
 
     fn nodes(&self) -> String {
-        let state = |at: usize| match self.session.status(NodeNo(at as u32)) {
-            _ if self.peers.has(NodeNo(at as u32)) => "a real server",
-            _ if !self.session.has_power(NodeNo(at as u32)) => "without power",
-            _ if !self.session.is_reachable(NodeNo(at as u32)) => "cut off from clients",
+        let state = |node: NodeNo| match self.session.status(node) {
+            _ if self.peers.has(node) => "a real server",
+            _ if !self.session.has_power(node) => "without power",
+            _ if !self.session.is_reachable(node) => "cut off from clients",
             ProcessStatus::Down => "down",
             ProcessStatus::Starting => "starting",
             ProcessStatus::Running => "up",
@@ -176,9 +142,9 @@ impl LiveCluster<'_> {
             ProcessStatus::Blocked => "busy",
             ProcessStatus::Crashing => "crashing",
         };
-        let lines = self.ports.iter().enumerate().map(|(at, port)| {
-            let name = self.session.plan().name(NodeNo(at as u32));
-            format!("{name} {} {}", port.address, state(at))
+        let lines = self.session.plan().roster.all().map(|node| {
+            let address = self.listeners.listening_address(self.session.address(node));
+            format!("{} {address} {}", self.session.plan().name(node), state(node))
         });
         lines.collect::<Vec<_>>().join("\n")
     }
@@ -210,7 +176,7 @@ pub(super) fn step_reply(outcome: Result<StepResult, StepError>) -> Reply {
 }
 
 /// Builds the reply for a step with no output: `OK`, plus the elapsed virtual time, if any.
-fn took(time: Span) -> Reply {
+pub(super) fn took(time: Span) -> Reply {
     match time.as_millis() {
         0 => Reply::ok(),
         millis => Reply::Status(format!("OK after {}.{:03}s", millis / 1_000, millis % 1_000)),
@@ -219,31 +185,5 @@ fn took(time: Span) -> Reply {
 
 /// Returns true if a step fast-forwards virtual time. Real servers cannot keep up with such a step.
 pub(super) fn fast_forwards(line: &str) -> bool {
-    matches!(line.split_whitespace().next(), Some("wait" | "redis-cli" | "reboot"))
-}
-
-/// Parses a `wait` step into a condition and a timeout, so that the step can run in real time.
-fn parse_wait(line: &str) -> Result<(Option<String>, Option<Span>), String> {
-    let waits = line.strip_prefix("wait").map(str::trim_start);
-    if let Some(condition) = waits.and_then(|rest| rest.strip_prefix("until ")) {
-        let (condition, within) = split_timeout(condition)?;
-        return Ok((Some(condition), within.or(Some(DEFAULT_WAIT))));
-    }
-    match waits.map(units::duration) {
-        Some(Ok(span)) => Ok((None, Some(span))),
-        _ => Err("this step fast-forwards time, which a real server cannot follow; run a real client instead"
-            .to_owned()),
-    }
-}
-
-/// Splits `CONDITION within DURATION` into the condition and the timeout.
-fn split_timeout(condition: &str) -> Result<(String, Option<Span>), String> {
-    let condition = condition.strip_prefix("until ").unwrap_or(condition);
-    let Some((condition, within)) = condition.rsplit_once(" within ") else {
-        return Ok((condition.to_owned(), None));
-    };
-    let span = units::duration(within.trim());
-    let span =
-        span.map_err(|_| format!("invalid duration `{within}`: expected a value such as `10s`"))?;
-    Ok((condition.to_owned(), Some(span)))
+    matches!(line.split_whitespace().next(), Some("wait" | "redis-cli" | "in" | "reboot"))
 }

@@ -44,7 +44,8 @@ impl LiveCluster<'_> {
 
     pub(super) fn handle(&mut self, event: &Event) -> Result<(), ServerError> {
         let token = event.token();
-        if token.0 <= self.ports.len() {
+        let is_listener = || token == CONTROL || self.listeners.get(token).is_some();
+        if !self.connections.contains_key(&token) && is_listener() {
             return self.accept(token);
         }
         let (session, registry) = (&mut self.session, self.poll.registry());
@@ -60,9 +61,9 @@ impl LiveCluster<'_> {
 
     pub(super) fn accept(&mut self, token: Token) -> Result<(), ServerError> {
         loop {
-            let listener = match token {
-                CONTROL => Some(&self.control),
-                Token(port) => self.ports[port - 1].listener(),
+            let (listener, node) = match token {
+                CONTROL => (Some(&self.control), None),
+                _ => self.listeners.get(token).unzip(),
             };
             let (mut stream, from) = match listener.map(TcpListener::accept) {
                 Some(Ok((stream, from))) => (stream, from.port()),
@@ -80,12 +81,15 @@ impl LiveCluster<'_> {
             self.next_token += 1;
             let interest = Interest::READABLE | Interest::WRITABLE;
             self.poll.registry().register(&mut stream, stream_token, interest)?;
-            let peer = match token {
-                CONTROL => ConnectionKind::Control,
-                Token(port) => {
+            let peer = match node {
+                None => ConnectionKind::Control,
+                Some(node) => {
                     let client = self.session.new_client();
                     self.clients.insert(client, stream_token);
-                    let node = self.session.plan().nodes[port - 1].address;
+                    // A listener on the wildcard address also gets the connections to addresses
+                    // that its node has left.
+                    let dialled = stream.local_addr().ok();
+                    let node = dialled.filter(|it| self.listeners.was_used(*it)).unwrap_or(node);
                     self.session.act(client, ClientAction::Connect(node, Some(from)));
                     ConnectionKind::Client(client)
                 }
@@ -203,6 +207,8 @@ impl LiveCluster<'_> {
             self.with(token, |connection| connection.pending = 0);
             self.unread.remove(&token);
             let Some((peer, mut connection)) = self.connections.remove(&token) else { continue };
+            // The kernel must see the client's segments to complete the close.
+            connection.set_silent(false);
             self.poll.registry().deregister(&mut connection.stream)?;
             self.watches.retain(|watch| watch.connection != token);
             if let ConnectionKind::Client(client) = peer

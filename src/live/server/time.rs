@@ -11,6 +11,8 @@ const LEAD: Span = Span::millis(5);
 /// The poll timeout when no client is waiting. The simulation may fall behind by this much, which
 /// is harmless because no client can observe it between polls.
 const IDLE: Duration = Duration::from_millis(100);
+/// Shorter waits for a reply are busy waits, because poll timeouts are rounded up to a millisecond.
+const SPIN: Duration = Duration::from_micros(100);
 /// The maximum amount of virtual time to simulate between polls when the cluster includes real
 /// servers. This limits the latency that those servers see.
 const PEERS: Span = Span::millis(20);
@@ -41,9 +43,18 @@ impl LiveCluster<'_> {
         let idle = if is_idle { IDLE } else { WATCHES };
         let next = self.session.next_event().unwrap_or(Time(u64::MAX));
         match self.awaited > 0 || self.clock.speed == Speed::Max || !self.peers.is_empty() {
-            true => self.clock.until(next, self.launched.elapsed()).min(idle),
+            true => match self.clock.until(next, self.launched.elapsed()) {
+                wait if wait < SPIN && self.awaited > 0 => Duration::ZERO,
+                wait => wait.min(idle),
+            },
             false => idle,
         }
+    }
+
+    /// Returns how far virtual time may currently run ahead of the wall clock. A lead would shorten
+    /// a delay between the clients and a node.
+    pub(super) fn lead(&self) -> Span {
+        if self.awaited == 0 || self.session.delays_clients() { Span::ZERO } else { LEAD }
     }
 
     /// Runs slightly ahead of the wall clock, so that waiting clients get their replies
@@ -57,7 +68,7 @@ impl LiveCluster<'_> {
             Speed::Real => self.clock.due(now, self.launched.elapsed()),
             Speed::Max | Speed::Step => now,
         };
-        let limit = wall + LEAD;
+        let limit = if self.clock.speed == Speed::Real { wall + self.lead() } else { wall + LEAD };
         while self.awaited > 0 && self.session.now() < limit {
             // This also counts events that are not replies, but at worst the call returns early.
             self.session.advance_until_client_events(self.awaited, limit);

@@ -2,12 +2,16 @@
 #![allow(clippy::disallowed_methods, reason = "real clients need wall-clock time")]
 
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use redis_cluster_sim::codec::{Replies, write_command};
 use redis_cluster_sim::resp::{Reply, args};
+use redis_cluster_sim::runner::record::Ending;
+use redis_cluster_sim::scenario;
+
+use crate::common;
 
 /// A running `sim serve` process. `port` is the port of the first node.
 pub struct Served {
@@ -75,6 +79,31 @@ pub fn wait_until(what: &str, mut is_true: impl FnMut() -> bool) {
     }
 }
 
+pub fn pong() -> Reply {
+    Reply::Status("PONG".to_owned())
+}
+
+#[track_caller]
+pub fn assert_error(reply: &Reply, start: &str) {
+    assert!(reply.error().is_some_and(|error| error.starts_with(start)), "{reply:?}");
+}
+
+/// Asserts that replaying the session so far reproduces the live fingerprint. The server must be
+/// running with `--speed step`.
+#[track_caller]
+pub fn assert_replays(served: &mut Served, ending: Ending) {
+    let text = served.sim("scenario").text().unwrap().to_owned();
+    let summary = common::try_run(&scenario::load("session", text.as_bytes(), &[]).unwrap()).1;
+    assert_eq!(summary.ending, ending, "{text}");
+    assert_eq!(served.sim("fingerprint"), Reply::bulk(format!("{:016x}", summary.fingerprint)));
+}
+
+/// Asserts that a step has succeeded, however long it took.
+#[track_caller]
+pub fn assert_ok(reply: &Reply) {
+    assert!(matches!(reply, Reply::Status(text) if text.starts_with("OK")), "{reply:?}");
+}
+
 impl Drop for Served {
     fn drop(&mut self) {
         let _ = self.program.kill();
@@ -89,7 +118,11 @@ pub struct Client {
 
 impl Client {
     pub fn connect(port: u16) -> Client {
-        let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        Client::connect_to(SocketAddr::from(([127, 0, 0, 1], port)))
+    }
+
+    pub fn connect_to(address: SocketAddr) -> Client {
+        let stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         Client { stream, replies: Replies::default() }
     }

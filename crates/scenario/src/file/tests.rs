@@ -97,7 +97,16 @@ fn network() -> impl Strategy<Value = NetworkTable> {
     (times, [optional_bool(), optional_bool(), optional_bool(), optional_bool()]).prop_map(
         |((latency, handshake, kernel), is)| {
             let [orphans, syn_back_off, back_off, nagle] = is;
-            NetworkTable { latency, handshake, kernel, orphans, syn_back_off, back_off, nagle, pod_network: None }
+            NetworkTable {
+                latency,
+                handshake,
+                kernel,
+                orphans,
+                syn_back_off,
+                back_off,
+                nagle,
+                pod_network: None,
+            }
         },
     )
 }

@@ -115,7 +115,9 @@ const RAISE_LIMIT: &str = "raise `limit` at the top of the file";
 fn latest_end(step: &Step, begin: Time) -> Time {
     match step {
         Step::Wait(range) => begin + range.high,
-        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => begin + *lasts,
+        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => {
+            begin + *lasts
+        }
         Step::Pattern(Pattern::Swizzle { nodes, every }) => {
             begin + every.times((2 * nodes.len() as u64).saturating_sub(1))
         }

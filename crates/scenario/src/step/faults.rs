@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 
 use crate::diagnostic::Diagnostic;
 use crate::plan::versions;
-use crate::step::network::{Separation, each, each_path, endpoints, groups, number_at_end, path_list, value_after_nodes};
+use crate::step::network::{
+    Separation, each, each_path, endpoints, groups, number_at_end, path_list, value_after_nodes,
+};
 use crate::step::{Pattern, Step};
 use crate::suggest;
 use crate::units::{self, InvalidValue};

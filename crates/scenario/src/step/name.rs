@@ -101,7 +101,9 @@ fn selector(cursor: &mut Cursor<'_>) -> Result<Selector, Diagnostic> {
             let is_by_slot = cursor.peek_is("key") || cursor.peek_is("slot");
             Ok(match word {
                 "owner" => Selector::OwnerOf(slot_or_key(cursor)?),
-                "master" if is_by_slot => Selector::InShard(ShardRole::Master, slot_or_key(cursor)?),
+                "master" if is_by_slot => {
+                    Selector::InShard(ShardRole::Master, slot_or_key(cursor)?)
+                }
                 "master" => Selector::MasterOf(cursor.node()?),
                 _ if is_by_slot => Selector::InShard(ShardRole::Replica, slot_or_key(cursor)?),
                 _ => Selector::ReplicaOf(cursor.node()?),

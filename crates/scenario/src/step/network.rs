@@ -182,7 +182,10 @@ fn site_name(cursor: &Cursor<'_>, site: Site) -> String {
 }
 
 /// Parses `NODE… -> NODE…`, or `<->` for both directions. One side may be `clients`.
-fn path_spec(cursor: &mut Cursor<'_>, stop: &dyn Fn(&str) -> bool) -> Result<Vec<(Site, Site)>, Diagnostic> {
+fn path_spec(
+    cursor: &mut Cursor<'_>,
+    stop: &dyn Fn(&str) -> bool,
+) -> Result<Vec<(Site, Site)>, Diagnostic> {
     const BOTH: &str = "<->";
     let has_clients = cursor.ahead().iter().any(|word| word.text == CLIENTS);
     let from = sites(cursor, has_clients, &|word| word == "->" || word == BOTH)?;
@@ -213,7 +216,10 @@ fn path_spec(cursor: &mut Cursor<'_>, stop: &dyn Fn(&str) -> bool) -> Result<Vec
 }
 
 /// Parses `NODE… -> NODE… [and NODE… -> NODE…]`, up to the end of the line or a stop word.
-pub(super) fn path_list(cursor: &mut Cursor<'_>, stop: &dyn Fn(&str) -> bool) -> Result<Vec<(Site, Site)>, Diagnostic> {
+pub(super) fn path_list(
+    cursor: &mut Cursor<'_>,
+    stop: &dyn Fn(&str) -> bool,
+) -> Result<Vec<(Site, Site)>, Diagnostic> {
     let mut paths: Vec<(Site, Site)> = Vec::new();
     loop {
         let more = path_spec(cursor, stop)?;

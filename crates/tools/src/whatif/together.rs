@@ -63,6 +63,8 @@ fn blocks(step: &Step) -> bool {
         step,
         Step::Process(Stop | Restart | Reboot, _)
             | Step::RestartAt(..)
-            | Step::Pattern(Pattern::Flap { .. } | Pattern::FlapPaths { .. } | Pattern::Swizzle { .. })
+            | Step::Pattern(
+                Pattern::Flap { .. } | Pattern::FlapPaths { .. } | Pattern::Swizzle { .. }
+            )
     )
 }

@@ -103,7 +103,8 @@ pub trait Backend<'p> {
             self.script().accept(self.plan(), fault.nodes().first().copied(), result)
         })
     }
-    /// Schedules the faults of a partition pattern. `group_of` assigns each node to a partition.
+    /// Schedules the faults of a partition pattern. `group_of` assigns each node to a partition,
+    /// or is empty if the pattern always cuts the same list of paths.
     fn schedule_pattern(&mut self, schedule: FaultPattern, group_of: Vec<usize>);
     /// Starts a node as soon as its current process has exited.
     fn start_when_down(&mut self, node: NodeNo);

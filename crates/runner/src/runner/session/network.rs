@@ -38,8 +38,10 @@ impl LiveSession<'_> {
     /// Returns true if a path from or to the clients has a delay.
     #[must_use]
     pub fn delays_clients(&self) -> bool {
-        self.stage().world.graph().impaired().any(|(from, to, path)| {
-            path.delay.high.0 > 0 && [from, to].contains(&Site::Clients)
-        })
+        self.stage()
+            .world
+            .graph()
+            .impaired()
+            .any(|(from, to, path)| path.delay.high.0 > 0 && [from, to].contains(&Site::Clients))
     }
 }

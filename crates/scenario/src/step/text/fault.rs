@@ -94,7 +94,9 @@ pub(super) fn paths(ways: &[(Site, Site)], roster: &Roster) -> String {
     for run in ways.chunk_by(|one, next| one.0 == next.0 && is_same_kind(one.1, next.1)) {
         let to: Vec<Site> = run.iter().map(|path| path.1).collect();
         match products.last_mut() {
-            Some((from, same)) if *same == to && is_same_kind(from[0], run[0].0) => from.push(run[0].0),
+            Some((from, same)) if *same == to && is_same_kind(from[0], run[0].0) => {
+                from.push(run[0].0)
+            }
             _ => products.push((vec![run[0].0], to)),
         }
     }

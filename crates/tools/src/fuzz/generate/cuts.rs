@@ -36,7 +36,9 @@ pub(super) fn sole_fault(timed: &mut TimedStep) -> Option<&mut Fault> {
 /// Returns how long a step keeps any path cut, or `None` if it cuts nothing.
 fn cut_duration(timed: &TimedStep) -> Option<Span> {
     match &timed.step {
-        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => Some(*lasts),
+        Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => {
+            Some(*lasts)
+        }
         Step::Pattern(Pattern::Swizzle { nodes, every }) => {
             Some(every.times(2 * nodes.len() as u64))
         }

@@ -212,7 +212,11 @@ fn nameable(what: &LetValue, nodes: &Renaming<'_>) -> Option<LetValue> {
             LetValue::Node(Selector::MasterOf(nodes.node(*node)?))
         }
         LetValue::Node(
-            Selector::AnyNode | Selector::AnyMaster | Selector::AnyReplica | Selector::OwnerOf(_) | Selector::InShard(..),
+            Selector::AnyNode
+            | Selector::AnyMaster
+            | Selector::AnyReplica
+            | Selector::OwnerOf(_)
+            | Selector::InShard(..),
         ) => what.clone(),
     })
 }

@@ -1,0 +1,85 @@
+//! Applies the state of the simulated network to the real sockets.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use crate::live::server::{ConnectionKind, LiveCluster, ServerError};
+use crate::live::silence;
+use sim_engine::network::{NodeNo, TcpReach};
+use sim_scenario::step::Step;
+
+/// The interval between checks of all connections, for changes that do not show in a node's state.
+const SWEEP: Duration = Duration::from_millis(100);
+
+const STILL_ACKNOWLEDGES: &str = "on this system, open connections to an unreachable node are still \
+    acknowledged, so TCP keep-alive and TCP_USER_TIMEOUT do not fire";
+
+impl LiveCluster<'_> {
+    /// Updates the real ports and connections to match the virtual nodes.
+    pub(super) fn set_ports(&mut self) -> Result<(), ServerError> {
+        let (session, registry) = (&self.session, self.poll.registry());
+        self.peers.set_ports(session, registry)?;
+        let has_changed = self.listeners.update(session, registry, &mut self.next_token)?;
+        let now = self.launched.elapsed();
+        if has_changed || now >= self.next_sweep {
+            self.next_sweep = now + SWEEP;
+            self.sweep_connections();
+            self.note_missing_silence();
+        }
+        Ok(())
+    }
+
+    /// Silences the connections that are cut, and resets those that the node has forgotten.
+    fn sweep_connections(&mut self) {
+        let mut forgotten = Vec::new();
+        for (&token, (kind, connection)) in &mut self.connections {
+            let ConnectionKind::Client(client) = *kind else { continue };
+            match self.session.reach(client) {
+                None | Some(TcpReach::Acknowledged) => connection.set_silent(false),
+                // A silent socket also drops the data. When only replies are cut, the node must
+                // still execute the first commands.
+                Some(TcpReach::OneWay) => connection.set_silent(connection.pending > 0),
+                Some(TcpReach::Dropped) => connection.set_silent(true),
+                // A real machine sends RST only in response to a segment. An open socket would
+                // acknowledge keep-alive probes, and it cannot be closed without sending anything.
+                Some(TcpReach::Forgotten) => forgotten.push(token),
+            }
+        }
+        for token in forgotten {
+            self.with(token, |connection| connection.abort());
+        }
+    }
+
+    fn note_missing_silence(&mut self) {
+        let mut nodes = self.session.plan().roster.all();
+        if nodes.any(|node| !self.session.is_reachable(node))
+            && let Some(report) = self.on_note.take()
+            && !silence::is_available()
+        {
+            report(STILL_ACKNOWLEDGES);
+        }
+    }
+
+    /// Checks that every address that a step would give to a node can be served.
+    pub(super) fn check_addresses(&self, step: &Step) -> Result<(), String> {
+        let check = |node: NodeNo, to: SocketAddr| match self.peers.is_empty() {
+            true => self.listeners.check_move(&self.session, node, to),
+            false => Err("nodes cannot move in a cluster with real servers".to_owned()),
+        };
+        let plan = self.session.plan();
+        for (node, to) in step.moves() {
+            check(node, to)
+                .map_err(|why| format!("cannot serve node {} at {to}: {why}", plan.name(node)))?;
+        }
+        let Step::Pods(pods) = step else { return Ok(()) };
+        // The exact address is chosen when the pod starts, so try the first one in the range.
+        let ip = std::net::Ipv4Addr::from_bits(plan.header.pod_network.to_bits().wrapping_add(1));
+        for &node in pods.nodes.iter().filter(|_| !pods.options.keeps_address) {
+            let to = SocketAddr::from((ip, self.session.address(node).port()));
+            check(node, to).map_err(|why| {
+                format!("cannot serve a new pod at {to}: {why} (add `same address` to the step)")
+            })?;
+        }
+        Ok(())
+    }
+}
