@@ -14,7 +14,8 @@ import redis
 FIRST = urlparse(os.environ["REDIS_URL"]).port
 MASTER, REPLICA = FIRST + 2, FIRST + 5  # the shard that owns `cart:2`
 
-control = redis.Redis(port=int(os.environ["SIM_PORT"]))
+# With its default timeout, redis-py would send a slow step again.
+control = redis.Redis(port=int(os.environ["SIM_PORT"]), socket_timeout=None)
 
 
 def sim(step):

@@ -1,4 +1,4 @@
-//! sim serve -- cargo test (requires the `redis` crate with the `cluster` feature)
+//! sim serve --as redis-8.10 -- cargo test (requires the `redis` crate with the `cluster` feature)
 
 use std::env;
 

@@ -1,4 +1,4 @@
-// sim serve -- node --test examples/clients/shop.test.mjs (requires the `redis` package)
+// sim serve --as redis-8.10 -- node --test examples/clients/shop.test.mjs (requires the `redis` package)
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createClient, createCluster } from "redis";

@@ -1,0 +1,105 @@
+"""Runs `sim serve` as a child process."""
+
+import os
+import shutil
+import subprocess
+import sysconfig
+import tempfile
+from typing import NamedTuple
+
+from . import control
+
+_VARIABLES = ("REDIS_URL", "SIM_PORT", "SIM_TLS_CA")
+
+# `sim serve` runs this command. It reports the environment, and then waits for its input to be closed, so the cluster
+# ends with this process even if this process is killed.
+_KEEPER = ["sh", "-c", "printf '%s\\n' " + " ".join(f'"${name}"' for name in _VARIABLES) + "; read _; exit 0"]
+
+
+class StartError(Exception):
+    """`sim serve` was not found, or it rejected its arguments."""
+
+
+class Address(NamedTuple):
+    """The address of a node. It formats as `host:port`, so it can be used in a step."""
+
+    host: str
+    port: int
+
+    def __str__(self):
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+
+def _find_program():
+    # Prefer the binary of this wheel, since its virtual environment may not be on PATH.
+    directories = os.pathsep.join([sysconfig.get_path("scripts"), os.environ.get("PATH", "")])
+    program = shutil.which("sim", path=directories)
+    if program is None:
+        raise StartError("cannot find `sim`: install the redis-cluster-sim wheel, or set SIM_PROGRAM")
+    return program
+
+
+class Cluster:
+    """A virtual cluster on free ports. `arguments` are those of `sim serve`.
+
+    Calling the cluster runs a step or a control command and returns its reply:
+
+        with Cluster("--as", "redis-8.10") as sim:
+            sim("kill master of key cart:2")
+    """
+
+    def __init__(self, *arguments):
+        program = os.environ.get("SIM_PROGRAM") or _find_program()
+        self._errors = tempfile.TemporaryFile()
+        try:
+            # A separate session keeps Ctrl-C from stopping the cluster before the tests have cleaned up.
+            self._process = subprocess.Popen(
+                [program, "serve", "--port", "0", *map(str, arguments), "--", *_KEEPER],
+                env={name: value for name, value in os.environ.items() if name not in _VARIABLES},
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=self._errors,
+                start_new_session=True,
+                text=True,
+            )
+        except OSError as error:
+            self._errors.close()
+            raise StartError(f"cannot run `{program}`: {error.strerror}") from None
+        values = {name: self._process.stdout.readline().strip() for name in _VARIABLES}
+        if not values["SIM_PORT"].isdigit():
+            raise StartError(self.close() or "`sim serve` did not start a cluster")
+        #: The variables that `sim serve` passes to a command.
+        self.environment = {name: value for name, value in values.items() if value}
+        #: The URL of the first node.
+        self.url = values["REDIS_URL"]
+        #: The path of the CA certificate under `--tls`, or None.
+        self.ca_file = values["SIM_TLS_CA"] or None
+
+    def __call__(self, step):
+        return control.send(int(self.environment["SIM_PORT"]), step)
+
+    def node(self, name):
+        """Returns the current address of a node, such as `master of key cart:2`."""
+        host, _, port = self(f"node {name}").rpartition(":")
+        return Address(host.strip("[]"), int(port))
+
+    def close(self):
+        """Stops the cluster, and returns its warnings and errors, such as the list of unmodelled requests."""
+        if self._errors.closed:
+            return ""
+        with self._errors:
+            try:
+                self._process.communicate(timeout=15)
+            except subprocess.TimeoutExpired:
+                # A forked child of the tests may still hold the pipe open.
+                self._process.kill()
+                self._process.wait()
+            self._errors.seek(0)
+            lines = self._errors.read().decode(errors="replace").splitlines()
+        return "\n".join(line for line in lines if not line.startswith("ready: "))
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
