@@ -4,7 +4,7 @@ use crate::support::project::Project;
 
 const SCENARIO: &str = r#"redis-conf = "redis.conf"
 [config]
-timeout = 30
+maxmemory-policy = "allkeys-lru"
 tcp-keepalive = 300
 io-threads = 4
 [cluster]
@@ -37,7 +37,6 @@ fn ignored_directives_are_reported_with_their_location() {
             places,
             [
                 "warning: redis.conf:2: `maxmemory`",
-                "warning: a.toml:3: `timeout`",
                 "warning: a.toml:13: `cluster-databases`",
                 "warning: a.toml:16: `active-expire-effort`",
                 "warning: a.toml:17: `cluster-ping-interval`",

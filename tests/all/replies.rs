@@ -3,6 +3,7 @@
 //! `tests/data/replies/record.py` makes the recordings and documents their format.
 
 mod scans;
+mod settings;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

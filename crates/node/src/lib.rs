@@ -44,8 +44,8 @@ use std::mem::ManuallyDrop;
 pub use self::slot_migration::Milestone;
 use crate::bus::Bus;
 use crate::clients::client::Clients;
+use crate::clients::command;
 use crate::clients::command::ShutdownState;
-use crate::clients::{command, info};
 use crate::config::{Config, Mode};
 use crate::effect::{Ctx, Effect, Input, Notice};
 use crate::persistence::loading::Loading;
@@ -263,10 +263,13 @@ impl Node {
             let text = format_args!("DB 0: {keys} keys ({expiring} volatile) in {slots} slots HT.");
             self.log(ctx, Level::Verbose, text);
         }
+        if !self.logs(ctx, Level::Debug) {
+            return;
+        }
         let (clients, replicas) = (self.connected_clients(), self.replication.replicas.len());
         let text = format_args!(
             "{clients} clients connected ({replicas} replicas), {} bytes in use",
-            info::USED_MEMORY
+            self.used_memory()
         );
         self.log(ctx, Level::Debug, text);
     }

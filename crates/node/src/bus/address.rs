@@ -85,6 +85,15 @@ impl Bus {
         }
     }
 
+    /// Applies the changes that CONFIG SET has made to this node's announced address and names.
+    pub(crate) fn sync_announcements(&mut self, ctx: &mut BusCtx<'_>, old: &Config) {
+        self.sync_announced_ip(ctx);
+        self.sync_names(ctx.config);
+        if announced_endpoint(old) != announced_endpoint(ctx.config) {
+            self.take_configured_ports(ctx);
+        }
+    }
+
     /// Updates a known sender's address if it has changed, like `nodeUpdateAddressIfNeeded` (§5.4).
     pub(super) fn update_address(
         &mut self,

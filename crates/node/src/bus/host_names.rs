@@ -1,5 +1,5 @@
-//! Announced node names: the hostname for clients (since Redis 7.0) and the human-readable name for
-//! logs (since Redis 7.2).
+//! Announced node names: the hostname for clients (since Redis 7.0), the human-readable name for
+//! logs (since Redis 7.2) and the availability zone (since Valkey 9.1).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use sim_store::id::{Ids, NodeId, NodeIx};
 use sim_store::rules::Since;
 
 const HAS_HOST_NAMES: Since = Since::redis(7, 0);
+const ANNOUNCES_ZONES: Since = Since::valkey(9, 1);
 
 /// The announced names of each node. Nodes without names have no entry.
 #[derive(Debug, Clone, Default)]
@@ -25,6 +26,11 @@ impl Bus {
 
     pub(crate) fn host_name(&self, ix: PeerIx) -> Option<&str> {
         self.names_of(ix).map(|names| names.host.as_str()).filter(|name| !name.is_empty())
+    }
+
+    pub(crate) fn availability_zone(&self, ix: PeerIx) -> Option<&str> {
+        let zone = self.names_of(ix).map(|names| names.zone.as_str());
+        zone.filter(|zone| !zone.is_empty() && ANNOUNCES_ZONES.is_in(self.rules.version.release()))
     }
 
     pub(super) fn has_names(&self) -> bool {
@@ -45,12 +51,12 @@ impl Bus {
 
     /// Updates this node's names from the configuration.
     pub(super) fn sync_names(&mut self, config: &Config) {
-        let (host, human) = configured(config);
+        let (host, human, zone) = configured(config);
         let is_same = match self.names_of(self.myself) {
-            Some(names) => names.host == host && names.human == human,
+            Some(names) => names.host == host && names.human == human && names.zone == zone,
             // Avoid `==` here. This code runs on every cron tick, and comparing empty strings takes
             // about 100 ns when `memcmp` uses AVX-512.
-            None => host.is_empty() && human.is_empty(),
+            None => host.is_empty() && human.is_empty() && zone.is_empty(),
         };
         if !is_same {
             let names = AnnouncedNames::configured(config).map(Arc::new);
@@ -67,21 +73,27 @@ impl Bus {
     }
 }
 
-/// Returns the configured hostname and human-readable name. Either may be empty.
-fn configured(config: &Config) -> (&str, &str) {
+/// Returns the configured hostname, human-readable name and zone. Each may be empty.
+fn configured(config: &Config) -> (&str, &str, &str) {
     let given = |name| config.kept.get(name).map_or("", String::as_str);
-    (given("cluster-announce-hostname"), given("cluster-announce-human-nodename"))
+    let has_zone = ANNOUNCES_ZONES.is_in(config.version.release());
+    let zone = if has_zone { given("availability-zone") } else { "" };
+    (given("cluster-announce-hostname"), given("cluster-announce-human-nodename"), zone)
 }
 
 impl AnnouncedNames {
-    /// Returns the configured names, or `None` if neither is set.
+    /// Returns the configured names, or `None` if none is set.
     pub fn configured(config: &Config) -> Option<AnnouncedNames> {
         AnnouncedNames::some(configured(config))
     }
 
-    fn some((host, human): (&str, &str)) -> Option<AnnouncedNames> {
-        let is_named = !(host.is_empty() && human.is_empty());
-        is_named.then(|| AnnouncedNames { host: host.to_owned(), human: human.to_owned() })
+    fn some((host, human, zone): (&str, &str, &str)) -> Option<AnnouncedNames> {
+        let is_named = !(host.is_empty() && human.is_empty() && zone.is_empty());
+        is_named.then(|| AnnouncedNames {
+            host: host.to_owned(),
+            human: human.to_owned(),
+            zone: zone.to_owned(),
+        })
     }
 
     /// Parses the names that follow each node's address in a `nodes.conf`.
@@ -91,7 +103,7 @@ impl AnnouncedNames {
             let mut fields = rest.split(' ').next()?.split(',').skip(1);
             let host = fields.next()?;
             let human = fields.find_map(|field| field.strip_prefix("nodename="));
-            let names = AnnouncedNames::some((host, human.unwrap_or_default()))?;
+            let names = AnnouncedNames::some((host, human.unwrap_or_default(), ""))?;
             Some((id.parse().ok()?, Arc::new(names)))
         });
         names.collect()

@@ -1,4 +1,5 @@
-//! Enforces `maxclients` for new client and replica connections (§1.2).
+//! Enforces `maxclients` for new client and replica connections (§1.2), and `timeout` for idle
+//! clients.
 //!
 //! Each known peer counts as two connections towards the limit, even if its bus links are down. Bus
 //! links themselves are never rejected.
@@ -58,6 +59,24 @@ impl Node {
         } else {
             self.clients.send(ctx, client, Reply::Error(self.refusal().to_owned()), true);
             ctx.out.effects.push(Effect::CloseClient(client));
+        }
+    }
+
+    /// Closes the clients that have been idle for longer than `timeout`, except for those that are
+    /// waiting for the server to send something.
+    pub(crate) fn close_idle_clients(&mut self, ctx: &mut Ctx<'_>) {
+        let now = ctx.now.secs();
+        let idle = self.clients.iter().filter(|(link, client)| {
+            now - client.last_seen > self.config.idle_timeout
+                && client.block.is_none()
+                && !client.is_subscribed()
+                && !client.monitors
+                && self.replication.replica(*link).is_none()
+        });
+        for link in idle.map(|(link, _)| link).collect::<Vec<_>>() {
+            self.log(ctx, Level::Verbose, format_args!("Closing idle client"));
+            self.clients.remove(link);
+            ctx.out.effects.push(Effect::CloseClient(link));
         }
     }
 
@@ -143,7 +162,7 @@ mod tests {
         assert!(accepted.starts_with("Accepted 127.0.0.1:"), "{accepted}");
         assert_eq!(closed, "Client closed connection");
         assert_eq!(keys, "DB 0: 1 keys (0 volatile) in 4 slots HT.");
-        let clients = "1 clients connected (0 replicas), 2624000 bytes in use".to_owned();
+        let clients = "1 clients connected (0 replicas), 2624069 bytes in use".to_owned();
         assert!(logged(Level::Debug).contains(&clients));
     }
 

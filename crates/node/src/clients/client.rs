@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::clients::command::migrate::PendingMigrate;
-use crate::clients::command::{AclUsers, DEFAULT_USER, ScriptCache};
+use crate::clients::command::{AclUsers, DEFAULT_USER, MemoryLimit, ScriptCache};
 use crate::clients::pubsub::{self, Subscriptions};
 use crate::clients::slot_traffic::SlotTraffics;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
@@ -50,6 +50,8 @@ pub struct Clients {
     /// The invalidation table for client-side caching.
     pub(crate) tracked: TrackedKeys,
     pub(crate) scripts: ScriptCache,
+    /// The sizes of the keys, while `maxmemory` is enforced.
+    pub(crate) memory_limit: Option<Box<MemoryLimit>>,
     /// Blocked clients, in the order they blocked.
     pub(crate) waiting: Vec<LinkId>,
     /// The clients blocked on each key, in the order they blocked.
@@ -345,6 +347,9 @@ impl Clients {
     pub(crate) fn touch(&mut self, key: &[u8]) {
         if self.tracked.is_used() {
             self.tracked.note(key);
+        }
+        if let Some(limit) = &mut self.memory_limit {
+            limit.note(key);
         }
         if !self.blocked.is_empty() || !self.watchers.is_empty() {
             self.touch_watched_or_blocked(key);

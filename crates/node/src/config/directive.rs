@@ -53,10 +53,7 @@ impl Directive {
 
     pub(super) fn get(&self, config: &Config) -> String {
         match self.storage {
-            ValuePlace::Kept(default) => match config.kept.get(self.name) {
-                Some(text) => text.clone(),
-                None => default.to_owned(),
-            },
+            ValuePlace::Kept(default) => config.kept_text(self.name, default).to_owned(),
             ValuePlace::Field { get, .. } => get(config),
         }
     }

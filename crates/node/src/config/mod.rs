@@ -8,10 +8,13 @@
 //! from which the warnings about ignored directives are derived. Scenario files and `CONFIG SET`
 //! both go through [`Config::set`].
 
+mod change;
+mod databases;
 mod directive;
 mod migration;
 mod newer_directives;
 mod persistence;
+mod releases;
 pub mod rewrite;
 pub mod setting;
 mod support;
@@ -21,6 +24,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::LazyLock;
 
+pub(crate) use crate::config::change::ChangeError;
 pub use crate::config::directive::Directive;
 pub use crate::config::newer_directives::{LaterDirective, later};
 pub(crate) use crate::config::persistence::ShutdownFlags;
@@ -89,6 +93,10 @@ pub struct Config {
     /// The port that this replica reports to its master, or 0 to use `port`.
     pub replica_announce_port: u16,
     pub maxclients: u32,
+    /// `timeout`: the number of seconds after which an idle client is closed, or 0 for no limit.
+    pub idle_timeout: i64,
+    /// `maxmemory`, in bytes, or 0 for no limit.
+    pub maxmemory: u64,
     /// The slow log threshold in microseconds. A negative value disables the slow log.
     pub slowlog_log_slower_than: i64,
     pub slowlog_max_len: u64,
@@ -98,6 +106,8 @@ pub struct Config {
     pub keyspace_events: EventClass,
     /// The values of directives that have no typed field, stored as text.
     pub kept: BTreeMap<&'static str, String>,
+    /// The ignored directives that CONFIG SET accepts (see [`Config::allow_ignored`]).
+    pub warned_about: Vec<String>,
     /// The lines of the config file, as last read or rewritten.
     pub lines: Vec<String>,
     /// The simulated server version. This is not a directive.
@@ -145,12 +155,15 @@ impl Default for Config {
             replica_announce_ip: String::new(),
             replica_announce_port: 0,
             maxclients: 10_000,
+            idle_timeout: 0,
+            maxmemory: 0,
             slowlog_log_slower_than: 10_000,
             slowlog_max_len: 128,
             hz: 10,
             loglevel: Level::Notice,
             keyspace_events: EventClass::default(),
             kept: BTreeMap::new(),
+            warned_about: Vec::new(),
             lines: Vec::new(),
             version: Version::default(),
             defects: Defects::default(),
@@ -301,31 +314,63 @@ impl Config {
     }
 
     fn text_of(&self, later: &LaterDirective) -> String {
-        let name = later.old_name().unwrap_or(later.name);
-        self.kept.get(name).map_or(later.default, String::as_str).to_owned()
+        match later.old_name() {
+            Some(old_name) => self.get(old_name).unwrap_or_default(),
+            None => self.kept_text(later.name, later.default).to_owned(),
+        }
+    }
+
+    /// Returns the value of a directive that is stored as text, given the default from its table.
+    fn kept_text(&self, name: &str, default: &'static str) -> &str {
+        match self.kept.get(name) {
+            Some(text) => text,
+            None => releases::default_in(self.version.release(), name, default),
+        }
+    }
+
+    /// Returns true if the CONFIG command has a Redis 6.2 directive, unless it is obsolete.
+    fn is_visible(&self, directive: &Directive) -> bool {
+        !directive.hidden
+            || directive.name == "cluster-config-file"
+                && SHOWS_CLUSTER_CONFIG_FILE.is_in(self.version.release())
+    }
+
+    /// Iterates over the names and values of this version's TLS directives.
+    fn tls_directives(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let known =
+            releases::TLS.iter().filter(|(_, since, _)| since.is_in(self.version.release()));
+        known.map(|&(name, _, default)| (name, self.kept_text(name, default)))
+    }
+
+    /// Returns true if a real server would evict keys at its memory limit.
+    #[must_use]
+    pub fn evicts(&self) -> bool {
+        self.maxmemory != 0 && self.kept_text("maxmemory-policy", "noeviction") != "noeviction"
     }
 
     /// Returns the names and values of the directives that match a glob pattern, in `CONFIG GET`
     /// order.
     #[must_use]
     pub fn matching(&self, pattern: &[u8]) -> Vec<(&'static str, String)> {
-        let is_match = |name: &str| glob::matches_ignoring_case(pattern, name.as_bytes());
-        let shows_file = SHOWS_CLUSTER_CONFIG_FILE.is_in(self.version.release());
-        let hidden = newer_directives::hidden_in(self.version.release())
-            .filter(|later| later.name.as_bytes().eq_ignore_ascii_case(pattern));
-        let later = newer_directives::known_to(self.version.release())
-            .filter(|later| is_match(later.name))
-            .chain(hidden);
-        directives()
-            .filter(|directive| {
-                !directive.hidden || shows_file && directive.name == "cluster-config-file"
-            })
-            .filter(|directive| !self.is_removed(directive))
-            .flat_map(|directive| directive.names().map(move |name| (name, directive)))
-            .filter(|(name, _)| is_match(name))
-            .map(|(name, directive)| (name, directive.get(self)))
-            .chain(later.map(|later| (later.name, self.text_of(later))))
-            .collect()
+        let release = self.version.release();
+        let is_match = |name: &str, is_hidden: bool| {
+            let matches = glob::matches_ignoring_case(pattern, name.as_bytes());
+            let is_hidden = || is_hidden || releases::is_hidden(release, name);
+            matches
+                && !releases::is_obsolete(release, name)
+                && (name.as_bytes().eq_ignore_ascii_case(pattern) || !is_hidden())
+        };
+        let mut found = Vec::new();
+        for directive in directives().filter(|directive| self.is_visible(directive)) {
+            let names = directive.names().filter(|name| is_match(name, false));
+            found.extend(names.map(|name| (name, directive.get(self))));
+        }
+        let listed = newer_directives::known_to(release).filter(|it| is_match(it.name, false));
+        let hidden = newer_directives::hidden_in(release).filter(|it| is_match(it.name, true));
+        found.extend(listed.chain(hidden).map(|later| (later.name, self.text_of(later))));
+        let tls = self.tls_directives().filter(|(name, _)| is_match(name, false));
+        found.extend(tls.map(|(name, value)| (name, value.to_owned())));
+        found
     }
 }
 
@@ -343,8 +388,9 @@ pub fn find(name: &str) -> Option<&'static Directive> {
 
 /// Returns the error for a name that is not in the directive table.
 fn missing(name: &str) -> ConfigError {
-    match table::NOT_MODELLED.iter().find(|known| known.eq_ignore_ascii_case(name)) {
-        Some(&known) => ConfigError::NotModelled(known),
+    let mut known = table::NOT_MODELLED.into_iter().chain(releases::TLS.map(|(name, ..)| name));
+    match known.find(|known| known.eq_ignore_ascii_case(name)) {
+        Some(known) => ConfigError::NotModelled(known),
         None => ConfigError::Unknown(name.to_owned()),
     }
 }
@@ -390,10 +436,10 @@ mod tests {
     #[test]
     fn ignored_directives_are_stored_as_text() {
         let mut config = Config::default();
-        config.set("maxmemory", "100mb").unwrap();
+        config.set("proto-max-bulk-len", "100mb").unwrap();
         config.set("daemonize", "yes").unwrap();
         config.set("cluster-config-file", "nodes-7000.conf").unwrap();
-        assert_eq!(config.get("maxmemory").as_deref(), Some("104857600"));
+        assert_eq!(config.get("proto-max-bulk-len").as_deref(), Some("104857600"));
         assert_eq!(config.matching(b"daemon*"), [("daemonize", "yes".to_owned())]);
         assert_eq!(config.matching(b"cluster-config*"), []);
     }

@@ -5,12 +5,14 @@ use crate::config::persistence::SHUTDOWN_WORDS;
 use crate::config::setting::SettingKind;
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
-    ANNOUNCEMENTS, AOF_TAIL, BUFFERS, BUS_PORT, BUS_PROTECTION, CONFIG_SAVES, DATABASES, EVICTION,
-    EXPIRY, HEARTBEATS, LOADING, MIGRATION_LIMITS, REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
+    ANNOUNCEMENTS, AOF_TAIL, BUFFERS, BUS_PORT, BUS_PROTECTION, CLIENT_EVICTION, COLLATION,
+    CONFIG_SAVES, DATABASES, EXPIRY, HEARTBEATS, HISTORIES, IDEMPOTENCY, IDENTITY, LOADING,
+    LUA_API, MIGRATION_LIMITS, REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
 };
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
+const LOGS_JSON: Since = Since::valkey(9, 0);
 const SELECTS_SLOT_STATS: Since = Since::redis(8, 4);
 
 /// A directive added after Redis 6.2.
@@ -34,31 +36,73 @@ impl LaterDirective {
             "shutdown-on-sigint" | "shutdown-on-sigterm" => {
                 SettingKind::ShutdownOptions(SHUTDOWN_WORDS.get(release))
             }
-            "shutdown-timeout" | "repl-diskless-sync-max-replicas" => {
-                SettingKind::Integer(0, INT_MAX)
+            "events-per-io-thread"
+            | "min-io-threads-avoid-copy-reply"
+            | "min-string-size-avoid-copy-reply"
+            | "min-string-size-avoid-copy-reply-threaded"
+            | "repl-diskless-sync-max-replicas"
+            | "shutdown-timeout" => SettingKind::Integer(0, INT_MAX),
+            "cluster-manual-failover-timeout"
+            | "cluster-slot-migration-max-archived-tasks"
+            | "lookahead" => SettingKind::Integer(1, INT_MAX),
+            "active-defrag-cycle-us" => SettingKind::Integer(0, 100_000),
+            "array-slice-size" => SettingKind::Integer(256, 65_536),
+            "array-sparse-kmax" | "array-sparse-kmin" => SettingKind::Integer(0, 256),
+            "cluster-announce-client-port" | "cluster-announce-client-tls-port" | "rdma-port" => {
+                SettingKind::Integer(0, 65_535)
             }
-            "cluster-manual-failover-timeout" => SettingKind::Integer(1, INT_MAX),
-            "cluster-blacklist-ttl" => SettingKind::Integer(0, i64::MAX),
+            "cluster-compatibility-sample-ratio" => SettingKind::Integer(0, 100),
+            "cluster-message-gossip-perc" => SettingKind::Integer(1, 100),
+            "commandlog-reply-larger-than"
+            | "commandlog-request-larger-than"
+            | "rdma-completion-vector" => SettingKind::Integer(-1, i64::MAX),
+            "loading-process-events-interval-bytes" => SettingKind::Integer(1_024, INT_MAX),
+            "max-new-connections-per-cycle" | "max-new-tls-connections-per-cycle" => {
+                SettingKind::Integer(1, 1_000)
+            }
+            "prefetch-batch-max-size" => SettingKind::Integer(0, 128),
+            "slowlog-entry-max-argc" => SettingKind::Integer(2, INT_MAX),
+            "slowlog-entry-max-string-len" => SettingKind::Integer(1, i64::MAX),
+            "stream-idmp-duration" => SettingKind::Integer(1, 86_400),
+            "stream-idmp-maxsize" => SettingKind::Integer(1, 10_000),
+            "cluster-config-save-behavior" => SettingKind::Choice(&["sync", "best-effort"]),
+            "log-format" if LOGS_JSON.is_in(release) => {
+                SettingKind::Choice(&["legacy", "logfmt", "json"])
+            }
+            "log-format" => SettingKind::Choice(&["legacy", "logfmt"]),
+            "log-timestamp-format" => SettingKind::Choice(&["legacy", "iso8601", "milliseconds"]),
+            "propagation-error-behavior" => {
+                SettingKind::Choice(&["ignore", "panic", "panic-on-replicas"])
+            }
             "rdb-version-check" => SettingKind::Choice(&["strict", "relaxed"]),
             "enable-debug-command" | "enable-module-command" | "enable-protected-configs" => {
                 SettingKind::Choice(&["no", "yes", "local"])
             }
-            "aof-load-corrupt-tail-max-size"
-            | "cluster-link-sendbuf-limit"
-            | "hash-max-listpack-value"
-            | "replica-full-sync-buffer-limit"
-            | "set-max-listpack-value"
-            | "zset-max-listpack-value" => SettingKind::Bytes(0, i64::MAX),
-            // This is a size or a percentage.
-            "maxmemory-clients" => SettingKind::Text,
+            "cluster-link-sendbuf-limit" | "replica-full-sync-buffer-limit" => {
+                SettingKind::Bytes(0, i64::MAX)
+            }
+            // These are sizes, but also accept a percentage and -1, respectively.
+            "maxmemory-clients" | "slot-migration-max-failover-repl-bytes" => SettingKind::Text,
             _ => self.inferred_kind(),
         }
     }
 
-    /// Returns the Redis 6.2 directive of which this directive is a newer name.
+    /// Returns the directive of which this directive is a newer name.
     pub(super) fn old_name(&self) -> Option<&'static str> {
         match self.name {
             "busy-reply-threshold" => Some("lua-time-limit"),
+            "commandlog-execution-slower-than" => Some("slowlog-log-slower-than"),
+            "commandlog-slow-execution-max-len" => Some("slowlog-max-len"),
+            "hash-max-listpack-entries" => Some("hash-max-ziplist-entries"),
+            "hash-max-listpack-value" => Some("hash-max-ziplist-value"),
+            "list-max-listpack-size" => Some("list-max-ziplist-size"),
+            "zset-max-listpack-entries" => Some("zset-max-ziplist-entries"),
+            "zset-max-listpack-value" => Some("zset-max-ziplist-value"),
+            "aof-rewrite-cpulist" => Some("aof_rewrite_cpulist"),
+            "bgsave-cpulist" => Some("bgsave_cpulist"),
+            "bio-cpulist" => Some("bio_cpulist"),
+            "server-cpulist" => Some("server_cpulist"),
+            "lua-enable-insecure-api" => Some("lua-enable-deprecated-api"),
             "primaryauth" => Some("masterauth"),
             "primaryuser" => Some("masteruser"),
             _ => None,
@@ -71,7 +115,7 @@ impl LaterDirective {
             "yes" | "no" => SettingKind::YesNo,
             text => match text.parse::<i64>() {
                 Ok(1_048_576..) => SettingKind::Bytes(0, i64::MAX),
-                Ok(_) => SettingKind::Integer(i64::MIN, i64::MAX),
+                Ok(_) => SettingKind::Integer(0, i64::MAX),
                 Err(_) => SettingKind::Text,
             },
         }
@@ -88,6 +132,7 @@ macro_rules! later {
 
 const LISTED: &[LaterDirective] = later! {
     Since::redis(7, 0) => {
+        "aof-disable-auto-gc" = "no" => Irrelevant,
         "aof-timestamp-enabled" = "no" => Irrelevant,
         "appenddirname" = "appendonlydir" => Irrelevant,
         "bind-source-addr" = "" => TCP_OPTIONS,
@@ -105,7 +150,7 @@ const LISTED: &[LaterDirective] = later! {
         "latency-tracking" = "yes" => Irrelevant,
         "latency-tracking-info-percentiles" = "50 99 99.9" => Irrelevant,
         "list-max-listpack-size" = "-2" => Irrelevant,
-        "maxmemory-clients" = "0" => EVICTION,
+        "maxmemory-clients" = "0" => CLIENT_EVICTION,
         "propagation-error-behavior" = "ignore" => REPLICA_ERRORS,
         "repl-diskless-sync-max-replicas" = "0" => Modelled,
         "replica-ignore-disk-write-errors" = "no" => Irrelevant,
@@ -118,7 +163,7 @@ const LISTED: &[LaterDirective] = later! {
     }
     Since::redis(7, 2) => {
         "cluster-announce-human-nodename" = "" => Modelled,
-        "locale-collate" = "" => Irrelevant,
+        "locale-collate" = "" => COLLATION,
         "set-max-listpack-entries" = "128" => Irrelevant,
         "set-max-listpack-value" = "64" => Irrelevant,
     }
@@ -158,26 +203,26 @@ const LISTED: &[LaterDirective] = later! {
         "key-memory-histograms" = "no" => Irrelevant,
         "lookahead" = "16" => Irrelevant,
         "preload-file" = "" => LOADING,
-        "slowlog-entry-max-argc" = "32" => Irrelevant,
-        "slowlog-entry-max-string-len" = "128" => Irrelevant,
-        "stream-idmp-duration" = "100" => Irrelevant,
-        "stream-idmp-maxsize" = "100" => Irrelevant,
+        "slowlog-entry-max-argc" = "32" => HISTORIES,
+        "slowlog-entry-max-string-len" = "128" => HISTORIES,
+        "stream-idmp-duration" = "100" => IDEMPOTENCY,
+        "stream-idmp-maxsize" = "100" => IDEMPOTENCY,
     }
     Since::valkey(8, 1) => {
         "active-defrag-cycle-us" = "500" => Irrelevant,
-        "availability-zone" = "" => ANNOUNCEMENTS,
+        "availability-zone" = "" => Modelled,
         "cluster-announce-client-ipv4" = "" => ANNOUNCEMENTS,
         "cluster-announce-client-ipv6" = "" => ANNOUNCEMENTS,
         "cluster-blacklist-ttl" = "60" => Modelled,
         "cluster-manual-failover-timeout" = "5000" => Modelled,
-        "commandlog-execution-slower-than" = "10000" => Irrelevant,
+        "commandlog-execution-slower-than" = "10000" => Modelled,
         "commandlog-large-reply-max-len" = "128" => Irrelevant,
         "commandlog-large-request-max-len" = "128" => Irrelevant,
         "commandlog-reply-larger-than" = "1048576" => Irrelevant,
         "commandlog-request-larger-than" = "1048576" => Irrelevant,
-        "commandlog-slow-execution-max-len" = "128" => Irrelevant,
+        "commandlog-slow-execution-max-len" = "128" => Modelled,
         "dual-channel-replication-enabled" = "no" => SYNC_CHANNELS,
-        "extended-redis-compatibility" = "no" => Irrelevant,
+        "extended-redis-compatibility" = "no" => IDENTITY,
         "import-mode" = "no" => EXPIRY,
         "log-format" = "legacy" => Irrelevant,
         "log-timestamp-format" = "legacy" => Irrelevant,
@@ -195,7 +240,7 @@ const LISTED: &[LaterDirective] = later! {
         "cluster-announce-client-tls-port" = "0" => ANNOUNCEMENTS,
         "cluster-config-save-behavior" = "sync" => CONFIG_SAVES,
         "cluster-databases" = "1" => DATABASES,
-        "cluster-slot-migration-log-max-len" = "1000" => Irrelevant,
+        "cluster-slot-migration-log-max-len" = "1000" => HISTORIES,
         "hash-seed" = "" => Irrelevant,
         "mptcp" = "no" => TCP_OPTIONS,
         "repl-mptcp" = "no" => TCP_OPTIONS,
@@ -206,9 +251,8 @@ const LISTED: &[LaterDirective] = later! {
 /// The directives that `CONFIG GET` shows only when it is given their exact name.
 const HIDDEN: &[LaterDirective] = later! {
     Since::redis(7, 0) => {
-        "aof-disable-auto-gc" = "no" => Irrelevant,
         "loading-process-events-interval-bytes" = "2097152" => Irrelevant,
-        "lua-enable-deprecated-api" = "no" => Irrelevant,
+        "lua-enable-deprecated-api" = "no" => LUA_API,
     }
     Since::redis(7, 2) => {
         "cluster-ping-interval" = "0" => HEARTBEATS,
@@ -218,14 +262,14 @@ const HIDDEN: &[LaterDirective] = later! {
         "repl-rdb-channel" = "yes" => SYNC_CHANNELS,
     }
     Since::redis(8, 10) => {
-        "cluster-slot-migration-max-archived-tasks" = "32" => Irrelevant,
+        "cluster-slot-migration-max-archived-tasks" = "32" => HISTORIES,
         "cluster-slot-migration-sync-buffer-drain-timeout" = "60000" => MIGRATION_LIMITS,
     }
     Since::valkey(8, 1) => {
         "debug-context" = "" => Irrelevant,
         "enable-debug-assert" = "no" => Irrelevant,
         "events-per-io-thread" = "2" => Irrelevant,
-        "lua-enable-insecure-api" = "no" => Irrelevant,
+        "lua-enable-insecure-api" = "no" => LUA_API,
     }
     Since::valkey(9, 1) => {
         "cluster-message-gossip-perc" = "10" => HEARTBEATS,
@@ -265,7 +309,6 @@ mod tests {
             assert!(find(later.name).is_none(), "{}", later.name);
             let knows = |version: &&Version| later.since.is_in(version.release());
             let mut config = Config::of(*newest.iter().find(knows).unwrap());
-            assert_eq!(config.get(later.name).as_deref(), Some(later.default));
             config.set(later.name, later.default).unwrap();
             assert_eq!(config.get(later.name).as_deref(), Some(later.default), "{}", later.name);
         }

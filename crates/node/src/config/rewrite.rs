@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::config::setting::SettingKind;
-use crate::config::{Config, Directive, Mode, directives, find, newer_directives};
+use crate::config::{Config, Directive, Mode, directives, find, newer_directives, releases};
 use sim_store::text::number;
 use sim_store::text::quoted;
 
@@ -69,7 +69,8 @@ impl Config {
         for later in newer_directives::known_to(release).chain(newer_directives::hidden_in(release))
         {
             let value = self.text_of(later);
-            let must = value != later.default && later.old_name().is_none();
+            let default = releases::default_in(release, later.name, later.default);
+            let must = value != default && later.old_name().is_none();
             let value = if value.is_empty() { quoted(value.as_bytes()) } else { value };
             file.rewrite_option(later.name, vec![(format!("{} {value}", later.name), must)]);
         }

@@ -17,12 +17,17 @@ pub enum Support {
     Ignored(&'static str),
 }
 
-pub(super) const EVICTION: Support =
-    Ignored("memory use is not modelled, so nothing is evicted or rejected");
+pub(super) const CLIENT_EVICTION: Support = Ignored("clients are never evicted");
 pub(super) const BUFFERS: Support =
     Ignored("buffers have no size limit, so no connection is closed for exceeding one");
-pub(super) const IDLE_CONNECTIONS: Support =
-    Ignored("a server never closes an idle connection or sends keepalive probes");
+pub(super) const KEEPALIVE: Support = Ignored("a server never sends keepalive probes");
+pub(super) const LATENCY: Support = Ignored("latency events are never recorded");
+pub(super) const HISTORIES: Support = Ignored("this log has the default limits");
+pub(super) const TRACKING: Support = Ignored("the tracking table has no size limit");
+pub(super) const COLLATION: Support = Ignored("strings are always compared bytewise");
+pub(super) const IDENTITY: Support = Ignored("Valkey never reports itself as Redis");
+pub(super) const LUA_API: Support = Ignored("scripts always have the default set of functions");
+pub(super) const IDEMPOTENCY: Support = Ignored("streams have the default idempotency limits");
 pub(super) const TCP_OPTIONS: Support = Ignored("the options of server sockets are fixed");
 pub(super) const AOF_REWRITES: Support =
     Ignored("the append-only file is never rewritten automatically");
@@ -30,9 +35,7 @@ pub(super) const AOF_SYNC: Support = Ignored("the append-only file is synced dur
 pub(super) const AOF_TAIL: Support =
     Ignored("the append-only file never ends in a partial command");
 pub(super) const EXPIRY: Support = Ignored("each cron run deletes all expired keys");
-pub(super) const ACL: Support = Ignored(
-    "a server starts with only the default user, and new users get the default permissions",
-);
+pub(super) const ACL: Support = Ignored("a server starts with only the default user");
 pub(super) const SCRIPT_EFFECTS: Support =
     Ignored("scripts are always replicated by their effects");
 pub(super) const STREAM_NODES: Support =
@@ -63,14 +66,29 @@ impl Config {
     }
 
     /// Returns a description of the simulated behaviour if setting a directive to `value` would be
-    /// ignored. Returns `None` for the default value, and for a setting that this version rejects.
+    /// ignored. Returns `None` for the default value, for a value that selects the simulated
+    /// behaviour, and for a setting that this version rejects.
     #[must_use]
     pub fn ignores(&self, name: &str, value: &str) -> Option<&'static str> {
         let Ignored(behaviour) = self.support(name)? else { return None };
         let mut config = Config::of(self.version);
         let default = config.get(name);
         config.set(name, value).ok()?;
-        (config.get(name) != default).then_some(behaviour)
+        let (value, default) = config.get(name).zip(default)?;
+        (value != default && !is_simulated(name, &value, &default)).then_some(behaviour)
+    }
+}
+
+/// Returns true if a value turns off the feature that the simulation lacks.
+fn is_simulated(name: &str, value: &str, default: &str) -> bool {
+    match name.to_ascii_lowercase().as_str() {
+        "auto-aof-rewrite-percentage" | "tcp-keepalive" | "tracking-table-max-keys" => value == "0",
+        "client-output-buffer-limit" => {
+            let [own, usual] = [value, default].map(|text| text.split(' ').collect::<Vec<_>>());
+            let mut classes = own.chunks(4).zip(usual.chunks(4));
+            classes.all(|(own, usual)| own == usual || matches!(own, [_, "0", "0", _]))
+        }
+        _ => false,
     }
 }
 
@@ -119,9 +137,11 @@ mod tests {
     fn only_a_changed_value_of_an_ignored_directive_is_reported() {
         let config = Config::of(Version::named("valkey-9.1").unwrap());
         for (name, value, is_reported) in [
-            ("maxmemory", "1gb", true),
-            ("MaxMemory", "0mb", false),
-            ("maxmemory", "much", false),
+            ("proto-max-bulk-len", "1gb", true),
+            ("Proto-Max-Bulk-Len", "512mb", false),
+            ("proto-max-bulk-len", "much", false),
+            ("tcp-keepalive", "0", false),
+            ("client-output-buffer-limit", "pubsub 0 0 0", false),
             ("maxmemory-clients", "10%", true),
             ("client-output-buffer-limit", "replica 256mb 64mb 60", false),
             ("client-output-buffer-limit", "replica 1mb 0 0", true),

@@ -7,16 +7,12 @@ use crate::config::directive::{Directive, ValuePlace};
 use crate::config::setting::{AppendFsync, Setting, SettingKind, absolute, merge_limits, yes_no};
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
-    ACL, ANNOUNCEMENTS, AOF_REWRITES, AOF_SYNC, AOF_TAIL, BUFFERS, EVICTION, EXPIRY,
-    IDLE_CONNECTIONS, SCRIPT_EFFECTS, STREAM_NODES, TCP_OPTIONS,
+    ACL, ANNOUNCEMENTS, AOF_REWRITES, AOF_SYNC, AOF_TAIL, BUFFERS, EXPIRY, HISTORIES, KEEPALIVE,
+    LATENCY, SCRIPT_EFFECTS, STREAM_NODES, TCP_OPTIONS, TRACKING,
 };
 use crate::config::{Config, DisklessLoad, Mode};
 use sim_store::commands::EventClass;
-use sim_store::rules::{ByRelease, Since};
 use sim_store::text::log::Level;
-
-const DEFAULT_CHANNELS: ByRelease<&str> =
-    ByRelease("allchannels", &[(Since::redis(7, 0), "resetchannels")]);
 
 const MAX: i64 = i64::MAX;
 const INT_MAX: i64 = i32::MAX as i64;
@@ -229,20 +225,6 @@ fn directory(config: &Config) -> String {
     config.kept.get("dir").cloned().unwrap_or_else(|| "/data".to_owned())
 }
 
-/// The default of this directive changed in Redis 7.0.
-const ACL_PUBSUB_DEFAULT: Directive = Directive {
-    support: ACL,
-    ..special(
-        "acl-pubsub-default",
-        SettingKind::Choice(&["allchannels", "resetchannels"]),
-        |config| {
-            let default = DEFAULT_CHANNELS.get(config.version.release());
-            config.kept.get("acl-pubsub-default").map_or(default, String::as_str).to_owned()
-        },
-        |config, setting| _ = config.kept.insert("acl-pubsub-default", setting.to_string()),
-    )
-};
-
 const REPLICA_ANNOUNCE_IP: Directive = Directive {
     alias: Some("slave-announce-ip"),
     ..special(
@@ -262,38 +244,9 @@ const fn in_files(name: &'static str, default: &'static str) -> Directive {
     Directive { hidden: true, ..fixed(name, None, SettingKind::Text, default, Irrelevant) }
 }
 
-/// Directives that real servers accept but the simulator does not model: some file-only directives
-/// and all TLS options.
-pub(super) const NOT_MODELLED: [&str; 28] = [
-    "include",
-    "loadmodule",
-    "rename-command",
-    "sentinel",
-    "user",
-    "tls-auth-clients",
-    "tls-auth-clients-user",
-    "tls-auto-reload-interval",
-    "tls-ca-cert-dir",
-    "tls-ca-cert-file",
-    "tls-cert-file",
-    "tls-ciphers",
-    "tls-ciphersuites",
-    "tls-client-cert-file",
-    "tls-client-key-file",
-    "tls-client-key-file-pass",
-    "tls-cluster",
-    "tls-dh-params-file",
-    "tls-expected-peer-name",
-    "tls-key-file",
-    "tls-key-file-pass",
-    "tls-port",
-    "tls-prefer-server-ciphers",
-    "tls-protocols",
-    "tls-replication",
-    "tls-session-cache-size",
-    "tls-session-cache-timeout",
-    "tls-session-caching",
-];
+/// File-only directives that real servers accept but the simulator does not model.
+pub(super) const NOT_MODELLED: [&str; 5] =
+    ["include", "loadmodule", "rename-command", "sentinel", "user"];
 
 #[rustfmt::skip]
 pub(super) static DIRECTIVES: &[Directive] = &[
@@ -327,7 +280,7 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     kept("replica-lazy-flush", Some("slave-lazy-flush"), SettingKind::YesNo, "no", Irrelevant),
     flag!("replica-serve-stale-data", Some("slave-serve-stale-data"), replica_serve_stale_data),
     flag!("replica-read-only", Some("slave-read-only"), replica_read_only),
-    kept("replica-ignore-maxmemory", Some("slave-ignore-maxmemory"), SettingKind::YesNo, "yes", Irrelevant),
+    kept("replica-ignore-maxmemory", Some("slave-ignore-maxmemory"), SettingKind::YesNo, "yes", Modelled),
     kept("jemalloc-bg-thread", None, SettingKind::YesNo, "yes", Irrelevant),
     kept("activedefrag", None, SettingKind::No, "no", Irrelevant),
     fixed("syslog-enabled", None, SettingKind::YesNo, "no", Irrelevant),
@@ -361,10 +314,10 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     fixed("syslog-facility", None, SettingKind::Choice(&["user", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"]), "local0", Irrelevant),
     DISKLESS_LOAD,
     LOG_LEVEL,
-    kept("maxmemory-policy", None, SettingKind::Choice(&["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"]), "noeviction", Irrelevant),
+    kept("maxmemory-policy", None, SettingKind::Choice(&["volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru", "allkeys-lfu", "allkeys-random", "noeviction"]), "noeviction", Modelled),
     APPEND_FSYNC,
     kept("oom-score-adj", None, SettingKind::Choice(&["no", "yes", "relative", "absolute"]), "no", Irrelevant),
-    ACL_PUBSUB_DEFAULT,
+    kept("acl-pubsub-default", None, SettingKind::Choice(&["allchannels", "resetchannels"]), "allchannels", Modelled),
     kept("sanitize-dump-payload", None, SettingKind::Choice(&["no", "yes", "clients"]), "no", Irrelevant),
     fixed("databases", None, SettingKind::Integer(1, INT_MAX), "16", Irrelevant),
     number!("port", None, SettingKind::Integer(0, 65535), port),
@@ -372,7 +325,7 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     kept("auto-aof-rewrite-percentage", None, SettingKind::Integer(0, INT_MAX), "100", AOF_REWRITES),
     number!("cluster-replica-validity-factor", Some("cluster-slave-validity-factor"), SettingKind::Integer(0, INT_MAX), replica_validity_factor),
     kept("list-max-ziplist-size", None, SettingKind::Integer(INT_MIN, INT_MAX), "-2", Irrelevant),
-    kept("tcp-keepalive", None, SettingKind::Integer(0, INT_MAX), "300", IDLE_CONNECTIONS),
+    kept("tcp-keepalive", None, SettingKind::Integer(0, INT_MAX), "300", KEEPALIVE),
     number!("cluster-migration-barrier", None, SettingKind::Integer(0, INT_MAX), migration_barrier),
     kept("active-defrag-cycle-min", None, SettingKind::Integer(1, 99), "1", Irrelevant),
     kept("active-defrag-cycle-max", None, SettingKind::Integer(1, 99), "25", Irrelevant),
@@ -384,7 +337,7 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     number!("repl-diskless-sync-delay", None, SettingKind::Integer(0, INT_MAX), repl_diskless_sync_delay),
     kept("maxmemory-samples", None, SettingKind::Integer(1, INT_MAX), "5", Irrelevant),
     kept("maxmemory-eviction-tenacity", None, SettingKind::Integer(0, 100), "10", Irrelevant),
-    kept("timeout", None, SettingKind::Integer(0, INT_MAX), "0", IDLE_CONNECTIONS),
+    number!("timeout", None, SettingKind::Integer(0, INT_MAX), idle_timeout),
     number!("replica-announce-port", Some("slave-announce-port"), SettingKind::Integer(0, 65535), replica_announce_port),
     fixed("tcp-backlog", None, SettingKind::Integer(0, INT_MAX), "511", Irrelevant),
     number!("cluster-announce-bus-port", None, SettingKind::Integer(0, 65535), announce_bus_port),
@@ -402,15 +355,15 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     number!("maxclients", None, SettingKind::Integer(1, UINT_MAX), maxclients),
     kept("active-defrag-max-scan-fields", None, SettingKind::Integer(1, MAX), "1000", Irrelevant),
     number!("slowlog-max-len", None, SettingKind::Integer(0, MAX), slowlog_max_len),
-    kept("acllog-max-len", None, SettingKind::Integer(0, MAX), "128", Irrelevant),
+    kept("acllog-max-len", None, SettingKind::Integer(0, MAX), "128", HISTORIES),
     kept("lua-time-limit", None, SettingKind::Integer(0, MAX), "5000", Modelled),
     number!("cluster-node-timeout", None, SettingKind::Integer(0, MAX), node_timeout.0),
     number!("slowlog-log-slower-than", None, SettingKind::Integer(-1, MAX), slowlog_log_slower_than),
-    kept("latency-monitor-threshold", None, SettingKind::Integer(0, MAX), "0", Irrelevant),
+    kept("latency-monitor-threshold", None, SettingKind::Integer(0, MAX), "0", LATENCY),
     kept("proto-max-bulk-len", None, SettingKind::Bytes(1 << 20, MAX), "536870912", BUFFERS),
     kept("stream-node-max-entries", None, SettingKind::Integer(0, MAX), "100", STREAM_NODES),
     number!("repl-backlog-size", None, SettingKind::Bytes(1, MAX), repl_backlog_size),
-    kept("maxmemory", None, SettingKind::Bytes(0, MAX), "0", EVICTION),
+    number!("maxmemory", None, SettingKind::Bytes(0, MAX), maxmemory),
     kept("hash-max-ziplist-entries", None, SettingKind::Integer(0, MAX), "512", Irrelevant),
     kept("set-max-intset-entries", None, SettingKind::Integer(0, MAX), "512", Irrelevant),
     kept("zset-max-ziplist-entries", None, SettingKind::Integer(0, MAX), "128", Irrelevant),
@@ -419,7 +372,7 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     kept("stream-node-max-bytes", None, SettingKind::Bytes(0, MAX), "4096", STREAM_NODES),
     kept("zset-max-ziplist-value", None, SettingKind::Bytes(0, MAX), "64", Irrelevant),
     kept("hll-sparse-max-bytes", None, SettingKind::Bytes(0, MAX), "3000", Irrelevant),
-    kept("tracking-table-max-keys", None, SettingKind::Integer(0, MAX), "1000000", Irrelevant),
+    kept("tracking-table-max-keys", None, SettingKind::Integer(0, MAX), "1000000", TRACKING),
     kept("client-query-buffer-limit", None, SettingKind::Bytes(1 << 20, MAX), "1073741824", BUFFERS),
     number!("repl-backlog-ttl", None, SettingKind::Integer(0, MAX), repl_backlog_ttl),
     kept("auto-aof-rewrite-min-size", None, SettingKind::Bytes(0, MAX), "67108864", AOF_REWRITES),

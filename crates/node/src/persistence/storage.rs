@@ -272,6 +272,7 @@ impl Node {
     pub(crate) fn empty_keys(&mut self) -> usize {
         self.touch_watched_keys();
         self.clients.tracked.note_flush();
+        self.clients.memory_limit = None;
         self.keys.clear()
     }
 

@@ -150,6 +150,7 @@ impl Node {
     fn is_idle(&mut self) -> bool {
         !self.bus.manual_failover.in_progress()
             && self.clients.is_idle()
+            && (self.config.idle_timeout == 0 || self.clients.is_empty())
             && self.slot_migration.is_idle()
             && self.is_storage_idle()
             && (self.bus.is_master() || self.is_idle_replica())

@@ -49,13 +49,15 @@ pub struct Extensions {
     pub names: Option<Arc<AnnouncedNames>>,
 }
 
-/// A node's announced hostname and human-readable name. Either may be empty.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// A node's announced hostname, human-readable name and availability zone. Each may be empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AnnouncedNames {
     /// The value of `cluster-announce-hostname`.
     pub host: String,
     /// The value of `cluster-announce-human-nodename`.
     pub human: String,
+    /// The value of `availability-zone`. It is not saved, and not sent to real servers.
+    pub zone: String,
 }
 
 /// The compact entries of a gossip section.

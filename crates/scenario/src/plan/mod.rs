@@ -295,6 +295,7 @@ fn assemble(
     let (about_commands, unmodelled) = newer_commands::commands(&plan);
     plan.notes.extend(about_commands);
     plan.notes.extend(plan.incompatible_replicas());
+    plan.allow_ignored_settings();
     mistakes.extend(unmodelled);
     (plan, mistakes)
 }

@@ -1,5 +1,7 @@
 //! Warnings about settings with which a simulated cluster may not do what the user expects.
 
+use std::collections::BTreeSet;
+
 use crate::plan::Plan;
 use crate::plan::newer_commands::sent;
 use crate::source::ByteSpan;
@@ -13,12 +15,13 @@ impl Plan {
     #[must_use]
     pub fn ignored_directives(&self) -> Vec<String> {
         let configs = self.distinct_versions();
+        let evicts = self.nodes.iter().any(|node| node.config.evicts());
         let mut warnings = Vec::new();
         let mut check = |name: &str, value: &str, span: &ByteSpan| {
-            let Some(behaviour) = configs.iter().find_map(|config| config.ignores(name, value))
-            else {
-                return;
-            };
+            let is_eviction = evicts && name.eq_ignore_ascii_case("maxmemory");
+            let ignored = configs.iter().find_map(|config| config.ignores(name, value));
+            let eviction = is_eviction.then_some("keys are never evicted");
+            let Some(behaviour) = ignored.or(eviction) else { return };
             let (place, name) = (self.source.location(span.start), name.to_ascii_lowercase());
             let warning = format!(
                 "{}:{}: `{name}` has no effect in the simulation: {behaviour}",
@@ -34,15 +37,39 @@ impl Plan {
             let value = directive.value.value.replace("{port}", "1");
             check(&directive.name.value, &value, &directive.name.span);
         }
+        for ([name, value], span) in self.settings_of_steps() {
+            check(&name, &value, span);
+        }
+        warnings
+    }
+
+    /// Makes the nodes accept the ignored directives that steps set. These have a warning, so they
+    /// need not fail the run.
+    pub(super) fn allow_ignored_settings(&mut self) {
+        let mut settings = self.settings_of_steps();
+        if settings.is_empty() {
+            return;
+        }
+        let configs = self.distinct_versions();
+        settings.retain(|([name, value], _)| {
+            configs.iter().any(|it| it.ignores(name, value).is_some())
+        });
+        let names: BTreeSet<String> = settings.into_iter().map(|([name, _], _)| name).collect();
+        for node in &mut self.nodes {
+            names.iter().for_each(|name| node.config.allow_ignored(name));
+        }
+    }
+
+    /// Returns the name, value and location of each setting in a CONFIG SET step.
+    fn settings_of_steps(&self) -> Vec<([String; 2], &ByteSpan)> {
+        let mut found = Vec::new();
         for step in &self.steps {
             let commands = sent(&step.step, &self.roster).into_iter().map(|(_, words)| words);
             for words in commands.chain(called(&step.step)) {
-                for [name, value] in settings(&words) {
-                    check(name, value, &step.span);
-                }
+                found.extend(settings(&words).iter().map(|pair| (pair.clone(), &step.span)));
             }
         }
-        warnings
+        found
     }
 
     /// Returns a warning for each retired version rule that a node enables.

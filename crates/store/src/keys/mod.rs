@@ -3,6 +3,7 @@
 //! This module covers values, expiry and serialised sizes. It has no dependency on clients or other
 //! nodes.
 
+pub mod allocated;
 pub mod chunked_vec;
 pub mod digest;
 pub mod dump;

@@ -147,7 +147,8 @@ impl ScriptRun {
     /// releases prefix it with `ERR`.
     fn refusal(&self, lua: &Lua, text: &str) -> String {
         if STRUCTURED_ERRORS.is_in(self.release) {
-            return format!("ERR {text}");
+            // A leading hyphen marks a message that has its own error code.
+            return text.strip_prefix('-').map_or_else(|| format!("ERR {text}"), str::to_owned);
         }
         let location = lua.inspect_stack(1, |frame| {
             let line = frame.current_line().map_or(-1, |line| line as i64);

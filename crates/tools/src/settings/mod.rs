@@ -58,7 +58,14 @@ pub fn non_default(config: &Config) -> Directives {
         Some(directive) => directive.is_modelled() && directive.name == name,
         None => config::later(name).is_some_and(|it| it.support == config::Support::Modelled),
     };
-    let changed = config.matching(b"*").into_iter().filter(|(name, value)| {
+    // In later versions, the pattern `*` does not match the two delays.
+    let mut all = config.matching(b"*");
+    for name in ["rdb-key-save-delay", "key-load-delay"] {
+        if all.iter().all(|(listed, _)| *listed != name) {
+            all.extend(config.matching(name.as_bytes()));
+        }
+    }
+    let changed = all.into_iter().filter(|(name, value)| {
         is_modelled(name) && !PER_NODE.contains(name) && defaults.get(name).as_ref() != Some(value)
     });
     Directives(changed.map(|(name, value)| Directive::new(name, value)).collect())

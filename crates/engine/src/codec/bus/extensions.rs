@@ -66,7 +66,7 @@ pub(super) fn read(
     ids: &mut Ids,
 ) -> Result<Extensions, WireError> {
     let mut found = Extensions::default();
-    let mut names = AnnouncedNames { host: String::new(), human: String::new() };
+    let mut names = AnnouncedNames::default();
     for _ in 0..count {
         let (length, kind, _unused) = (input.u32()? as usize, input.u16()?, input.u16()?);
         let length = length.checked_sub(HEAD_BYTES).ok_or(WireError::Malformed)?;

@@ -164,7 +164,7 @@ fn extensions_round_trip() {
     let [sender, founder, forgotten] =
         ["a", "b", "c"].map(|digit| ids.intern(digit.repeat(40).parse().unwrap()));
     let mut packet = PacketPool::default().take(MessageType::Ping, sender);
-    let names = AnnouncedNames { host: "a.example".to_owned(), human: String::new() };
+    let names = AnnouncedNames { host: "a.example".to_owned(), ..AnnouncedNames::default() };
     packet.gossip.extensions = Extensions {
         shard: Some(founder),
         forgotten: vec![(forgotten, 60)],

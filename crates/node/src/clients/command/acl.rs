@@ -317,8 +317,15 @@ fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::err("Usernames can't contain spaces or null characters"));
     }
     let known = call.node.clients.acl.users.get(name).cloned();
-    let mut user = known.unwrap_or_else(|| AclUser::new(release));
+    // Both values of `acl-pubsub-default` are also ACL rules.
+    let channels = call.node.config.get("acl-pubsub-default").unwrap_or_default().into_bytes();
+    let mut words = Vec::from_iter(known.is_none().then_some(&channels));
     for word in &call.args[3..] {
+        words.push(word);
+        words.extend(word.eq_ignore_ascii_case(b"reset").then_some(&channels));
+    }
+    let mut user = known.unwrap_or_else(|| AclUser::new(release));
+    for word in words {
         user.change(word, release).map_err(|reason| {
             let word = text(word);
             CommandError::err(format_args!("Error in ACL SETUSER modifier '{word}': {reason}"))

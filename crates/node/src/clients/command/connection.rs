@@ -106,7 +106,9 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("role", Reply::bulk(role)),
         ("modules", Reply::Array(modules(call.release()))),
     ];
-    Ok(Reply::map(fields))
+    let zone = call.node.config.kept.get("availability-zone").filter(|zone| !zone.is_empty());
+    let zone = zone.map(|zone| ("availability_zone", Reply::bulk(zone)));
+    Ok(Reply::map(fields.into_iter().chain(zone)))
 }
 
 /// Returns the built-in modules that HELLO lists.

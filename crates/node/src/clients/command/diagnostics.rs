@@ -3,7 +3,6 @@
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::{CommandCall, CommandError};
-use crate::clients::info;
 use sim_store::keys::keyspace::Value;
 use sim_store::keys::rdb;
 use sim_store::resp3::Reply;
@@ -37,9 +36,10 @@ pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// Implements MEMORY STATS. Only the key count is real; the other fields are placeholders.
+/// Implements MEMORY STATS. The totals are estimates, and the other sizes are placeholders.
 fn statistics(call: &CommandCall<'_, '_>) -> Reply {
-    let (used, keys) = (info::USED_MEMORY as i64, call.node.keys.len() as i64);
+    let (used, keys) = (call.node.used_memory() as i64, call.node.keys.len() as i64);
+    let dataset = call.node.dataset_memory() as i64;
     let number = Reply::Int;
     let ratio = |text: &str| Reply::Double(text.to_owned());
     let database = vec![
@@ -51,7 +51,7 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
     let mut fields = vec![
         ("peak.allocated", number(used)),
         ("total.allocated", number(used)),
-        ("startup.allocated", number(used)),
+        ("startup.allocated", number(used - dataset)),
         ("replication.backlog", number(0)),
         ("clients.slaves", number(0)),
         ("clients.normal", number(0)),
@@ -62,10 +62,10 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
         fields.push(("db.0", Reply::Map(database)));
     }
     fields.extend([
-        ("overhead.total", number(used)),
+        ("overhead.total", number(used - dataset)),
         ("keys.count", number(keys)),
-        ("keys.bytes-per-key", number(0)),
-        ("dataset.bytes", number(0)),
+        ("keys.bytes-per-key", number(dataset / keys.max(1))),
+        ("dataset.bytes", number(dataset)),
         ("dataset.percentage", ratio("0")),
         ("peak.percentage", ratio("100")),
         ("allocator.allocated", number(used)),

@@ -11,6 +11,7 @@ mod catalog;
 mod client_line;
 pub(crate) mod client_list;
 mod cluster;
+mod config;
 mod connection;
 mod db;
 mod debug;
@@ -19,6 +20,7 @@ mod flush;
 mod function;
 mod help;
 mod lookup;
+mod maxmemory;
 mod memory_demand;
 pub(crate) mod migrate;
 mod monitor;
@@ -48,6 +50,7 @@ pub(crate) use client_list::{client_address, ephemeral_port};
 pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
 pub(crate) use lookup::{baseline, known};
 pub use lookup::{is_later_and_not_modelled, is_modelled, is_query, later, names, spec_of};
+pub(crate) use maxmemory::MemoryLimit;
 pub use migrate::call_done;
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::{ScriptCache, declares_writes as script_declares_writes};
@@ -211,6 +214,11 @@ fn check(
             transaction::redirected(node, client, spec, error)
         })?;
     }
+    if node.config.maxmemory != 0
+        && let Err(error) = maxmemory::check(node, client, flags, spec, args)
+    {
+        return Err(reject(node, client, Some(spec), error));
+    }
     let traits = transaction::traits(node, client, spec);
     if let Err(error) = check_role(node, client, flags, spec, args, traits) {
         return Err(reject(node, client, Some(spec), error));
@@ -369,6 +377,9 @@ pub fn shutdown(node: &mut Node, ctx: &mut Ctx<'_>) {
 #[inline]
 pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     let now = ctx.now.millis();
+    if node.config.idle_timeout != 0 {
+        node.close_idle_clients(ctx);
+    }
     blocking::redirect(node, ctx);
     node.active_expire(ctx);
     node.storage_cron(ctx);

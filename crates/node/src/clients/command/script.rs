@@ -146,7 +146,17 @@ fn run_eval(
 /// Returns true if the command runs a script whose declared flags allow writes. Such a command is
 /// redirected like any other write (`getCommandFlags`).
 pub(crate) fn declares_writes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
-    let Some(argument) = args.get(1) else { return false };
+    declared_flags(node, spec, args).is_some_and(|flags| !flags.no_writes)
+}
+
+/// Returns true if the command runs a script whose declared flags prevent it from starting when
+/// `maxmemory` is exceeded.
+pub(super) fn declares_allocations(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
+    declared_flags(node, spec, args).is_some_and(|flags| !flags.no_writes && !flags.allows_oom)
+}
+
+fn declared_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> Option<shebang::ScriptFlags> {
+    let argument = args.get(1)?;
     let of_text = |text: &[u8]| shebang::read(text, node.config.version.release()).ok();
     let name = || String::from_utf8_lossy(argument);
     let flags = match spec.name.trim_end_matches("_ro") {
@@ -158,7 +168,7 @@ pub(crate) fn declares_writes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> boo
         "fcall" => node.keys.libraries.find(&name()).map(|(_, it)| shebang::of_function(it)),
         _ => None,
     };
-    flags.is_some_and(|flags| flags.are_declared && !flags.no_writes)
+    flags.filter(|flags| flags.are_declared)
 }
 
 fn unknown(release: Release) -> CommandError {

@@ -1,29 +1,17 @@
-//! Server commands: INFO, CONFIG, COMMAND and the persistence commands (§11.15).
-
-use std::collections::BTreeSet;
+//! Server commands: INFO, COMMAND and the persistence commands (§11.15).
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::spec::CommandFlags;
 use crate::clients::command::{CommandCall, CommandError, Spec, catalog, lookup};
 use crate::clients::info;
-use crate::clients::stats::ServerCounters;
-use crate::config::{self, Config, ConfigError, setting::Mismatch};
 use crate::persistence::child::Started;
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
-use sim_store::text::log::Level;
 
 const INFO_TAKES_SEVERAL_SECTIONS: Since = Since::redis(7, 0);
-const CONFIG_TAKES_SEVERAL_DIRECTIVES: Since = Since::redis(7, 0);
-const RESIZE_KEEPS_BACKLOG: Since = Since::redis(7, 0);
-const REWORDED_CONFIG_ERRORS: Since = Since::redis(7, 0);
 const GETKEYS_ACCEPTS_BARE_COMMAND: Since = Since::redis(7, 2);
-const SLOT_STATS_TRACK_MEMORY: Since = Since::redis(8, 4);
 const HAS_ARRAYS: Since = Since::redis(8, 8);
-
-/// The minimum backlog size that CONFIG SET allows, in bytes.
-const SMALLEST_BACKLOG: u64 = 16 << 10;
 
 pub(super) fn time(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let now = call.ctx.now.0;
@@ -43,130 +31,6 @@ pub(super) fn info(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
         _ => Err(CommandError::SYNTAX),
     }
-}
-
-/// Implements `CONFIG GET|SET|RESETSTAT|REWRITE`.
-pub(super) fn config(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let takes_several = CONFIG_TAKES_SEVERAL_DIRECTIVES.is_in(call.release());
-    let takes = |count: usize, least: usize| count == least || count > least && takes_several;
-    match call.args {
-        [_, _] if call.is(1, "help") => Ok(call.help()),
-        [_, _, patterns @ ..] if call.is(1, "get") && takes(patterns.len(), 1) => {
-            Ok(config_get(call, patterns))
-        }
-        [_, _, pairs @ ..] if call.is(1, "set") && takes(pairs.len(), 2) => config_set(call, pairs),
-        [_, _] if call.is(1, "resetstat") => {
-            call.node.server.stats = ServerCounters::since(call.now());
-            call.node.clients.slot_traffic.clear();
-            Ok(Reply::ok())
-        }
-        [_, _] if call.is(1, "rewrite") => {
-            call.node.config.lines = call.node.config.rewritten();
-            call.node.server.config_file = call.node.config.clone();
-            let done = format_args!("CONFIG REWRITE executed with success.");
-            call.node.log(call.ctx, Level::Warning, done);
-            Ok(Reply::ok())
-        }
-        _ => Err(call.unknown_subcommand()),
-    }
-}
-
-fn config_get(call: &CommandCall<'_, '_>, patterns: &[Vec<u8>]) -> Reply {
-    let mut seen = BTreeSet::new();
-    let matches = patterns.iter().flat_map(|pattern| call.node.config.matching(pattern));
-    let pairs: Vec<_> = matches.filter(|(name, _)| seen.insert(*name)).collect();
-    let both = pairs.iter().any(|(name, _)| *name == "slaveof");
-    let pairs = pairs.into_iter().filter(|(name, _)| !(both && *name == "replicaof"));
-    let pairs = pairs.flat_map(|(name, value)| {
-        // Cluster mode does not use the `replicaof` setting, but CONFIG GET still reports the
-        // current master (A.5).
-        let master =
-            call.node.replication.master.filter(|_| matches!(name, "slaveof" | "replicaof"));
-        let value = master.map_or(value, |to| format!("{} {}", to.ip_text(), to.port));
-        [Reply::bulk(name), Reply::bulk(value)]
-    });
-    Reply::Map(pairs.collect())
-}
-
-/// Implements CONFIG SET, which applies either all of its settings or none.
-fn config_set(call: &mut CommandCall<'_, '_>, words: &[Vec<u8>]) -> CommandResult {
-    let (pairs, []) = words.as_chunks::<2>() else { return Err(CommandError::SYNTAX) };
-    let (mut changed, mut seen) = (call.node.config.clone(), BTreeSet::new());
-    for [name, value] in pairs {
-        change_directive(call, &mut changed, &mut seen, &text(name), &text(value))?;
-    }
-    let (node, ctx) = (&mut *call.node, &mut *call.ctx);
-    if changed.repl_backlog_size != node.config.repl_backlog_size {
-        // Only CONFIG SET enforces the minimum; the config file may set a smaller size (§1.2).
-        changed.repl_backlog_size = changed.repl_backlog_size.max(SMALLEST_BACKLOG);
-    }
-    let old = std::mem::replace(&mut node.config, changed);
-    let size = node.config.repl_backlog_size;
-    if size != old.repl_backlog_size {
-        match RESIZE_KEEPS_BACKLOG.is_in(old.version.release()) {
-            true => node.replication.history.set_backlog_size(size),
-            false => node.replication.history.resize(size),
-        }
-    }
-    if seen.contains("requirepass") {
-        node.clients.acl.set_password(&node.config.get("requirepass").unwrap_or_default());
-    }
-    node.raise_open_files(ctx);
-    node.count_good_replicas();
-    match (old.appendonly, node.config.appendonly) {
-        (false, true) => node.start_append_only(ctx),
-        (true, false) => node.stop_append_only(ctx),
-        _ => {}
-    }
-    Ok(Reply::ok())
-}
-
-/// Validates one setting of CONFIG SET and stores it in `changed`. `seen` holds the directives that
-/// the command has already set.
-fn change_directive(
-    call: &CommandCall<'_, '_>,
-    changed: &mut Config,
-    seen: &mut BTreeSet<&'static str>,
-    name: &str,
-    value: &str,
-) -> Result<(), CommandError> {
-    let release = call.node.config.version.release();
-    let later = config::later(name).filter(|later| later.since.is_in(release)).map(|it| it.name);
-    let known = config::find(name).filter(|it| !it.fixed).map(|it| it.name);
-    let Some(directive) = known.or(later) else {
-        return Err(CommandError::err(match REWORDED_CONFIG_ERRORS.is_in(release) {
-            true => format!("Unknown option or number of arguments for CONFIG SET - '{name}'"),
-            false => format!("Unsupported CONFIG parameter: {name}"),
-        }));
-    };
-    let invalid = |reason: &str| {
-        CommandError::err(match REWORDED_CONFIG_ERRORS.is_in(release) {
-            true => {
-                format!("CONFIG SET failed (possibly related to argument '{name}'){reason}")
-            }
-            false => format!("Invalid argument '{value}' for CONFIG SET '{name}'{reason}"),
-        })
-    };
-    if !seen.insert(directive) {
-        return Err(invalid(" - duplicate parameter"));
-    }
-    changed.set(directive, value).map_err(|error| match error {
-        ConfigError::Value { mismatch: Mismatch::Said(reason), .. } => {
-            invalid(&format!(" - {reason}"))
-        }
-        _ => invalid(""),
-    })?;
-    if directive == "dir" && changed.get("dir") != call.node.config.get("dir") {
-        return Err(CommandError::fixed("ERR Changing directory: No such file or directory"));
-    }
-    let wants_memory = directive == "cluster-slot-stats-enabled" && value == "yes";
-    if wants_memory && SLOT_STATS_TRACK_MEMORY.is_in(release) {
-        return Err(invalid(" - memory tracking cannot be enabled at runtime"));
-    }
-    if changed.port != call.node.config.port {
-        return Err(invalid(" - Unable to listen on this port. Check server logs."));
-    }
-    Ok(())
 }
 
 /// Implements `COMMAND [COUNT|INFO name …|GETKEYS command …]`.
@@ -321,37 +185,4 @@ pub(super) fn bgrewriteaof(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 pub(super) fn lastsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Int(call.node.server.storage.last_save))
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::lab::Lab;
-    use sim_store::resp::Reply;
-
-    fn get(lab: &mut Lab, node: usize, pattern: &str) -> Vec<String> {
-        let Reply::Array(pairs) = lab.ask(node, &format!("CONFIG GET {pattern}")) else {
-            panic!("expected an array")
-        };
-        pairs.iter().map(|word| word.text().unwrap().to_owned()).collect()
-    }
-
-    #[test]
-    fn config_set_enforces_minimum_backlog_1_2() {
-        let mut lab = Lab::alone(1);
-        lab.ask(0, "CONFIG SET repl-backlog-size 100");
-        assert_eq!(get(&mut lab, 0, "repl-backlog-size")[1], "16384");
-        lab.ask(0, "CONFIG SET repl-backlog-size 20kb");
-        assert_eq!(get(&mut lab, 0, "repl-backlog-size")[1], "20480");
-    }
-
-    #[test]
-    fn config_get_shows_master_under_both_names_a5() {
-        let mut lab = Lab::formed(1, 1, 2_000);
-        lab.run(2_000);
-        for name in ["replicaof", "slaveof"] {
-            assert_eq!(get(&mut lab, 1, name), [name, "10.0.0.1 7000"]);
-        }
-        let all = get(&mut lab, 1, "*");
-        assert!(all.contains(&"slaveof".to_owned()) && !all.contains(&"replicaof".to_owned()));
-    }
 }

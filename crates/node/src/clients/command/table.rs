@@ -14,8 +14,9 @@ use crate::clients::command::spec::KeySearch::{
 use crate::clients::command::spec::bits::*;
 use crate::clients::command::spec::{Spec, V6_2, command, modelled, name_only, not_modelled};
 use crate::clients::command::{
-    acl, cluster, connection, debug, diagnostics, flush, function, migrate, monitor, publish,
-    replicate, script, server, shard_channels, shutdown, slowlog, standalone, transaction, wait,
+    acl, cluster, config, connection, debug, diagnostics, flush, function, migrate, monitor,
+    publish, replicate, script, server, shard_channels, shutdown, slowlog, standalone, transaction,
+    wait,
 };
 use sim_store::commands::Direction::{Forward, Reverse};
 use sim_store::commands::geo::GeoForm;
@@ -400,7 +401,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
             modelled(V6_2, &["command|count", "command|getkeys", "command|help", "command|info"]),
             modelled(V7_0, &["command|docs", "command|getkeysandflags", "command|list"]),
         ]),
-    command("config", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(server::config))
+    command("config", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(config::config))
         .with_queries(&["get", "help"])
         .with_subcommands(&[
             modelled(V6_2, &["config|get", "config|help", "config|resetstat", "config|rewrite", "config|set"]),

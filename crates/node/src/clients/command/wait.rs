@@ -65,6 +65,7 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
             node.clients.waiting.push(link);
             continue;
         }
+        state(node, link, ctx).last_seen = ctx.now.secs();
         match node.clients.unblock(link) {
             Some(Block::Paused(args)) => process(node, link, &args, ctx),
             Some(Block::Wait { .. }) => end_wait(node, link, Reply::Int(acknowledged), ctx),

@@ -20,8 +20,6 @@ use sim_store::text::written;
 
 type InfoWriter = fn(&mut String, &Node, &Ctx<'_>) -> fmt::Result;
 
-pub(crate) use memory::USED_MEMORY;
-
 /// An INFO section: its first release, title, writer function and whether it is shown by default.
 struct Section(Since, &'static str, InfoWriter, bool);
 

@@ -75,6 +75,8 @@ fn address(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
         {
             others.push(("hostname", Reply::bulk(name)));
         }
+        let zone = call.node.bus.availability_zone(node);
+        others.extend(zone.map(|zone| ("availability-zone", Reply::bulk(zone))));
         fields.push(Reply::map(others));
     }
     Reply::Array(fields)

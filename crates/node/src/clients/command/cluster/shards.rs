@@ -97,6 +97,8 @@ fn member(call: &CommandCall<'_, '_>, node: PeerIx) -> Reply {
         ("replication-offset", Reply::Int(offset as i64)),
         ("health", Reply::bulk(health)),
     ]);
+    let zone = call.node.bus.availability_zone(node);
+    fields.extend(zone.map(|zone| ("availability-zone", Reply::bulk(zone))));
     Reply::map(fields)
 }
 

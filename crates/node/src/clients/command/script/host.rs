@@ -9,7 +9,7 @@ use crate::Node;
 use crate::clients::command::spec::Action;
 use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl, call,
-    lookup, memory_demand, propagate, unknown,
+    lookup, maxmemory, memory_demand, propagate, unknown,
 };
 use crate::clients::redirect::{self, Redirect};
 use crate::effect::{Ctx, LinkId};
@@ -160,6 +160,8 @@ struct NodeHost<'a, 'c> {
     /// The number of refused allocations when the script started.
     refusals: u64,
     processed_bytes: u64,
+    /// True once the script has called a write command.
+    has_written: bool,
 }
 
 impl ScriptHost for NodeHost<'_, '_> {
@@ -177,6 +179,7 @@ impl ScriptHost for NodeHost<'_, '_> {
         }
         self.check(spec)?;
         acl::check_in_script(self.node, self.client, spec, &command)?;
+        self.check_memory(spec)?;
         let slot = self.check_slot(spec, &command)?;
         let args = Arc::new(command);
         let scanned = memory_demand::scanned_bytes(self.node, spec, &args);
@@ -239,7 +242,16 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         slot: Option<Slot>,
     ) -> NodeHost<'a, 'c> {
         let refusals = ctx.out.memory.refusals();
-        NodeHost { node, ctx, client, request, slot, refusals, processed_bytes: 0 }
+        NodeHost {
+            node,
+            ctx,
+            client,
+            request,
+            slot,
+            refusals,
+            processed_bytes: 0,
+            has_written: false,
+        }
     }
 
     /// Releases the Lua heap. Fails if the script has exceeded the memory budget.
@@ -286,6 +298,16 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             _ => return Ok(()),
         };
         Err(refusal.to_owned())
+    }
+
+    /// Enforces `maxmemory`. A script that has started to write may finish, to stay atomic.
+    fn check_memory(&mut self, spec: &Spec) -> Result<(), String> {
+        let is_exempt = self.has_written || self.request.flags.allows_oom;
+        if spec.flags.any(CommandFlags::DENYOOM) && !is_exempt && self.node.was_out_of_memory() {
+            return Err(maxmemory::OUT_OF_MEMORY.to_owned());
+        }
+        self.has_written |= spec.flags.any(CommandFlags::WRITE);
+        Ok(())
     }
 
     /// Checks that this node serves the command's keys, and returns their slot (§11.14).

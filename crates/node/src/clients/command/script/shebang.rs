@@ -19,6 +19,7 @@ pub(super) struct ScriptFlags {
     /// The `allow-cross-slot-keys` flag.
     pub(super) crosses_slots: bool,
     pub(super) allows_stale: bool,
+    pub(super) allows_oom: bool,
     pub(super) no_cluster: bool,
 }
 
@@ -30,6 +31,7 @@ pub(super) fn of_function(function: &LibraryFunction) -> ScriptFlags {
         no_writes: has("no-writes"),
         crosses_slots: has("allow-cross-slot-keys"),
         allows_stale: has("allow-stale"),
+        allows_oom: has("allow-oom"),
         no_cluster: has("no-cluster"),
     }
 }
@@ -66,7 +68,8 @@ pub(super) fn read(script: &[u8], release: Release) -> Result<ScriptFlags, Comma
                 "allow-cross-slot-keys" => flags.crosses_slots = true,
                 "allow-stale" => flags.allows_stale = true,
                 "no-cluster" => flags.no_cluster = true,
-                "allow-oom" | "" => {}
+                "allow-oom" => flags.allows_oom = true,
+                "" => {}
                 _ => {
                     let text =
                         format_args!("Unexpected flag in script shebang: {name}").to_string();

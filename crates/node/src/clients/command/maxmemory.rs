@@ -1,0 +1,129 @@
+//! `used_memory`, and `maxmemory` with the `noeviction` policy.
+//!
+//! Without a limit, nothing is tracked and INFO measures the keys on demand. With a limit, the size
+//! of each key is remembered, and only modified keys are measured again.
+
+use std::collections::BTreeMap;
+
+use crate::Node;
+use crate::clients::client::ClientFlags;
+use crate::clients::command::{CommandError, CommandFlags, Spec, catalog, script, transaction};
+use crate::effect::LinkId;
+use sim_store::keys::allocated::allocated_bytes;
+use sim_store::keys::keyspace::Keyspace;
+use sim_store::rules::Since;
+
+/// Before Redis 7.2, a server at its limit does not queue any command of a transaction.
+const QUEUES_WHEN_FULL: Since = Since::redis(7, 2);
+
+/// The `used_memory` of a server without keys, in bytes.
+const EMPTY_SERVER: u64 = 2_624_000;
+
+/// The error for a command that may allocate memory, in the form that scripts use.
+pub(super) const OUT_OF_MEMORY: &str = "-OOM command not allowed when used memory > 'maxmemory'.";
+
+/// The state that a node needs to enforce `maxmemory`.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct MemoryLimit {
+    sizes: BTreeMap<Vec<u8>, u64>,
+    /// The sum of `sizes`.
+    total: u64,
+    /// The keys that have been modified since they were measured.
+    modified: Vec<Vec<u8>>,
+    /// True if the limit was exceeded when the current command started.
+    is_exceeded: bool,
+}
+
+impl MemoryLimit {
+    /// Records a modified key. If no command ever checks the limit, as on a replica, the sizes are
+    /// eventually dropped instead, so that the list stays bounded.
+    pub(crate) fn note(&mut self, key: &[u8]) {
+        const BACKLOG: usize = 1_024;
+        if self.modified.len() > self.sizes.len() + BACKLOG {
+            *self = MemoryLimit { is_exceeded: self.is_exceeded, ..MemoryLimit::default() };
+        }
+        if !self.sizes.is_empty() {
+            self.modified.push(key.to_vec());
+        }
+    }
+
+    /// Brings the sizes up to date.
+    fn measure(&mut self, keys: &Keyspace) {
+        for key in std::mem::take(&mut self.modified) {
+            let size = keys.get(&key).map(|entry| allocated_bytes(&key, entry));
+            let before = match size {
+                Some(size) => self.sizes.insert(key, size),
+                None => self.sizes.remove(&key),
+            };
+            self.total = self.total + size.unwrap_or(0) - before.unwrap_or(0);
+        }
+        // Bulk changes, such as a flush or the loss of a slot, do not report each key.
+        if self.sizes.len() != keys.len() {
+            self.sizes.clear();
+            for (key, entry) in keys.unordered() {
+                self.sizes.insert(key.to_vec(), allocated_bytes(key, entry));
+            }
+            self.total = self.sizes.values().sum();
+        }
+    }
+}
+
+impl Node {
+    /// Returns the estimated size of all keys, in bytes. This takes linear time.
+    pub(crate) fn dataset_memory(&self) -> u64 {
+        self.keys.unordered().map(|(key, entry)| allocated_bytes(key, entry)).sum()
+    }
+
+    /// Returns `used_memory`. This takes linear time.
+    pub(crate) fn used_memory(&self) -> u64 {
+        EMPTY_SERVER + self.dataset_memory()
+    }
+
+    /// Returns true if `maxmemory` was exceeded when the current command started.
+    #[cfg(feature = "scripts")]
+    pub(super) fn was_out_of_memory(&self) -> bool {
+        self.clients.memory_limit.as_ref().is_some_and(|limit| limit.is_exceeded)
+    }
+
+    /// Returns true if `maxmemory` is in force. Eviction is not modelled, so a limit with an
+    /// eviction policy is ignored.
+    fn enforces_maxmemory(&self) -> bool {
+        let ignores = || self.config.get("replica-ignore-maxmemory").is_some_and(|it| it == "yes");
+        !(self.config.evicts()
+            || self.is_loading()
+            || self.replication.master.is_some() && ignores())
+    }
+}
+
+/// Rejects a command that may allocate memory if `maxmemory` is exceeded.
+pub(super) fn check(
+    node: &mut Node,
+    client: LinkId,
+    flags: ClientFlags,
+    spec: &Spec,
+    args: &[Vec<u8>],
+) -> Result<(), CommandError> {
+    if !node.enforces_maxmemory() {
+        node.clients.memory_limit = None;
+        return Ok(());
+    }
+    // As in Redis, a paused command is postponed rather than rejected.
+    let is_paused = node.clients.effective_pause().is_some();
+    let limit = node.clients.memory_limit.get_or_insert_default();
+    limit.measure(&node.keys);
+    limit.is_exceeded = EMPTY_SERVER + limit.total > node.config.maxmemory && !is_paused;
+    if !limit.is_exceeded {
+        return Ok(());
+    }
+    let release = node.config.version.release();
+    let allocates = |spec: &Spec, args: &[Vec<u8>]| {
+        catalog::has_flag(release, spec, args, CommandFlags::DENYOOM)
+            || script::declares_allocations(node, spec, args)
+    };
+    let is_denied = match spec.name {
+        "exec" => transaction::queue(node, client).iter().any(|(it, args)| allocates(it, args)),
+        "discard" | "reset" => false,
+        _ => flags.in_transaction && !QUEUES_WHEN_FULL.is_in(release) || allocates(spec, args),
+    };
+    if is_denied { Err(CommandError::fixed(&OUT_OF_MEMORY[1..])) } else { Ok(()) }
+}

@@ -1,0 +1,19 @@
+//! The number of databases, which depends on the mode and the release.
+
+use crate::config::{Config, Mode};
+use sim_store::rules::Since;
+
+const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);
+const CLUSTER_RESETS_DATABASES: Since = Since::redis(7, 2);
+
+impl Config {
+    /// Returns true if cluster mode overwrites the `databases` directive with 1.
+    pub(crate) fn resets_databases(&self) -> bool {
+        self.forbids_select() && CLUSTER_RESETS_DATABASES.is_in(self.version.release())
+    }
+
+    /// Returns true if commands that involve another database are not allowed.
+    pub(crate) fn forbids_select(&self) -> bool {
+        self.mode == Mode::Cluster && !CLUSTER_HAS_DATABASES.is_in(self.version.release())
+    }
+}

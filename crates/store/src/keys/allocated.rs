@@ -1,0 +1,54 @@
+//! Estimates of the memory that a real server allocates for a key, for `used_memory`.
+//!
+//! Unlike a [footprint](crate::keys::footprint), which bounds the simulator's own memory, an
+//! estimate takes constant time: the elements of a large collection are sampled.
+
+use crate::keys::keyspace::StoredValue;
+use crate::keys::value::{Set, Value};
+
+/// The hash table entry, the object header and the string headers of a key.
+const KEY_OVERHEAD: u64 = 64;
+/// The entry in the table of keys with a TTL.
+const EXPIRY_OVERHEAD: u64 = 32;
+/// The overhead of an element in a listpack.
+const PACKED: u64 = 4;
+/// The overhead of an element in a hash table.
+const HASHED: u64 = 48;
+/// The number of elements that are measured. Up to this size, a collection counts as a listpack.
+const SAMPLE: usize = 128;
+
+/// Returns the estimated size of a key and its value, in bytes.
+#[must_use]
+pub fn allocated_bytes(key: &[u8], entry: &StoredValue) -> u64 {
+    let value = match &entry.value {
+        Value::String(bytes) => bytes.len() as u64,
+        Value::List(list) => elements(list.len(), PACKED, &mut list.iter().map(|it| it.len())),
+        Value::Set(set @ Set::Integers(_)) => set.len() as u64 * PACKED,
+        Value::Set(Set::Members(members)) => {
+            elements(members.len(), HASHED, &mut members.iter().map(|it| it.len()))
+        }
+        // A member is in both the hash table and the skip list.
+        Value::SortedSet(set) => {
+            elements(set.len(), 2 * HASHED, &mut set.iter().map(|it| it.member.len()))
+        }
+        Value::Hash(hash) => {
+            let mut lengths =
+                hash.fields.unordered().map(|(field, value)| field.len() + value.len());
+            elements(hash.fields.len(), HASHED, &mut lengths)
+        }
+        Value::Stream(stream) => {
+            let mut lengths = stream.iter().map(|it| it.words.iter().map(|it| it.len() + 2).sum());
+            elements(stream.len(), 2 * PACKED, &mut lengths)
+        }
+    };
+    KEY_OVERHEAD + key.len() as u64 + value + entry.expires.map_or(0, |_| EXPIRY_OVERHEAD)
+}
+
+/// Returns the size of `count` elements. `overhead` applies to those of a large collection.
+fn elements(count: usize, overhead: u64, lengths: &mut dyn Iterator<Item = usize>) -> u64 {
+    let sampled: u64 = lengths.take(SAMPLE).map(|length| length as u64).sum();
+    match count <= SAMPLE {
+        true => sampled + count as u64 * PACKED,
+        false => sampled * count as u64 / SAMPLE as u64 + count as u64 * overhead,
+    }
+}
