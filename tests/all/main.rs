@@ -47,6 +47,7 @@ mod logs;
 mod packet_rates;
 mod page;
 mod pasted;
+mod random_commands;
 mod real_nodes;
 mod real_redis;
 #[cfg(unix)]

@@ -94,7 +94,12 @@ impl GeoPoint {
                 (width / 2.0, height / 2.0, (width / 2.0).hypot(height / 2.0))
             }
         };
-        let limits = self.bounding_box(half_width, half_height);
+        self.scores_within(self.bounding_box(half_width, half_height), radius)
+    }
+
+    /// Returns the score ranges that cover a bounding box, whose corners are at most `radius`
+    /// metres from this point.
+    pub(super) fn scores_within(self, limits: (GeoPoint, GeoPoint), radius: f64) -> Vec<Range<f64>> {
         let mut cell = GeoCell::of(self, LATITUDE, steps(radius, self.latitude));
         if cell.steps > 1 && !cell.neighbours_reach(limits) {
             cell = GeoCell::of(self, LATITUDE, cell.steps - 1);

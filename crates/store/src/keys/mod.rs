@@ -8,6 +8,7 @@ pub mod chunked_vec;
 pub mod digest;
 pub mod dump;
 pub mod footprint;
+pub(crate) mod geo_polygon;
 pub mod geohash;
 mod hash;
 mod hashed_name;

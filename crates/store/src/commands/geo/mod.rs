@@ -9,6 +9,7 @@ pub use search::search;
 use crate::commands::sorted_set::{read, zadd};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::geohash::GeoPoint;
+use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::SortedSet;
 use crate::resp::args;
 use crate::resp3::Reply;
@@ -45,6 +46,17 @@ fn unit(word: &[u8], release: Release) -> Result<f64, CommandError> {
             Err(CommandError::fixed("ERR unsupported unit provided. please use m, km, ft, mi"))
         }
         _ => Err(CommandError::fixed("ERR unsupported unit provided. please use M, KM, FT, MI")),
+    }
+}
+
+/// Returns the sorted set at a key that the command has already looked up.
+fn searched<'d>(db: &'d Db<'_>, key: Key<'_>) -> Option<&'d SortedSet> {
+    let entry = db.keys().get(key)?;
+    match &entry.value {
+        // A replica keeps an expired key, but does not show it to its clients.
+        _ if entry.expires.is_some_and(|at| at < db.now) && !db.server.is_from_master() => None,
+        Value::SortedSet(set) => Some(set),
+        _ => None,
     }
 }
 

@@ -1,17 +1,19 @@
 //! Argument parsing for GEOSEARCH and GEORADIUS.
 
-use crate::commands::geo::{point, position_of, unit};
+use crate::commands::geo::{point, position_of, searched, unit};
 use crate::commands::sorted_set::read;
 use crate::commands::{CommandError, Db};
+use crate::keys::geo_polygon::GeoPolygon;
 use crate::keys::geohash::{GeoPoint, GeoShape};
 use crate::rules::version::Release;
 use crate::rules::{ByRelease, Since};
-use crate::text::float;
+use crate::text::{float, number};
 
 /// Since Redis 7.0, the error for combining STORE with a WITH* option mentions GEOSEARCHSTORE.
 const NAMES_STORE_COMMAND: Since = Since::redis(7, 0);
 const SHAPES: ByRelease<&str> =
     ByRelease("BYRADIUS and BYBOX", &[(Since::valkey(9, 0), "BYRADIUS, BYBOX and BYPOLYGON")]);
+const HAS_POLYGONS: Since = Since::valkey(9, 0);
 const NAMES_MISSING_MEMBER: Since = Since::valkey(9, 0);
 
 /// The variant of the search command.
@@ -31,9 +33,13 @@ pub(super) struct GeoQuery<'a> {
     /// The centre of the search. This is `None` if the centre was specified as a member and the key
     /// does not exist.
     pub(super) from: Option<GeoPoint>,
-    has_from: bool,
+    /// The names of the options that gave the centre and the shape.
+    centre_option: Option<Vec<u8>>,
+    shape_option: Option<Vec<u8>>,
     /// The search area in metres, and the conversion factor from the requested unit to metres.
     pub(super) shape: Option<(GeoShape, f64)>,
+    /// The BYPOLYGON option, which replaces both the centre and the shape.
+    pub(super) polygon: Option<GeoPolygon>,
     pub(super) with_distance: bool,
     pub(super) with_hash: bool,
     pub(super) with_coordinates: bool,
@@ -71,10 +77,21 @@ fn rectangle(words: &[Vec<u8>], release: Release) -> Result<(GeoShape, f64), Com
     Ok((GeoShape::Box(width * metres, height * metres), metres))
 }
 
+/// Parses `count longitude latitude …`, and ignores any later arguments.
+fn polygon(count: &[u8], words: &[Vec<u8>]) -> Result<GeoPolygon, CommandError> {
+    let count = number::parse(count).and_then(|count| i32::try_from(count).ok());
+    let count = count.ok_or(CommandError::fixed("ERR invalid number of vertices"))?;
+    let count = usize::try_from(count).ok().filter(|count| (3..=words.len() / 2).contains(count));
+    let count =
+        count.ok_or(CommandError::fixed("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"))?;
+    let vertices = words.chunks_exact(2).take(count).map(|pair| point(&pair[0], &pair[1]));
+    vertices.collect::<Result<_, _>>().map(GeoPolygon)
+}
+
 /// Returns a member's position, or `None` if the key does not exist.
 fn member(db: &mut Db<'_>, source: usize, member: usize) -> Result<Option<GeoPoint>, CommandError> {
     let (key, member, release) = (db.key(source), db.arg(member), db.release);
-    let Some(set) = read(db, key)? else { return Ok(None) };
+    let Some(set) = searched(db, key) else { return Ok(None) };
     position_of(Some(set), member).map(Some).ok_or_else(|| {
         match NAMES_MISSING_MEMBER.is_in(release) {
             true => CommandError::err(format_args!(
@@ -104,7 +121,9 @@ impl<'a> GeoQuery<'a> {
             }
             GeoForm::RadiusByMember => {
                 query.from = member(db, 1, 2)?;
-                query.shape = Some(circle(db.arg(3), db.arg(4), release)?);
+                // The radius is not even parsed if the key does not exist.
+                let shape = query.from.map(|_| circle(db.arg(3), db.arg(4), release));
+                query.shape = shape.transpose()?;
                 at = 5;
             }
             GeoForm::Search => {}
@@ -130,6 +149,9 @@ impl<'a> GeoQuery<'a> {
         // The `_RO` variants do not accept STORE.
         let stores = !searches && !db.name.ends_with("_ro");
         let name = db.arg(at).to_ascii_lowercase();
+        // An option may be repeated, but not combined with its alternatives.
+        let fits = |chosen: &Option<Vec<u8>>| searches && chosen.as_ref().is_none_or(|it| *it == name);
+        let (is_centre, is_shape) = (fits(&self.centre_option), fits(&self.shape_option));
         match name.as_slice() {
             b"withdist" => self.with_distance = true,
             b"withhash" => self.with_hash = true,
@@ -148,22 +170,29 @@ impl<'a> GeoQuery<'a> {
                 self.stores_distances = name == b"storedist";
                 return Ok(1);
             }
-            b"frommember" if searches && left >= 1 && !self.has_from => {
-                (self.from, self.has_from) = (member(db, source, at + 1)?, true);
+            b"frommember" if is_centre && left >= 1 => {
+                (self.from, self.centre_option) = (member(db, source, at + 1)?, Some(name));
                 return Ok(1);
             }
-            b"fromlonlat" if searches && left >= 2 && !self.has_from => {
+            b"fromlonlat" if is_centre && left >= 2 => {
                 self.from = Some(point(db.arg(at + 1), db.arg(at + 2))?);
-                self.has_from = true;
+                self.centre_option = Some(name);
                 return Ok(2);
             }
-            b"byradius" if searches && left >= 2 && self.shape.is_none() => {
+            b"byradius" if is_shape && left >= 2 => {
+ self.shape_option = Some(name);
                 self.shape = Some(circle(db.arg(at + 1), db.arg(at + 2), db.release)?);
                 return Ok(2);
             }
-            b"bybox" if searches && left >= 3 && self.shape.is_none() => {
+            b"bybox" if is_shape && left >= 3 => {
+ self.shape_option = Some(name);
                 self.shape = Some(rectangle(&db.args[at + 1..at + 4], db.release)?);
                 return Ok(3);
+            }
+            b"bypolygon" if is_centre && is_shape && left >= 2 && HAS_POLYGONS.is_in(db.release) => {
+                (self.centre_option, self.shape_option) = (Some(name.clone()), Some(name));
+                let polygon = self.polygon.insert(polygon(db.arg(at + 1), &db.args[at + 2..])?);
+                return Ok(1 + 2 * polygon.0.len());
             }
             _ => return Err(CommandError::SYNTAX),
         }
@@ -186,12 +215,12 @@ impl<'a> GeoQuery<'a> {
             )));
         }
         let searches = matches!(form, GeoForm::Search | GeoForm::SearchStore);
-        if searches && !self.has_from {
+        if searches && self.centre_option.is_none() {
             return Err(CommandError::err(format_args!(
                 "exactly one of FROMMEMBER or FROMLONLAT can be specified for {name}"
             )));
         }
-        if self.shape.is_none() {
+        if searches && self.shape_option.is_none() {
             let shapes = SHAPES.get(release);
             return Err(CommandError::err(format_args!(
                 "exactly one of {shapes} can be specified for {name}"

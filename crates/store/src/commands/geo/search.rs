@@ -1,13 +1,14 @@
 //! Execution of GEOSEARCH and GEORADIUS.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::commands::Db;
 use crate::commands::error::CommandResult;
-use crate::commands::geo::coordinates;
+use crate::commands::geo::{coordinates, searched};
 use crate::commands::geo::query::{GeoForm, GeoQuery};
-use crate::commands::sorted_set::{read, store};
-use crate::keys::geohash::{GeoPoint, GeoShape};
+use crate::commands::sorted_set::store;
+use crate::keys::geohash::GeoPoint;
 use crate::keys::keyspace::Key;
 use crate::keys::sorted_set::{RangeBound, ScoredMember, SortedSet};
 use crate::resp3::Reply;
@@ -20,15 +21,20 @@ struct GeoMatch {
     member: Arc<[u8]>,
 }
 
-/// Returns up to `limit` members within the area, in geohash cell order.
-fn find(set: &SortedSet, from: GeoPoint, shape: GeoShape, limit: usize) -> Vec<GeoMatch> {
-    let areas = from.scores_around(shape).into_iter();
-    let members = areas.flat_map(|scores| {
+/// Returns up to `limit` members within the area, in geohash cell order. `areas` are the score
+/// ranges to search, and `distance` returns `None` for a point outside the area.
+fn find(
+    set: &SortedSet,
+    areas: Vec<Range<f64>>,
+    distance: &dyn Fn(GeoPoint) -> Option<f64>,
+    limit: usize,
+) -> Vec<GeoMatch> {
+    let members = areas.into_iter().flat_map(|scores| {
         let ends = [RangeBound::With(scores.start), RangeBound::Without(scores.end)];
         set.range(set.with_scores(ends))
     });
     let near = members.filter_map(|it| {
-        let distance = from.distance_within(shape, GeoPoint::of_score(it.score))?;
+        let distance = distance(GeoPoint::of_score(it.score))?;
         Some(GeoMatch { distance, score: it.score, member: Arc::clone(&it.member) })
     });
     near.take(limit).collect()
@@ -62,11 +68,16 @@ pub fn search(db: &mut Db<'_>, form: GeoForm) -> CommandResult {
     let source = if form == GeoForm::SearchStore { 2 } else { 1 };
     let query = GeoQuery::parse(db, form, source)?;
     let (key, release) = (db.key(source), db.release);
-    let set = read(db, key)?;
+    let set = searched(db, key);
     let (mut found, mut metres) = (Vec::new(), 1.0);
     if let (Some(set), Some(from), Some((shape, unit))) = (set, query.from, query.shape) {
-        found = find(set, from, shape, limit(&query));
+        let distance = |point| from.distance_within(shape, point);
+        found = find(set, from.scores_around(shape), &distance, limit(&query));
         metres = unit;
+    } else if let (Some(set), Some(polygon)) = (set, &query.polygon) {
+        let centre = polygon.centre();
+        let distance = |point| polygon.contains(point).then(|| centre.distance(point));
+        found = find(set, polygon.scores(), &distance, limit(&query));
     }
     // COUNT without ANY implies ASC, so that the nearest members are returned.
     let order = query.nearest_first.or((query.count.is_some() && !query.any).then_some(true));

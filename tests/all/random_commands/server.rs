@@ -1,0 +1,84 @@
+//! One side of the comparison: a master that owns every slot, and a subscriber to its events.
+
+use redis_cluster_sim::resp::{Args, args};
+
+use super::connection::{WireClient, WireValue};
+use super::generate::RandomCommand;
+use super::undefined::Undefined;
+
+/// The channel of the message that follows the events of a batch.
+const END: &str = "__end";
+
+pub struct ObservedServer {
+    pub client: WireClient,
+    subscriber: WireClient,
+}
+
+/// The replies to a batch, and the keyspace notifications that it caused.
+#[derive(Debug)]
+pub struct BatchResult {
+    pub replies: Vec<WireValue>,
+    pub events: Vec<WireValue>,
+}
+
+impl ObservedServer {
+    /// Connects, and enables every notification that the server has.
+    pub fn connect(port: u16, protocol: u8) -> ObservedServer {
+        let [mut client, mut subscriber] = [(); 2].map(|()| WireClient::connect(port, protocol));
+        let mut flags = ["AKEmnocSTIV", "AKEmnoc", "AKEmn", "AKEm"].into_iter();
+        let mut set = |flags| client.call(&format!("CONFIG SET notify-keyspace-events {flags}"));
+        assert!(flags.any(|flags| !set(flags).is_error()));
+        assert_eq!(client.call("DEBUG SET-ACTIVE-EXPIRE 0").text(), "OK");
+        subscriber.call("PSUBSCRIBE __*");
+        ObservedServer { client, subscriber }
+    }
+
+    pub fn knows(&mut self, name: &str) -> bool {
+        !self.client.call(&format!("COMMAND INFO {name}")).items()[0].items().is_empty()
+    }
+
+    pub fn run(&mut self, batch: &[RandomCommand]) -> BatchResult {
+        let result = self.send(batch.iter().map(|(words, _)| words.clone()).collect());
+        if let ([(words, Undefined::Removal)], [reply]) = (batch, &result.replies[..]) {
+            let members = match reply {
+                WireValue::Scalar('$', _) => std::slice::from_ref(reply),
+                _ => reply.items(),
+            };
+            let add = |member: &WireValue| args([b"SADD", &words[1][..], member.bytes()]);
+            self.send(members.iter().map(add).collect());
+        }
+        result
+    }
+
+    pub fn send(&mut self, mut commands: Vec<Args>) -> BatchResult {
+        commands.push(args(["PUBLISH", END, ""]));
+        let mut replies = self.client.pipeline(&commands);
+        assert_eq!(replies.pop().unwrap().text(), "1");
+        let messages = std::iter::repeat_with(|| self.subscriber.receive().expect("a message"));
+        let events = messages.take_while(|message| message.items()[2].text() != END).collect();
+        BatchResult { replies, events }
+    }
+
+    /// Returns the commands that read the value and the TTL of every key.
+    pub fn inspection(&mut self) -> Vec<RandomCommand> {
+        let keys = self.client.call("KEYS *");
+        let types = self.send(keys.items().iter().map(|key| args([b"TYPE", key.bytes()])).collect());
+        let mut commands = vec![(args(["KEYS", "*"]), Undefined::Order(1))];
+        for (key, kind) in keys.items().iter().zip(types.replies) {
+            let (line, undefined) = match kind.text().as_str() {
+                "string" => ("GET", Undefined::Nothing),
+                "list" => ("LRANGE 0 -1", Undefined::Nothing),
+                "set" => ("SMEMBERS", Undefined::Order(1)),
+                "hash" => ("HGETALL", Undefined::Order(2)),
+                "zset" => ("ZRANGE 0 -1 WITHSCORES", Undefined::Nothing),
+                "stream" => ("XRANGE - +", Undefined::Nothing),
+                other => panic!("unexpected type {other}"),
+            };
+            let mut read = args(line.split(' '));
+            read.insert(1, key.bytes().to_vec());
+            commands.push((read, undefined));
+            commands.push((args([b"PTTL", key.bytes()]), Undefined::Clock(1_000)));
+        }
+        commands
+    }
+}
