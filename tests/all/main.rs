@@ -44,6 +44,7 @@ mod lessons;
 mod limits;
 mod listings;
 mod logs;
+mod notifications;
 mod packet_rates;
 mod page;
 mod pasted;

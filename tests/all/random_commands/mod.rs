@@ -8,6 +8,7 @@
 mod collections;
 mod connection;
 mod generate;
+mod real_defects;
 mod server;
 mod strings;
 mod undefined;
@@ -118,6 +119,7 @@ struct CommandComparison {
     errors: usize,
     events: usize,
     not_modelled: usize,
+    skipped: usize,
     /// The descriptions of the differences, by command name.
     differences: BTreeMap<String, Vec<String>>,
 }
@@ -162,6 +164,10 @@ fn compare(port: u16, version: &str, protocol: u8) -> CommandComparison {
         flush(&mut sides);
         for _ in 0..ROUND {
             let batch = generator.batch();
+            if real_defects::affect(&batch, version, &mut sides[0].client) {
+                comparison.skipped += 1;
+                continue;
+            }
             comparison.commands += batch.len();
             comparison.run(&mut sides, &batch);
         }
@@ -186,8 +192,8 @@ fn random_commands_match_real_servers() {
             let differences: usize = it.differences.values().map(Vec::len).sum();
             let summary = format!(
                 "{version}, RESP{protocol}: {} commands, {} errors, {} notifications, {} not \
-                 modelled, {differences} differences",
-                it.commands, it.errors, it.events, it.not_modelled
+                 modelled, {} skipped, {differences} differences",
+                it.commands, it.errors, it.events, it.not_modelled, it.skipped
             );
             eprintln!("{summary}");
             assert!(it.not_modelled < it.commands / 100 && it.events > it.commands / 2, "{summary}");

@@ -115,11 +115,19 @@ fn parse(db: &Db<'_>) -> Result<Vec<(Bitfield, FieldAction)>, CommandError> {
     Ok(actions)
 }
 
-/// Executes one subcommand. Returns its reply and whether the value changed.
-fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, bool) {
+/// Executes one subcommand. Returns its reply and, if it wrote a value, whether that changed.
+fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, Option<bool>) {
     let before = field.get(bytes);
     let (wanted, overflow, shows_old) = match action {
-        FieldAction::Get => return (Reply::Int(before as i64), false),
+        FieldAction::Get => return (Reply::Int(before as i64), None),
+        // The range check of Redis overflows for a number this small, and takes it for too large.
+        FieldAction::Set(number, overflow @ Overflow::Saturate)
+            if field.is_signed
+                && field.width < 64
+                && (i64::MAX >> (64 - field.width)).checked_sub(number).is_none() =>
+        {
+            (i128::MAX, overflow, true)
+        }
         FieldAction::Set(number, overflow) if field.is_signed => {
             (i128::from(number), overflow, true)
         }
@@ -127,9 +135,9 @@ fn act(bytes: &mut [u8], field: Bitfield, action: FieldAction) -> (Reply, bool) 
         FieldAction::Set(number, overflow) => (i128::from(number as u64), overflow, true),
         FieldAction::Increment(step, overflow) => (before + i128::from(step), overflow, false),
     };
-    let Some(after) = field.fit(wanted, overflow) else { return (Reply::Nil, false) };
+    let Some(after) = field.fit(wanted, overflow) else { return (Reply::Nil, None) };
     field.set(bytes, after);
-    (Reply::Int(if shows_old { before } else { after } as i64), before != after)
+    (Reply::Int(if shows_old { before } else { after } as i64), Some(before != after))
 }
 
 fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResult {
@@ -143,9 +151,9 @@ fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResul
     let always_counts = !SKIPS_UNCHANGED_BITS.is_in(db.release);
     let (bytes, was_long) = grow_to_bit(db, key, last_written)?;
     let counts = always_counts || !was_long;
-    let (replies, changes): (Vec<Reply>, Vec<bool>) =
+    let (replies, changes): (Vec<Reply>, Vec<Option<bool>>) =
         actions.iter().map(|(field, action)| act(bytes, *field, *action)).unzip();
-    let changes = changes.iter().filter(|is_changed| **is_changed || counts).count();
+    let changes = changes.into_iter().flatten().filter(|is_changed| *is_changed || counts).count();
     db.edited(key, EventClass::STRING, "setbit", changes);
     Ok(Reply::Array(replies))
 }

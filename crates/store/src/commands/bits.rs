@@ -98,20 +98,21 @@ struct BitRange {
 }
 
 impl BitRange {
-    /// Parses `[start [end [BYTE|BIT]]]`.
-    fn parse(words: &[Vec<u8>], release: Release) -> Result<BitRange, CommandError> {
-        let in_bits = match words.get(2) {
-            None => false,
-            Some(_) if !HAS_RANGE_UNITS.is_in(release) => return Err(CommandError::SYNTAX),
-            Some(unit) if unit.eq_ignore_ascii_case(b"bit") => true,
-            Some(unit) if unit.eq_ignore_ascii_case(b"byte") => false,
-            Some(_) => return Err(CommandError::SYNTAX),
-        };
-        if words.len() > 3 {
+    /// Parses `[start [end [BYTE|BIT]]]`. BITPOS checks the unit before the end, and BITCOUNT after.
+    fn parse(words: &[Vec<u8>], release: Release, unit_first: bool) -> Result<BitRange, CommandError> {
+        if words.len() > 2 + usize::from(HAS_RANGE_UNITS.is_in(release)) {
             return Err(CommandError::SYNTAX);
         }
         let start = words.first().map_or(Ok(0), |word| integer(word))?;
-        Ok(BitRange { start, end: words.get(1).map(|word| integer(word)).transpose()?, in_bits })
+        let end = words.get(1).map(|word| integer(word)).transpose();
+        let in_bits = match words.get(2) {
+            Some(unit) if unit.eq_ignore_ascii_case(b"bit") => true,
+            Some(unit) if !unit.eq_ignore_ascii_case(b"byte") => {
+                return Err(end.err().filter(|_| !unit_first).unwrap_or(CommandError::SYNTAX));
+            }
+            _ => false,
+        };
+        Ok(BitRange { start, end: end?, in_bits })
     }
 
     /// Resolves the range to bit offsets in a string of the given length.
@@ -119,10 +120,8 @@ impl BitRange {
         let unit = if self.in_bits { 1 } else { 8 };
         let len = (bytes * 8 / unit) as i64;
         let from_end = |index: i64| if index < 0 { (len + index).max(0) } else { index };
-        let end = self.end.unwrap_or(-1);
-        let is_backwards = self.start < 0 && end < 0 && self.start > end;
-        let (start, end) = (from_end(self.start), from_end(end).min(len - 1));
-        if is_backwards || start > end {
+        let (start, end) = (from_end(self.start), from_end(self.end.unwrap_or(-1)).min(len - 1));
+        if start > end {
             return 0..0;
         }
         start as usize * unit..(end as usize + 1) * unit
@@ -145,13 +144,17 @@ pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
     let (key, words, release) = (db.key(1), &db.args[2..], db.release);
     let range = || match words.len() {
         1 if !BITCOUNT_END_IS_OPTIONAL.is_in(release) => Err(CommandError::SYNTAX),
-        _ => BitRange::parse(words, release),
+        _ => BitRange::parse(words, release, false),
     };
     if CHECKS_RANGE_FIRST.is_in(release) {
         range()?;
     }
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Int(0)) };
-    Ok(Reply::Int(ones(bytes, range()?.bit_offsets(bytes.len())).into()))
+    let range = range()?;
+    if range.start < 0 && range.end.is_some_and(|end| end < range.start) {
+        return Ok(Reply::Int(0));
+    }
+    Ok(Reply::Int(ones(bytes, range.bit_offsets(bytes.len())).into()))
 }
 
 /// Implements `BITPOS key bit [start [end [BYTE|BIT]]]`.
@@ -162,10 +165,10 @@ pub fn bitpos(db: &mut Db<'_>) -> CommandResult {
         _ => return Err(CommandError::fixed("ERR The bit argument must be 1 or 0.")),
     };
     if CHECKS_RANGE_FIRST.is_in(release) {
-        BitRange::parse(words, release)?;
+        BitRange::parse(words, release, true)?;
     }
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Int(if wanted { -1 } else { 0 })) };
-    let range = BitRange::parse(words, release)?;
+    let range = BitRange::parse(words, release, true)?;
     let offsets = range.bit_offsets(bytes.len());
     let skip_byte = if wanted { 0 } else { 0xff };
     let mut at = offsets.start;

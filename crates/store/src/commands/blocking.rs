@@ -102,7 +102,8 @@ impl Db<'_> {
     /// Parses the argument at index `at` as a timeout in seconds, and returns the deadline.
     pub(super) fn deadline_in_seconds(&self, at: usize) -> Result<Option<Millis>, CommandError> {
         let (word, release) = (self.arg(at), self.release);
-        let seconds = LongDouble::parse(word).and_then(|_| float::parse_lax(word));
+        let seconds = LongDouble::parse(word)
+.and_then(|_| float::parse_lax(word).or_else(|| float::parse_hexadecimal(word)));
         let seconds =
             seconds.ok_or(CommandError::fixed("ERR timeout is not a float or out of range"))?;
         // Prefer decimal arithmetic, because a binary rounding error would add a millisecond.

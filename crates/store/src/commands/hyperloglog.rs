@@ -3,6 +3,7 @@
 use crate::commands::string::{read, write};
 use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::hyperloglog::{BadHyperLogLog, HyperLogLog};
+use crate::keys::keyspace::Value;
 use crate::resp3::Reply;
 
 fn parse(bytes: &[u8]) -> Result<HyperLogLog, CommandError> {
@@ -38,7 +39,12 @@ pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
 pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
     let mut all = Vec::new();
     for key in &db.args[1..] {
-        all.extend(read(db, key.into())?.map(|bytes| parse(bytes)).transpose()?);
+        // With a single key, PFCOUNT stores the cardinality in it.
+        match db.source(key.into(), db.args.len() == 2) {
+            None => {}
+            Some(Value::String(bytes)) => all.push(parse(bytes)?),
+            Some(_) => return Err(CommandError::WRONG_TYPE),
+        }
     }
     if db.args.len() > 2 {
         let mut sum = HyperLogLog::default();

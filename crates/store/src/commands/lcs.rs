@@ -121,7 +121,9 @@ fn string(db: &mut Db<'_>, at: usize) -> Result<Vec<u8>, CommandError> {
 
 /// Implements `LCS key key [LEN] [IDX] [MINMATCHLEN length] [WITHMATCHLEN]`.
 pub fn lcs(db: &mut Db<'_>) -> CommandResult {
-    let (first, second) = (string(db, 1)?, string(db, 2)?);
+    // Both keys are looked up before their types are checked.
+    let (first, second) = (string(db, 1), string(db, 2));
+    let (first, second) = (first?, second?);
     let (mut options, mut at) = (LcsOptions::default(), 3);
     while at < db.args.len() {
         at += options.take(db, at)?;

@@ -10,7 +10,11 @@ use crate::rules::{ByRelease, Since};
 /// Since Redis 7.0, a pop with a count returns an array for a list and a null array for a missing
 /// key, even if the count is 0.
 const COUNTED_POP_RETURNS_ARRAY: Since = Since::redis(7, 0);
-const REJECTS_SMALLEST_RANK: Since = Since::redis(7, 2);
+/// LPOS and LREM reject a number that they cannot negate.
+const REJECTS_SMALLEST_INTEGER: Since = Since::redis(7, 2);
+/// Some releases pass the index of LSET through a 32-bit integer.
+const TRUNCATES_LSET_INDEX: ByRelease<bool> =
+    ByRelease(false, &[(Since::redis(7, 2), true), (Since::redis(8, 10), false)]);
 const ZERO_RANK_HINT: ByRelease<&str> = ByRelease(
     ", ...",
     &[(Since::redis(7, 0), " ... or use negative to start from the end of the list")],
@@ -152,8 +156,10 @@ pub fn lindex(db: &mut Db<'_>) -> CommandResult {
 /// Implements `LSET key index element`.
 pub fn lset(db: &mut Db<'_>) -> CommandResult {
     let (key, index, element) = (db.key(1), db.arg(2), db.arg(3));
+    let truncates = TRUNCATES_LSET_INDEX.get(db.release);
     let list = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
-    let at = resolve_index(integer(index)?, list.len())
+    let index = integer(index)?;
+    let at = resolve_index(if truncates { i64::from(index as i32) } else { index }, list.len())
         .ok_or(CommandError::fixed("ERR index out of range"))?;
     list.set(at, element.to_vec());
     changed(db, key, "lset", 1);
@@ -234,7 +240,7 @@ fn search(db: &Db<'_>) -> Result<LposOptions, CommandError> {
                     ZERO_RANK_HINT.get(db.release)
                 )));
             }
-            if search.rank == i64::MIN && REJECTS_SMALLEST_RANK.is_in(db.release) {
+            if search.rank == i64::MIN && REJECTS_SMALLEST_INTEGER.is_in(db.release) {
                 return Err(CommandError::NOT_NEGATABLE);
             }
         } else if db.is(name, "count") {
@@ -282,6 +288,9 @@ pub fn lpos(db: &mut Db<'_>) -> CommandResult {
 pub fn lrem(db: &mut Db<'_>) -> CommandResult {
     let (key, element) = (db.key(1), db.arg(3));
     let count = db.integer(2)?;
+    if count == i64::MIN && REJECTS_SMALLEST_INTEGER.is_in(db.release) {
+        return Err(CommandError::NOT_NEGATABLE);
+    }
     let limit = match usize::try_from(count.unsigned_abs()) {
         Ok(0) | Err(_) => usize::MAX,
         Ok(limit) => limit,

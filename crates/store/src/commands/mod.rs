@@ -49,6 +49,7 @@ mod db;
 pub mod error;
 mod events;
 pub mod float_increment;
+mod float_syntax;
 pub mod geo;
 pub mod hash;
 pub mod hash_expiry;

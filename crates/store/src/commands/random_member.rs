@@ -7,10 +7,6 @@ use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::value::Value;
 use crate::text::number;
 
-/// The error for the one count that cannot be negated.
-pub(super) const COUNT_OUT_OF_RANGE: CommandError = CommandError::fixed(
-    "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807",
-);
 
 /// The `count` and WITHSCORES/WITHVALUES arguments.
 #[derive(Debug, Clone, Copy)]
@@ -29,7 +25,7 @@ impl SampleArgs {
         };
         let count = number::parse(count).ok_or(CommandError::NOT_AN_INTEGER)?;
         if count == i64::MIN {
-            return Err(COUNT_OUT_OF_RANGE);
+            return Err(CommandError::NOT_NEGATABLE);
         }
         let in_pairs = db.args.len() == 4 && db.is(3, keyword);
         if db.args.len() > 3 && !in_pairs {

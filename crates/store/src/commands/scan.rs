@@ -5,6 +5,7 @@
 //! every element that is present from its start to its end.
 
 use crate::commands::error::{CommandResult, integer, text};
+use crate::commands::sorted_set::STORES_INTEGRAL_SCORES;
 use crate::commands::{CommandError, Db, hash, set, sorted_set};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::keyspace::{Key, KeyCursor, StoredValue};
@@ -12,10 +13,10 @@ use crate::keys::scan_table::ScanPage;
 use crate::keys::sorted_set::format_score;
 use crate::keys::value::Set;
 use crate::resp3::Reply;
-use crate::rules::Since;
+use crate::rules::{ByRelease, Since};
 use crate::rules::version::Release;
 use crate::slot::Slot;
-use crate::text::{glob, number};
+use crate::text::{float, glob, number};
 
 const HAS_NOVALUES: Since = Since::redis(7, 4).and_valkey(8, 0);
 const HAS_NOSCORES: Since = Since::valkey(8, 0);
@@ -24,6 +25,27 @@ const REJECTS_UNKNOWN_TYPES: Since = Since::valkey(8, 0);
 const REJECTS_NEGATIVE_CURSORS: Since = Since::redis(7, 4).and_valkey(8, 0);
 /// SCAN only visits one slot if the pattern has a fixed hash tag.
 const NARROWS_TO_PATTERN_SLOT: Since = Since::redis(7, 4).and_valkey(8, 0);
+
+/// Before Redis 7.2, the TYPE filter reports a miss for an expired key.
+const TYPE_FILTER_IS_SILENT: Since = Since::redis(7, 2);
+const EXPIRES: ByRelease<ScanExpiry> = ByRelease(
+    ScanExpiry::Matching,
+    &[
+        (Since::redis(8, 2), ScanExpiry::Visited),
+        (Since::redis(8, 10), ScanExpiry::Matching),
+        (Since::valkey(8, 0), ScanExpiry::Returned),
+    ],
+);
+
+/// The keys that SCAN deletes if they have expired.
+#[derive(Debug, Clone, Copy)]
+enum ScanExpiry {
+    Visited,
+    /// The keys that match the pattern.
+    Matching,
+    /// The keys that match both the pattern and the type.
+    Returned,
+}
 
 const TYPE_NAMES: [&str; 6] = ["string", "list", "set", "zset", "hash", "stream"];
 
@@ -157,19 +179,31 @@ fn scan_keys(
     from: KeyCursor,
     last: Slot,
 ) -> (Option<KeyCursor>, Vec<Reply>) {
-    let (mut keys, mut work) = (Vec::new(), 0);
+    let (mut keys, mut work, expires) = (Vec::new(), 0, EXPIRES.get(db.release));
     let mut visit = |key: Key<'_>, entry: &StoredValue| {
         work += key.footprint();
         let has_type = |name: &[u8]| name.eq_ignore_ascii_case(entry.value.type_name().as_bytes());
-        if options.type_name.is_none_or(has_type) && options.matches(&key) {
-            keys.push((key.slot, key.to_vec()));
+        let is_match = options.matches(&key);
+        let is_wanted = is_match && options.type_name.is_none_or(has_type);
+        let is_checked = match expires {
+            ScanExpiry::Visited => true,
+            ScanExpiry::Matching => is_match,
+            ScanExpiry::Returned => false,
+        };
+        if is_wanted || is_checked && entry.expires.is_some() {
+            keys.push((key.slot, key.to_vec(), is_wanted));
         }
     };
     let is_hidden = |slot| db.server.is_hidden(slot);
     let next = db.keys().scan(from, last, options.count, &is_hidden, &mut visit);
     db.server.note_work(work);
-    keys.retain(|(slot, bytes)| !db.expire_if_needed(Key { bytes, slot: *slot }));
-    (next, keys.into_iter().map(|(_, key)| Reply::Bulk(key)).collect())
+    let reads = options.type_name.is_some() && !TYPE_FILTER_IS_SILENT.is_in(db.release);
+    keys.retain(|(slot, bytes, is_wanted)| {
+        let key = Key { bytes, slot: *slot };
+        let is_live = if reads { db.read(key).is_some() } else { !db.expire_if_needed(key) };
+        is_live && *is_wanted
+    });
+    (next, keys.into_iter().map(|(_, key, _)| Reply::Bulk(key)).collect())
 }
 
 /// Parses the cursor of SSCAN, HSCAN or ZSCAN. Like Redis, this ignores the bits that a table does
@@ -235,7 +269,15 @@ pub fn zscan(db: &mut Db<'_>) -> CommandResult {
         true => set.page(cursor, options.count),
         false => whole(set.iter().map(|it| (&*it.member, it.score))),
     };
-    let value = |score| options.with_values.then(|| Reply::bulk(format_score(score, release)));
+    // A small set returns the text that it stores, and a skiplist always prints 17 digits.
+    let shown = |score: f64| match set.is_large {
+        true => float::general(score),
+        false if score.fract() == 0.0 && score.abs() <= float::WHOLE && STORES_INTEGRAL_SCORES.is_in(release) => {
+            float::shortest(score)
+        }
+        false => format_score(score, release),
+    };
+    let value = |score| options.with_values.then(|| Reply::bulk(shown(score)));
     let page = page.map(|(member, score)| (member.to_vec(), value(score)));
     Ok(element_reply(db, &options, page))
 }

@@ -1,7 +1,7 @@
 //! Set commands.
 
 use crate::commands::error::{self, CommandResult, integer};
-use crate::commands::random_member::{COUNT_OUT_OF_RANGE, SampleArgs};
+use crate::commands::random_member::SampleArgs;
 use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{Key, Value};
@@ -155,7 +155,7 @@ pub fn srandmember(db: &mut Db<'_>) -> CommandResult {
         _ => return Err(CommandError::SYNTAX),
     };
     if count == Some(i64::MIN) && CHECKS_SAMPLE_COUNT.is_in(db.release) {
-        return Err(COUNT_OUT_OF_RANGE);
+        return Err(CommandError::NOT_NEGATABLE);
     }
     let exists = read(db, key)?.is_some();
     Ok(match count {
@@ -186,9 +186,13 @@ fn inputs<'k>(
     keys: &'k [Vec<u8>],
     operation: SetOperation,
 ) -> Result<Vec<&'k Vec<u8>>, CommandError> {
+    let stores = db.name.ends_with("store");
     let (mut present, mut is_empty) = (Vec::new(), false);
     for (at, key) in keys.iter().enumerate() {
-        if read(db, key.into())?.is_some() {
+        if let Some(value) = db.source(key.into(), stores) {
+            if !matches!(value, Value::Set(_)) {
+                return Err(CommandError::WRONG_TYPE);
+            }
             present.push(key);
         } else if operation == SetOperation::Intersection {
             is_empty = true;

@@ -3,13 +3,13 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::footprint::Footprint;
-use crate::keys::keyspace::Value;
+use crate::keys::keyspace::{Key, Value};
 use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::slot::Slot;
-use crate::text::float;
 
 const ALLOWS_SAME_SLOT_PATTERNS: Since = Since::redis(7, 4).and_valkey(7, 2);
 
@@ -115,7 +115,7 @@ fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
 
 /// Substitutes `element` into a pattern and looks up the resulting key. Returns the key's string
 /// value, or a hash field if the pattern contains `->`. The pattern `#` returns the element itself.
-fn look_up(db: &mut Db<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
+fn look_up(db: &mut Db<'_>, options: &SortOptions<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
     if pattern == b"#" {
         return Some(element.to_vec());
     }
@@ -123,7 +123,7 @@ fn look_up(db: &mut Db<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
     let (before, after) = (&pattern[..star], &pattern[star + 1..]);
     let arrow = after.windows(2).position(|two| two == b"->").filter(|at| at + 2 < after.len());
     let key = [before, element, &after[..arrow.unwrap_or(after.len())]].concat();
-    match (db.read(&key)?, arrow) {
+    match (db.source(Key::from(&key), options.target.is_some())?, arrow) {
         (Value::String(bytes), None) => Some(bytes.clone()),
         (Value::Hash(hash), Some(arrow)) => hash.fields.get(&after[arrow + 2..]).cloned(),
         _ => None,
@@ -146,22 +146,17 @@ fn elements(db: &mut Db<'_>, options: &SortOptions<'_>) -> Result<Vec<Vec<u8>>, 
     })
 }
 
-fn weight(
-    db: &mut Db<'_>,
-    options: &SortOptions<'_>,
-    element: &[u8],
-) -> Result<SortWeight, CommandError> {
+/// Returns the sort key of an element, or `None` if it has to be a number but is not.
+fn weight(db: &mut Db<'_>, options: &SortOptions<'_>, element: &[u8]) -> Option<SortWeight> {
     let text = match options.by {
-        Some(pattern) => look_up(db, pattern, element),
+        Some(pattern) => look_up(db, options, pattern, element),
         None => Some(element.to_vec()),
     };
     if options.alpha {
-        return Ok(SortWeight::Text(text));
+        return Some(SortWeight::Text(text));
     }
-    let Some(text) = text else { return Ok(SortWeight::Number(0.0)) };
-    float::parse(&text)
-        .map(SortWeight::Number)
-        .ok_or(CommandError::fixed("ERR One or more scores can't be converted into double"))
+    let number = text.map_or(Some(0.0), |text| FloatSyntax::sort_weight(db.release).parse(&text));
+    number.map(SortWeight::Number)
 }
 
 fn sorted(
@@ -169,9 +164,12 @@ fn sorted(
     options: &SortOptions<'_>,
     elements: Vec<Vec<u8>>,
 ) -> Result<Vec<Vec<u8>>, CommandError> {
-    let mut bytes = 0;
+    let (mut bytes, mut is_valid) = (0, true);
     let weigh = |element: Vec<u8>| {
-        let weight = weight(db, options, &element)?;
+        // Like Redis, look up the remaining weights before reporting an invalid one.
+        let weight = weight(db, options, &element);
+        is_valid &= weight.is_some();
+        let weight = weight.unwrap_or(SortWeight::Number(0.0));
         if let SortWeight::Text(Some(text)) = &weight {
             bytes += text.footprint();
             db.server.check_buffer(bytes)?;
@@ -180,6 +178,9 @@ fn sorted(
     };
     let mut weighed: Vec<(SortWeight, Vec<u8>)> =
         elements.into_iter().map(weigh).collect::<Result<_, CommandError>>()?;
+    if !is_valid {
+        return Err(CommandError::fixed("ERR One or more scores can't be converted into double"));
+    }
     weighed.sort_by(|(one, first), (other, second)| {
         let order = one.partial_cmp(other).unwrap_or(Ordering::Equal);
         // Break numeric ties by comparing the elements themselves.
@@ -189,11 +190,21 @@ fn sorted(
     Ok(weighed.into_iter().map(|(_, element)| element).collect())
 }
 
+/// Redis converts a sorted set before sorting it, which shows in OBJECT ENCODING and ZSCAN.
+fn convert_to_skiplist(db: &mut Db<'_>) {
+    let key = db.key(1);
+    let is_small = matches!(db.keys().get(key).map(|it| &it.value), Some(Value::SortedSet(set)) if !set.is_large);
+    if is_small && let Some(Value::SortedSet(set)) = db.keys_mut().value_mut(key) {
+        set.is_large = true;
+    }
+}
+
 /// Implements SORT.
 pub fn sort(db: &mut Db<'_>) -> CommandResult {
     let mut options = SortOptions::parse(db)?;
     let mut found = elements(db, &options)?;
     let is_set = matches!(db.keys().get(db.key(1)).map(|it| &it.value), Some(Value::Set(_)));
+    convert_to_skiplist(db);
     if options.keeps_order() && is_set && options.target.is_some() {
         // Set order is unspecified, so force a sort to make sure that replicas store the same list.
         (options.by, options.alpha) = (None, true);
@@ -207,7 +218,7 @@ pub fn sort(db: &mut Db<'_>) -> CommandResult {
             shown.push(Some(element.clone()));
         }
         for pattern in &options.get {
-            let found = look_up(db, pattern, element);
+            let found = look_up(db, &options, pattern, element);
             bytes += found.as_deref().unwrap_or_default().footprint();
             db.server.check_buffer(bytes)?;
             shown.push(found);

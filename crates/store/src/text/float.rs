@@ -1,5 +1,8 @@
 //! Floating-point parsing and formatting that match Redis.
 
+/// Integral values up to this magnitude are stored and printed as integers.
+pub(crate) const WHOLE: f64 = (1_u64 << 62) as f64;
+
 /// Parses a range bound like `strtod`. Overflow gives infinity, and NaN is rejected.
 #[must_use]
 pub fn parse_lax(text: &[u8]) -> Option<f64> {
@@ -20,6 +23,27 @@ pub fn parse(text: &[u8]) -> Option<f64> {
     (!is_out_of_range).then_some(number)
 }
 
+/// Splits a hexadecimal float such as `-0x1.8p3` into its sign (true if negative), mantissa and
+/// binary exponent. The mantissa must fit into 64 bits.
+pub(crate) fn hexadecimal(text: &[u8]) -> Option<(bool, u64, i32)> {
+    let text = std::str::from_utf8(text).ok()?;
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let number = unsigned.strip_prefix('0')?.strip_prefix(['x', 'X'])?;
+    let (mantissa, exponent) = number.split_once(['p', 'P']).unwrap_or((number, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let digits = Some([whole, fraction].concat()).filter(|digits| !digits.starts_with('+'))?;
+    let exponent = i32::from(exponent.parse::<i16>().ok()?) - 4 * i32::from(u16::try_from(fraction.len()).ok()?);
+    Some((text.starts_with('-'), u64::from_str_radix(&digits, 16).ok()?, exponent))
+}
+
+/// Parses a hexadecimal float. Overflow gives infinity.
+pub(crate) fn parse_hexadecimal(text: &[u8]) -> Option<f64> {
+    let (is_negative, mantissa, exponent) = hexadecimal(text)?;
+    let factor = if exponent < 0 { 0.5 } else { 2.0 };
+    let magnitude = (0..exponent.abs()).fold(mantissa as f64, |number, _| number * factor);
+    Some(if is_negative { -magnitude } else { magnitude })
+}
+
 /// Formats a number like `%.17g`.
 #[must_use]
 pub fn general(number: f64) -> String {
@@ -37,31 +61,30 @@ pub fn general(number: f64) -> String {
     format!("{}e{sign}{:02}", without_zeros(digits), exponent.abs())
 }
 
-/// Formats a number with the fewest digits that round-trip, as Redis 7.2 and later do.
+/// Formats a number with few digits that round-trip, as Redis 7.2 and later do.
 #[must_use]
 pub fn shortest(number: f64) -> String {
-    /// Integral values up to this magnitude are printed as integers.
-    const WHOLE: f64 = (1_u64 << 62) as f64;
-    if !number.is_finite() {
+    if !number.is_finite() || number == 0.0 {
         return number.to_string();
     }
     if number.abs() <= WHOLE && number.trunc() == number {
         return (number as i64).to_string();
     }
-    let scientific = format!("{number:e}");
-    let (mantissa, exponent) = split(&scientific);
-    let digits = mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;
-    // The number of digits after the decimal point in plain notation.
-    let decimals = digits - 1 - exponent;
-    let is_plain = match decimals {
-        ..=0 => exponent.abs() < digits + 7,
-        _ => decimals < 7 || exponent.abs() < 4,
-    };
-    if is_plain {
-        return number.to_string();
+    let (digits, power) = super::grisu::decimal(number);
+    let (digits, sign) = (digits.to_string(), if number < 0.0 { "-" } else { "" });
+    let exponent = digits.len() as i32 + power - 1;
+    let places = power.unsigned_abs() as usize;
+    if (0..8).contains(&power) {
+        return format!("{sign}{digits}{}", "0".repeat(places));
     }
-    let sign = if exponent < 0 { '-' } else { '+' };
-    format!("{mantissa}e{sign}{}", exponent.abs())
+    if power < 0 && (power > -7 || exponent.abs() < 4) {
+        let digits = format!("{digits:0>width$}", width = places + 1);
+        let (whole, fraction) = digits.split_at(digits.len() - places);
+        return format!("{sign}{whole}.{fraction}");
+    }
+    let (first, rest) = digits.split_at(1);
+    let point = if rest.is_empty() { "" } else { "." };
+    format!("{sign}{first}{point}{rest}e{exponent:+}")
 }
 
 /// Splits scientific notation into the mantissa and the exponent.
@@ -99,7 +122,8 @@ mod tests {
             (5e-324, "4.9406564584124654e-324", "5e-324"),
             (-1.5e300, "-1.5000000000000001e+300", "-1.5e+300"),
             (f64::NEG_INFINITY, "-inf", "-inf"),
-            (-0.0, "-0", "0"),
+            (5e22, "4.9999999999999996e+22", "49999999999999996000000"),
+            (-0.0, "-0", "-0"),
         ] {
             assert_eq!(general(number), old);
             assert_eq!(shortest(number), new);

@@ -42,6 +42,10 @@ impl LongDouble {
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<LongDoubleText> {
         let text = std::str::from_utf8(text).ok().filter(|text| text.len() < LONGEST)?;
+        if let Some((is_negative, mantissa, exponent)) = super::float::hexadecimal(text.as_bytes()) {
+            let number = LongDouble::rounded(is_negative, &mantissa.into(), exponent.into());
+            return number.map(LongDoubleText::Finite);
+        }
         // Rust's float syntax is close enough to C's to validate the input; only the range differs.
         if text.parse::<f64>().ok()?.is_nan() {
             return None;

@@ -5,6 +5,7 @@
 pub mod file;
 pub mod float;
 pub mod glob;
+mod grisu;
 pub mod log;
 pub mod long_double;
 pub mod number;

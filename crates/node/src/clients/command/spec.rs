@@ -10,7 +10,6 @@ use sim_store::commands::Db;
 use sim_store::commands::blocking::BlockingResult;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
-use sim_store::text::number;
 
 /// The oldest modelled release.
 pub(super) const V6_2: Since = Since::redis(6, 2);
@@ -320,8 +319,15 @@ impl Spec {
 
 /// Returns the keys that follow the `numkeys` argument at `at`.
 fn counted_keys(args: &[Vec<u8>], at: usize) -> Range<usize> {
-    let count = args.get(at).and_then(|count| number::parse(count));
-    let end = count.and_then(|count| usize::try_from(count).ok()?.checked_add(at + 1));
+    // Redis uses `atoi` here, so it also finds keys for a count that the command will reject.
+    let count = args.get(at).and_then(|count| {
+        let count = count.trim_ascii_start();
+        let digits = count.strip_prefix(b"+").unwrap_or(count).iter();
+        digits.take_while(|byte| byte.is_ascii_digit()).try_fold(0_usize, |sum, digit| {
+            sum.checked_mul(10)?.checked_add(usize::from(digit - b'0'))
+        })
+    });
+    let end = count.and_then(|count| count.checked_add(at + 1));
     end.filter(|&end| end <= args.len()).map_or(NONE, |end| at + 1..end)
 }
 

@@ -6,6 +6,7 @@ mod search;
 pub use query::GeoForm;
 pub use search::search;
 
+use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::sorted_set::{read, zadd};
 use crate::commands::{CommandError, CommandResult, Db};
 use crate::keys::geohash::GeoPoint;
@@ -21,8 +22,8 @@ const PRINTS_SHORTEST_COORDINATES: Since = Since::redis_only(7, 2);
 const UNITS_IGNORE_CASE: Since = Since::redis(7, 0);
 
 /// Parses and validates a longitude and a latitude.
-fn point(longitude: &[u8], latitude: &[u8]) -> Result<GeoPoint, CommandError> {
-    let number = |text| float::parse(text).ok_or(CommandError::NOT_A_FLOAT);
+fn point(longitude: &[u8], latitude: &[u8], release: Release) -> Result<GeoPoint, CommandError> {
+    let number = |text| FloatSyntax::number(release).parse(text).ok_or(CommandError::NOT_A_FLOAT);
     let point = GeoPoint { longitude: number(longitude)?, latitude: number(latitude)? };
     if !point.is_valid() {
         return Err(CommandError::err(format_args!(
@@ -89,7 +90,7 @@ pub fn geoadd(db: &mut Db<'_>) -> CommandResult {
     let mut words = args([b"ZADD", db.arg(1)]);
     words.extend_from_slice(options);
     for triple in places.chunks_exact(3) {
-        let score = point(&triple[0], &triple[1])?.score();
+        let score = point(&triple[0], &triple[1], db.release)?.score();
         words.extend([score.to_string().into_bytes(), triple[2].clone()]);
     }
     db.execute_as(words, zadd)

@@ -1,5 +1,6 @@
 //! Argument parsing for GEOSEARCH and GEORADIUS.
 
+use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::geo::{point, position_of, searched, unit};
 use crate::commands::sorted_set::read;
 use crate::commands::{CommandError, Db};
@@ -7,7 +8,7 @@ use crate::keys::geo_polygon::GeoPolygon;
 use crate::keys::geohash::{GeoPoint, GeoShape};
 use crate::rules::version::Release;
 use crate::rules::{ByRelease, Since};
-use crate::text::{float, number};
+use crate::text::number;
 
 /// Since Redis 7.0, the error for combining STORE with a WITH* option mentions GEOSEARCHSTORE.
 const NAMES_STORE_COMMAND: Since = Since::redis(7, 0);
@@ -54,12 +55,12 @@ pub(super) struct GeoQuery<'a> {
     pub(super) stores_distances: bool,
 }
 
-fn size(word: &[u8], wrong: &'static str) -> Result<f64, CommandError> {
-    float::parse(word).ok_or(CommandError::fixed(wrong))
+fn size(word: &[u8], wrong: &'static str, release: Release) -> Result<f64, CommandError> {
+    FloatSyntax::number(release).parse(word).ok_or(CommandError::fixed(wrong))
 }
 
 fn circle(radius: &[u8], word: &[u8], release: Release) -> Result<(GeoShape, f64), CommandError> {
-    let radius = size(radius, "ERR need numeric radius")?;
+    let radius = size(radius, "ERR need numeric radius", release)?;
     if radius < 0.0 {
         return Err(CommandError::fixed("ERR radius cannot be negative"));
     }
@@ -68,8 +69,8 @@ fn circle(radius: &[u8], word: &[u8], release: Release) -> Result<(GeoShape, f64
 }
 
 fn rectangle(words: &[Vec<u8>], release: Release) -> Result<(GeoShape, f64), CommandError> {
-    let width = size(&words[0], "ERR need numeric width")?;
-    let height = size(&words[1], "ERR need numeric height")?;
+    let width = size(&words[0], "ERR need numeric width", release)?;
+    let height = size(&words[1], "ERR need numeric height", release)?;
     if width < 0.0 || height < 0.0 {
         return Err(CommandError::fixed("ERR height or width cannot be negative"));
     }
@@ -78,13 +79,13 @@ fn rectangle(words: &[Vec<u8>], release: Release) -> Result<(GeoShape, f64), Com
 }
 
 /// Parses `count longitude latitude …`, and ignores any later arguments.
-fn polygon(count: &[u8], words: &[Vec<u8>]) -> Result<GeoPolygon, CommandError> {
+fn polygon(count: &[u8], words: &[Vec<u8>], release: Release) -> Result<GeoPolygon, CommandError> {
     let count = number::parse(count).and_then(|count| i32::try_from(count).ok());
     let count = count.ok_or(CommandError::fixed("ERR invalid number of vertices"))?;
     let count = usize::try_from(count).ok().filter(|count| (3..=words.len() / 2).contains(count));
     let count =
         count.ok_or(CommandError::fixed("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"))?;
-    let vertices = words.chunks_exact(2).take(count).map(|pair| point(&pair[0], &pair[1]));
+    let vertices = words.chunks_exact(2).take(count).map(|pair| point(&pair[0], &pair[1], release));
     vertices.collect::<Result<_, _>>().map(GeoPolygon)
 }
 
@@ -115,7 +116,7 @@ impl<'a> GeoQuery<'a> {
         let mut at = source + 1;
         match form {
             GeoForm::Radius => {
-                query.from = Some(point(db.arg(2), db.arg(3))?);
+                query.from = Some(point(db.arg(2), db.arg(3), release)?);
                 query.shape = Some(circle(db.arg(4), db.arg(5), release)?);
                 at = 6;
             }
@@ -175,7 +176,7 @@ impl<'a> GeoQuery<'a> {
                 return Ok(1);
             }
             b"fromlonlat" if is_centre && left >= 2 => {
-                self.from = Some(point(db.arg(at + 1), db.arg(at + 2))?);
+                self.from = Some(point(db.arg(at + 1), db.arg(at + 2), db.release)?);
                 self.centre_option = Some(name);
                 return Ok(2);
             }
@@ -191,7 +192,7 @@ impl<'a> GeoQuery<'a> {
             }
             b"bypolygon" if is_centre && is_shape && left >= 2 && HAS_POLYGONS.is_in(db.release) => {
                 (self.centre_option, self.shape_option) = (Some(name.clone()), Some(name));
-                let polygon = self.polygon.insert(polygon(db.arg(at + 1), &db.args[at + 2..])?);
+                let polygon = self.polygon.insert(polygon(db.arg(at + 1), &db.args[at + 2..], db.release)?);
                 return Ok(1 + 2 * polygon.0.len());
             }
             _ => return Err(CommandError::SYNTAX),

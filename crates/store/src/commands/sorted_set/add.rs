@@ -2,11 +2,11 @@
 
 use std::cmp::Ordering;
 
-use crate::commands::sorted_set::{write, write_or_create};
+use crate::commands::float_syntax::FloatSyntax;
+use crate::commands::sorted_set::{stored_score, write, write_or_create};
 use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::sorted_set::format_score;
 use crate::resp3::Reply;
-use crate::text::float;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct ZaddOptions {
@@ -82,9 +82,10 @@ impl ZaddOptions {
 }
 
 fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
-    let key = db.key(1);
+    let (key, release) = (db.key(1), db.release);
+    let syntax = FloatSyntax::number(release);
     let pairs = db.args[first..].chunks_exact(2);
-    let pairs = pairs.map(|pair| Some((float::parse(&pair[0])?, &pair[1])));
+    let pairs = pairs.map(|pair| Some((syntax.parse(&pair[0])?, &pair[1])));
     let pairs: Vec<(f64, &Vec<u8>)> =
         pairs.collect::<Option<_>>().ok_or(CommandError::NOT_A_FLOAT)?;
     if options.present && write(db, key)?.is_none() {
@@ -96,7 +97,7 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
         let before = set.score(member);
         last = options.score(before, given)?;
         let Some(score) = last else { continue };
-        set.insert(member, score);
+        set.insert(member, stored_score(set, score, release));
         match before {
             None => added += 1,
             Some(before) => updated += usize::from(before != score),
@@ -105,7 +106,6 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
     let event = if options.increments { "zincr" } else { "zadd" };
     db.edited(key, EventClass::SORTED_SET, event, added + updated);
     if options.increments {
-        let release = db.release;
         return Ok(last.map_or(Reply::Nil, |score| Reply::Double(format_score(score, release))));
     }
     Ok(Reply::Int((added + if options.counts_changed { updated } else { 0 }) as i64))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::db::QUOTES_COMMAND_NAME;
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::set::SetOperation;
@@ -11,7 +12,6 @@ use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
 use crate::resp3::Reply;
 use crate::rules::Since;
-use crate::text::float;
 
 const HAS_COUNT_AGGREGATE: Since = Since::redis(8, 8);
 
@@ -30,8 +30,9 @@ impl Aggregate {
     fn of(self, one: f64, other: f64) -> f64 {
         match self {
             Aggregate::Sum | Aggregate::Count => number_or_zero(one + other),
-            Aggregate::Min => one.min(other),
-            Aggregate::Max => one.max(other),
+            Aggregate::Min if other < one => other,
+            Aggregate::Max if other > one => other,
+            Aggregate::Min | Aggregate::Max => one,
         }
     }
 }
@@ -96,7 +97,7 @@ impl CombineArgs {
         while at < db.args.len() {
             let left = db.args.len() - at - 1;
             if has_weights && left >= count && db.is(at, "weights") {
-                options.weights = weights(&db.args[at + 1..=at + count])?;
+                options.weights = weights(&db.args[at + 1..=at + count], FloatSyntax::number(db.release))?;
                 at += count;
             } else if has_weights && left >= 1 && db.is(at, "aggregate") {
                 options.aggregate = aggregate(db, at + 1)?;
@@ -149,8 +150,8 @@ impl CombineArgs {
     }
 }
 
-fn weights(words: &[Vec<u8>]) -> Result<Vec<f64>, CommandError> {
-    let weights = words.iter().map(|word| float::parse(word));
+fn weights(words: &[Vec<u8>], syntax: FloatSyntax) -> Result<Vec<f64>, CommandError> {
+    let weights = words.iter().map(|word| syntax.parse(word));
     let wrong = CommandError::fixed("ERR weight value is not a float");
     weights.collect::<Option<_>>().ok_or(wrong)
 }

@@ -16,14 +16,30 @@ use crate::keys::keyspace::{Key, Value};
 use crate::keys::sorted_set::format_score;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
 use crate::resp3::Reply;
+use crate::rules::Since;
 use crate::rules::version::Release;
+
+/// Since Redis 7.0, a small sorted set stores an integral score as an integer, so -0 becomes 0.
+pub(super) const STORES_INTEGRAL_SCORES: Since = Since::redis(7, 0);
 
 accessors!(SortedSet, SortedSet);
 
 /// Stores a sorted set at `target` and replies with its size. If the set is empty, deletes the key
 /// instead.
-pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, set: SortedSet) -> CommandResult {
+pub(super) fn store(db: &mut Db<'_>, target: Key<'_>, mut set: SortedSet) -> CommandResult {
+    let is_negative_zero = |it: &&ScoredMember| it.score == 0.0 && it.score.is_sign_negative();
+    let zeros: Vec<ScoredMember> = set.iter().filter(is_negative_zero).cloned().collect();
+    for zero in zeros {
+        set.remove(&zero.member);
+        set.insert(&zero.member, stored_score(&set, zero.score, db.release));
+    }
     db.store(target, set.len(), Value::SortedSet(set))
+}
+
+/// Returns the value that `score` has once it is stored in `set`.
+fn stored_score(set: &SortedSet, score: f64, release: Release) -> f64 {
+    let loses_sign = !set.is_large && STORES_INTEGRAL_SCORES.is_in(release);
+    if score == 0.0 && loses_sign { 0.0 } else { score }
 }
 
 fn score_of(set: Option<&SortedSet>, member: &[u8], release: Release) -> Reply {

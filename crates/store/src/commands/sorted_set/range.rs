@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::list::resolve_range;
 use crate::commands::sorted_set::{listed, read, store, write};
@@ -9,7 +10,11 @@ use crate::commands::{CommandError, Db, Direction, EventClass};
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{RangeBound, ScoredMember, SortedSet};
 use crate::resp3::Reply;
-use crate::text::float;
+use crate::rules::Since;
+use crate::rules::version::Release;
+
+/// A negative LIMIT offset normally selects nothing. In a skiplist, Valkey counts it from the end.
+const COUNTS_OFFSET_FROM_END: Since = Since::VALKEY;
 
 /// How the bounds of a range are interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,10 +37,11 @@ impl SortedRange<'_> {
         kind: RangeKind,
         start: &'a [u8],
         end: &'a [u8],
+        release: Release,
     ) -> Result<SortedRange<'a>, CommandError> {
         Ok(match kind {
             RangeKind::Ranks => SortedRange::Ranks(integer(start)?, integer(end)?),
-            RangeKind::Scores => SortedRange::Scores([score(start)?, score(end)?]),
+            RangeKind::Scores => SortedRange::Scores([score(start, release)?, score(end, release)?]),
             RangeKind::Members => SortedRange::Members([member(start)?, member(end)?]),
         })
     }
@@ -54,11 +60,12 @@ impl SortedRange<'_> {
     }
 }
 
-fn score(text: &[u8]) -> Result<RangeBound<f64>, CommandError> {
+fn score(text: &[u8], release: Release) -> Result<RangeBound<f64>, CommandError> {
     let wrong = CommandError::fixed("ERR min or max is not a float");
+    let syntax = FloatSyntax::bound(release);
     match text.strip_prefix(b"(") {
-        Some(open) => float::parse_lax(open).map(RangeBound::Without).ok_or(wrong),
-        None => float::parse_lax(text).map(RangeBound::With).ok_or(wrong),
+        Some(open) => syntax.parse(open).map(RangeBound::Without).ok_or(wrong),
+        None => syntax.parse(text).map(RangeBound::With).ok_or(wrong),
     }
 }
 
@@ -79,7 +86,7 @@ struct RangeArgs<'a> {
     reverse: bool,
     with_scores: bool,
     /// The LIMIT offset.
-    skip: usize,
+    skip: i64,
     /// The LIMIT count.
     limit: usize,
 }
@@ -130,19 +137,22 @@ impl RangeArgs<'_> {
         if reverse && kind != RangeKind::Ranks {
             (start, end) = (end, start);
         }
-        let range = SortedRange::parse(kind, start, end)?;
-        // A negative count means no limit, and a negative offset gives an empty result.
+        let range = SortedRange::parse(kind, start, end, db.release)?;
         let skip = if kind == RangeKind::Ranks { 0 } else { skip };
-        let skip = usize::try_from(skip).unwrap_or(usize::MAX);
+        // A negative count means no limit.
         let limit = usize::try_from(limit).unwrap_or(usize::MAX);
         Ok(RangeArgs { range, reverse, with_scores, skip, limit })
     }
 
-    fn select<'s>(&self, set: &'s SortedSet) -> Vec<&'s ScoredMember> {
-        let members = set.range(self.range.indices(set, self.reverse));
+    fn select<'s>(&self, set: &'s SortedSet, release: Release) -> Vec<&'s ScoredMember> {
+        let indices = self.range.indices(set, self.reverse);
+        let from_end = self.skip < 0 && set.is_large && COUNTS_OFFSET_FROM_END.is_in(release);
+        let skip = if from_end { self.skip + indices.len() as i64 } else { self.skip };
+        let skip = usize::try_from(skip).unwrap_or(usize::MAX);
+        let members = set.range(indices);
         match self.reverse {
-            true => members.rev().skip(self.skip).take(self.limit).collect(),
-            false => members.skip(self.skip).take(self.limit).collect(),
+            true => members.rev().skip(skip).take(self.limit).collect(),
+            false => members.skip(skip).take(self.limit).collect(),
         }
     }
 }
@@ -152,17 +162,17 @@ impl RangeArgs<'_> {
 pub fn range(db: &mut Db<'_>, named: Option<(RangeKind, Direction)>) -> CommandResult {
     let options = RangeArgs::parse(db, 2, named, false)?;
     let (key, release) = (db.key(1), db.release);
-    let found = read(db, key)?.map(|set| options.select(set)).unwrap_or_default();
+    let found = read(db, key)?.map(|set| options.select(set, release)).unwrap_or_default();
     Ok(listed(found.into_iter(), options.with_scores.then_some(release)))
 }
 
 /// Implements `ZRANGESTORE destination key start stop [BYSCORE|BYLEX] [REV] [LIMIT offset count]`.
 pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
     let options = RangeArgs::parse(db, 3, None, true)?;
-    let (target, source) = (db.key(1), db.key(2));
+    let (target, source, release) = (db.key(1), db.key(2), db.release);
     let found = match db.source(source, true) {
         None => SortedSet::default(),
-        Some(Value::SortedSet(set)) => options.select(set).into_iter().cloned().collect(),
+        Some(Value::SortedSet(set)) => options.select(set, release).into_iter().cloned().collect(),
         Some(_) => return Err(CommandError::WRONG_TYPE),
     };
     store(db, target, found)
@@ -170,14 +180,14 @@ pub fn zrangestore(db: &mut Db<'_>) -> CommandResult {
 
 /// Implements `ZCOUNT|ZLEXCOUNT key min max`.
 pub fn count(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
-    let range = SortedRange::parse(kind, db.arg(2), db.arg(3))?;
+    let range = SortedRange::parse(kind, db.arg(2), db.arg(3), db.release)?;
     let key = db.key(1);
     Ok(Reply::Int(read(db, key)?.map_or(0, |set| range.indices(set, false).len()) as i64))
 }
 
 /// Implements `ZREMRANGEBYRANK|ZREMRANGEBYSCORE|ZREMRANGEBYLEX key min max`.
 pub fn remove_range(db: &mut Db<'_>, kind: RangeKind) -> CommandResult {
-    let range = SortedRange::parse(kind, db.arg(2), db.arg(3))?;
+    let range = SortedRange::parse(kind, db.arg(2), db.arg(3), db.release)?;
     let key = db.key(1);
     let removed = write(db, key)?.map_or(0, |set| {
         let to_remove = range.indices(set, false);
