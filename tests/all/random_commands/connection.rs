@@ -94,7 +94,8 @@ impl WireClient {
                 WireValue::Scalar(kind, bytes)
             }
             ('*' | '~' | '>' | '%', Ok(length)) => {
-                let items = (0..if kind == '%' { 2 * length } else { length }).map(|_| self.receive());
+                let items =
+                    (0..if kind == '%' { 2 * length } else { length }).map(|_| self.receive());
                 WireValue::Aggregate(kind, items.collect::<Option<_>>()?)
             }
             // Keep the null types of RESP2 distinct from each other and from the string `-1`.

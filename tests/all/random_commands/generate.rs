@@ -197,7 +197,8 @@ impl CommandGenerator {
     }
 
     fn choose(&mut self, alternatives: &str, out: &mut Args) {
-        let ends: Vec<usize> = outermost(alternatives, &['|']).chain([alternatives.len()]).collect();
+        let ends: Vec<usize> =
+            outermost(alternatives, &['|']).chain([alternatives.len()]).collect();
         let at = self.below(ends.len());
         let start = at.checked_sub(1).map_or(0, |before| ends[before] + 1);
         self.expand(&alternatives[start..ends[at]], out);

@@ -41,7 +41,8 @@ fn setting(name: &str, default: u64) -> u64 {
 
 /// Serves one master with a replica on the next port.
 fn serve_shard(version: &str) -> Served {
-    let scenario = "cluster = { masters = 1, replicas = 1, formed = true }\nscript.steps = [\"wait 1s\"]";
+    let scenario =
+        "cluster = { masters = 1, replicas = 1, formed = true }\nscript.steps = [\"wait 1s\"]";
     let project = Project::with(&[("shard.toml", scenario)]);
     serve(&[project.path("shard.toml").to_str().unwrap(), "--as", version])
 }
@@ -74,7 +75,9 @@ fn difference(
     real: &mut BatchResult,
     simulated: &mut BatchResult,
 ) -> Option<(String, String)> {
-    let describe = |(words, _): &RandomCommand, real: &dyn std::fmt::Debug, simulated: &dyn std::fmt::Debug| {
+    let describe = |(words, _): &RandomCommand,
+                    real: &dyn std::fmt::Debug,
+                    simulated: &dyn std::fmt::Debug| {
         let name = words.get(4).filter(|_| words[0] == b"EVAL").unwrap_or(&words[0]);
         let commands: Vec<String> = batch.iter().map(|(words, _)| shown(words)).collect();
         let commands = if batch.len() > 8 { shown(words) } else { commands.join("; ") };
@@ -86,9 +89,11 @@ fn difference(
         let mut results = vec![(command, one, other)];
         if *one == WireValue::Scalar('+', b"QUEUED".into()) {
             queued.push(command);
-        } else if !queued.is_empty() && [one, other].map(|it| it.items().len()) == [queued.len(); 2] {
+        } else if !queued.is_empty() && [one, other].map(|it| it.items().len()) == [queued.len(); 2]
+        {
             let replies = one.items().iter().zip(other.items());
-            results = queued.iter().zip(replies).map(|(it, (one, other))| (*it, one, other)).collect();
+            results =
+                queued.iter().zip(replies).map(|(it, (one, other))| (*it, one, other)).collect();
         }
         if let Some((command, one, other)) =
             results.into_iter().find(|(command, one, other)| !command.1.replies_match(one, other))
@@ -196,7 +201,10 @@ fn random_commands_match_real_servers() {
                 it.commands, it.errors, it.events, it.not_modelled, it.skipped
             );
             eprintln!("{summary}");
-            assert!(it.not_modelled < it.commands / 100 && it.events > it.commands / 2, "{summary}");
+            assert!(
+                it.not_modelled < it.commands / 100 && it.events > it.commands / 2,
+                "{summary}"
+            );
             if differences > 0 {
                 write!(report, "\n{summary}\n{}", it.report()).unwrap();
             }

@@ -28,7 +28,8 @@ pub fn affect(batch: &[RandomCommand], version: &str, real: &mut WireClient) -> 
             }
             // SET with GET sends two replies if a digest has the wrong length.
             "redis-8.10" => {
-                let is_invalid = |pair: &[Vec<u8>]| is(&pair[0], "IFDEQ IFDNE") && pair[1].len() != 16;
+                let is_invalid =
+                    |pair: &[Vec<u8>]| is(&pair[0], "IFDEQ IFDNE") && pair[1].len() != 16;
                 is_one_of("SET") && has("GET") && command.windows(2).any(is_invalid)
             }
             // MSETEX does not check the slots of its keys. After a cross-slot call in a script,
@@ -43,5 +44,6 @@ fn leaves_the_slot(command: &[Vec<u8>], real: &mut WireClient) -> bool {
     let request: Args = [&args(["COMMAND", "GETKEYS"]), command].concat();
     let keys = real.pipeline(&[request]).remove(0);
     // Keys are unknown if the arguments are invalid.
-    keys.is_error() && command.len() > 3 || keys.items().iter().any(|key| !key.bytes().starts_with(b"{t}"))
+    keys.is_error() && command.len() > 3
+        || keys.items().iter().any(|key| !key.bytes().starts_with(b"{t}"))
 }

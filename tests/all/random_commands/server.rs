@@ -62,7 +62,8 @@ impl ObservedServer {
     /// Returns the commands that read the value and the TTL of every key.
     pub fn inspection(&mut self) -> Vec<RandomCommand> {
         let keys = self.client.call("KEYS *");
-        let types = self.send(keys.items().iter().map(|key| args([b"TYPE", key.bytes()])).collect());
+        let types =
+            self.send(keys.items().iter().map(|key| args([b"TYPE", key.bytes()])).collect());
         let mut commands = vec![(args(["KEYS", "*"]), Undefined::Order(1))];
         for (key, kind) in keys.items().iter().zip(types.replies) {
             let (line, undefined) = match kind.text().as_str() {

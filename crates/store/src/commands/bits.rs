@@ -99,7 +99,11 @@ struct BitRange {
 
 impl BitRange {
     /// Parses `[start [end [BYTE|BIT]]]`. BITPOS checks the unit before the end, and BITCOUNT after.
-    fn parse(words: &[Vec<u8>], release: Release, unit_first: bool) -> Result<BitRange, CommandError> {
+    fn parse(
+        words: &[Vec<u8>],
+        release: Release,
+        unit_first: bool,
+    ) -> Result<BitRange, CommandError> {
         if words.len() > 2 + usize::from(HAS_RANGE_UNITS.is_in(release)) {
             return Err(CommandError::SYNTAX);
         }

@@ -103,7 +103,7 @@ impl Db<'_> {
     pub(super) fn deadline_in_seconds(&self, at: usize) -> Result<Option<Millis>, CommandError> {
         let (word, release) = (self.arg(at), self.release);
         let seconds = LongDouble::parse(word)
-.and_then(|_| float::parse_lax(word).or_else(|| float::parse_hexadecimal(word)));
+            .and_then(|_| float::parse_lax(word).or_else(|| float::parse_hexadecimal(word)));
         let seconds =
             seconds.ok_or(CommandError::fixed("ERR timeout is not a float or out of range"))?;
         // Prefer decimal arithmetic, because a binary rounding error would add a millisecond.

@@ -53,7 +53,8 @@ impl FloatSyntax {
             return allows(EMPTY).then_some(0.0);
         }
         let text = if allows(LEADING_SPACE) { text.trim_ascii_start() } else { text };
-        let decimal = if allows(OUT_OF_RANGE) { float::parse_lax(text) } else { float::parse(text) };
+        let decimal =
+            if allows(OUT_OF_RANGE) { float::parse_lax(text) } else { float::parse(text) };
         decimal.or_else(|| {
             let is_valid = |number: &f64| number.is_finite() || allows(OUT_OF_RANGE);
             float::parse_hexadecimal(text).filter(|number| allows(HEXADECIMAL) && is_valid(number))

@@ -7,7 +7,6 @@ use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::value::Value;
 use crate::text::number;
 
-
 /// The `count` and WITHSCORES/WITHVALUES arguments.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SampleArgs {

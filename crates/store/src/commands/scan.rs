@@ -13,8 +13,8 @@ use crate::keys::scan_table::ScanPage;
 use crate::keys::sorted_set::format_score;
 use crate::keys::value::Set;
 use crate::resp3::Reply;
-use crate::rules::{ByRelease, Since};
 use crate::rules::version::Release;
+use crate::rules::{ByRelease, Since};
 use crate::slot::Slot;
 use crate::text::{float, glob, number};
 
@@ -272,7 +272,11 @@ pub fn zscan(db: &mut Db<'_>) -> CommandResult {
     // A small set returns the text that it stores, and a skiplist always prints 17 digits.
     let shown = |score: f64| match set.is_large {
         true => float::general(score),
-        false if score.fract() == 0.0 && score.abs() <= float::WHOLE && STORES_INTEGRAL_SCORES.is_in(release) => {
+        false
+            if score.fract() == 0.0
+                && score.abs() <= float::WHOLE
+                && STORES_INTEGRAL_SCORES.is_in(release) =>
+        {
             float::shortest(score)
         }
         false => format_score(score, release),

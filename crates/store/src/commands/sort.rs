@@ -115,7 +115,12 @@ fn slot_of_pattern(pattern: &[u8]) -> Option<Slot> {
 
 /// Substitutes `element` into a pattern and looks up the resulting key. Returns the key's string
 /// value, or a hash field if the pattern contains `->`. The pattern `#` returns the element itself.
-fn look_up(db: &mut Db<'_>, options: &SortOptions<'_>, pattern: &[u8], element: &[u8]) -> Option<Vec<u8>> {
+fn look_up(
+    db: &mut Db<'_>,
+    options: &SortOptions<'_>,
+    pattern: &[u8],
+    element: &[u8],
+) -> Option<Vec<u8>> {
     if pattern == b"#" {
         return Some(element.to_vec());
     }
@@ -205,8 +210,8 @@ pub fn sort(db: &mut Db<'_>) -> CommandResult {
     let mut found = elements(db, &options)?;
     let is_set = matches!(db.keys().get(db.key(1)).map(|it| &it.value), Some(Value::Set(_)));
     convert_to_skiplist(db);
-    if options.keeps_order() && is_set && options.target.is_some() {
-        // Set order is unspecified, so force a sort to make sure that replicas store the same list.
+    if options.keeps_order() && is_set && (options.target.is_some() || !db.server.may_block()) {
+        // Set order is unspecified, so force a sort to make stored lists and scripts deterministic.
         (options.by, options.alpha) = (None, true);
     }
     if !options.keeps_order() {

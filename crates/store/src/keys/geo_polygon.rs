@@ -13,7 +13,8 @@ impl GeoPolygon {
     pub(crate) fn centre(&self) -> GeoPoint {
         let (mut x, mut y, mut z) = (0.0, 0.0, 0.0_f64);
         for vertex in &self.0 {
-            let (longitude, latitude) = (vertex.longitude.to_radians(), vertex.latitude.to_radians());
+            let (longitude, latitude) =
+                (vertex.longitude.to_radians(), vertex.latitude.to_radians());
             x += latitude.cos() * longitude.cos();
             y += latitude.cos() * longitude.sin();
             z += latitude.sin();
@@ -31,7 +32,8 @@ impl GeoPolygon {
         let crossed = self.0.iter().zip(previous).filter(|(from, to)| {
             let (width, height) = (to.longitude - from.longitude, to.latitude - from.latitude);
             (from.latitude > point.latitude) != (to.latitude > point.latitude)
-                && point.longitude < width * (point.latitude - from.latitude) / height + from.longitude
+                && point.longitude
+                    < width * (point.latitude - from.latitude) / height + from.longitude
         });
         crossed.count() % 2 == 1
     }
@@ -43,7 +45,10 @@ impl GeoPolygon {
             latitude: self.0.iter().map(|it| it.latitude).reduce(pick).unwrap_or_default(),
         };
         let (centre, low, high) = (self.centre(), corner(f64::min), corner(f64::max));
-        let others = [GeoPoint { latitude: high.latitude, ..low }, GeoPoint { latitude: low.latitude, ..high }];
+        let others = [
+            GeoPoint { latitude: high.latitude, ..low },
+            GeoPoint { latitude: low.latitude, ..high },
+        ];
         let distances = [low, high].into_iter().chain(others).map(|it| centre.distance(it));
         centre.scores_within((low, high), distances.fold(0.0, f64::max))
     }

@@ -99,7 +99,11 @@ impl GeoPoint {
 
     /// Returns the score ranges that cover a bounding box, whose corners are at most `radius`
     /// metres from this point.
-    pub(super) fn scores_within(self, limits: (GeoPoint, GeoPoint), radius: f64) -> Vec<Range<f64>> {
+    pub(super) fn scores_within(
+        self,
+        limits: (GeoPoint, GeoPoint),
+        radius: f64,
+    ) -> Vec<Range<f64>> {
         let mut cell = GeoCell::of(self, LATITUDE, steps(radius, self.latitude));
         if cell.steps > 1 && !cell.neighbours_reach(limits) {
             cell = GeoCell::of(self, LATITUDE, cell.steps - 1);

@@ -32,7 +32,8 @@ pub(crate) fn hexadecimal(text: &[u8]) -> Option<(bool, u64, i32)> {
     let (mantissa, exponent) = number.split_once(['p', 'P']).unwrap_or((number, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     let digits = Some([whole, fraction].concat()).filter(|digits| !digits.starts_with('+'))?;
-    let exponent = i32::from(exponent.parse::<i16>().ok()?) - 4 * i32::from(u16::try_from(fraction.len()).ok()?);
+    let exponent = i32::from(exponent.parse::<i16>().ok()?)
+        - 4 * i32::from(u16::try_from(fraction.len()).ok()?);
     Some((text.starts_with('-'), u64::from_str_radix(&digits, 16).ok()?, exponent))
 }
 

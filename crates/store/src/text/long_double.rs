@@ -42,7 +42,8 @@ impl LongDouble {
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<LongDoubleText> {
         let text = std::str::from_utf8(text).ok().filter(|text| text.len() < LONGEST)?;
-        if let Some((is_negative, mantissa, exponent)) = super::float::hexadecimal(text.as_bytes()) {
+        if let Some((is_negative, mantissa, exponent)) = super::float::hexadecimal(text.as_bytes())
+        {
             let number = LongDouble::rounded(is_negative, &mantissa.into(), exponent.into());
             return number.map(LongDoubleText::Finite);
         }

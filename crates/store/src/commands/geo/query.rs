@@ -83,8 +83,8 @@ fn polygon(count: &[u8], words: &[Vec<u8>], release: Release) -> Result<GeoPolyg
     let count = number::parse(count).and_then(|count| i32::try_from(count).ok());
     let count = count.ok_or(CommandError::fixed("ERR invalid number of vertices"))?;
     let count = usize::try_from(count).ok().filter(|count| (3..=words.len() / 2).contains(count));
-    let count =
-        count.ok_or(CommandError::fixed("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"))?;
+    let count = count
+        .ok_or(CommandError::fixed("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices"))?;
     let vertices = words.chunks_exact(2).take(count).map(|pair| point(&pair[0], &pair[1], release));
     vertices.collect::<Result<_, _>>().map(GeoPolygon)
 }
@@ -151,7 +151,8 @@ impl<'a> GeoQuery<'a> {
         let stores = !searches && !db.name.ends_with("_ro");
         let name = db.arg(at).to_ascii_lowercase();
         // An option may be repeated, but not combined with its alternatives.
-        let fits = |chosen: &Option<Vec<u8>>| searches && chosen.as_ref().is_none_or(|it| *it == name);
+        let fits =
+            |chosen: &Option<Vec<u8>>| searches && chosen.as_ref().is_none_or(|it| *it == name);
         let (is_centre, is_shape) = (fits(&self.centre_option), fits(&self.shape_option));
         match name.as_slice() {
             b"withdist" => self.with_distance = true,
@@ -181,18 +182,21 @@ impl<'a> GeoQuery<'a> {
                 return Ok(2);
             }
             b"byradius" if is_shape && left >= 2 => {
- self.shape_option = Some(name);
+                self.shape_option = Some(name);
                 self.shape = Some(circle(db.arg(at + 1), db.arg(at + 2), db.release)?);
                 return Ok(2);
             }
             b"bybox" if is_shape && left >= 3 => {
- self.shape_option = Some(name);
+                self.shape_option = Some(name);
                 self.shape = Some(rectangle(&db.args[at + 1..at + 4], db.release)?);
                 return Ok(3);
             }
-            b"bypolygon" if is_centre && is_shape && left >= 2 && HAS_POLYGONS.is_in(db.release) => {
+            b"bypolygon"
+                if is_centre && is_shape && left >= 2 && HAS_POLYGONS.is_in(db.release) =>
+            {
                 (self.centre_option, self.shape_option) = (Some(name.clone()), Some(name));
-                let polygon = self.polygon.insert(polygon(db.arg(at + 1), &db.args[at + 2..], db.release)?);
+                let polygon =
+                    self.polygon.insert(polygon(db.arg(at + 1), &db.args[at + 2..], db.release)?);
                 return Ok(1 + 2 * polygon.0.len());
             }
             _ => return Err(CommandError::SYNTAX),

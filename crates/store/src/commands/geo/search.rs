@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use crate::commands::Db;
 use crate::commands::error::CommandResult;
-use crate::commands::geo::{coordinates, searched};
 use crate::commands::geo::query::{GeoForm, GeoQuery};
+use crate::commands::geo::{coordinates, searched};
 use crate::commands::sorted_set::store;
 use crate::keys::geohash::GeoPoint;
 use crate::keys::keyspace::Key;

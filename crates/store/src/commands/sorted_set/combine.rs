@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::db::QUOTES_COMMAND_NAME;
 use crate::commands::error::{CommandResult, integer};
+use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::set::SetOperation;
 use crate::commands::sorted_set::{listed, store};
 use crate::commands::{CommandError, Db};
@@ -97,7 +97,8 @@ impl CombineArgs {
         while at < db.args.len() {
             let left = db.args.len() - at - 1;
             if has_weights && left >= count && db.is(at, "weights") {
-                options.weights = weights(&db.args[at + 1..=at + count], FloatSyntax::number(db.release))?;
+                options.weights =
+                    weights(&db.args[at + 1..=at + count], FloatSyntax::number(db.release))?;
                 at += count;
             } else if has_weights && left >= 1 && db.is(at, "aggregate") {
                 options.aggregate = aggregate(db, at + 1)?;

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::error::{CommandResult, integer};
+use crate::commands::float_syntax::FloatSyntax;
 use crate::commands::list::resolve_range;
 use crate::commands::sorted_set::{listed, read, store, write};
 use crate::commands::{CommandError, Db, Direction, EventClass};
@@ -41,7 +41,9 @@ impl SortedRange<'_> {
     ) -> Result<SortedRange<'a>, CommandError> {
         Ok(match kind {
             RangeKind::Ranks => SortedRange::Ranks(integer(start)?, integer(end)?),
-            RangeKind::Scores => SortedRange::Scores([score(start, release)?, score(end, release)?]),
+            RangeKind::Scores => {
+                SortedRange::Scores([score(start, release)?, score(end, release)?])
+            }
             RangeKind::Members => SortedRange::Members([member(start)?, member(end)?]),
         })
     }
