@@ -3,6 +3,7 @@
 mod imported;
 mod origin;
 mod supervisor;
+mod tls;
 
 use std::io::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
@@ -95,6 +96,7 @@ fn serve(
     let server = LiveCluster::open_at(args.bind, session, &begin, control, speed);
     let mut server = server.map_err(ServeError::Bind)?;
     server.on_note(|note| drop(writeln!(io::stderr(), "note: {note}")));
+    let authority = args.tls.then(|| tls::enable(args, &mut server)).transpose()?;
     let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
     let first = SocketAddr::new(args.bind.unwrap_or(first.ip()), first.port());
     let command = args.command.split_first().map(|(program, words)| {
@@ -102,12 +104,17 @@ fn serve(
         command.args(words).env("SIM_PORT", control.port().to_string());
         // A listener on the wildcard address is also reachable through loopback.
         let ip = if first.ip().is_unspecified() { local } else { first.ip() };
-        command.env("REDIS_URL", format!("redis://{}", SocketAddr::new(ip, first.port())));
+        let scheme = if args.tls { "rediss" } else { "redis" };
+        command.envs(authority.as_ref().map(|file| ("SIM_TLS_CA", &file.path)));
+        command.env("REDIS_URL", format!("{scheme}://{}", SocketAddr::new(ip, first.port())));
         command
     });
     let announce = || {
         // Keep serving even if stderr is closed.
         let _ = writeln!(err, "ready: {first} to {}, control at {}", last.port(), control.port());
+        if let Some(file) = &authority {
+            let _ = writeln!(err, "TLS: clients must trust {}", file.path.display());
+        }
     };
     let supervisor = Supervisor::start(command, announce).map_err(cannot_start)?;
     let served = server.serve_with(|| supervisor.control());

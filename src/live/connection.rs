@@ -1,12 +1,13 @@
 //! Buffering and flow control for the connection of a real client.
 
 use std::io::{ErrorKind, Read as _, Write as _};
+use std::net::SocketAddr;
 use std::time::Duration;
 
-use mio::net::TcpStream;
 use socket2::SockRef;
 
 use crate::live::silence;
+use crate::live::stream::ClientStream;
 use sim_engine::codec::{ProtocolError, Requests, write_frame};
 use sim_store::resp::Args;
 use sim_store::resp3::Frame;
@@ -22,7 +23,9 @@ const COMMANDS_TURN: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct RealConnection {
-    pub(super) stream: TcpStream,
+    pub(super) stream: ClientStream,
+    /// The address of the node, or `None` on the control port.
+    pub(super) node: Option<SocketAddr>,
     requests: Requests,
     out: Vec<u8>,
     written: usize,
@@ -47,9 +50,10 @@ pub(super) struct RealConnection {
 }
 
 impl RealConnection {
-    pub(super) fn new(stream: TcpStream) -> RealConnection {
+    pub(super) fn new(stream: ClientStream, node: Option<SocketAddr>) -> RealConnection {
         RealConnection {
             stream,
+            node,
             requests: Requests::default(),
             out: Vec::new(),
             written: 0,
@@ -68,14 +72,14 @@ impl RealConnection {
     /// Starts or stops dropping the client's segments, if the system supports that.
     pub(super) fn set_silent(&mut self, is_silent: bool) {
         if std::mem::replace(&mut self.is_silent, is_silent) != is_silent {
-            let _ = silence::set(&self.stream, is_silent);
+            let _ = silence::set(&self.stream.socket, is_silent);
         }
     }
 
     /// Makes the next flush close the connection with RST.
     pub(super) fn abort(&mut self) {
         // If this fails, the client gets a FIN instead.
-        let _ = SockRef::from(&self.stream).set_linger(Some(Duration::ZERO));
+        let _ = SockRef::from(&self.stream.socket).set_linger(Some(Duration::ZERO));
         self.is_aborted = true;
     }
 
@@ -151,6 +155,14 @@ impl RealConnection {
         }
         self.out.clear();
         self.written = 0;
-        !(self.close_after_flush || self.has_ended && self.pending == 0 && !self.has_backlog)
+        if let Err(error) = self.stream.flush() {
+            return error.kind() == ErrorKind::WouldBlock;
+        }
+        let is_done =
+            self.close_after_flush || self.has_ended && self.pending == 0 && !self.has_backlog;
+        if is_done {
+            self.stream.finish();
+        }
+        !is_done
     }
 }

@@ -16,9 +16,14 @@ mod peers;
 mod ports;
 mod server;
 mod silence;
+mod stream;
+#[cfg(feature = "tls")]
+mod tls;
 
 pub use clock::Speed;
 pub use ports::free_port;
 pub use server::{LiveCluster, ServeControl, ServerError};
+#[cfg(feature = "tls")]
+pub use tls::TlsAuthority;
 
 use sim_runner::runner::session::LiveSession;

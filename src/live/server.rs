@@ -23,6 +23,8 @@ use crate::live::listeners::NodeListeners;
 use crate::live::peers::RealPeers;
 use crate::live::server::requests::ControlQueue;
 use crate::live::server::watches::PendingWatch;
+#[cfg(feature = "tls")]
+use crate::live::tls::TlsAuthority;
 use sim_node::effect::UnmodelledRequests;
 use sim_scenario::diagnostic::Rejected;
 use sim_store::resp::Args;
@@ -84,6 +86,8 @@ pub struct LiveCluster<'a> {
     listeners: NodeListeners,
     control: TcpListener,
     peers: RealPeers,
+    #[cfg(feature = "tls")]
+    tls: Option<TlsAuthority>,
     connections: BTreeMap<Token, (ConnectionKind, RealConnection)>,
     clients: BTreeMap<u32, Token>,
     next_token: usize,
@@ -154,6 +158,8 @@ impl<'a> LiveCluster<'a> {
             next_token,
             listeners,
             peers,
+            #[cfg(feature = "tls")]
+            tls: None,
             control: listener,
             connections: BTreeMap::new(),
             clients: BTreeMap::new(),
@@ -178,6 +184,13 @@ impl<'a> LiveCluster<'a> {
     /// Sets the function that reports a fault that this system cannot fully apply to real sockets.
     pub fn on_note(&mut self, report: fn(&str)) {
         self.on_note = Some(report);
+    }
+
+    /// Requires TLS on the nodes' ports, with a certificate from `authority`. The control port is
+    /// not affected.
+    #[cfg(feature = "tls")]
+    pub fn require_tls(&mut self, authority: TlsAuthority) {
+        self.tls = Some(authority);
     }
 
     /// Returns the current session.

@@ -65,6 +65,7 @@ mod serve;
 mod serve_control;
 mod serve_network;
 mod serve_steps;
+mod serve_tls;
 mod served_replies;
 mod signals;
 mod slot_migration;

@@ -137,6 +137,24 @@ fn network_faults_apply_to_workloads() {
 }
 
 #[test]
+fn steps_about_clients_and_keys_are_written_back() {
+    for (step, written) in [
+        ("delay all -> clients 5ms", "delay 7000 7001 7002 -> clients 5ms"),
+        ("drop clients <-> 7001 10%", "drop 10% clients -> 7001 and 7001 -> clients"),
+        ("flap 7000 -> clients every 1s for 2s", "flap 7000 -> clients every 1s for 2s"),
+        (
+            "partition 7000 | rest clients",
+            "cut 7000 -> 7001 7002 and 7000 -> clients and 7001 7002 -> 7000 and clients -> 7000",
+        ),
+        ("let a = replica of key b", "let a = replica of slot 3300"),
+    ] {
+        let text = format!("cluster = {{ masters = 3, formed = true }}\nscript.steps = ['{step}']");
+        let plan = scenario::load("a.toml", text.as_bytes(), &[]).unwrap();
+        assert_eq!(plan.steps[0].step.lines(&plan.roster).unwrap(), [written]);
+    }
+}
+
+#[test]
 fn the_port_follows_a_moved_node_and_returns_on_reset() {
     let mut served = serve(&["--speed", "step"]);
     let (old, new) = (served.port + 5, free_port(1).unwrap());

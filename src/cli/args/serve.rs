@@ -34,6 +34,15 @@ pub(in crate::cli) struct ServeArgs {
     #[arg(long, value_name = "ADDRESS")]
     pub(in crate::cli) real: Vec<SocketAddr>,
 
+    /// Require TLS on the nodes' ports. The certificate of a generated authority is written to a
+    /// file, which the command finds in SIM_TLS_CA.
+    #[arg(long, conflicts_with = "real")]
+    pub(in crate::cli) tls: bool,
+
+    /// The file for the authority's certificate [default: a temporary file].
+    #[arg(long, value_name = "FILE", requires = "tls")]
+    pub(in crate::cli) tls_ca: Option<PathBuf>,
+
     /// The server version to simulate, for example `redis-8.10` (see `sim versions`).
     #[arg(long = "as", value_name = "VERSION")]
     pub(in crate::cli) version: Option<String>,

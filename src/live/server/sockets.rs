@@ -1,18 +1,19 @@
 //! Accepts connections, reads their commands and writes their replies.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 
 use mio::event::Event;
-use mio::net::TcpListener;
+use mio::net::{TcpListener, TcpStream};
 use mio::{Interest, Token};
 
 use crate::live::connection::RealConnection;
 use crate::live::control;
 use crate::live::server::requests::ControlRequest;
 use crate::live::server::{CONTROL, ConnectionKind, LiveCluster, ServerError};
+use crate::live::stream::ClientStream;
 use sim_engine::stage::external::ClientAction;
-use sim_engine::world::ClientEvent;
+use sim_engine::world::{ClientEvent, ProcessStatus};
 use sim_store::resp::{Args, Reply};
 use sim_store::resp3::Frame;
 
@@ -23,6 +24,7 @@ impl LiveCluster<'_> {
     pub(super) fn can_be_read(&self, token: Token) -> bool {
         self.connections.get(&token).is_some_and(|(end, connection)| {
             connection.has_room()
+                && !self.is_handshake_stalled(connection)
                 && (*end != ConnectionKind::Control || connection.pending < PIPELINE_MAX)
         })
     }
@@ -81,21 +83,47 @@ impl LiveCluster<'_> {
             self.next_token += 1;
             let interest = Interest::READABLE | Interest::WRITABLE;
             self.poll.registry().register(&mut stream, stream_token, interest)?;
+            // A listener on the wildcard address also gets the connections to addresses that its
+            // node has left.
+            let dialled = stream.local_addr().ok().filter(|it| self.listeners.was_used(*it));
+            let node = node.map(|node| dialled.unwrap_or(node));
+            let stream = match node {
+                Some(_) => self.node_stream(stream)?,
+                None => ClientStream::plain(stream),
+            };
             let peer = match node {
                 None => ConnectionKind::Control,
                 Some(node) => {
                     let client = self.session.new_client();
                     self.clients.insert(client, stream_token);
-                    // A listener on the wildcard address also gets the connections to addresses
-                    // that its node has left.
-                    let dialled = stream.local_addr().ok();
-                    let node = dialled.filter(|it| self.listeners.was_used(*it)).unwrap_or(node);
                     self.session.act(client, ClientAction::Connect(node, Some(from)));
                     ConnectionKind::Client(client)
                 }
             };
-            self.connections.insert(stream_token, (peer, RealConnection::new(stream)));
+            self.connections.insert(stream_token, (peer, RealConnection::new(stream, node)));
         }
+    }
+
+    /// Wraps a connection to a node in TLS, if that is enabled.
+    fn node_stream(&mut self, socket: TcpStream) -> io::Result<ClientStream> {
+        #[cfg(feature = "tls")]
+        if let Some(authority) = &mut self.tls {
+            let tls =
+                authority.accept(&self.session, socket.local_addr().ok().map(|it| it.ip()))?;
+            return Ok(ClientStream { socket, tls: Some(Box::new(tls)) });
+        }
+        Ok(ClientStream::plain(socket))
+    }
+
+    /// Returns true if the connection needs a TLS handshake and its node's process is not
+    /// responding. The kernel completes only the TCP handshake for such a process.
+    fn is_handshake_stalled(&self, connection: &RealConnection) -> bool {
+        use ProcessStatus::{Blocked, Crashing, Paused};
+        connection.stream.is_handshaking()
+            && self.session.plan().roster.all().any(|node| {
+                connection.node == Some(self.session.address(node))
+                    && matches!(self.session.status(node), Paused | Blocked | Crashing)
+            })
     }
 
     fn read(&mut self, token: Token) {
@@ -209,7 +237,7 @@ impl LiveCluster<'_> {
             let Some((peer, mut connection)) = self.connections.remove(&token) else { continue };
             // The kernel must see the client's segments to complete the close.
             connection.set_silent(false);
-            self.poll.registry().deregister(&mut connection.stream)?;
+            self.poll.registry().deregister(&mut connection.stream.socket)?;
             self.watches.retain(|watch| watch.connection != token);
             if let ConnectionKind::Client(client) = peer
                 && self.clients.remove(&client).is_some()
