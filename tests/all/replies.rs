@@ -3,6 +3,7 @@
 //! `tests/data/replies/record.py` makes the recordings and documents their format.
 
 mod scans;
+mod documented_options;
 mod settings;
 
 use std::collections::BTreeMap;

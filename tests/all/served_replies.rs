@@ -83,6 +83,59 @@ fn a_keyword_ends_at_a_zero_byte() {
 }
 
 #[test]
+fn a_watched_key_that_expires_aborts_the_transaction() {
+    for (version, aborts) in [("6.2.3", false), ("redis-7.0", true), ("valkey-9.1", true)] {
+        let mut served = cluster(version);
+        let mut client = Client::connect(served.port);
+        let exec = |client: &mut Client| ["MULTI", "PING", "EXEC"].map(|it| ask(client, it));
+        for command in ["DEBUG SET-ACTIVE-EXPIRE 0", "SET b 1 EX 60", "WATCH b"] {
+            assert_eq!(ask(&mut client, command), "OK");
+        }
+        served.sim("wait 61s");
+        assert_eq!(exec(&mut client)[2], if aborts { "nil" } else { "PONG" }, "{version}");
+
+        ask(&mut client, "SET b 1 EX 1");
+        served.sim("wait 2s");
+        ask(&mut client, "WATCH b");
+        ask(&mut client, "GET b");
+        assert_eq!(exec(&mut client)[2], if aborts { "PONG" } else { "nil" }, "{version}");
+    }
+}
+
+#[test]
+fn clients_are_filtered_by_age_and_idle_time() {
+    let mut served = cluster("valkey-9.1");
+    let (mut old, mut idle) = (Client::connect(served.port), Client::connect(served.port));
+    ask(&mut old, "PING");
+    ask(&mut idle, "CLIENT SETNAME idle");
+    served.sim("wait 100s");
+    let mut young = Client::connect(served.port);
+    ask(&mut old, "PING");
+    let listed = ask(&mut young, "CLIENT LIST TYPE normal IDLE 90");
+    assert!(listed.lines().count() == 1 && listed.contains(" name=idle "), "{listed}");
+    assert_eq!(ask(&mut young, "CLIENT KILL TYPE normal MAXAGE 90 SKIPME no"), "2");
+    assert!(old.is_closed() && idle.is_closed());
+}
+
+#[test]
+fn commandstats_name_subcommands_and_later_commands() {
+    let served = cluster("redis-7.0");
+    let mut client = Client::connect(served.port);
+    for command in ["CONFIG RESETSTAT", "CLIENT GETNAME", "CLIENT ID 1", "CLIENT X", "EXPIRETIME b"] {
+        ask(&mut client, command);
+    }
+    let stats = ask(&mut client, "INFO commandstats").replace(",usec=0,usec_per_call=0.00", "");
+    let is_own = |line: &&str| line.starts_with("cmdstat_") && !line.contains("replconf");
+    let expected = [
+        "cmdstat_expiretime:calls=1,rejected_calls=0,failed_calls=0",
+        "cmdstat_client|getname:calls=1,rejected_calls=0,failed_calls=0",
+        "cmdstat_client|id:calls=0,rejected_calls=1,failed_calls=0",
+        "cmdstat_config|resetstat:calls=1,rejected_calls=0,failed_calls=0",
+    ];
+    assert_eq!(stats.lines().filter(is_own).collect::<Vec<_>>(), expected);
+}
+
+#[test]
 fn unmodelled_requests_are_listed_on_exit() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
     command.args(["serve", "--port", "0", "--as", "redis-8.10"]).stderr(Stdio::piped());

@@ -128,6 +128,8 @@ pub struct Client {
     /// True if the client is in MONITOR mode.
     pub(crate) monitors: bool,
     pub watched: Vec<Vec<u8>>,
+    /// The watched keys that had already expired when they were watched.
+    pub(crate) watched_expired: Vec<Vec<u8>>,
     /// True if a watched key has been modified, which makes EXEC fail.
     pub touched: bool,
     /// The reason the client is blocked, if it is.
@@ -323,12 +325,13 @@ impl Clients {
         }
     }
 
-    pub(crate) fn watch(&mut self, link: LinkId, key: &[u8]) {
+    pub(crate) fn watch(&mut self, link: LinkId, key: &[u8], is_expired: bool) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         if client.watched.iter().any(|watched| watched == key) {
             return;
         }
         client.watched.push(key.to_vec());
+        client.watched_expired.extend(is_expired.then(|| key.to_vec()));
         self.watchers.entry(key.to_vec()).or_default().push(link);
     }
 
@@ -336,6 +339,7 @@ impl Clients {
     pub(crate) fn unwatch(&mut self, link: LinkId) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         client.touched = false;
+        client.watched_expired.clear();
         for key in std::mem::take(&mut client.watched) {
             pubsub::remove(&mut self.watchers, &key, link);
         }

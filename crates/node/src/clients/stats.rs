@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::clients::command::{self, Spec};
 use crate::clients::traffic::Traffic;
+use sim_store::rules::version::Release;
 use sim_store::time::Millis;
 
 /// The counters reported by INFO.
@@ -32,6 +33,8 @@ pub struct ServerCounters {
     pub errors: BTreeMap<String, u64>,
     /// Per-command statistics, indexed by position in the command table and grown on demand.
     by_command: Vec<CommandStats>,
+    /// Per-subcommand statistics, which Redis keeps since 7.0.
+    by_subcommand: BTreeMap<&'static str, CommandStats>,
 }
 
 /// One command's counters in INFO commandstats.
@@ -64,17 +67,37 @@ impl ServerCounters {
         &mut self.by_command[spec.number]
     }
 
-    /// Returns the statistics for each Redis 6.2 command that was called or rejected, sorted by
-    /// name.
-    pub(crate) fn of_commands(&self) -> impl Iterator<Item = (&'static str, CommandStats)> {
-        let given = command::baseline()
-            .filter_map(|spec| Some((spec.name, *self.by_command.get(spec.number)?)));
-        given.filter(|(_, stats)| *stats != CommandStats::default())
+    /// Returns the statistics of the command or subcommand that `args` invokes.
+    #[inline]
+    pub(crate) fn of_call(
+        &mut self,
+        spec: &Spec,
+        args: &[Vec<u8>],
+        release: Release,
+    ) -> &mut CommandStats {
+        match spec.full_name(args, release) {
+            name if name.len() == spec.name.len() => self.of_command(spec),
+            name => self.by_subcommand.entry(name).or_default(),
+        }
     }
 
-    pub(crate) fn count_call(&mut self, spec: &Spec, failed: bool) {
+    /// Returns the statistics for each command and subcommand that was called or rejected.
+    pub(crate) fn of_commands(&self) -> impl Iterator<Item = (&'static str, CommandStats)> {
+        let commands = command::sorted()
+            .filter_map(|spec| Some((spec.name, *self.by_command.get(spec.number)?)));
+        let subcommands = self.by_subcommand.iter().map(|(name, stats)| (*name, *stats));
+        commands.chain(subcommands).filter(|(_, stats)| *stats != CommandStats::default())
+    }
+
+    pub(crate) fn count_call(
+        &mut self,
+        spec: &Spec,
+        args: &[Vec<u8>],
+        release: Release,
+        failed: bool,
+    ) {
         self.commands += 1;
-        let stats = self.of_command(spec);
+        let stats = self.of_call(spec, args, release);
         stats.calls += 1;
         stats.failed += u64::from(failed);
     }

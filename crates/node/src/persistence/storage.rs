@@ -47,7 +47,7 @@ pub struct Storage {
     /// The RDB file.
     pub(crate) file: Option<Arc<Dump>>,
     pub(crate) child: Option<Child>,
-    pub(super) save_scheduled: bool,
+    pub(crate) save_scheduled: bool,
     pub(crate) rewrite_scheduled: bool,
     /// The Unix time of the last AOF rewrite, in seconds.
     pub(super) rewritten_at: Option<i64>,

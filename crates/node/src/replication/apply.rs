@@ -67,7 +67,7 @@ impl Node {
     /// link (§0.3.2).
     pub(super) fn count_command(&mut self, ctx: &Ctx<'_>, spec: &Spec, failed: bool) {
         self.process.cached_time = ctx.now.millis();
-        self.server.stats.count_call(spec, failed);
+        self.server.stats.count_call(spec, &[], self.config.version.release(), failed);
     }
 
     /// Returns the cached Unix time in seconds (§0.3.2).

@@ -1,29 +1,29 @@
-//! Authentication, permission checks and the ACL command.
+//! Authentication and permission checks.
 
+mod admin;
 mod log;
+mod permissions;
 mod user;
+
+pub(super) use admin::acl;
 
 use std::collections::BTreeMap;
 
 use log::{AclLog, DenialReason};
-use user::{AclUser, Forbidden};
+use permissions::Forbidden;
+use user::AclUser;
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, integer, text};
+use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
-use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, Spec, lookup, server, state,
-};
-use crate::effect::{Ctx, Effect, LinkId};
+use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, state};
+use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
 use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
 
 /// Since Redis 7.2, NOPERM errors include the user name, and scripts report the same error message.
 const DETAILED_DENIALS: Since = Since::redis(7, 2);
-const JOINS_PATTERNS: Since = Since::redis(7, 0);
-const HAS_SELECTORS: Since = Since::redis(7, 0);
-const HAS_DATABASE_RULES: Since = Since::valkey(9, 1);
 
 /// The user that new connections are initially authenticated as.
 pub(crate) const DEFAULT: &[u8] = b"default";
@@ -103,16 +103,44 @@ pub(super) fn check(
     if needs_auth(node, client) && !spec.flags.any(CommandFlags::NO_AUTH) {
         return Err(CommandError::NOT_AUTHENTICATED);
     }
-    let user = node.clients.get(client).and_then(|client| client.user.as_deref());
-    let release = node.config.version.release();
-    let name = user.unwrap_or(DEFAULT).to_vec();
-    let denial = match node.clients.acl.users.get(&name).map(|user| user.check(spec, args)) {
-        Some(Err(denial)) => denial,
-        _ => return Ok(()),
-    };
-    let error = describe(&denial, &name, spec, args, release);
+    let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
+    let error = describe(&denial, &name, spec, args, node.config.version.release());
     log_denial(node, client, &name, &denial, spec, args, ctx);
     Err(CommandError::coded(format_args!("NOPERM {error}")))
+}
+
+/// Returns the client's user and the permission that it lacks for a command, if any.
+fn denial(
+    node: &Node,
+    client: LinkId,
+    spec: &Spec,
+    args: &[Vec<u8>],
+) -> Option<(Vec<u8>, Forbidden)> {
+    let acl = Some(&node.clients.acl).filter(|acl| !acl.is_unrestricted)?;
+    let name = node.clients.get(client)?.user.as_deref().unwrap_or(DEFAULT);
+    let denial = acl.users.get(name)?.check(spec, args, node.config.version.release()).err()?;
+    Some((name.to_vec(), denial))
+}
+
+/// Checks a queued command again, because permissions may have changed since it was queued.
+pub(super) fn check_in_exec(
+    node: &mut Node,
+    client: LinkId,
+    spec: &Spec,
+    args: &[Vec<u8>],
+    ctx: &Ctx<'_>,
+) -> Result<(), CommandError> {
+    let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
+    log_denial(node, client, &name, &denial, spec, args, ctx);
+    let action = match denial {
+        Forbidden::Command => "execute the command or subcommand",
+        Forbidden::Key(_) => "touch the specified keys",
+        Forbidden::Channel(_) => "access one of the channels used as arguments",
+    };
+    Err(CommandError::coded(format_args!(
+        "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC \
+         call. This command is no longer allowed for the following reason: no permission to {action}"
+    )))
 }
 
 /// Checks ACL permissions for a command called from a script.
@@ -123,19 +151,11 @@ pub(super) fn check_in_script(
     spec: &Spec,
     args: &[Vec<u8>],
 ) -> Result<(), String> {
-    if node.clients.acl.is_unrestricted {
-        return Ok(());
-    }
-    let name =
-        node.clients.get(client).and_then(|client| client.user.as_deref()).unwrap_or(DEFAULT);
-    let Some(Err(denial)) = node.clients.acl.users.get(name).map(|user| user.check(spec, args))
-    else {
-        return Ok(());
-    };
+    let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
     let release = node.config.version.release();
     Err(match denial {
         _ if DETAILED_DENIALS.is_in(release) => {
-            format!("ACL failure in script: {}", describe(&denial, name, spec, args, release))
+            format!("ACL failure in script: {}", describe(&denial, &name, spec, args, release))
         }
         Forbidden::Command => {
             "The user executing the script can't run this command or subcommand".to_owned()
@@ -159,7 +179,7 @@ fn describe(
     args: &[Vec<u8>],
     release: Release,
 ) -> String {
-    let name = full_command_name(spec, args, release);
+    let name = spec.full_name(args, release);
     match denial {
         Forbidden::Command if !SUBCOMMANDS_ARE_COMMANDS.is_in(release) => {
             format!("this user has no permissions to run the '{name}' command or its subcommand")
@@ -182,15 +202,6 @@ fn describe(
     }
 }
 
-/// Returns the command name to show in ACL errors. Depending on the release, the name includes the
-/// subcommand.
-fn full_command_name(spec: &Spec, args: &[Vec<u8>], release: Release) -> &'static str {
-    match SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
-        true => spec.subcommand(args, release).unwrap_or(spec.name),
-        false => spec.name,
-    }
-}
-
 fn log_denial(
     node: &mut Node,
     client: LinkId,
@@ -200,7 +211,7 @@ fn log_denial(
     args: &[Vec<u8>],
     ctx: &Ctx<'_>,
 ) {
-    let name = || full_command_name(spec, args, node.config.version.release()).as_bytes().to_vec();
+    let name = || spec.full_name(args, node.config.version.release()).as_bytes().to_vec();
     let (reason, object) = match denial {
         Forbidden::Command => (DenialReason::Command, name()),
         Forbidden::Key(key) => (DenialReason::Key, key.clone()),
@@ -242,167 +253,4 @@ pub(super) fn auth(call: &mut CommandCall<'_, '_>) -> CommandResult {
     };
     log_in(call, user, password)?;
     Ok(Reply::ok())
-}
-
-/// The error that ACL SAVE and ACL LOAD return. Since Valkey 9, the message no longer mentions
-/// Redis.
-const NO_FILE: ByRelease<&str> = ByRelease(
-    "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER \
-     command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store \
-     users in the Redis configuration.",
-    &[(
-        Since::valkey(9, 0),
-        "ERR This instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command \
-     and then issue a CONFIG REWRITE (assuming you have a configuration file set) in order to store users in the \
-     configuration.",
-    )],
-);
-
-pub(super) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.arg(1)).to_ascii_lowercase();
-    let users = &call.node.clients.acl.users;
-    match (subcommand.as_str(), call.args.len()) {
-        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
-        ("help", 2) => Ok(call.help()),
-        ("whoami", 2) => {
-            let user = &state(call.node, call.client, call.ctx).user;
-            Ok(Reply::bulk(user.as_deref().unwrap_or(DEFAULT)))
-        }
-        ("users", 2) => Ok(Reply::Array(users.keys().map(Reply::bulk).collect())),
-        ("list", 2) => {
-            let lines = users.iter().map(|(name, user)| Reply::bulk(user.line(name)));
-            Ok(Reply::Array(lines.collect()))
-        }
-        ("getuser", 3) => {
-            let user = users.get(call.arg(2));
-            Ok(user.map_or(Reply::Nil, |user| fields(user, call.release())))
-        }
-        ("setuser", 3..) => set_user(call),
-        ("deluser", 3..) => delete_users(call),
-        ("cat", 2 | 3) => categories(call),
-        ("genpass", 2 | 3) => generate(call),
-        ("log", 2 | 3) => show_log(call),
-        ("save" | "load", 2) => Err(CommandError::fixed(NO_FILE.get(call.release()))),
-        _ => Err(call.unknown_subcommand()),
-    }
-}
-
-fn fields(user: &AclUser, release: Release) -> Reply {
-    let bulks = |texts: &[String]| Reply::Array(texts.iter().map(Reply::bulk).collect());
-    // Since Redis 7.0, patterns are returned as a single string and keep their prefixes.
-    let patterns = |patterns: Vec<String>| match JOINS_PATTERNS.is_in(release) {
-        true => Reply::bulk(patterns.join(" ")),
-        false => Reply::Array(patterns.iter().map(|pattern| Reply::bulk(&pattern[1..])).collect()),
-    };
-    let flags = user.flags(release).into_iter().map(Reply::bulk);
-    let mut fields = vec![
-        ("flags", Reply::Set(flags.collect())),
-        ("passwords", bulks(user.passwords())),
-        ("commands", Reply::bulk(user.commands())),
-        ("keys", patterns(user.keys())),
-        ("channels", patterns(user.channels())),
-    ];
-    if HAS_DATABASE_RULES.is_in(release) {
-        fields.push(("databases", Reply::bulk("alldbs")));
-    }
-    if HAS_SELECTORS.is_in(release) {
-        fields.push(("selectors", Reply::Array(Vec::new())));
-    }
-    Reply::map(fields)
-}
-
-fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let (name, release) = (call.arg(2), call.release());
-    if name.iter().any(|byte| matches!(byte, b' ' | 0)) {
-        return Err(CommandError::err("Usernames can't contain spaces or null characters"));
-    }
-    let known = call.node.clients.acl.users.get(name).cloned();
-    // Both values of `acl-pubsub-default` are also ACL rules.
-    let channels = call.node.config.get("acl-pubsub-default").unwrap_or_default().into_bytes();
-    let mut words = Vec::from_iter(known.is_none().then_some(&channels));
-    for word in &call.args[3..] {
-        words.push(word);
-        words.extend(word.eq_ignore_ascii_case(b"reset").then_some(&channels));
-    }
-    let mut user = known.unwrap_or_else(|| AclUser::new(release));
-    for word in words {
-        user.change(word, release).map_err(|reason| {
-            let word = text(word);
-            CommandError::err(format_args!("Error in ACL SETUSER modifier '{word}': {reason}"))
-        })?;
-    }
-    call.node.clients.acl.users.insert(name.to_vec(), user);
-    call.node.clients.acl.changed();
-    Ok(Reply::ok())
-}
-
-/// Deletes users and closes their connections.
-fn delete_users(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let names = &call.args[2..];
-    if names.iter().any(|name| name == DEFAULT) {
-        return Err(CommandError::err("The 'default' user cannot be removed"));
-    }
-    let mut deleted = 0;
-    for name in names {
-        if call.node.clients.acl.users.remove(name).is_none() {
-            continue;
-        }
-        deleted += 1;
-        let is_this_user = |(_, client): &(_, &super::Client)| client.user.as_ref() == Some(name);
-        let links: Vec<LinkId> =
-            call.node.clients.iter().filter(is_this_user).map(|(link, _)| link).collect();
-        for link in links {
-            call.node.clients.remove(link);
-            call.ctx.out.effects.push(Effect::CloseClient(link));
-        }
-    }
-    call.node.clients.acl.changed();
-    Ok(Reply::Int(deleted))
-}
-
-/// Implements `ACL CAT [category]`.
-fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
-    let release = call.release();
-    let Some(category) = call.args.get(2) else {
-        return Ok(Reply::Array(server::categories_of(release).map(Reply::bulk).collect()));
-    };
-    let category = text(category).to_ascii_lowercase();
-    if !server::categories_of(release).any(|known| known == category) {
-        return Err(CommandError::err(format_args!("Unknown category '{category}'")));
-    }
-    let specs = lookup::sorted()
-        .filter(|spec| spec.since.is_in(release) && server::is_in_category(spec, &category));
-    Ok(Reply::Array(specs.map(|spec| Reply::bulk(spec.name)).collect()))
-}
-
-/// Implements `ACL GENPASS [bits]`. Each call returns a different password, but the sequence is
-/// deterministic.
-fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let bits = call.args.get(2).map_or(Ok(256), |bits| integer(bits))?;
-    if !(1..=4096).contains(&bits) {
-        return Err(CommandError::err(
-            "ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096",
-        ));
-    }
-    let digits = (bits as usize).div_ceil(4);
-    let mut password = String::new();
-    while password.len() < digits {
-        let made = &mut call.node.clients.acl.passwords_made;
-        *made += 1;
-        let seed = format!("{} {} {made}", call.node.process.pid, call.ctx.now.0);
-        password += &user::hash(seed.as_bytes());
-    }
-    password.truncate(digits);
-    Ok(Reply::bulk(password))
-}
-
-/// Implements `ACL LOG [count|RESET]`.
-fn show_log(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if call.args.len() == 3 && call.is(2, "reset") {
-        call.node.clients.acl.log.clear();
-        return Ok(Reply::ok());
-    }
-    let count = call.args.get(2).map_or(Ok(10), |count| integer(count))?;
-    let count = usize::try_from(count).unwrap_or_default();
-    Ok(call.node.clients.acl.log.show(count, call.now(), call.release()))
 }

@@ -4,11 +4,13 @@ mod docs;
 mod recorded_info;
 
 pub(super) use docs::docs;
+pub(super) use recorded_info::RecordedCommand;
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::server::{describe, keys_of};
+use crate::clients::command::error::{CommandResult, is_keyword, text};
+use crate::clients::command::server::{self, describe, keys_of};
 use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, lookup};
 use sim_store::resp3::Reply;
 use sim_store::rules::Since;
@@ -19,19 +21,50 @@ use sim_store::text::glob;
 /// from the command table.
 const IS_RECORDED: Since = Since::redis(7, 0);
 
-/// Returns true if a command has a flag in `release`. Later releases have changed some flags, and
-/// give each subcommand its own. This scans the recordings, so it is not for the common path.
+/// Returns the recorded properties of a command, or of the subcommand in `args`. Later releases have
+/// changed some flags and categories, and give each subcommand its own.
+pub(super) fn recorded(release: Release, spec: &Spec, args: &[Vec<u8>]) -> Option<RecordedCommand> {
+    let name = IS_RECORDED.is_in(release).then(|| spec.full_name(args, release))?;
+    RecordedCommand::find(release, name)
+}
+
+/// Returns true if a command has a flag in `release`. This is too slow for the common path.
 pub(super) fn has_flag(
     release: Release,
     spec: &Spec,
     args: &[Vec<u8>],
     flag: CommandFlags,
 ) -> bool {
-    let recorded = || {
-        let (_, flag) = CommandFlags::NAMES.iter().find(|(known, _)| *known == flag)?;
-        recorded_info::has_flag(release, spec.subcommand(args, release).unwrap_or(spec.name), flag)
+    let name = CommandFlags::NAMES.iter().find(|(known, _)| *known == flag);
+    match (recorded(release, spec, args), name) {
+        (Some(recorded), Some((_, name))) => recorded.has_flag(name),
+        _ => spec.flags.any(flag),
+    }
+}
+
+/// Returns true if a command is in an ACL category in `release`.
+pub(super) fn is_in_category(
+    release: Release,
+    spec: &Spec,
+    args: &[Vec<u8>],
+    category: &str,
+) -> bool {
+    match recorded(release, spec, args) {
+        Some(recorded) => recorded.is_in_category(category),
+        None => server::is_in_category(spec, category),
+    }
+}
+
+/// Returns the names of the commands and subcommands in an ACL category.
+pub(super) fn members_of(release: Release, category: &str) -> Vec<&'static str> {
+    if !IS_RECORDED.is_in(release) {
+        let specs = lookup::baseline().filter(|spec| server::is_in_category(spec, category));
+        return specs.map(|spec| spec.name).collect();
+    }
+    let is_member = |name: &&str| {
+        RecordedCommand::find(release, name).is_some_and(|it| it.is_in_category(category))
     };
-    IS_RECORDED.is_in(release).then(recorded).flatten().unwrap_or(spec.flags.any(flag))
+    recorded_info::names(release).filter(is_member).collect()
 }
 
 pub(super) fn count(release: Release) -> Reply {
@@ -71,13 +104,13 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     let names = || recorded_info::names(call.release());
     let wanted: Vec<&str> = match call.args {
         [_, _] => names().collect(),
-        [_, _, keyword, _, value] if keyword.eq_ignore_ascii_case(b"filterby") => {
+        [_, _, keyword, _, value] if is_keyword(keyword, "filterby") => {
             if call.is(3, "pattern") {
                 let matches_pattern =
                     |name: &&str| glob::matches_ignoring_case(value, name.as_bytes());
                 names().filter(matches_pattern).collect()
             } else if call.is(3, "aclcat") {
-                names().filter(|name| has_category(call.release(), name, value)).collect()
+                members_of(call.release(), &text(value).to_lowercase())
             } else if call.is(3, "module") {
                 Vec::new()
             } else {
@@ -89,43 +122,37 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::Array(wanted.into_iter().map(Reply::bulk).collect()))
 }
 
-/// Returns true if the command belongs to an ACL category.
-fn has_category(release: Release, name: &str, category: &[u8]) -> bool {
-    let wanted = Reply::Status(format!("@{}", text(category).to_lowercase()));
-    let Some(Reply::Array(fields)) = recorded_info::describe(release, name) else { return false };
-    matches!(&fields[6], Reply::Set(categories) if categories.contains(&wanted))
-}
-
 /// Implements `COMMAND GETKEYSANDFLAGS`, which lists each key with its access flags.
 pub(super) fn keys_and_flags(release: Release, command: &[Vec<u8>]) -> CommandResult {
-    let Reply::Array(keys) = keys_of(command)? else { return Err(CommandError::SYNTAX) };
-    let flags = flags_of(release, command);
-    // The last key spec applies to all remaining keys.
-    let flags =
-        |at: usize| flags.get(at).or(flags.last()).cloned().unwrap_or(Reply::Set(Vec::new()));
-    let keys = keys.into_iter().enumerate();
-    Ok(Reply::Array(keys.map(|(at, key)| Reply::Array(vec![key, flags(at)])).collect()))
+    keys_of(release, command)?;
+    let spec = lookup::spec_of(command).ok_or(CommandError::SYNTAX)?;
+    let keys = key_flags(release, spec, command).into_iter();
+    let keys = keys.map(|(key, flags)| Reply::Array(vec![Reply::bulk(key), Reply::Set(flags)]));
+    Ok(Reply::Array(keys.collect()))
 }
 
-/// Returns the access flags from each of a command's key specs.
-fn flags_of(release: Release, command: &[Vec<u8>]) -> Vec<Reply> {
-    let Some(Reply::Array(fields)) = recorded_info::describe(release, &text(&command[0])) else {
-        return Vec::new();
+/// Returns a command's keys in argument order, each with its access flags, such as `access` and
+/// `update`. Redis 6.2 has no such flags.
+pub(super) fn key_flags<'a>(
+    release: Release,
+    spec: &Spec,
+    args: &'a [Vec<u8>],
+) -> Vec<(&'a [u8], Vec<Reply>)> {
+    let has = |from: usize, word: &str| args.iter().skip(from).any(|arg| is_keyword(arg, word));
+    let variable: &[&str] = match spec.name {
+        "set" if has(3, "get") => &["RW", "access", "update"],
+        "set" => &["OW", "update"],
+        "bitfield" if has(2, "set") || has(2, "incrby") => &["RW", "access", "update"],
+        "bitfield" => &["RO", "access"],
+        _ => &[],
     };
-    // The flags of SET depend on whether it has the GET option.
-    if command[0].eq_ignore_ascii_case(b"set") {
-        let reads = command[2..].iter().any(|word| word.eq_ignore_ascii_case(b"get"));
-        let flags = if reads { &["RW", "access", "update"][..] } else { &["OW", "update"] };
-        let flags = flags.iter().map(|flag| Reply::Status((*flag).to_owned()));
-        return vec![Reply::Set(flags.collect())];
-    }
-    let Some(Reply::Set(key_specs)) = fields.get(8) else { return Vec::new() };
-    let flags = key_specs.iter().filter_map(|key_spec| match key_spec {
-        Reply::Map(fields) => {
-            let at = fields.iter().position(|field| *field == Reply::bulk("flags"))?;
-            fields.get(at + 1).cloned()
-        }
-        _ => None,
-    });
-    flags.collect()
+    let by_spec = match variable {
+        [] => recorded(release, spec, args).map(RecordedCommand::key_flags).unwrap_or_default(),
+        flags => vec![flags.iter().map(|flag| Reply::Status((*flag).to_owned())).collect()],
+    };
+    let positions: BTreeSet<usize> = spec.key_positions(args).collect();
+    let keys = positions.into_iter().filter_map(|at| args.get(at)).enumerate();
+    // The last key spec applies to all keys but the first.
+    let flags = |nth| if nth == 0 { by_spec.first() } else { by_spec.last() };
+    keys.map(|(nth, key)| (key.as_slice(), flags(nth).cloned().unwrap_or_default())).collect()
 }

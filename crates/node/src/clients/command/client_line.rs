@@ -3,13 +3,14 @@
 use std::fmt::Write as _;
 
 use crate::clients::client::{Client, Registration};
-use crate::clients::command::error::text;
+use crate::clients::command::error::{is_keyword, text};
 use crate::clients::command::{CommandError, DEFAULT_USER};
 use crate::effect::LinkId;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 use sim_store::text::written as text_of;
 
+const ACCEPTS_PRIMARY: Since = Since::valkey(8, 0);
 const SHOWS_CAPABILITIES: Since = Since::valkey(8, 0);
 const SHOWS_SHARD_CHANNELS: Since = Since::redis(7, 0);
 const SHOWS_WATCHED_KEYS: Since = Since::redis(7, 4).and_valkey(8, 0);
@@ -31,7 +32,10 @@ pub(crate) enum PeerKind {
 }
 
 impl PeerKind {
-    pub(super) fn parse(word: &[u8]) -> Result<PeerKind, CommandError> {
+    pub(super) fn parse(word: &[u8], release: Release) -> Result<PeerKind, CommandError> {
+        if ACCEPTS_PRIMARY.is_in(release) && is_keyword(word, "primary") {
+            return Ok(PeerKind::Master);
+        }
         let kinds = [
             ("normal", PeerKind::Normal),
             ("slave", PeerKind::Replica),
@@ -39,7 +43,7 @@ impl PeerKind {
             ("pubsub", PeerKind::Pubsub),
             ("master", PeerKind::Master),
         ];
-        let known = kinds.iter().find(|(name, _)| word.eq_ignore_ascii_case(name.as_bytes()));
+        let known = kinds.iter().find(|(name, _)| is_keyword(word, name));
         known
             .map(|(_, kind)| *kind)
             .ok_or_else(|| CommandError::err(format_args!("Unknown client type '{}'", text(word))))
@@ -74,9 +78,10 @@ impl ClientLine<'_> {
         self.has_user() && own.unwrap_or(DEFAULT_USER) == user
     }
 
-    fn flags(&self) -> String {
+    pub(super) fn flags(&self) -> String {
         let client = self.client;
         let is = |what: fn(&Client) -> bool| client.is_some_and(what);
+        let tracking = client.and_then(|client| client.tracking.as_ref());
         let flags: String = [
             (self.kind == PeerKind::Replica, 'S'),
             (self.kind == PeerKind::Master, 'M'),
@@ -84,9 +89,11 @@ impl ClientLine<'_> {
             (is(Client::is_subscribed), 'P'),
             (self.queued.is_some(), 'x'),
             (self.is_blocked, 'b'),
+            (tracking.is_some(), 't'),
+            (tracking.is_some_and(|tracking| tracking.is_broken), 'R'),
+            (tracking.is_some_and(|tracking| tracking.prefixes.is_some()), 'B'),
             (is(|client| client.touched), 'd'),
             (is(|client| client.readonly), 'r'),
-            (is(|client| client.tracking.is_some()), 't'),
             (is(|client| client.no_evict), 'e'),
             (is(|client| client.no_touch), 'T'),
         ]

@@ -2,8 +2,9 @@
 
 use crate::Node;
 use crate::clients::client::Client;
+use crate::clients::command::client_filter::{ClientFilter, SHARES_FILTERS};
 pub(crate) use crate::clients::command::client_line::{ClientLine, PeerKind};
-use crate::clients::command::error::{CommandResult, integer, text};
+use crate::clients::command::error::{CommandResult, integer, is_keyword};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use crate::effect::{Effect, LinkId};
 use sim_store::resp3::Reply;
@@ -77,15 +78,19 @@ pub(super) fn line_of(node: &Node, link: LinkId, now: i64) -> String {
     client.map_or_else(String::new, |line| line.describe(now, node.config.version.release()))
 }
 
-/// Implements `CLIENT LIST [TYPE type|ID id …]`.
+/// Implements CLIENT LIST. Redis accepts only one filter, TYPE or ID.
 pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     match call.args {
         [_, _] => Ok(describe_all(call, |_| true)),
-        [_, _, keyword, kind] if keyword.eq_ignore_ascii_case(b"type") => {
-            let kind = PeerKind::parse(kind)?;
+        _ if SHARES_FILTERS.is_in(call.release()) => {
+            let filter = ClientFilter::parse(call, false)?;
+            Ok(describe_all(call, |line| filter.matches(line, call.client)))
+        }
+        [_, _, keyword, kind] if is_keyword(keyword, "type") => {
+            let kind = PeerKind::parse(kind, call.release())?;
             Ok(describe_all(call, |line| line.kind == kind))
         }
-        [_, _, keyword, ids @ ..] if keyword.eq_ignore_ascii_case(b"id") && !ids.is_empty() => {
+        [_, _, keyword, ids @ ..] if is_keyword(keyword, "id") && !ids.is_empty() => {
             let ids: Vec<i64> = ids
                 .iter()
                 .map(|id| integer(id).map_err(|_| CommandError::err("Invalid client ID")))
@@ -96,63 +101,13 @@ pub(super) fn list(call: &CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// The filter options of CLIENT KILL.
-#[derive(Debug, Default)]
-struct KillFilter {
-    address: Option<String>,
-    local_address: Option<String>,
-    id: Option<u64>,
-    kind: Option<PeerKind>,
-    user: Option<Vec<u8>>,
-    /// The SKIPME option: do not kill the calling client.
-    skip_me: bool,
-}
-
-impl KillFilter {
-    fn read(call: &CommandCall<'_, '_>) -> Result<KillFilter, CommandError> {
-        if let [_, _, address] = call.args {
-            return Ok(KillFilter {
-                address: Some(text(address).into_owned()),
-                ..KillFilter::default()
-            });
-        }
-        let mut filter = KillFilter { skip_me: true, ..KillFilter::default() };
-        let options = &call.args[2..];
-        if options.is_empty() || !options.len().is_multiple_of(2) {
-            return Err(CommandError::SYNTAX);
-        }
-        for pair in options.chunks_exact(2) {
-            let value = &pair[1];
-            match text(&pair[0]).to_ascii_lowercase().as_str() {
-                "id" => filter.id = Some(integer(value)? as u64),
-                "type" => filter.kind = Some(PeerKind::parse(value)?),
-                "addr" => filter.address = Some(text(value).into_owned()),
-                "laddr" => filter.local_address = Some(text(value).into_owned()),
-                "user" if call.node.clients.acl.has(value) => filter.user = Some(value.clone()),
-                "user" => {
-                    return Err(CommandError::err(format_args!("No such user '{}'", text(value))));
-                }
-                "skipme" if value.eq_ignore_ascii_case(b"yes") => filter.skip_me = true,
-                "skipme" if value.eq_ignore_ascii_case(b"no") => filter.skip_me = false,
-                _ => return Err(CommandError::SYNTAX),
-            }
-        }
-        Ok(filter)
-    }
-
-    fn matches(&self, line: &ClientLine<'_>, me: LinkId) -> bool {
-        self.address.as_ref().is_none_or(|wanted| *wanted == line.address)
-            && self.local_address.as_ref().is_none_or(|wanted| *wanted == line.local_address)
-            && self.id.is_none_or(|id| id == 0 || id == line.registration.id)
-            && self.kind.is_none_or(|kind| kind == line.kind)
-            && self.user.as_ref().is_none_or(|user| line.belongs_to(user))
-            && !(self.skip_me && line.link == me)
-    }
-}
-
 /// Implements both forms of CLIENT KILL: a single address, or a list of filters.
 pub(super) fn kill(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let filter = KillFilter::read(call)?;
+    let filter = match call.args {
+        [_, _] => return Err(CommandError::SYNTAX),
+        [_, _, address] => ClientFilter::of_address(address),
+        _ => ClientFilter::parse(call, true)?,
+    };
     let mut targets = Vec::new();
     for line in lines(call.node) {
         if filter.matches(&line, call.client) {

@@ -1,15 +1,17 @@
 //! Connection commands, such as PING, HELLO, CLIENT and ASKING.
 
 use crate::clients::client::{Block, Client, ReplyMode};
-use crate::clients::command::error::{self, CommandResult, integer, text};
+use crate::clients::command::error::{self, CommandResult, integer, is_keyword, keyword, text};
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, state, tracking,
-    transaction, wait,
+    CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, module, state,
+    tracking, transaction, wait,
 };
-use crate::clients::info::{BUILTIN_MODULE, BuiltinModule};
 use sim_store::resp3::Reply;
-use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
+
+const UNPAUSE_RESETS_DEADLINE: Since = Since::redis(7, 0);
+/// Valkey ignores all optional arguments of CLIENT PAUSE and UNBLOCK if there are too many.
+const IGNORES_EXTRA_ARGUMENTS: Since = Since::valkey(8, 1);
 
 /// Implements `PING [message]`.
 pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -104,25 +106,11 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("id", Reply::Int(id as i64)),
         ("mode", Reply::bulk(call.node.config.mode.as_str())),
         ("role", Reply::bulk(role)),
-        ("modules", Reply::Array(modules(call.release()))),
+        ("modules", module::list(call.release())),
     ];
     let zone = call.node.config.kept.get("availability-zone").filter(|zone| !zone.is_empty());
     let zone = zone.map(|zone| ("availability_zone", Reply::bulk(zone)));
     Ok(Reply::map(fields.into_iter().chain(zone)))
-}
-
-/// Returns the built-in modules that HELLO lists.
-fn modules(release: Release) -> Vec<Reply> {
-    let Some(BuiltinModule { name, path, .. }) = BUILTIN_MODULE.get(release) else {
-        return Vec::new();
-    };
-    let fields = [
-        ("name", Reply::bulk(name)),
-        ("ver", Reply::Int(1)),
-        ("path", Reply::bulk(path)),
-        ("args", Reply::Array(Vec::new())),
-    ];
-    vec![Reply::map(fields)]
 }
 
 pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
@@ -163,7 +151,7 @@ pub(super) fn readwrite(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let subcommand = text(call.arg(1)).to_ascii_lowercase();
+    let subcommand = keyword(call.arg(1));
     match (subcommand.as_str(), call.args.len()) {
         ("reply", 3) => reply(call),
         ("kill", _) => client_list::kill(call),
@@ -196,12 +184,19 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
         ("capa", 3..) => Ok(capabilities(call)),
         ("info", 2) => Ok(Reply::verbatim(client_list::own_line(call))),
         ("list", _) => client_list::list(call),
-        ("pause", 3 | 4) => wait::pause(call),
+        ("pause" | "unblock", 5..) if !IGNORES_EXTRA_ARGUMENTS.is_in(call.release()) => {
+            Err(call.subcommand_syntax_error())
+        }
+        ("pause", 3..) => wait::pause(call),
+        ("unpause", 2) if UNPAUSE_RESETS_DEADLINE.is_in(call.release()) => {
+            call.node.clients.end_pause();
+            Ok(Reply::ok())
+        }
         ("unpause", 2) => {
             call.node.clients.pause = None;
             Ok(Reply::ok())
         }
-        ("unblock", 3 | 4) => unblock(call),
+        ("unblock", 3..) => unblock(call),
         ("getredir", 2) => Ok(tracking::redirection(call)),
         ("tracking", 3..) => tracking::tracking(call),
         ("caching", 3) => tracking::caching(call),
@@ -280,10 +275,10 @@ fn reply(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `CLIENT UNBLOCK id [TIMEOUT|ERROR]`.
 fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let error = match call.args.get(3) {
+    let error = match call.args.get(3).filter(|_| call.args.len() == 4) {
         None => false,
-        Some(how) if how.eq_ignore_ascii_case(b"timeout") => false,
-        Some(how) if how.eq_ignore_ascii_case(b"error") => true,
+        Some(how) if is_keyword(how, "timeout") => false,
+        Some(how) if is_keyword(how, "error") => true,
         Some(_) => {
             return Err(CommandError::fixed(
                 "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR",

@@ -1,6 +1,6 @@
 //! The DEBUG subcommands that tests and scenarios need.
 
-use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult, state};
 use crate::effect::end::Bug;
 use crate::effect::{Effect, Notice};
@@ -14,6 +14,8 @@ use sim_store::text::log::Level;
 use sim_store::text::number;
 use sim_store::time::Span;
 
+const HAS_LATER_SUBCOMMANDS: Since = Since::redis(7, 0);
+const SHORTENS_DOUBLE: Since = Since::redis(7, 0);
 const REPLY_PRECEDES_PUSH: Since = Since::redis(7, 2);
 
 /// DEBUG subcommands that exist in Redis but are not modelled.
@@ -34,8 +36,18 @@ const NOT_MODELLED: [&str; 14] = [
     "ziplist",
 ];
 
+/// DEBUG subcommands that some later release has, and that are not modelled either.
+const LATER_NOT_MODELLED: &str = "asm-failpoint asm-trim-method client-enforce-reply-list \
+    client-eviction close-cluster-link-on-packet-drop clusterlink defrag-frag-cache-stats \
+    delay-rdb-client-free-seconds dict-resizing disable-cluster-random-ping \
+    disable-cluster-reconnection drop-cluster-packet-filter enable-keymeta-runtime-registration \
+    force-free-primary-async force-tls-write-error hashtable-can-abort-shrink internal_secret \
+    keymeta-aof-dump keysizes-hist-assert listpack mallctl-str mark-internal-client \
+    pause-after-fork pause-cron protect-client quicklist quicklist-packed-threshold repl-pause \
+    replicate reply-copy-avoidance replybuffer script set-allow-access-expired slotmigration";
+
 pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let subcommand = text(call.arg(1)).to_ascii_lowercase();
+    let subcommand = keyword(call.arg(1));
     let fault = match subcommand.as_str() {
         "segfault" => Bug::Segfault(u64::MAX),
         "assert" => Bug::Assertion("1 == 2", "debug.c:496"),
@@ -59,9 +71,10 @@ pub(super) fn debug(call: &mut CommandCall<'_, '_>) -> ControlResult {
 fn protocol(call: &mut CommandCall<'_, '_>) -> CommandOutcome {
     let uses_resp3 = state(call.node, call.client, call.ctx).speaks_resp3;
     let numbers = || (0..3).map(Reply::Int);
-    let reply = match text(call.arg(2)).to_ascii_lowercase().as_str() {
+    let reply = match keyword(call.arg(2)).as_str() {
         "string" => Reply::bulk("Hello World"),
         "integer" => Reply::Int(12_345),
+        "double" if SHORTENS_DOUBLE.is_in(call.release()) => Reply::Double("3.141".to_owned()),
         "double" => Reply::Double("3.1415926535900001".to_owned()),
         "null" => Reply::Nil,
         "array" => Reply::Array(numbers().collect()),
@@ -133,10 +146,14 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
         }
         ("reload", _) => reload(call),
         ("loadaof", _) => load_append_only_file(call),
-        (known, _) if NOT_MODELLED.contains(&known) => {
+        (known, _)
+            if NOT_MODELLED.contains(&known)
+                || HAS_LATER_SUBCOMMANDS.is_in(call.release())
+                    && LATER_NOT_MODELLED.split(' ').any(|name| name == known) =>
+        {
             Err(CommandError::not_modelled(&format!("debug {known}")))
         }
-        _ => Err(call.unknown_subcommand()),
+        _ => Err(call.subcommand_syntax_error()),
     }
 }
 
@@ -144,7 +161,7 @@ fn answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandResult {
 fn reload(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let mut saves = true;
     for option in &call.args[2..] {
-        match text(option).to_ascii_lowercase().as_str() {
+        match keyword(option).as_str() {
             "nosave" => saves = false,
             option @ ("merge" | "noflush") => {
                 return Err(CommandError::not_modelled(&format!("debug reload {option}")));

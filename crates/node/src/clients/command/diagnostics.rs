@@ -1,7 +1,7 @@
 //! MEMORY, LATENCY and LOLWUT. Memory use and latency spikes are not modelled, so most replies are
 //! constant.
 
-use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
 use sim_store::keys::keyspace::Value;
 use sim_store::keys::rdb;
@@ -20,7 +20,7 @@ const DOCTOR_TEXT: ByRelease<(&str, &str)> = ByRelease(
 );
 
 pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.arg(1)).to_ascii_lowercase();
+    let subcommand = keyword(call.arg(1));
     match (subcommand.as_str(), call.args.len()) {
         ("help", 2) => Ok(call.help()),
         ("usage", 3..) => usage(call),
@@ -108,7 +108,7 @@ pub(super) fn memory_of(key: &[u8], value: &Value) -> usize {
 }
 
 pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.arg(1)).to_ascii_lowercase();
+    let subcommand = keyword(call.arg(1));
     match (subcommand.as_str(), call.args.len()) {
         _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
@@ -133,6 +133,9 @@ fn doctor(release: Release) -> String {
 
 /// Implements LOLWUT, without the artwork.
 pub(super) fn lolwut(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.args.len() >= 3 && call.is(1, "version") {
+        call.integer(2)?;
+    }
     let version = call.node.config.version;
     Ok(Reply::verbatim(format!("{} ver. {version}\n", version.product())))
 }

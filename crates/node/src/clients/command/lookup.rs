@@ -33,7 +33,7 @@ static INDEX: NameIndex = {
 
 /// Looks up a name in the command table, ignoring case. Also finds `NameOnly` entries.
 #[inline]
-fn row(name: &[u8]) -> Option<&'static Spec> {
+pub(super) fn row(name: &[u8]) -> Option<&'static Spec> {
     let letter = name.first()?.to_ascii_lowercase().checked_sub(b'a')?;
     let mut at = usize::from(*INDEX.first.get(usize::from(letter))?.get(name.len())?);
     loop {
@@ -68,7 +68,7 @@ pub(crate) fn known(name: &str) -> &'static Spec {
 
 /// Returns the commands in the order in which they are listed. Redis 6.2 commands come before newer
 /// commands, and both groups are sorted by name.
-pub(super) fn sorted() -> impl Iterator<Item = &'static Spec> {
+pub(crate) fn sorted() -> impl Iterator<Item = &'static Spec> {
     static SORTED: LazyLock<Vec<&Spec>> = LazyLock::new(|| {
         let specs = COMMANDS.iter().filter(|spec| !matches!(spec.action, Action::NameOnly));
         let by_name: BTreeMap<_, _> =
@@ -91,12 +91,12 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 /// Returns true if `name` is a Redis 6.2 command that clients can run on a virtual node.
 #[must_use]
 pub fn is_modelled(name: &str) -> bool {
-    // These commands are only partly modelled, because simulated replicas use dedicated links.
-    let for_replicas = ["psync", "sync"];
+    // Simulated replicas use dedicated links, and modules can only be listed.
+    let partly_modelled = ["module", "psync", "sync"];
     find(name.as_bytes()).is_some_and(|spec| {
         spec.since == V6_2
             && !matches!(spec.action, Action::NotModelled)
-            && !for_replicas.contains(&spec.name)
+            && !partly_modelled.contains(&spec.name)
     })
 }
 
@@ -194,11 +194,7 @@ mod tests {
             groups.filter(|group| group.since.is_in(release)).map(|group| group.names.len()).sum()
         };
         assert_eq!(count(Release::Redis(7, 0, 15)), 126);
-        assert_eq!(
-            count(Release::Valkey(8, 1, 8)),
-            137 - 4,
-            "excluding the four COMMANDLOG subcommands"
-        );
+        assert_eq!(count(Release::Valkey(8, 1, 8)), 137);
     }
 
     #[test]

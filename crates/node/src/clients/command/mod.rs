@@ -8,6 +8,7 @@ mod acl;
 mod blocking;
 mod call;
 mod catalog;
+mod client_filter;
 mod client_line;
 pub(crate) mod client_list;
 mod cluster;
@@ -23,6 +24,7 @@ mod lookup;
 mod maxmemory;
 mod memory_demand;
 pub(crate) mod migrate;
+mod module;
 mod monitor;
 mod outcome;
 pub(crate) mod propagate;
@@ -48,9 +50,9 @@ pub(crate) use blocking::redirect_clients as redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
 pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
-pub(crate) use lookup::{baseline, known};
 pub use lookup::{is_later_and_not_modelled, is_modelled, is_query, later, names, spec_of};
 pub(crate) use maxmemory::MemoryLimit;
+pub(crate) use lookup::{known, sorted};
 pub use migrate::call_done;
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::{ScriptCache, declares_writes as script_declares_writes};
@@ -146,6 +148,9 @@ fn dispatch(
         ctx.out.unmodelled.note(&error);
         return reject(node, client, None, error);
     };
+    if unknown::has_unknown_subcommand(spec, args, release) {
+        return reject(node, client, None, unknown::subcommand(args, release));
+    }
     let mut flags = ClientFlags::default();
     if let Some(state) = node.clients.get_mut(client) {
         let lists_subcommand = spec.flags.any(CommandFlags::LISTS_SUBCOMMAND)
@@ -158,7 +163,7 @@ fn dispatch(
         Ok(slot) => slot,
         Err(rejection) => {
             if matches!(rejection, CommandOutcome::Reply(_)) {
-                node.server.stats.of_command(spec).rejected += 1;
+                node.server.stats.of_call(spec, args, release).rejected += 1;
             }
             return rejection;
         }
@@ -191,14 +196,14 @@ fn check(
     ctx: &mut Ctx<'_>,
 ) -> Result<Option<Slot>, CommandOutcome> {
     let release = node.config.version.release();
-    if !spec.accepts_argc(args.len()) && !spec.takes_options(release, args.len()) {
-        return Err(reject(node, client, Some(spec), CommandError::arity(spec.name)));
+    if let Err(error) = unknown::check_arity(spec, args, release) {
+        return Err(reject(node, client, Some(spec), error));
     }
     if let Err(error) = acl::check(node, client, spec, args, ctx) {
         return Err(reject(node, client, Some(spec), error));
     }
     if flags.in_transaction
-        && let Some(error) = shutdown::refusal_in_transaction(spec, release)
+        && let Some(error) = transaction::refusal(spec, args, release)
     {
         return Err(reject(node, client, Some(spec), error));
     }
@@ -262,7 +267,7 @@ fn check_role(
         return Err(CommandError::err(format_args!(
             "Can't execute '{}': only ({kinds})SUBSCRIBE / ({kinds})UNSUBSCRIBE / PING / QUIT / RESET \
              are allowed in this context",
-            spec.name
+            spec.full_name(args, config.version.release())
         )));
     }
     let link_is_down = is_replica && !node.replication.upstream.is_connected();
@@ -337,7 +342,7 @@ fn call(
         propagate::changed(node, ctx, slot, args, instead);
     }
     let failed = matches!(&outcome, CommandOutcome::Reply(reply) if reply.error().is_some());
-    node.server.stats.count_call(spec, failed);
+    node.server.stats.count_call(spec, args, node.config.version.release(), failed);
     let took = slowlog::slept(&ctx.out.effects[done..]);
     slowlog::record(node, client, spec, args, took, ctx);
     let written = node.replication.history.offset;

@@ -3,7 +3,7 @@
 use crate::Node;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, Spec, client_address, state,
+    CommandCall, CommandError, CommandFlags, Spec, catalog, client_address, state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
@@ -36,7 +36,9 @@ pub(super) fn feed(
     args: &[Vec<u8>],
     ctx: &mut Ctx<'_>,
 ) {
-    if !node.clients.monitors.is_empty() && !spec.flags.any(CommandFlags::ADMIN) {
+    if !node.clients.monitors.is_empty()
+        && !catalog::has_flag(node.config.version.release(), spec, args, CommandFlags::ADMIN)
+    {
         feed_all(node, source, spec, args, ctx);
     }
 }

@@ -1,7 +1,5 @@
 //! Pub/sub commands, such as PUBLISH and SUBSCRIBE (§4.7).
 
-use std::collections::BTreeSet;
-
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandOutcome, ControlResult, Spec, state};
 use crate::clients::pubsub::{self, Subscribers};
@@ -69,9 +67,9 @@ pub(super) fn psubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `UNSUBSCRIBE [channel …]`.
 pub(super) fn unsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
-        [] => state(call.node, call.client, call.ctx).channels.clone(),
-        channels => channels.iter().cloned().collect(),
+    let channels: Vec<Vec<u8>> = match &call.args[1..] {
+        [] => state(call.node, call.client, call.ctx).channels.iter().cloned().collect(),
+        channels => channels.to_vec(),
     };
     let mut replies = Vec::new();
     for channel in &channels {

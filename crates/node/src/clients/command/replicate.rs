@@ -2,9 +2,13 @@
 //!
 //! Simulated replicas use dedicated links instead, so a client can only request a snapshot.
 
-use crate::clients::command::error::{CommandResult, integer, text};
+use crate::clients::command::error::{CommandResult, integer, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+
+const ANNOUNCES_VERSION: Since = Since::valkey(8, 0);
+const FILTERS_RDB: Since = Since::redis(7, 0);
 
 pub(super) fn role(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(call.node.role_reply())
@@ -16,11 +20,15 @@ pub(super) fn replconf(call: &mut CommandCall<'_, '_>) -> ControlResult {
         return Err(CommandError::SYNTAX);
     }
     for pair in call.args[1..].chunks_exact(2) {
-        match text(&pair[0]).to_ascii_lowercase().as_str() {
+        match keyword(&pair[0]).as_str() {
             "listening-port" | "rdb-only" => {
                 integer(&pair[1])?;
             }
             "ip-address" | "capa" => {}
+            "version" if ANNOUNCES_VERSION.is_in(call.release()) => {}
+            "rdb-filter-only" if FILTERS_RDB.is_in(call.release()) => {
+                return Err(CommandError::not_modelled("replconf rdb-filter-only"));
+            }
             "ack" => return Ok(CommandOutcome::Replies(Vec::new())),
             "getack" => {
                 if let Some(link) = call.node.replication.upstream.link() {

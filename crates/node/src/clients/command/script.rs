@@ -34,6 +34,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
+const DEBUG_TAKES_ENGINE: Since = Since::valkey(9, 1);
 const NO_SCRIPT: ByRelease<&str> = ByRelease(
     "NOSCRIPT No matching script. Please use EVAL.",
     &[(Since::VALKEY, "NOSCRIPT No matching script.")],
@@ -199,6 +200,9 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
             let digest = text(call.arg(2)).to_ascii_lowercase();
             let script = call.node.clients.scripts.texts.get(&digest);
             script.map(Reply::bulk).ok_or_else(|| unknown(call.release()))
+        }
+        ("debug", 4) if DEBUG_TAKES_ENGINE.is_in(call.release()) => {
+            Err(CommandError::not_modelled("script debug"))
         }
         ("debug", 3) if call.is(2, "no") => Ok(Reply::ok()),
         ("debug", 3) if call.is(2, "yes") || call.is(2, "sync") => {

@@ -2,7 +2,7 @@
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::spec::CommandFlags;
-use crate::clients::command::{CommandCall, CommandError, Spec, catalog, lookup};
+use crate::clients::command::{CommandCall, CommandError, Spec, catalog, is_about_shard_channels, lookup, unknown};
 use crate::clients::info;
 use crate::persistence::child::Started;
 use sim_store::resp3::Reply;
@@ -10,7 +10,9 @@ use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
 const INFO_TAKES_SEVERAL_SECTIONS: Since = Since::redis(7, 0);
-const GETKEYS_ACCEPTS_BARE_COMMAND: Since = Since::redis(7, 2);
+const CANCELS_SAVES: Since = Since::valkey(8, 1);
+/// Since Redis 7.0, a transaction schedules a background save instead of forking in its middle.
+const EXEC_SCHEDULES_SAVES: Since = Since::redis(7, 0);
 const HAS_ARRAYS: Since = Since::redis(8, 8);
 
 pub(super) fn time(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -43,16 +45,10 @@ pub(super) fn command(call: &mut CommandCall<'_, '_>) -> CommandResult {
         [_, _, ..] if call.is(1, "list") => catalog::list(call),
         [_, _, ..] if call.is(1, "info") => Ok(catalog::info(call)),
         [_, _, ..] if call.is(1, "docs") => Ok(catalog::docs(call.release(), &call.args[2..])),
-        [_, _, _]
-            if call.is(1, "getkeysandflags")
-                && !GETKEYS_ACCEPTS_BARE_COMMAND.is_in(call.release()) =>
-        {
-            Err(CommandError::arity("command|getkeysandflags"))
-        }
         [_, _, command @ ..] if call.is(1, "getkeysandflags") && !command.is_empty() => {
             catalog::keys_and_flags(call.release(), command)
         }
-        [_, _, command @ ..] if call.is(1, "getkeys") && !command.is_empty() => keys_of(command),
+        [_, _, command @ ..] if call.is(1, "getkeys") && !command.is_empty() => keys_of(call.release(), command),
         _ => Err(call.unknown_subcommand()),
     }
 }
@@ -123,17 +119,22 @@ fn categories(spec: &Spec) -> Vec<Reply> {
     own.map(|category| Reply::Status(format!("@{category}"))).collect()
 }
 
-pub(super) fn keys_of(command: &[Vec<u8>]) -> CommandResult {
-    let spec =
-        lookup::find(&command[0]).ok_or(CommandError::fixed("ERR Invalid command specified"))?;
-    if !spec.may_have_keys() {
+pub(super) fn keys_of(release: Release, command: &[Vec<u8>]) -> CommandResult {
+    let spec = lookup::find_in(&command[0], release)
+        .filter(|spec| !unknown::has_unknown_subcommand(spec, command, release));
+    let Some(spec) = spec else {
+        let invalid = CommandError::fixed("ERR Invalid command specified");
+        return Err(unknown::not_modelled(command, release).unwrap_or(invalid));
+    };
+    if !spec.may_have_keys() || is_about_shard_channels(spec) {
         return Err(CommandError::fixed("ERR The command has no key arguments"));
     }
-    if !spec.accepts_argc(command.len()) {
+    if unknown::check_arity(spec, command, release).is_err() {
         return Err(CommandError::fixed("ERR Invalid number of arguments specified for command"));
     }
     let positions = spec.key_positions(command);
-    if positions.len() == 0 {
+    let recorded = || catalog::recorded(release, spec, command);
+    if positions.len() == 0 && !recorded().is_some_and(|it| it.has_flag("no_mandatory_keys")) {
         return Err(CommandError::fixed("ERR Invalid arguments specified for command"));
     }
     Ok(Reply::Array(positions.map(|at| Reply::bulk(&command[at])).collect()))
@@ -151,13 +152,28 @@ pub(super) fn save(call: &mut CommandCall<'_, '_>) -> CommandResult {
 pub(super) fn bgsave(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let schedule = match call.args {
         [_] => false,
-        [_, word] if word.eq_ignore_ascii_case(b"schedule") => true,
+        [_, _] if call.is(1, "schedule") => true,
+        [_, _] if call.is(1, "cancel") && CANCELS_SAVES.is_in(call.release()) => {
+            let storage = &call.node.server.storage;
+            return Err(match storage.is_saving() || storage.save_scheduled {
+                true => CommandError::not_modelled("bgsave cancel"),
+                false => {
+                    CommandError::err("Background saving is currently not in progress or scheduled")
+                }
+            });
+        }
         _ => return Err(CommandError::SYNTAX),
     };
     if call.node.server.storage.is_saving() {
         return Err(CommandError::fixed("ERR Background save already in progress"));
     }
-    let status = match call.node.save_in_background(call.ctx, schedule) {
+    let started = if call.in_exec && EXEC_SCHEDULES_SAVES.is_in(call.release()) {
+        call.node.server.storage.save_scheduled = true;
+        Started::Later
+    } else {
+        call.node.save_in_background(call.ctx, schedule)
+    };
+    let status = match started {
         Started::Now => "Background saving started",
         Started::Later => "Background saving scheduled",
         Started::Not => {

@@ -1,8 +1,6 @@
 //! Sharded pub/sub, added in Redis 7.0: SPUBLISH, SSUBSCRIBE and SUNSUBSCRIBE. Shard channels hash
 //! to slots like keys do.
 
-use std::collections::BTreeSet;
-
 use crate::Node;
 use crate::clients::command::publish::{confirmed, published};
 use crate::clients::command::{
@@ -39,9 +37,9 @@ pub(super) fn ssubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `SUNSUBSCRIBE [channel …]`.
 pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let channels: BTreeSet<Vec<u8>> = match &call.args[1..] {
-        [] => state(call.node, call.client, call.ctx).shard_channels.clone(),
-        channels => channels.iter().cloned().collect(),
+    let channels: Vec<Vec<u8>> = match &call.args[1..] {
+        [] => state(call.node, call.client, call.ctx).shard_channels.iter().cloned().collect(),
+        channels => channels.to_vec(),
     };
     let mut replies: Vec<Reply> =
         channels.iter().map(|channel| call.node.leave_channel(call.client, channel)).collect();

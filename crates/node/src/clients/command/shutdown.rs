@@ -2,24 +2,15 @@
 
 use crate::Node;
 use crate::clients::client::Block;
-use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, Spec, wait,
-};
+use crate::clients::command::error::is_keyword;
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult, wait};
 use crate::config::ShutdownFlags;
 use crate::effect::Ctx;
 use sim_store::resp3::Reply;
-use sim_store::rules::version::Release;
-use sim_store::rules::{ByRelease, Since};
+use sim_store::rules::Since;
 
 /// Since Redis 7.0, SHUTDOWN takes several options, including ABORT.
 const HAS_ABORT: Since = Since::redis(7, 0);
-const IN_TRANSACTION: ByRelease<Option<&str>> = ByRelease(
-    None,
-    &[
-        (Since::redis(7, 0), Some("ERR Command not allowed inside a transaction")),
-        (Since::valkey(9, 0), Some("ERR Command 'shutdown' not allowed inside a transaction")),
-    ],
-);
 const FAILED: &str = "ERR Errors trying to SHUTDOWN. Check logs.";
 
 /// The state of a shutdown after one of its steps.
@@ -36,7 +27,7 @@ pub(crate) enum ShutdownState {
 /// Implements SHUTDOWN. The client gets a reply only if the shutdown fails or is aborted.
 pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
     let (release, options) = (call.release(), &call.args[1..]);
-    let is_abort = |word: &Vec<u8>| word.eq_ignore_ascii_case(b"abort");
+    let is_abort = |word: &Vec<u8>| is_keyword(word, "abort");
     if !HAS_ABORT.is_in(release) && options.len() > 1 {
         return Err(CommandError::SYNTAX);
     }
@@ -55,11 +46,6 @@ pub(super) fn shutdown(call: &mut CommandCall<'_, '_>) -> ControlResult {
         ShutdownState::Waiting => Ok(CommandOutcome::Blocked(Block::Shutdown)),
         ShutdownState::Failed => Err(CommandError::fixed(FAILED)),
     }
-}
-
-/// Returns the error for queuing SHUTDOWN in a transaction, in the releases in which it can block.
-pub(super) fn refusal_in_transaction(spec: &Spec, release: Release) -> Option<CommandError> {
-    (spec.name == "shutdown").then(|| IN_TRANSACTION.get(release))?.map(CommandError::fixed)
 }
 
 /// Sends an error to the clients that are waiting for a shutdown that has been cancelled.

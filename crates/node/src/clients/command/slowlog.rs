@@ -1,13 +1,17 @@
-//! SLOWLOG. Commands take no virtual time, so only DEBUG SLEEP has a non-zero duration.
+//! SLOWLOG and COMMANDLOG. Commands take no virtual time, so only DEBUG SLEEP has a non-zero duration.
 
 use std::collections::VecDeque;
 
 use crate::Node;
-use crate::clients::command::error::{CommandResult, text};
-use crate::clients::command::{CommandCall, CommandFlags, Spec, client_list};
+use crate::clients::command::error::{CommandResult, keyword};
+use crate::clients::command::{CommandCall, CommandError, CommandFlags, Spec, client_list};
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+use sim_store::text::number;
 use sim_store::time::{Span, Wall};
+
+const CHECKS_COUNT: Since = Since::redis(7, 0);
 
 /// The maximum number of arguments stored per entry.
 const MAX_ARGS: usize = 32;
@@ -104,7 +108,7 @@ fn shortened_word(word: &[u8]) -> Vec<u8> {
 /// Implements `SLOWLOG GET [count]|LEN|RESET`.
 pub(super) fn slowlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let log = &mut call.node.server.slowlog;
-    match (text(&call.args[1]).to_ascii_lowercase().as_str(), call.args.len()) {
+    match (keyword(&call.args[1]).as_str(), call.args.len()) {
         ("help", 2) => Ok(call.help()),
         ("len", 2) => Ok(Reply::Int(log.entries.len() as i64)),
         ("reset", 2) => {
@@ -112,13 +116,44 @@ pub(super) fn slowlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
             Ok(Reply::ok())
         }
         ("get", 2) => Ok(get(log, 10)),
-        ("get", 3) => {
-            let count = call.integer(2)?;
-            // A negative count returns every entry.
-            Ok(get(&call.node.server.slowlog, usize::try_from(count).unwrap_or(usize::MAX)))
-        }
+        ("get", 3) => get_counted(call),
+        ("get", _) => Err(call.subcommand_syntax_error()),
         _ => Err(call.unknown_subcommand()),
     }
+}
+
+/// Implements `COMMANDLOG GET count|LEN|RESET type`. The type `slow` is the slow log.
+pub(super) fn commandlog(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let [_, _, .., kind] = call.args else {
+        return Err(CommandError::not_modelled("commandlog help"));
+    };
+    match keyword(kind).as_str() {
+        "slow" if call.is(1, "get") => get_counted(call),
+        "slow" if call.is(1, "len") => {
+            Ok(Reply::Int(call.node.server.slowlog.entries.len() as i64))
+        }
+        "slow" => {
+            call.node.server.slowlog.entries.clear();
+            Ok(Reply::ok())
+        }
+        kind @ ("large-request" | "large-reply") => {
+            Err(CommandError::not_modelled(&format!("commandlog {kind}")))
+        }
+        _ => Err(CommandError::err(
+            "type should be one of the following: slow, large-request, large-reply",
+        )),
+    }
+}
+
+/// Returns as many entries as the third argument requests, or all if it is negative.
+fn get_counted(call: &CommandCall<'_, '_>) -> CommandResult {
+    let count = match CHECKS_COUNT.is_in(call.release()) {
+        true => number::parse(call.arg(2))
+            .filter(|&count| count >= -1)
+            .ok_or(CommandError::fixed("ERR count should be greater than or equal to -1"))?,
+        false => call.integer(2)?,
+    };
+    Ok(get(&call.node.server.slowlog, usize::try_from(count).unwrap_or(usize::MAX)))
 }
 
 fn get(log: &Slowlog, count: usize) -> Reply {

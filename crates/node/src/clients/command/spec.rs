@@ -6,6 +6,7 @@ use std::ops::Range;
 use crate::clients::command::ControlResult;
 use crate::clients::command::call::CommandCall;
 use crate::clients::command::error::CommandResult;
+use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use sim_store::commands::Db;
 use sim_store::commands::blocking::BlockingResult;
 use sim_store::rules::Since;
@@ -253,6 +254,15 @@ impl Spec {
     pub(super) fn subcommand(&self, args: &[Vec<u8>], release: Release) -> Option<&'static str> {
         let (group, name) = self.find_subcommand(args.get(1)?)?;
         group.since.is_in(release).then_some(name)
+    }
+
+    /// Returns the name that errors and statistics use. Since Redis 7.0, it includes the subcommand.
+    #[inline]
+    pub(crate) fn full_name(&self, args: &[Vec<u8>], release: Release) -> &'static str {
+        match !self.subcommands.is_empty() && SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
+            true => self.subcommand(args, release).unwrap_or(self.name),
+            false => self.name,
+        }
     }
 
     /// Looks up a subcommand by name, ignoring case and regardless of release.

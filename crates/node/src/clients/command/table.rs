@@ -14,7 +14,7 @@ use crate::clients::command::spec::KeySearch::{
 use crate::clients::command::spec::bits::*;
 use crate::clients::command::spec::{Spec, V6_2, command, modelled, name_only, not_modelled};
 use crate::clients::command::{
-    acl, cluster, config, connection, debug, diagnostics, flush, function, migrate, monitor,
+    acl, cluster, config, connection, debug, diagnostics, flush, function, migrate, module, monitor,
     publish, replicate, script, server, shard_channels, shutdown, slowlog, standalone, transaction,
     wait,
 };
@@ -392,7 +392,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
                 "acl|cat", "acl|deluser", "acl|genpass", "acl|getuser", "acl|help", "acl|list", "acl|load", "acl|log",
                 "acl|save", "acl|setuser", "acl|users", "acl|whoami",
             ]),
-            not_modelled(V7_0, &["acl|dryrun"]),
+            modelled(V7_0, &["acl|dryrun"]),
         ]),
     command("bgrewriteaof", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::bgrewriteaof)),
     command("bgsave", V6_2, -1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::bgsave)),
@@ -429,7 +429,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
                 "memory|doctor", "memory|help", "memory|malloc-stats", "memory|purge", "memory|stats", "memory|usage",
             ]),
         ]),
-    command("module", V6_2, -2, ADMIN | NOSCRIPT, [0, 0, 0], &[], NotModelled)
+    command("module", V6_2, -2, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(module::module))
         .with_subcommands(&[
             modelled(V6_2, &["module|help", "module|list", "module|load", "module|unload"]),
             not_modelled(V7_0, &["module|loadex"]),
@@ -451,7 +451,12 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("time", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &[], Answer(server::time)),
     command("wait", V6_2, 3, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait::wait)),
     name_only("waitaof", V7_2), name_only("hotkeys", V8_6), name_only("backup", V8_10),
-    name_only("commandlog", VALKEY_8_1),
+    command("commandlog", VALKEY_8_1, -2, ADMIN | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(slowlog::commandlog))
+        .with_queries(&["get", "len"])
+        .with_subcommands(&[
+            modelled(VALKEY_8_1, &["commandlog|get", "commandlog|len", "commandlog|reset"]),
+            not_modelled(VALKEY_8_1, &["commandlog|help"]),
+        ]),
 ]);
 
 const fn numbered<const COUNT: usize>(mut specs: [Spec; COUNT]) -> [Spec; COUNT] {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, state};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use sim_store::resp3::Reply;
@@ -35,7 +35,7 @@ fn read(call: &CommandCall<'_, '_>) -> Result<ClientTracking, CommandError> {
     let mut at = 3;
     while at < call.args.len() {
         let has_more = at + 1 < call.args.len();
-        match text(call.arg(at)).to_ascii_lowercase().as_str() {
+        match keyword(call.arg(at)).as_str() {
             "redirect" if has_more => {
                 let id = call.integer(at + 1)?;
                 let exists =

@@ -7,13 +7,20 @@ use crate::Node;
 use crate::clients::client::Transaction;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, call, catalog,
-    lookup, propagate, state,
+    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl, call,
+    catalog, lookup, propagate, state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+
+/// Since Redis 7.0, a watched key counts as modified once it expires, even before it is deleted. A
+/// key that had expired before WATCH does not.
+const WATCH_SEES_EXPIRY: Since = Since::redis(7, 0);
+const REFUSAL_NAMES_COMMAND: Since = Since::valkey(9, 0);
 
 /// The progress of an EXEC, kept so that it can resume after a MIGRATE.
 #[derive(Debug, Clone)]
@@ -25,6 +32,18 @@ pub(crate) struct Execution {
 /// Returns true if the command is executed immediately instead of being queued by MULTI.
 pub(crate) fn runs_at_once(spec: &Spec) -> bool {
     matches!(spec.name, "exec" | "discard" | "multi" | "watch" | "reset")
+}
+
+/// Returns the error for a command that `release` does not allow in a transaction.
+pub(super) fn refusal(spec: &Spec, args: &[Vec<u8>], release: Release) -> Option<CommandError> {
+    let is_refused = catalog::recorded(release, spec, args)?.has_flag("no_multi");
+    is_refused.then(|| match REFUSAL_NAMES_COMMAND.is_in(release) {
+        true => CommandError::err(format_args!(
+            "Command '{}' not allowed inside a transaction",
+            spec.full_name(args, release)
+        )),
+        false => CommandError::fixed("ERR Command not allowed inside a transaction"),
+    })
 }
 
 /// Returns the command's flags. For EXEC, these include the flags of all queued commands.
@@ -148,7 +167,9 @@ pub(crate) fn watch(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::fixed("ERR WATCH inside MULTI is not allowed"));
     }
     for key in &call.args[1..] {
-        call.node.clients.watch(call.client, key);
+        let is_expired =
+            WATCH_SEES_EXPIRY.is_in(call.release()) && call.node.expire_if_needed(call.ctx, key);
+        call.node.clients.watch(call.client, key, is_expired);
     }
     Ok(Reply::ok())
 }
@@ -158,9 +179,18 @@ pub(crate) fn unwatch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
+/// Returns true if a key has expired since the client started to watch it.
+fn has_expired_watch(call: &mut CommandCall<'_, '_>) -> bool {
     let state = state(call.node, call.client, call.ctx);
-    let touched = state.touched;
+    let is_live = |key: &&Vec<u8>| !state.watched_expired.contains(key);
+    let keys: Vec<Vec<u8>> = state.watched.iter().filter(is_live).cloned().collect();
+    keys.iter().any(|key| call.node.expire_if_needed(call.ctx, key))
+}
+
+pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
+    let has_expired = WATCH_SEES_EXPIRY.is_in(call.release()) && has_expired_watch(call);
+    let state = state(call.node, call.client, call.ctx);
+    let touched = state.touched || has_expired;
     let Some(transaction) = state.transaction.take() else {
         return Err(CommandError::fixed("ERR EXEC without MULTI"));
     };
@@ -188,6 +218,10 @@ fn run(
     while let Some(args) = execution.remaining.pop_front() {
         // The lookup already succeeded when the command was queued.
         let Some(spec) = lookup::find(&args[0]) else { continue };
+        if let Err(error) = acl::check_in_exec(node, client, spec, &args, ctx) {
+            execution.push(node, ctx, error.into());
+            continue;
+        }
         match call(node, client, spec, &args, None, true, ctx) {
             CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
                 execution.push(node, ctx, reply)

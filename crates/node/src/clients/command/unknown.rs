@@ -2,12 +2,14 @@
 
 use crate::clients::command::error::{CommandError, text};
 use crate::clients::command::lookup::{is_later_and_not_modelled, later, spec_of};
+use crate::clients::command::{Spec, catalog};
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
 /// Since Redis 7.0, subcommands have their own names, arities and errors.
 pub(super) const SUBCOMMANDS_ARE_COMMANDS: Since = Since::redis(7, 0);
 const QUOTES_WITH_APOSTROPHES: Since = Since::redis(7, 0);
+const GETKEYS_ACCEPTS_BARE_COMMAND: Since = Since::redis(7, 2);
 const OMITS_EMPTY_ARGUMENTS: Since = Since::redis(8, 2);
 
 /// Returns the error for an unknown command.
@@ -41,6 +43,37 @@ pub(super) fn command(args: &[Vec<u8>], release: Release) -> CommandError {
     }
 }
 
+/// Returns true if the lookup of a subcommand fails. Redis 6.2 only notices this on execution.
+#[inline]
+pub(super) fn has_unknown_subcommand(spec: &Spec, args: &[Vec<u8>], release: Release) -> bool {
+    !spec.subcommands.is_empty()
+        && args.len() > 1
+        && SUBCOMMANDS_ARE_COMMANDS.is_in(release)
+        && spec.subcommand(args, release).is_none()
+}
+
+/// Checks the number of arguments against the arity of the command or subcommand.
+#[inline]
+pub(super) fn check_arity(
+    spec: &Spec,
+    args: &[Vec<u8>],
+    release: Release,
+) -> Result<(), CommandError> {
+    let argc = args.len();
+    let fits = (spec.accepts_argc(argc) || spec.takes_options(release, argc))
+        && (spec.subcommands.is_empty()
+            || catalog::recorded(release, spec, args).is_none_or(|it| it.accepts_argc(argc))
+            || is_recorded_too_strictly(spec, args, release));
+    if fits { Ok(()) } else { Err(CommandError::arity(spec.full_name(args, release))) }
+}
+
+/// Redis 7.2 shares the recording of 7.0, but has lowered the arity of COMMAND GETKEYS.
+fn is_recorded_too_strictly(spec: &Spec, args: &[Vec<u8>], release: Release) -> bool {
+    GETKEYS_ACCEPTS_BARE_COMMAND.is_in(release)
+        && args.len() == 3
+        && spec.full_name(args, release).starts_with("command|getkeys")
+}
+
 /// Returns the error for an unknown subcommand, or one with the wrong number of arguments (§9.0.1).
 pub(super) fn subcommand(args: &[Vec<u8>], release: Release) -> CommandError {
     if let Some(known) = not_modelled(args, release) {
@@ -72,7 +105,7 @@ pub(super) fn syntax_error(args: &[Vec<u8>], release: Release) -> CommandError {
 }
 
 /// Returns the error for a command that exists in `release` but is not modelled.
-fn not_modelled(args: &[Vec<u8>], release: Release) -> Option<CommandError> {
+pub(super) fn not_modelled(args: &[Vec<u8>], release: Release) -> Option<CommandError> {
     let (since, name) = later(args).filter(|_| is_later_and_not_modelled(args))?;
     since.is_in(release).then(|| CommandError::not_modelled(&name.replace('|', " ")))
 }
@@ -120,7 +153,7 @@ mod tests {
             error_for("cluster shards", OLD),
             "ERR Unknown subcommand or wrong number of arguments for 'shards'. Try CLUSTER HELP."
         );
-        assert_eq!(error_for("acl dryrun", REDIS_8), "ERR 'acl dryrun' is not modelled here");
+        assert_eq!(error_for("module loadex", REDIS_8), "ERR 'module loadex' is not modelled here");
         assert_eq!(
             error_for("cluster shards 1", REDIS_7),
             "ERR wrong number of arguments for 'cluster|shards' command"

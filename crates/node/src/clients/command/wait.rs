@@ -2,6 +2,7 @@
 
 use crate::Node;
 use crate::clients::client::{Acknowledgements, Block, Pause};
+use crate::clients::command::error::is_keyword;
 use crate::clients::command::outcome::{CommandOutcome, conclude};
 use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, ControlResult, process, state,
@@ -122,10 +123,10 @@ pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `CLIENT PAUSE timeout [WRITE|ALL]`.
 pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandError> {
-    let kind = match call.args.get(3) {
+    let kind = match call.args.get(3).filter(|_| call.args.len() == 4) {
         None => Pause::All,
-        Some(mode) if mode.eq_ignore_ascii_case(b"all") => Pause::All,
-        Some(mode) if mode.eq_ignore_ascii_case(b"write") => Pause::Writes,
+        Some(mode) if is_keyword(mode, "all") => Pause::All,
+        Some(mode) if is_keyword(mode, "write") => Pause::Writes,
         Some(_) => return Err(CommandError::fixed("ERR CLIENT PAUSE mode must be WRITE or ALL")),
     };
     let until = deadline_in_millis(call.arg(2), call.now())?.unwrap_or(Millis::NEVER);

@@ -5,8 +5,10 @@
 //! and key specs. Lists are enclosed in square brackets. An index-based key spec is written as
 //! `(flags;first last step limit)`.
 
+use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
+use std::sync::LazyLock;
 
 use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
@@ -47,11 +49,66 @@ pub(super) fn describe(release: Release, name: &str) -> Option<Reply> {
     Some(description(release, name, fields))
 }
 
-/// Returns whether a command or subcommand has a flag such as `stale`, or `None` if it is unknown.
-pub(super) fn has_flag(release: Release, name: &str, flag: &str) -> Option<bool> {
-    let (_, fields) = lines(release).find(|(own, _)| *own == name)?;
-    let flags = fields.split(['[', ']']).nth(1)?;
-    Some(flags.split(' ').any(|own| own.strip_prefix('+') == Some(flag)))
+/// The recorded properties of a command or subcommand.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::clients::command) struct RecordedCommand(&'static str);
+
+impl RecordedCommand {
+    /// Looks up a command by its full name, such as `client|list`.
+    pub(super) fn find(release: Release, name: &str) -> Option<RecordedCommand> {
+        static INDEX: LazyLock<BTreeMap<&str, Vec<(&str, &str)>>> = LazyLock::new(|| {
+            let mut index = BTreeMap::<_, Vec<_>>::new();
+            for (versions, rest) in TABLE.lines().filter_map(|line| line.split_once(' ')) {
+                if let Some((name, fields)) = rest.split_once(' ') {
+                    index.entry(name).or_default().push((versions, fields));
+                }
+            }
+            index
+        });
+        let letter = RECORDING.get(release);
+        let (_, fields) =
+            INDEX.get(name)?.iter().find(|(versions, _)| versions.contains(letter))?;
+        Some(RecordedCommand(fields))
+    }
+
+    /// Returns true if the arity allows this many arguments, including the name.
+    pub(in crate::clients::command) fn accepts_argc(self, argc: usize) -> bool {
+        let arity = self.0.split(' ').next().and_then(|arity| arity.parse::<isize>().ok());
+        arity.is_none_or(|arity| {
+            argc == arity.unsigned_abs() || arity < 0 && argc > arity.unsigned_abs()
+        })
+    }
+
+    /// Returns true if the command has a flag such as `stale`.
+    pub(in crate::clients::command) fn has_flag(self, flag: &str) -> bool {
+        self.lists(0, "+", flag)
+    }
+
+    /// Returns true if the command is in an ACL category such as `read`.
+    pub(in crate::clients::command) fn is_in_category(self, category: &str) -> bool {
+        self.lists(1, "+@", category)
+    }
+
+    /// Returns true if the `nth` list of the line contains `word` after `prefix`.
+    fn lists(self, nth: usize, prefix: &str, word: &str) -> bool {
+        let list = self.0.split(['[', ']']).nth(2 * nth + 1).unwrap_or_default();
+        list.split(' ').any(|own| own.strip_prefix(prefix) == Some(word))
+    }
+
+    /// Returns the access flags of each key spec.
+    pub(super) fn key_flags(self) -> Vec<Vec<Reply>> {
+        let Some(Reply::Set(key_specs)) = list(&mut self.0.chars().peekable(), false).pop() else {
+            return Vec::new();
+        };
+        let flags = key_specs.into_iter().filter_map(|key_spec| {
+            let Reply::Map(fields) = key_spec else { return None };
+            match fields.into_iter().skip_while(|field| *field != Reply::bulk("flags")).nth(1) {
+                Some(Reply::Set(flags)) => Some(flags),
+                _ => None,
+            }
+        });
+        flags.collect()
+    }
 }
 
 /// Returns the COMMAND INFO entry of every command, with subcommands nested under their parent.

@@ -16,7 +16,7 @@ mod tests;
 
 pub(super) use set_slot::replicate_setslot_first;
 
-use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::Notice;
 use crate::effect::notice::AdminCommand;
@@ -28,7 +28,7 @@ use sim_store::rules::Since;
 const REPLICATE_TAKES_NO_ONE: Since = Since::valkey(9, 0);
 
 pub(super) fn cluster(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.arg(1)).to_ascii_lowercase();
+    let subcommand = keyword(call.arg(1));
     if !call.ctx.out.beliefs {
         return execute(call, &subcommand);
     }

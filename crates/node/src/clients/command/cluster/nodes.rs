@@ -148,14 +148,15 @@ pub(super) fn replicate_no_one(call: &mut CommandCall<'_, '_>) -> CommandResult 
 
 /// Implements `CLUSTER FAILOVER [FORCE|TAKEOVER]` (§9.15).
 pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if call.args.len() == 3 && !call.is(2, "force") && !call.is(2, "takeover") {
-        return Err(CommandError::SYNTAX);
+    let mut mode = FailoverMode::Agreed;
+    for at in 2..call.args.len() {
+        mode = match mode {
+            _ if call.is(at, "takeover") => FailoverMode::Takeover,
+            _ if !call.is(at, "force") => return Err(CommandError::SYNTAX),
+            FailoverMode::Agreed => FailoverMode::Force,
+            stronger => stronger,
+        };
     }
-    let mode = match call.args.len() {
-        3 if call.is(2, "takeover") => FailoverMode::Takeover,
-        3 => FailoverMode::Force,
-        _ => FailoverMode::Agreed,
-    };
     start_failover(call, mode)
 }
 
@@ -172,7 +173,7 @@ pub(super) fn failover_from_master(call: &mut CommandCall<'_, '_>) -> CommandRes
         return Err(call.subcommand_syntax_error());
     }
     if call.node.replication.upstream.link() != Some(call.client) || !call.is(3, "replicaid") {
-        return Err(CommandError::SYNTAX);
+        return failover(call);
     }
     if call.args.len() == 5 && find(call, 4) == Some(call.node.bus.myself) {
         return start_failover(call, FailoverMode::ForcedByMaster);

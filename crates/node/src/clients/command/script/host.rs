@@ -273,7 +273,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             }
             return Err(UNKNOWN_COMMAND.get(release).to_owned());
         };
-        if !spec.accepts_argc(command.len()) && !spec.takes_options(release, command.len()) {
+        if unknown::check_arity(spec, command, release).is_err() {
             return Err(WRONG_ARITY.get(release).to_owned());
         }
         Ok(Some(spec))

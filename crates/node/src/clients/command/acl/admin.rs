@@ -1,0 +1,249 @@
+//! The ACL command, which manages users.
+
+use crate::clients::client::Client;
+use crate::clients::command::acl::permissions::{AclPermissions, Forbidden, HAS_DATABASE_RULES};
+use crate::clients::command::acl::user::{self, AclUser, HAS_SELECTORS};
+use crate::clients::command::acl::{DEFAULT, DETAILED_DENIALS};
+use crate::clients::command::error::{CommandResult, integer, keyword, text};
+use crate::clients::command::{CommandCall, CommandError, catalog, lookup, server, state, unknown};
+use crate::effect::{Effect, LinkId};
+use sim_store::resp3::Reply;
+use sim_store::rules::version::Release;
+use sim_store::rules::{ByRelease, Since};
+
+const JOINS_PATTERNS: Since = Since::redis(7, 0);
+
+/// The error that ACL SAVE and ACL LOAD return. Since Valkey 9, the message no longer mentions
+/// Redis.
+const NO_FILE: ByRelease<&str> = ByRelease(
+    "ERR This Redis instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER \
+     command and then issue a CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store \
+     users in the Redis configuration.",
+    &[(
+        Since::valkey(9, 0),
+        "ERR This instance is not configured to use an ACL file. You may want to specify users via the ACL SETUSER command \
+     and then issue a CONFIG REWRITE (assuming you have a configuration file set) in order to store users in the \
+     configuration.",
+    )],
+);
+
+pub(in crate::clients::command) fn acl(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let subcommand = keyword(call.arg(1));
+    let users = &call.node.clients.acl.users;
+    match (subcommand.as_str(), call.args.len()) {
+        _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
+        ("help", 2) => Ok(call.help()),
+        ("whoami", 2) => {
+            let user = &state(call.node, call.client, call.ctx).user;
+            Ok(Reply::bulk(user.as_deref().unwrap_or(DEFAULT)))
+        }
+        ("users", 2) => Ok(Reply::Array(users.keys().map(Reply::bulk).collect())),
+        ("list", 2) => {
+            let lines = users.iter().map(|(name, user)| Reply::bulk(user.line(name)));
+            Ok(Reply::Array(lines.collect()))
+        }
+        ("getuser", 3) => {
+            let user = users.get(call.arg(2));
+            Ok(user.map_or(Reply::Nil, |user| fields(user, call.release())))
+        }
+        ("setuser", 3..) => set_user(call),
+        ("deluser", 3..) => delete_users(call),
+        ("dryrun", 4..) => dry_run(call),
+        ("cat", 2 | 3) => categories(call),
+        ("genpass", 2 | 3) => generate(call),
+        ("log", 2 | 3) => show_log(call),
+        ("save" | "load", 2) => Err(CommandError::fixed(NO_FILE.get(call.release()))),
+        _ => Err(call.unknown_subcommand()),
+    }
+}
+
+fn fields(user: &AclUser, release: Release) -> Reply {
+    let flags = user.flags(release).into_iter().map(Reply::bulk);
+    let mut fields = vec![
+        ("flags", Reply::Set(flags.collect())),
+        ("passwords", Reply::Array(user.passwords().iter().map(Reply::bulk).collect())),
+    ];
+    fields.extend(permission_fields(&user.root, release));
+    if HAS_SELECTORS.is_in(release) {
+        let selectors = user.selectors.iter().map(|it| Reply::map(permission_fields(it, release)));
+        fields.push(("selectors", Reply::Array(selectors.collect())));
+    }
+    Reply::map(fields)
+}
+
+fn permission_fields(permissions: &AclPermissions, release: Release) -> Vec<(&'static str, Reply)> {
+    // Since Redis 7.0, patterns are returned as a single string and keep their prefixes.
+    let patterns = |patterns: Vec<String>| match JOINS_PATTERNS.is_in(release) {
+        true => Reply::bulk(patterns.join(" ")),
+        false => Reply::Array(patterns.iter().map(|pattern| Reply::bulk(&pattern[1..])).collect()),
+    };
+    let mut fields = vec![
+        ("commands", Reply::bulk(permissions.commands())),
+        ("keys", patterns(permissions.keys())),
+        ("channels", patterns(permissions.channels())),
+    ];
+    if HAS_DATABASE_RULES.is_in(release) {
+        fields.push(("databases", Reply::bulk("alldbs")));
+    }
+    fields
+}
+
+/// Returns the modifiers of ACL SETUSER. A selector may span several arguments, which are joined.
+fn modifiers(call: &CommandCall<'_, '_>) -> Result<Vec<Vec<u8>>, CommandError> {
+    let mut modifiers = Vec::new();
+    let mut words = call.args[3..].iter();
+    while let Some(first) = words.next() {
+        let mut modifier = first.clone();
+        let is_selector = first.starts_with(b"(") && HAS_SELECTORS.is_in(call.release());
+        while is_selector && !modifier.ends_with(b")") {
+            let Some(next) = words.next() else {
+                return Err(CommandError::err(format_args!(
+                    "Unmatched parenthesis in acl selector starting at '{}'.",
+                    text(first)
+                )));
+            };
+            modifier.push(b' ');
+            modifier.extend(next);
+        }
+        let lower = text(&modifier).to_ascii_lowercase();
+        let limits_databases = |rule: &str| rule.starts_with("db=") || rule == "resetdbs";
+        let mut rules = lower.split(|it| is_selector && matches!(it, '(' | ' ' | ')'));
+        if HAS_DATABASE_RULES.is_in(call.release()) && rules.any(limits_databases) {
+            return Err(CommandError::not_modelled("acl setuser with database rules"));
+        }
+        modifiers.push(modifier);
+    }
+    Ok(modifiers)
+}
+
+/// Closes the connections of a user that `is_affected` selects.
+fn disconnect(call: &mut CommandCall<'_, '_>, name: &[u8], is_affected: &dyn Fn(&Client) -> bool) {
+    let clients = call.node.clients.iter();
+    let affected = clients.filter(|(_, it)| it.user.as_deref() == Some(name) && is_affected(it));
+    for link in affected.map(|(link, _)| link).collect::<Vec<LinkId>>() {
+        call.node.clients.remove(link);
+        call.ctx.out.effects.push(Effect::CloseClient(link));
+    }
+}
+
+/// Implements `ACL DRYRUN user command [argument …]`.
+fn dry_run(call: &CommandCall<'_, '_>) -> CommandResult {
+    let (name, command, release) = (text(call.arg(2)), &call.args[3..], call.release());
+    let Some(user) = call.node.clients.acl.users.get(call.arg(2)) else {
+        return Err(CommandError::err(format_args!("User '{name}' not found")));
+    };
+    let spec = lookup::find_in(&command[0], release)
+        .filter(|spec| !unknown::has_unknown_subcommand(spec, command, release));
+    let Some(spec) = spec else {
+        let missing = CommandError::err(format_args!("Command '{}' not found", text(&command[0])));
+        return Err(unknown::not_modelled(command, release).unwrap_or(missing));
+    };
+    unknown::check_arity(spec, command, release)?;
+    let action = match user.check(spec, command, release) {
+        Ok(()) => return Ok(Reply::ok()),
+        Err(Forbidden::Command) => {
+            format!("run the '{}' command", spec.full_name(command, release))
+        }
+        Err(Forbidden::Key(key)) => format!("access the '{}' key", text(&key)),
+        Err(Forbidden::Channel(channel)) => format!("access the '{}' channel", text(&channel)),
+    };
+    let subject = match DETAILED_DENIALS.is_in(release) {
+        true => format!("User {name}"),
+        false => "This user".to_owned(),
+    };
+    Ok(Reply::bulk(format!("{subject} has no permissions to {action}")))
+}
+
+fn set_user(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let (name, release) = (call.arg(2), call.release());
+    if name.iter().any(|byte| matches!(byte, b' ' | 0)) {
+        return Err(CommandError::err("Usernames can't contain spaces or null characters"));
+    }
+    let known = call.node.clients.acl.users.get(name).cloned();
+    // Both values of `acl-pubsub-default` are also ACL rules.
+    let channels = call.node.config.get("acl-pubsub-default").unwrap_or_default().into_bytes();
+    let modifiers = modifiers(call)?;
+    let mut words = Vec::from_iter(known.is_none().then_some(&channels));
+    for word in &modifiers {
+        words.push(word);
+        words.extend(word.eq_ignore_ascii_case(b"reset").then_some(&channels));
+    }
+    let mut user = known.unwrap_or_else(|| AclUser::new(release));
+    for word in words {
+        user.change(word, release).map_err(|reason| {
+            let word = text(word);
+            CommandError::err(format_args!("Error in ACL SETUSER modifier '{word}': {reason}"))
+        })?;
+    }
+    disconnect(call, name, &|client| {
+        let mut channels = client.channels.iter().chain(&client.shard_channels);
+        channels.any(|channel| !user.allows_channel(channel, false))
+            || client.patterns.iter().any(|pattern| !user.allows_channel(pattern, true))
+    });
+    call.node.clients.acl.users.insert(name.to_vec(), user);
+    call.node.clients.acl.changed();
+    Ok(Reply::ok())
+}
+
+/// Deletes users and closes their connections.
+fn delete_users(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let names = &call.args[2..];
+    if names.iter().any(|name| name == DEFAULT) {
+        return Err(CommandError::err("The 'default' user cannot be removed"));
+    }
+    let mut deleted = 0;
+    for name in names {
+        if call.node.clients.acl.users.remove(name).is_none() {
+            continue;
+        }
+        deleted += 1;
+        disconnect(call, name, &|_| true);
+    }
+    call.node.clients.acl.changed();
+    Ok(Reply::Int(deleted))
+}
+
+/// Implements `ACL CAT [category]`.
+fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
+    let release = call.release();
+    let Some(category) = call.args.get(2) else {
+        return Ok(Reply::Array(server::categories_of(release).map(Reply::bulk).collect()));
+    };
+    let category = text(category).to_ascii_lowercase();
+    if !server::categories_of(release).any(|known| known == category) {
+        return Err(CommandError::err(format_args!("Unknown category '{category}'")));
+    }
+    Ok(Reply::Array(catalog::members_of(release, &category).into_iter().map(Reply::bulk).collect()))
+}
+
+/// Implements `ACL GENPASS [bits]`. Each call returns a different password, but the sequence is
+/// deterministic.
+fn generate(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let bits = call.args.get(2).map_or(Ok(256), |bits| integer(bits))?;
+    if !(1..=4096).contains(&bits) {
+        return Err(CommandError::err(
+            "ACL GENPASS argument must be the number of bits for the output password, a positive number up to 4096",
+        ));
+    }
+    let digits = (bits as usize).div_ceil(4);
+    let mut password = String::new();
+    while password.len() < digits {
+        let made = &mut call.node.clients.acl.passwords_made;
+        *made += 1;
+        let seed = format!("{} {} {made}", call.node.process.pid, call.ctx.now.0);
+        password += &user::hash(seed.as_bytes());
+    }
+    password.truncate(digits);
+    Ok(Reply::bulk(password))
+}
+
+/// Implements `ACL LOG [count|RESET]`.
+fn show_log(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.args.len() == 3 && call.is(2, "reset") {
+        call.node.clients.acl.log.clear();
+        return Ok(Reply::ok());
+    }
+    let count = call.args.get(2).map_or(Ok(10), |count| integer(count))?;
+    let count = usize::try_from(count).unwrap_or_default();
+    Ok(call.node.clients.acl.log.show(count, call.now(), call.release()))
+}
