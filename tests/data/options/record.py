@@ -13,7 +13,7 @@ and the invocation. The classes are:
     -         any other error
     .         no reply
 
-The lines that start with `setup` create the keys that each invocation finds. Each server is a cluster of one node.
+The lines that start with `setup` create the keys that each later invocation finds. Each server is a cluster of one node.
 """
 import hashlib, itertools, os, re, socket, subprocess, sys, tempfile, time
 
@@ -40,7 +40,8 @@ VALUES = [
     (r"^sort\S* .* key$", "{k}list"),
     (r" (by|get)-pattern$|^sort\S* .* pattern$", "{k}*"),
     (r"unix-time-seconds$", "4000000000"), (r"unix-time-milliseconds$", "4000000000000"),
-    (r" (seconds|milliseconds)$", "1000"),
+    (r" (seconds|milliseconds)$", "1000"), (r" (min-idle-time|lowerbound|upperbound)$", "1"), (r" entries.added$", "9"),
+    (r" num-vertices$", "3 0 0 0 2"),
     (r"^(xadd|xsetid) .* (id|last-id)$", "9-1"), (r"^xreadgroup .* id$", ">"), (r"^xread .* id$", "0"),
     (r"^x.* (id|lastid|max.deleted.*|stream-id|threshold)$", "1"), (r"^xrevrange .* end$", "+"), (r"^xrevrange .* start$", "-"),
     (r"^x.* start$", "-"), (r"^x.* end$", "+"), (r"^xgroup.create .* group(name)?$", "new"),
@@ -109,7 +110,8 @@ def invocations(docs):
         has_pairs = doc["group"] not in ("module", "array") and command not in ("client|kill", "client|list")
         for count in range(3 if has_pairs else 2):
             for chosen in itertools.combinations(options, count):
-                yield " ".join(command.upper().split("|") + words(command, doc["group"], arguments, chosen))
+                line = " ".join(command.upper().split("|") + words(command, doc["group"], arguments, chosen))
+                yield line.replace(" 1 1 BYLEX", " [a [a BYLEX")
 
 
 class Client:
@@ -202,7 +204,10 @@ lines = sorted(lines)
 recorded = [record(program, lines) for program in SERVERS.values()]
 with open(os.path.join(os.path.dirname(__file__), "classes.txt"), "w") as file:
     print("versions", *SERVERS, file=file)
+    show = lambda line: print("".join(each[line] for each in recorded), line.replace("<sha1>", SHA1), file=file)
+    for line in filter(RESTARTS.match, lines):
+        show(line)
     for line in SETUP:
         print("setup", line, file=file)
-    for line in lines:
-        print("".join(classes[line] for classes in recorded), line.replace("<sha1>", SHA1), file=file)
+    for line in itertools.filterfalse(RESTARTS.match, lines):
+        show(line)

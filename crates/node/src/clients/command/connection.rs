@@ -199,7 +199,7 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
         ("unblock", 3..) => unblock(call),
         ("getredir", 2) => Ok(tracking::redirection(call)),
         ("tracking", 3..) => tracking::tracking(call),
-        ("caching", 3) => tracking::caching(call),
+        ("caching", 3..) => tracking::caching(call),
         ("trackinginfo", 2) => Ok(tracking::info(call)),
         _ => Err(call.unknown_subcommand()),
     }

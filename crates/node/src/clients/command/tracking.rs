@@ -64,6 +64,7 @@ fn read(call: &CommandCall<'_, '_>) -> Result<ClientTracking, CommandError> {
         return Err(CommandError::SYNTAX);
     }
     let wrong = match () {
+        () if call.is(2, "off") => return Ok(options),
         () if !is_broadcast && !prefixes.is_empty() => {
             "PREFIX option requires BCAST mode to be enabled"
         }
@@ -119,7 +120,7 @@ fn check(
              with a different mode.",
         ));
     }
-    if options.reads != before.reads {
+    if options.reads != before.reads && ![options.reads, before.reads].contains(&TrackedReads::All) {
         return Err(CommandError::err(
             "You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it \
              with a different mode.",
