@@ -2,8 +2,8 @@
 //!
 //! `tests/data/replies/record.py` makes the recordings and documents their format.
 
-mod scans;
 mod documented_options;
+mod scans;
 mod settings;
 
 use std::collections::BTreeMap;

@@ -121,7 +121,8 @@ fn clients_are_filtered_by_age_and_idle_time() {
 fn commandstats_name_subcommands_and_later_commands() {
     let served = cluster("redis-7.0");
     let mut client = Client::connect(served.port);
-    for command in ["CONFIG RESETSTAT", "CLIENT GETNAME", "CLIENT ID 1", "CLIENT X", "EXPIRETIME b"] {
+    for command in ["CONFIG RESETSTAT", "CLIENT GETNAME", "CLIENT ID 1", "CLIENT X", "EXPIRETIME b"]
+    {
         ask(&mut client, command);
     }
     let stats = ask(&mut client, "INFO commandstats").replace(",usec=0,usec_per_call=0.00", "");

@@ -38,7 +38,8 @@ impl ReplyHarness {
         if self.replies.is_empty() {
             self.wait(1_500);
         }
-        let bytes = self.replies.first().and_then(|(_, bytes)| bytes.as_deref()).unwrap_or_default();
+        let bytes =
+            self.replies.first().and_then(|(_, bytes)| bytes.as_deref()).unwrap_or_default();
         String::from_utf8_lossy(bytes).chars().take(120).collect()
     }
 }
@@ -84,7 +85,8 @@ fn check(name: &str) {
         }
         let mut harness = prepared.copy();
         let reply = harness.first_reply(&command);
-        let simulated = if harness.out.unmodelled.is_empty() { class(&reply) } else { NOT_MODELLED };
+        let simulated =
+            if harness.out.unmodelled.is_empty() { class(&reply) } else { NOT_MODELLED };
         let real = classes.chars().nth(column).unwrap();
         modelled += usize::from(simulated == real && real != '?');
         if !agrees(real, simulated) {

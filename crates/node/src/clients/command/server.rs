@@ -2,7 +2,9 @@
 
 use crate::clients::command::error::{CommandResult, text};
 use crate::clients::command::spec::CommandFlags;
-use crate::clients::command::{CommandCall, CommandError, Spec, catalog, is_about_shard_channels, lookup, unknown};
+use crate::clients::command::{
+    CommandCall, CommandError, Spec, catalog, is_about_shard_channels, lookup, unknown,
+};
 use crate::clients::info;
 use crate::persistence::child::Started;
 use sim_store::resp3::Reply;
@@ -48,7 +50,9 @@ pub(super) fn command(call: &mut CommandCall<'_, '_>) -> CommandResult {
         [_, _, command @ ..] if call.is(1, "getkeysandflags") && !command.is_empty() => {
             catalog::keys_and_flags(call.release(), command)
         }
-        [_, _, command @ ..] if call.is(1, "getkeys") && !command.is_empty() => keys_of(call.release(), command),
+        [_, _, command @ ..] if call.is(1, "getkeys") && !command.is_empty() => {
+            keys_of(call.release(), command)
+        }
         _ => Err(call.unknown_subcommand()),
     }
 }

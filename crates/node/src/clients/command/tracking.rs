@@ -120,7 +120,8 @@ fn check(
              with a different mode.",
         ));
     }
-    if options.reads != before.reads && ![options.reads, before.reads].contains(&TrackedReads::All) {
+    if options.reads != before.reads && ![options.reads, before.reads].contains(&TrackedReads::All)
+    {
         return Err(CommandError::err(
             "You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it \
              with a different mode.",
