@@ -360,10 +360,15 @@ impl Clients {
         }
     }
 
-    fn touch_watched_or_blocked(&mut self, key: &[u8]) {
+    /// Schedules the clients that are blocked on the key to be served.
+    pub(crate) fn signal_ready(&mut self, key: &[u8]) {
         if self.blocked.contains_key(key) && !self.ready.iter().any(|ready| ready == key) {
             self.ready.push(key.to_vec());
         }
+    }
+
+    fn touch_watched_or_blocked(&mut self, key: &[u8]) {
+        self.signal_ready(key);
         let Some(watchers) = self.watchers.get(key) else { return };
         for link in watchers {
             if let Some(client) = self.by_link.get_mut(link) {

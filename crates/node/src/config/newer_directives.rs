@@ -205,8 +205,8 @@ const LISTED: &[LaterDirective] = later! {
         "preload-file" = "" => LOADING,
         "slowlog-entry-max-argc" = "32" => HISTORIES,
         "slowlog-entry-max-string-len" = "128" => HISTORIES,
-        "stream-idmp-duration" = "100" => IDEMPOTENCY,
-        "stream-idmp-maxsize" = "100" => IDEMPOTENCY,
+        "stream-idmp-duration" = "100" => Modelled,
+        "stream-idmp-maxsize" = "100" => Modelled,
     }
     Since::valkey(8, 1) => {
         "active-defrag-cycle-us" = "500" => Irrelevant,

@@ -38,8 +38,6 @@ pub(super) const EXPIRY: Support = Ignored("each cron run deletes all expired ke
 pub(super) const ACL: Support = Ignored("a server starts with only the default user");
 pub(super) const SCRIPT_EFFECTS: Support =
     Ignored("scripts are always replicated by their effects");
-pub(super) const STREAM_NODES: Support =
-    Ignored("stream nodes have the default size, which affects approximate trimming");
 pub(super) const BUS_PORT: Support = Ignored("the bus port is always the client port plus 10000");
 pub(super) const BUS_PROTECTION: Support = Ignored("the bus port accepts every connection");
 pub(super) const ANNOUNCEMENTS: Support =

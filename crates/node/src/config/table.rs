@@ -8,7 +8,7 @@ use crate::config::setting::{AppendFsync, Setting, SettingKind, absolute, merge_
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
     ACL, ANNOUNCEMENTS, AOF_REWRITES, AOF_SYNC, AOF_TAIL, BUFFERS, EXPIRY, HISTORIES, KEEPALIVE,
-    LATENCY, SCRIPT_EFFECTS, STREAM_NODES, TCP_OPTIONS, TRACKING,
+    LATENCY, SCRIPT_EFFECTS, TCP_OPTIONS, TRACKING,
 };
 use crate::config::{Config, DisklessLoad, Mode};
 use sim_store::commands::EventClass;
@@ -361,7 +361,7 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     number!("slowlog-log-slower-than", None, SettingKind::Integer(-1, MAX), slowlog_log_slower_than),
     kept("latency-monitor-threshold", None, SettingKind::Integer(0, MAX), "0", LATENCY),
     kept("proto-max-bulk-len", None, SettingKind::Bytes(1 << 20, MAX), "536870912", BUFFERS),
-    kept("stream-node-max-entries", None, SettingKind::Integer(0, MAX), "100", STREAM_NODES),
+    kept("stream-node-max-entries", None, SettingKind::Integer(0, MAX), "100", Modelled),
     number!("repl-backlog-size", None, SettingKind::Bytes(1, MAX), repl_backlog_size),
     number!("maxmemory", None, SettingKind::Bytes(0, MAX), maxmemory),
     kept("hash-max-ziplist-entries", None, SettingKind::Integer(0, MAX), "512", Irrelevant),
@@ -369,7 +369,7 @@ pub(super) static DIRECTIVES: &[Directive] = &[
     kept("zset-max-ziplist-entries", None, SettingKind::Integer(0, MAX), "128", Irrelevant),
     kept("active-defrag-ignore-bytes", None, SettingKind::Bytes(1, MAX), "104857600", Irrelevant),
     kept("hash-max-ziplist-value", None, SettingKind::Bytes(0, MAX), "64", Irrelevant),
-    kept("stream-node-max-bytes", None, SettingKind::Bytes(0, MAX), "4096", STREAM_NODES),
+    kept("stream-node-max-bytes", None, SettingKind::Bytes(0, MAX), "4096", Modelled),
     kept("zset-max-ziplist-value", None, SettingKind::Bytes(0, MAX), "64", Irrelevant),
     kept("hll-sparse-max-bytes", None, SettingKind::Bytes(0, MAX), "3000", Irrelevant),
     kept("tracking-table-max-keys", None, SettingKind::Integer(0, MAX), "1000000", TRACKING),

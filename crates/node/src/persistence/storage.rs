@@ -271,6 +271,7 @@ impl Node {
     /// Deletes all keys and returns how many there were. Watched and tracked keys are invalidated.
     pub(crate) fn empty_keys(&mut self) -> usize {
         self.touch_watched_keys();
+        self.signal_group_readers(|_, _, _| true);
         self.clients.tracked.note_flush();
         self.clients.memory_limit = None;
         self.keys.clear()

@@ -43,8 +43,14 @@ pub struct StreamReadRequest {
     pub keys: Vec<Vec<u8>>,
     /// For each stream, the ID after which to read.
     pub after: Vec<StreamId>,
-    /// The maximum number of entries.
+    /// The positions of the streams whose ID is `+`.
+    pub(super) latest: Vec<usize>,
+    /// The maximum number of entries per stream.
     pub count: usize,
+    /// MAXCOUNT: the maximum number of entries in total.
+    pub(super) max_count: usize,
+    /// MAXSIZE: the size of the reply in bytes from which no more entries are added.
+    pub(super) max_size: Option<usize>,
     /// The consumer, for XREADGROUP.
     pub group: Option<Box<GroupReader>>,
 }
@@ -56,6 +62,8 @@ pub struct GroupReader {
     pub consumer: Vec<u8>,
     /// NOACK: entries count as acknowledged on delivery.
     pub no_ack: bool,
+    /// CLAIM: the idle time after which the reader takes over pending entries.
+    pub claims_after: Option<i64>,
 }
 
 /// A request to pop from the first non-empty list in `keys`.

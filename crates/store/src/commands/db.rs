@@ -4,6 +4,7 @@ use crate::commands::EventClass;
 use crate::commands::error::{self, CommandError, CommandResult};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::keyspace::{Key, Keyspace, StoredValue, Value};
+use crate::keys::stream::StreamSettings;
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
 use crate::rng::Stream;
@@ -42,6 +43,10 @@ pub trait DbHost {
     /// Notifies the clients that are watching, tracking or blocked on the key, and adds `changes`
     /// to the dirty counter. A command that makes no changes is not propagated.
     fn touch(&mut self, key: &[u8], changes: usize);
+    /// Adds `changes` to the dirty counter without notifying any client.
+    fn count_changes(&mut self, changes: usize);
+    /// Notifies only the clients that are blocked on the key.
+    fn signal_ready(&mut self, key: &[u8]);
     /// Publishes a keyspace notification. `fields` are the hash fields that the event affected.
     fn notify(&mut self, class: EventClass, event: &str, key: &[u8], fields: &[&[u8]]);
 
@@ -62,6 +67,10 @@ pub trait DbHost {
     /// Crashes the server as a failed `serverAssert` would.
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str);
 
+    /// Returns the `stream-*` directives.
+    fn stream_settings(&self) -> StreamSettings;
+    /// Returns true if the client uses RESP3.
+    fn speaks_resp3(&self) -> bool;
     /// Returns true if the server is a replica.
     fn is_replica(&self) -> bool;
     /// Returns true if the command comes from the replication stream.

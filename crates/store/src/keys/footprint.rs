@@ -131,6 +131,10 @@ impl Footprint for Value {
             Value::Stream(stream) => {
                 tally.all(stream.iter().map(|item| &item.words));
                 tally.all(stream.nodes().map(|(node, _)| &node.master.words));
+                for (producer, log) in &stream.idempotency.producers {
+                    producer.tally(tally);
+                    tally.all(log.records.iter().flat_map(|(name, _)| [name, name]));
+                }
                 for (name, group) in &stream.groups {
                     name.tally(tally);
                     tally.all(group.consumers.keys());

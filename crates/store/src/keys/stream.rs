@@ -1,15 +1,44 @@
 //! Streams: append-only sequences of entries with increasing IDs.
 
+mod idempotency;
+mod lag;
+mod trim;
+
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
+pub(crate) use self::idempotency::IdempotencyLog;
+pub(crate) use self::trim::{ReferencePolicy, TrimRequest};
 use crate::keys::rdb::item_bytes;
 use crate::keys::stream_group::StreamGroup;
 
-/// The maximum number of entries in a node (`stream-node-max-entries`).
-pub(crate) const NODE_ITEMS: usize = 100;
-/// The maximum size of a stream node in bytes (`stream-node-max-bytes`).
-const NODE_BYTES: usize = 4_096;
+/// The maximum size of a stream node in bytes, whatever the configuration.
+const NODE_BYTES_MAX: usize = 1 << 30;
+
+/// The `stream-*` directives.
+#[derive(Debug, Clone, Copy)]
+pub struct StreamSettings {
+    /// The maximum number of entries in a node, or 0 for no limit.
+    pub node_entries: usize,
+    /// The maximum size of a node in bytes, or 0 for no limit.
+    pub node_bytes: usize,
+    /// The number of seconds for which a new stream remembers an idempotent ID.
+    pub idmp_duration: u64,
+    /// The number of idempotent IDs that a new stream remembers for each producer.
+    pub idmp_max_size: u64,
+}
+
+impl Default for StreamSettings {
+    fn default() -> StreamSettings {
+        let IdempotencyLog { duration, max_size, .. } = IdempotencyLog::default();
+        StreamSettings {
+            node_entries: 100,
+            node_bytes: 4_096,
+            idmp_duration: duration,
+            idmp_max_size: max_size,
+        }
+    }
+}
 
 /// A stream entry ID: a timestamp in milliseconds and a sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
@@ -24,15 +53,13 @@ impl StreamId {
     /// Parses `ms-seq`, or `ms` alone with `missing_seq` as the sequence number.
     #[must_use]
     pub fn parse(text: &[u8], missing_seq: u64) -> Option<StreamId> {
-        let text = std::str::from_utf8(text).ok()?;
+        let text = std::str::from_utf8(text).ok().filter(|text| text.len() < 128)?;
         let (ms, seq) = match text.split_once('-') {
             Some((ms, seq)) => (ms, Some(seq)),
             None => (text, None),
         };
-        let number = |digits: &str| {
-            let plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
-            digits.parse::<u64>().ok().filter(|_| plain)
-        };
+        // `strtoull` accepts leading white space and a plus sign.
+        let number = |digits: &str| digits.trim_ascii_start().parse::<u64>().ok();
         Some(StreamId { ms: number(ms)?, seq: seq.map_or(Some(missing_seq), number)? })
     }
 
@@ -92,6 +119,8 @@ pub struct StreamNode {
     pub master: StreamEntry,
     /// The number of live entries.
     pub items: usize,
+    /// The ID of the last entry added, even if it was deleted.
+    last: StreamId,
     /// The number of entries ever added, including deleted ones.
     added: usize,
     bytes: usize,
@@ -129,6 +158,7 @@ pub struct StreamState {
     pub added: u64,
     /// The consumer groups, by name.
     pub groups: BTreeMap<Vec<u8>, StreamGroup>,
+    pub(crate) idempotency: IdempotencyLog,
 }
 
 // Equality ignores the node layout and the deletion counters.
@@ -186,35 +216,44 @@ impl Stream {
 
     /// Appends an entry. Returns false if `id` is not greater than the stream's last ID.
     pub fn add(&mut self, id: StreamId, words: Vec<Vec<u8>>) -> bool {
-        let newer = id > self.last_id;
-        if newer {
-            self.last_id = id;
-            self.added += 1;
-            self.push(StreamEntry { id, words });
-        }
-        newer
+        self.append(StreamEntry { id, words }, StreamSettings::default(), 0)
     }
 
-    /// Appends an entry, starting a new node if the last one is full.
-    fn push(&mut self, item: StreamEntry) {
-        let has_room = |node: &&mut StreamNode| node.added < NODE_ITEMS && node.bytes < NODE_BYTES;
+    /// Appends an entry, starting a new node if the last one is full. A node counts as full if it
+    /// has no room for `headroom` more bytes.
+    pub(crate) fn append(
+        &mut self,
+        item: StreamEntry,
+        settings: StreamSettings,
+        headroom: usize,
+    ) -> bool {
+        if item.id <= self.last_id {
+            return false;
+        }
+        self.last_id = item.id;
+        self.added += 1;
+        let StreamSettings { node_entries, node_bytes, .. } = settings;
+        let node_bytes = if node_bytes == 0 { NODE_BYTES_MAX } else { node_bytes };
+        let has_room = |node: &&mut StreamNode| {
+            (node_entries == 0 || node.added < node_entries) && node.bytes + headroom < node_bytes
+        };
         match self.nodes.back_mut().filter(has_room) {
             Some(node) => {
                 node.items += 1;
+                node.last = item.id;
                 node.added += 1;
                 node.bytes += item_bytes(&node.master, &item);
             }
-            None => {
-                let bytes = crate::keys::rdb::node_bytes(&item);
-                self.nodes.push_back(StreamNode {
-                    master: item.clone(),
-                    items: 1,
-                    added: 1,
-                    bytes,
-                });
-            }
+            None => self.nodes.push_back(StreamNode {
+                master: item.clone(),
+                items: 1,
+                last: item.id,
+                added: 1,
+                bytes: crate::keys::rdb::node_bytes(&item),
+            }),
         }
         self.items.push_back(item);
+        true
     }
 
     /// Appends a node loaded from an RDB payload. Returns false if its IDs are out of order.
@@ -227,51 +266,10 @@ impl Stream {
         let Some(master) = items.first().cloned() else { return true };
         let follows = self.items.back().is_none_or(|last| last.id < master.id);
         let is_sorted = items.is_sorted_by(|one, next| one.id < next.id);
-        self.nodes.push_back(StreamNode { master, items: items.len(), added, bytes });
+        let last = items.last().map_or(master.id, |item| item.id);
+        self.nodes.push_back(StreamNode { master, items: items.len(), last, added, bytes });
         self.items.extend(items);
         follows && is_sorted
-    }
-
-    /// Returns the total number of entries added up to `id`, or `None` if deletions make it
-    /// impossible to tell.
-    fn entries_added_up_to(&self, id: StreamId) -> Option<u64> {
-        let (len, first) = (self.items.len() as u64, self.items.front().map(|item| item.id));
-        match first {
-            _ if self.added == 0 => Some(0),
-            None if id <= self.last_id => Some(self.added),
-            _ if id != StreamId::default() && id < self.last_deleted => None,
-            _ if id == self.last_id => Some(self.added),
-            Some(first) if id <= first && self.last_deleted < first => {
-                Some(self.added.saturating_sub(len) + u64::from(id == first))
-            }
-            _ => None,
-        }
-    }
-
-    /// Returns true if XDEL has removed an entry at or after `id`.
-    fn has_tombstone_from(&self, id: StreamId) -> bool {
-        !self.items.is_empty() && self.last_deleted > StreamId::default() && self.last_deleted >= id
-    }
-
-    /// Returns the group's new `entries-read` value after reading `count` more entries, ending at
-    /// `id`.
-    #[must_use]
-    pub fn count_up_to(&self, id: StreamId, group: &StreamGroup, count: u64) -> Option<u64> {
-        match group.read {
-            Some(read) if !self.has_tombstone_from(group.last_id) => Some(read + count),
-            _ => self.entries_added_up_to(id),
-        }
-    }
-
-    /// Returns the number of entries the group has not read, or `None` if that is unknown.
-    #[must_use]
-    pub fn lag(&self, group: &StreamGroup) -> Option<u64> {
-        let read = match group.read {
-            _ if self.added == 0 => return Some(0),
-            Some(read) if !self.has_tombstone_from(group.last_id) => Some(read),
-            _ => self.entries_added_up_to(group.last_id),
-        };
-        read.map(|read| self.added.saturating_sub(read))
     }
 
     /// Returns the index of the first entry with an ID of at least `id`.
@@ -308,11 +306,7 @@ impl Stream {
         }
         self.items.remove(at);
         self.last_deleted = self.last_deleted.max(id);
-        let mut before = 0;
-        let node = self.nodes.iter().position(|node| {
-            before += node.items;
-            before > at
-        });
+        let node = self.nodes.partition_point(|node| node.master.id <= id).checked_sub(1);
         if let Some(node) = node {
             self.nodes[node].items -= 1;
             if self.nodes[node].items == 0 {
@@ -320,31 +314,6 @@ impl Stream {
             }
         }
         true
-    }
-
-    /// Removes the oldest entries and returns how many were removed. If `only_nodes` is `Some(n)`,
-    /// only whole nodes are removed, up to a total of `n` entries. `Some(0)` means no limit.
-    pub fn trim(&mut self, limit: StreamLimit, only_nodes: Option<usize>) -> usize {
-        let excess = match limit {
-            StreamLimit::Length(length) => self.items.len().saturating_sub(length),
-            StreamLimit::Id(id) => self.lower_bound(id),
-        };
-        let mut cut = 0;
-        while let Some(node) = self.nodes.front_mut() {
-            let fits = only_nodes.is_none_or(|most| most == 0 || cut + node.items <= most);
-            if cut + node.items <= excess && fits {
-                cut += node.items;
-                self.nodes.pop_front();
-                continue;
-            }
-            if only_nodes.is_none() {
-                node.items -= excess - cut;
-                cut = excess;
-            }
-            break;
-        }
-        self.items.drain(..cut);
-        cut
     }
 }
 

@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::keys::stream::StreamId;
 use crate::time::Millis;
 
+/// The highest delivery count, which `XNACK … FATAL` sets.
+pub(crate) const DELIVERIES_MAX: u64 = i64::MAX as u64;
+
 #[derive(Debug, Clone, Default)]
 pub struct StreamGroup {
     /// The ID of the last entry delivered to any consumer.
@@ -16,6 +19,8 @@ pub struct StreamGroup {
     pub pending: BTreeMap<StreamId, PendingItem>,
     /// The consumers, by name.
     pub consumers: BTreeMap<Vec<u8>, StreamConsumer>,
+    /// The next value of [`PendingItem::sequence`].
+    pub sequence: u64,
 }
 
 // Equality ignores state that is not replicated: idle consumers, delivery times and delivery
@@ -40,6 +45,26 @@ pub struct PendingItem {
     pub delivered: Millis,
     /// The number of times the entry has been delivered.
     pub deliveries: u64,
+    /// True if XNACK has released the entry, which then has no consumer and no delivery time.
+    pub is_released: bool,
+    /// Orders the entries that have the same delivery time. [`StreamGroup::deliver`] assigns it.
+    pub sequence: u64,
+}
+
+impl PendingItem {
+    pub(crate) fn new(consumer: &[u8], delivered: Millis, deliveries: u64) -> PendingItem {
+        let (consumer, deliveries) = (consumer.to_vec(), deliveries.min(DELIVERIES_MAX));
+        PendingItem { consumer, delivered, deliveries, is_released: false, sequence: 0 }
+    }
+
+    pub(crate) fn released(deliveries: u64) -> PendingItem {
+        PendingItem { is_released: true, ..PendingItem::new(b"", Millis(0), deliveries) }
+    }
+
+    /// Returns true if the entry meets the `min-idle-time` of a claim.
+    pub(crate) fn is_idle_for(&self, min_idle: i64, now: Millis) -> bool {
+        self.is_released || min_idle == 0 || (now - self.delivered).0 >= min_idle
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -65,10 +90,22 @@ impl StreamGroup {
     /// is transferred.
     pub fn deliver(&mut self, id: StreamId, item: PendingItem) {
         self.acknowledge(id);
-        if let Some(consumer) = self.consumers.get_mut(&item.consumer) {
+        if let Some(consumer) = self.consumers.get_mut(&item.consumer).filter(|_| !item.is_released)
+        {
             consumer.pending.insert(id);
         }
-        self.pending.insert(id, item);
+        self.sequence += 1;
+        self.pending.insert(id, PendingItem { sequence: self.sequence, ..item });
+    }
+
+    /// Returns the selected pending entries in the order in which XREADGROUP claims them: released
+    /// entries first, then by delivery time.
+    pub(crate) fn claim_order(&self, select: &dyn Fn(&PendingItem) -> bool) -> Vec<StreamId> {
+        let selected = self.pending.iter().filter(|(_, item)| select(item));
+        let mut ranked: Vec<_> =
+            selected.map(|(id, it)| (!it.is_released, it.delivered, it.sequence, *id)).collect();
+        ranked.sort_unstable();
+        ranked.into_iter().map(|(.., id)| id).collect()
     }
 
     /// Removes an entry from the pending list. Returns true if it was pending.

@@ -7,10 +7,13 @@
 use crate::Node;
 use crate::clients::client::{Block, Client};
 use crate::clients::command::wait::end_wait;
-use crate::clients::command::{CommandCall, lookup, propagate};
+use crate::clients::command::{CommandCall, Spec, lookup, propagate};
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
+use sim_store::commands::blocking::StreamReadRequest;
 use sim_store::commands::{list_pop, sorted_set, stream};
+use sim_store::keys::keyspace::Keyspace;
+use sim_store::resp::args;
 use sim_store::resp3::Reply;
 
 /// The minimum number of clients visited per cron tick.
@@ -34,11 +37,71 @@ fn serve_all(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
 }
 
+/// Serves the blocked XREADGROUP commands that depend on time: their stream has expired, or an entry
+/// has become idle enough for their CLAIM option.
+#[inline]
+pub(super) fn serve_group_readers(node: &mut Node, ctx: &mut Ctx<'_>) {
+    // Serving a reader is a write, which has to wait for the end of a pause.
+    if node.clients.any_blocked_on_keys() && node.clients.effective_pause().is_none() {
+        let (now, release) = (ctx.now.millis(), node.config.version.release());
+        node.signal_group_readers(|keys, request, at| {
+            keys.get(&request.keys[at]).is_none()
+                || stream::is_claim_due(keys, request, at, now, release)
+        });
+        serve(node, ctx);
+    }
+}
+
+impl Node {
+    /// Marks the selected streams of each blocked XREADGROUP as ready.
+    pub(crate) fn signal_group_readers(
+        &mut self,
+        select: impl Fn(&Keyspace, &StreamReadRequest, usize) -> bool,
+    ) {
+        let mut ready = Vec::new();
+        for (_, client) in self.clients.iter() {
+            if let Some(Block::Stream(request @ StreamReadRequest { group: Some(_), .. })) =
+                &client.block
+            {
+                let selected =
+                    (0..request.keys.len()).filter(|at| select(&self.keys, request, *at));
+                ready.extend(selected.map(|at| request.keys[at].clone()));
+            }
+        }
+        ready.iter().for_each(|key| self.clients.signal_ready(key));
+    }
+}
+
+/// Returns the redirect for a blocked XREADGROUP that is executed again, for example after its
+/// stream was migrated.
+fn redirect_reader(
+    node: &mut Node,
+    client: LinkId,
+    spec: &'static Spec,
+    request: &StreamReadRequest,
+    ctx: &mut Ctx<'_>,
+) -> Option<Reply> {
+    let retries = stream::RETRIES_WHOLE_COMMAND.is_in(node.config.version.release());
+    let reader = request.group.as_deref().filter(|_| retries)?;
+    let mut words =
+        args([&b"XREADGROUP"[..], b"GROUP", &reader.group, &reader.consumer, b"STREAMS"]);
+    words.extend(request.keys.iter().cloned().chain(request.keys.iter().map(|_| b">".to_vec())));
+    let flags = node.clients.get(client)?.flags();
+    let redirect = redirect::check(node, client, flags, spec, &words, ctx).err()?;
+    Some(Reply::Error(redirect.text(node, ctx)))
+}
+
 /// Resumes the command of a blocked client, if `key` now has data for it.
 fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
     let Some(state) = node.clients.get(client) else { return };
     let spec = lookup::find(state.registration.last_command.as_bytes());
     let (Some(block), Some(spec)) = (state.block.clone(), spec) else { return };
+    if let Block::Stream(request) = &block
+        && node.keys.get(key).is_none()
+        && let Some(redirect) = redirect_reader(node, client, spec, request, ctx)
+    {
+        return end_wait(node, client, redirect, ctx);
+    }
     let mut call = CommandCall {
         node,
         ctx,
@@ -61,7 +124,9 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
     };
     let instead = call.rewritten;
     match served {
-        Ok(None) => {}
+        Ok(None) if instead.is_empty() => {}
+        // A reader that keeps waiting may have recreated its consumer.
+        Ok(None) => propagate::atomically(node, ctx, None, instead),
         Ok(Some(reply)) => {
             propagate::atomically(node, ctx, None, instead);
             node.count_slot_wait(client, key, &reply);

@@ -4,6 +4,7 @@ use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::end::Bug;
 use sim_store::commands::{Db, DbHost, EventClass};
 use sim_store::keys::keyspace::{Key, Keyspace, StoredValue};
+use sim_store::keys::stream::StreamSettings;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
 use sim_store::rng::Stream;
@@ -60,6 +61,14 @@ impl DbHost for CommandCall<'_, '_> {
         self.node.notify_fields(self.ctx, class, event, key, fields);
     }
 
+    fn count_changes(&mut self, changes: usize) {
+        self.add_dirty(changes);
+    }
+
+    fn signal_ready(&mut self, key: &[u8]) {
+        self.node.clients.signal_ready(key);
+    }
+
     fn propagate(&mut self, command: Args) {
         self.node.propagate(self.ctx, command);
     }
@@ -86,6 +95,22 @@ impl DbHost for CommandCall<'_, '_> {
 
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str) {
         self.node.crash(self.ctx, Bug::Assertion(condition, location));
+    }
+
+    fn stream_settings(&self) -> StreamSettings {
+        let number = |name: &str| self.node.config.kept.get(name)?.parse::<u64>().ok();
+        let size = |name: &str| number(name).map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+        let default = StreamSettings::default();
+        StreamSettings {
+            node_entries: size("stream-node-max-entries").unwrap_or(default.node_entries),
+            node_bytes: size("stream-node-max-bytes").unwrap_or(default.node_bytes),
+            idmp_duration: number("stream-idmp-duration").unwrap_or(default.idmp_duration),
+            idmp_max_size: number("stream-idmp-maxsize").unwrap_or(default.idmp_max_size),
+        }
+    }
+
+    fn speaks_resp3(&self) -> bool {
+        self.node.clients.get(self.client).is_some_and(|client| client.speaks_resp3)
     }
 
     fn is_replica(&self) -> bool {

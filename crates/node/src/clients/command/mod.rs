@@ -387,6 +387,7 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     }
     blocking::redirect(node, ctx);
     node.active_expire(ctx);
+    blocking::serve_group_readers(node, ctx);
     node.storage_cron(ctx);
     node.clients.is_paused(now);
 }

@@ -238,12 +238,15 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("xpending", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["stream"], Data(stream::xpending)),
     command("xrange", V6_2, -4, READONLY, [1, 1, 1], &["stream"], Data(|db| stream::range(db, Forward))),
     command("xread", V6_2, -4, READONLY | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], Blocking(stream::xread)).with_keys(Streams),
-    command("xreadgroup", V6_2, -7, WRITE | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], Blocking(stream::xreadgroup)).with_keys(Streams),
+    command("xreadgroup", V6_2, -7, WRITE | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], Blocking(stream::xread)).with_keys(Streams),
     command("xrevrange", V6_2, -4, READONLY, [1, 1, 1], &["stream"], Data(|db| stream::range(db, Reverse))),
     command("xsetid", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["stream"], Data(stream::xsetid)).with_options(V7_0),
     command("xtrim", V6_2, -4, WRITE | RANDOM, [1, 1, 1], &["stream"], Data(stream::xtrim)),
-    name_only("xackdel", V8_2), name_only("xdelex", V8_2), name_only("xcfgset", V8_6), name_only("xidmprecord", V8_6),
-    name_only("xnack", V8_8),
+    command("xackdel", V8_2, -6, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xackdel)),
+    command("xdelex", V8_2, -5, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xdelex)),
+    command("xcfgset", V8_6, -2, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xcfgset)),
+    command("xidmprecord", V8_6, 5, WRITE | DENYOOM | FAST, [1, 1, 1], &["stream"], Data(stream::xidmprecord)),
+    command("xnack", V8_8, -7, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xnack)),
 
     // Arrays
     name_only("arcount", V8_8), name_only("ardel", V8_8), name_only("ardelrange", V8_8), name_only("arget", V8_8),

@@ -1,8 +1,11 @@
 //! XADD and XTRIM.
 
-use crate::commands::stream::{id, write, write_or_create};
-use crate::commands::{CommandError, CommandResult, Db};
-use crate::keys::stream::{Stream, StreamId, StreamLimit};
+use crate::commands::stream::idempotent::IdempotentId;
+use crate::commands::stream::{id, id_reply, open_or_create, reference_policy, write};
+use crate::commands::{CommandError, CommandResult, Db, EventClass};
+use crate::keys::stream::{
+    ReferencePolicy, Stream, StreamEntry, StreamId, StreamLimit, TrimRequest,
+};
 use crate::resp::Args;
 use crate::resp3::Reply;
 use crate::rules::Since;
@@ -10,17 +13,19 @@ use crate::rules::Since;
 /// Since Redis 7.0, an ID can be given as `milliseconds-*`.
 const HAS_AUTO_SEQUENCE: Since = Since::redis(7, 0);
 const STANDARD_ARITY_ERROR: Since = Since::redis(7, 0);
-
-/// The default LIMIT for approximate trimming.
-const DEFAULT_TRIM_LIMIT: usize = 10_000;
+/// Since Redis 7.0, an ID that the client has given in full is propagated unchanged.
+const PROPAGATES_GIVEN_ID: Since = Since::redis(7, 0);
+/// Since Redis 7.0, an entry starts a new node if its strings would make the last one too large.
+const ANTICIPATES_NODE_SIZE: Since = Since::redis(7, 0);
+/// Before this release, approximate trimming with DELREF or ACKED removes nothing.
+const TRIMS_REFERENCES_APPROXIMATELY: Since = Since::redis(8, 6);
+const HAS_IDEMPOTENCY: Since = Since::redis(8, 6);
 
 /// The MAXLEN or MINID option of XADD and XTRIM.
 #[derive(Debug, Clone, Copy)]
 struct Trimming {
-    limit: StreamLimit,
-    /// For approximate trimming (`~`), the maximum number of entries to remove, or 0 for no limit.
-    /// Approximate trimming only removes whole stream nodes.
-    only_nodes: Option<usize>,
+    request: TrimRequest,
+    is_approximate: bool,
     /// The argument index of the threshold.
     at: usize,
 }
@@ -37,18 +42,19 @@ enum NewId {
 
 /// The options of XADD and XTRIM.
 #[derive(Debug, Default)]
-struct AddOptions {
+struct AddOptions<'a> {
+    idempotent: Option<IdempotentId<'a>>,
     trimming: Option<Trimming>,
     only_existing: bool,
     new_id: Option<NewId>,
 }
 
-impl AddOptions {
+impl<'a> AddOptions<'a> {
     /// Parses the options and, for XADD, the ID. Also returns the index of the next argument.
-    fn parse(db: &Db<'_>, adds: bool) -> Result<(AddOptions, usize), CommandError> {
+    fn parse(db: &Db<'a>, adds: bool) -> Result<(AddOptions<'a>, usize), CommandError> {
         let mut options = AddOptions::default();
         let (mut limit, mut is_approximate, mut max_removed) = (None, false, None);
-        let (mut at, mut limit_at) = (2, 0);
+        let (mut at, mut limit_at, mut policy) = (2, 0, None);
         while at < db.args.len() && options.new_id.is_none() {
             let left = db.args.len() - at - 1;
             let trims_by_length = db.is(at, "maxlen");
@@ -76,12 +82,25 @@ impl AddOptions {
                 max_removed = Some(usize::try_from(db.integer(at)?).map_err(|_| negative)?);
             } else if adds && db.is(at, "nomkstream") {
                 options.only_existing = true;
+            } else if let Some(given) = reference_policy(db, at).filter(|_| policy.is_none()) {
+                policy = Some(given);
+            } else if adds
+                && HAS_IDEMPOTENCY.is_in(db.release)
+                && let Some(values) = IdempotentId::parse(db, at, &mut options.idempotent)?
+            {
+                at += values;
             } else if adds {
                 options.new_id = Some(new_id(db, at)?);
             } else {
                 return Err(CommandError::SYNTAX);
             }
             at += 1;
+        }
+        let is_generated = options.new_id.is_none_or(|id| id == NewId::Next);
+        if options.idempotent.is_some() && !is_generated && !db.server.is_from_master() {
+            return Err(CommandError::fixed(
+                "ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs",
+            ));
         }
         if limit.is_none() && max_removed.is_some_and(|most| most > 0) {
             return Err(CommandError::fixed(
@@ -100,9 +119,27 @@ impl AddOptions {
                 "ERR syntax error, LIMIT cannot be used without the special ~ option",
             ));
         }
-        let only_nodes = is_approximate.then_some(max_removed.unwrap_or(DEFAULT_TRIM_LIMIT));
-        options.trimming = limit.map(|limit| Trimming { limit, only_nodes, at: limit_at });
+        options.trimming = limit.map(|limit| {
+            let policy = policy.unwrap_or_default();
+            let visits_entries =
+                policy != ReferencePolicy::Keep && TRIMS_REFERENCES_APPROXIMATELY.is_in(db.release);
+            let max_removed = match is_approximate {
+                true => max_removed.unwrap_or_else(|| default_trim_limit(db)),
+                false => 0,
+            };
+            let only_nodes = is_approximate && !visits_entries;
+            let request = TrimRequest { limit, only_nodes, max_removed, policy };
+            Trimming { request, is_approximate, at: limit_at }
+        });
         Ok((options, at))
+    }
+}
+
+/// Returns the default LIMIT of approximate trimming, which is 100 nodes.
+fn default_trim_limit(db: &Db<'_>) -> usize {
+    match db.server.stream_settings().node_entries {
+        0 => 10_000,
+        entries => entries.saturating_mul(100).min(1_000_000),
     }
 }
 
@@ -111,30 +148,27 @@ fn new_id(db: &Db<'_>, at: usize) -> Result<NewId, CommandError> {
     let any_number = word.strip_suffix(b"-*").filter(|_| HAS_AUTO_SEQUENCE.is_in(db.release));
     Ok(match (word, any_number) {
         (b"*", _) => NewId::Next,
-        (_, Some(ms)) => NewId::NextOf(id(ms, 0)?.ms),
+        (_, Some(ms)) if !ms.contains(&b'-') => NewId::NextOf(id(ms, 0)?.ms),
         _ => NewId::Given(id(word, 0)?),
     })
 }
 
 impl Trimming {
-    fn apply(self, stream: &mut Stream) -> usize {
-        stream.trim(self.limit, self.only_nodes)
-    }
-
-    /// Rewrites approximate trimming in `words` as exact trimming, so that replicas keep the same
-    /// entries.
-    fn make_exact(self, stream: &Stream, words: &mut Args) {
-        if self.only_nodes.is_none() {
-            return;
+    /// Trims the stream and returns the number of entries removed. Approximate trimming is
+    /// rewritten in `words` as exact trimming, so that replicas keep the same entries.
+    fn apply(self, stream: &mut Stream, words: &mut Args) -> usize {
+        let removed = stream.trim_with(self.request);
+        if self.is_approximate {
+            words[self.at - 1] = b"=".to_vec();
+            words[self.at] = match self.request.limit {
+                StreamLimit::Length(_) => stream.len().to_string().into_bytes(),
+                StreamLimit::Id(_) => {
+                    let first = stream.nodes().next().map(|(node, _)| node.master.id);
+                    first.unwrap_or(StreamId::MAX).to_string().into_bytes()
+                }
+            };
         }
-        words[self.at - 1] = b"=".to_vec();
-        words[self.at] = match self.limit {
-            StreamLimit::Length(_) => stream.len().to_string().into_bytes(),
-            StreamLimit::Id(_) => {
-                let first = stream.iter().next().map_or(stream.last_id, |item| item.id);
-                first.to_string().into_bytes()
-            }
-        };
+        removed
     }
 }
 
@@ -151,13 +185,23 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
     if options.new_id == Some(NewId::Given(StreamId::default())) {
         return Err(CommandError::fixed("ERR The ID specified in XADD must be greater than 0-0"));
     }
-    let (key, now) = (db.key(1), db.now.0.unsigned_abs());
+    let (key, now) = (db.key(1), db.now);
     if options.only_existing && write(db, key)?.is_none() {
         return Ok(Reply::Nil);
     }
     let mut propagated = db.args.to_vec();
-    let stream = write_or_create(db, key)?;
-    let next = stream.next_id(now).ok_or(CommandError::fixed(
+    let (release, settings) = (db.release, db.server.stream_settings());
+    let stream = open_or_create(db, key)?;
+    let idempotent = options.idempotent.map(|it| (it.producer, it.name(words)));
+    if let Some((producer, name)) = &idempotent
+        && let Some(id) = stream.idempotency.find(producer, name, now)
+        && options.new_id == Some(NewId::Next)
+    {
+        stream.idempotency.duplicates += 1;
+        db.server.count_changes(1);
+        return Ok(id_reply(id));
+    }
+    let next = stream.next_id(now.0.unsigned_abs()).ok_or(CommandError::fixed(
         "ERR The stream has exhausted the last possible ID, unable to add more items",
     ))?;
     let id = match options.new_id {
@@ -168,17 +212,27 @@ pub fn xadd(db: &mut Db<'_>) -> CommandResult {
         Some(NewId::NextOf(ms)) => Some(StreamId { ms, seq: 0 }),
         _ => Some(next),
     };
-    let id = id.filter(|id| stream.add(*id, words.to_vec())).ok_or(CommandError::fixed(
-        "ERR The ID specified in XADD is equal or smaller than the target stream top item",
-    ))?;
-    propagated[at - 1] = id.to_string().into_bytes();
-    if let Some(trimming) = options.trimming {
-        trimming.apply(stream);
-        trimming.make_exact(stream, &mut propagated);
+    let anticipates = ANTICIPATES_NODE_SIZE.is_in(release);
+    let headroom = if anticipates { words.iter().map(Vec::len).sum() } else { 0 };
+    let entry = |id| StreamEntry { id, words: words.to_vec() };
+    let id = id.filter(|id| stream.append(entry(*id), settings, headroom)).ok_or(
+        CommandError::fixed(
+            "ERR The ID specified in XADD is equal or smaller than the target stream top item",
+        ),
+    )?;
+    if let Some((producer, name)) = idempotent {
+        stream.idempotency.record(producer, name, id);
     }
-    db.touched(&key);
+    if options.new_id != Some(NewId::Given(id)) || !PROPAGATES_GIVEN_ID.is_in(release) {
+        propagated[at - 1] = id.to_string().into_bytes();
+    }
+    let removed = options.trimming.map_or(0, |trimming| trimming.apply(stream, &mut propagated));
+    db.modified(&key, EventClass::STREAM, "xadd");
+    if removed > 0 {
+        db.notify(EventClass::STREAM, "xtrim", &key);
+    }
     db.server.propagate_instead(propagated);
-    Ok(Reply::bulk(id.to_string()))
+    Ok(id_reply(id))
 }
 
 /// Implements `XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count]`.
@@ -189,9 +243,8 @@ pub fn xtrim(db: &mut Db<'_>) -> CommandResult {
     let (Some(stream), Some(trimming)) = (write(db, key)?, options.trimming) else {
         return Ok(Reply::Int(0));
     };
-    let cut = trimming.apply(stream);
-    trimming.make_exact(stream, &mut propagated);
-    db.changed(&key, cut);
+    let cut = trimming.apply(stream, &mut propagated);
+    db.edited(key, EventClass::STREAM, "xtrim", cut);
     db.server.propagate_instead(propagated);
     Ok(Reply::Int(cut as i64))
 }

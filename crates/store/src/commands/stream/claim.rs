@@ -1,9 +1,9 @@
 //! XCLAIM and XAUTOCLAIM, which transfer pending entries to another consumer.
 
 use crate::commands::error::{CommandResult, integer, text};
-use crate::commands::stream::deliver::{propagate_all, xclaim_command};
-use crate::commands::stream::group::{group_mut, no_key_or_group};
-use crate::commands::stream::{bound, entry_reply, id, id_reply, write};
+use crate::commands::stream::deliver::{propagate_all, setid_command, xclaim_command};
+use crate::commands::stream::group::{group_mut, no_key_or_group, report_new_consumer};
+use crate::commands::stream::{bound, entry_reply, id, id_reply, read, write};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
 use crate::keys::stream_group::PendingItem;
@@ -14,6 +14,8 @@ use crate::time::Millis;
 
 /// Since Redis 7.0, claiming a deleted entry removes it from the pending list.
 const DROPS_DELETED_ENTRIES: Since = Since::redis(7, 0);
+/// Since Redis 7.2, a claim creates or refreshes the consumer even if it finds no entry.
+const EMPTY_CLAIM_CREATES_CONSUMER: Since = Since::redis(7, 2);
 
 /// The parameters of a claim.
 struct ItemClaim<'a> {
@@ -41,6 +43,26 @@ enum ClaimedItem {
 }
 
 impl ItemClaim<'_> {
+    /// Returns true if the consumer exists.
+    fn has_consumer(&self, db: &mut Db<'_>) -> bool {
+        let group = write(db, db.key(1)).ok().flatten().and_then(|it| it.groups.get(self.group));
+        group.is_some_and(|group| group.consumers.contains_key(self.consumer))
+    }
+
+    /// Updates the consumer and propagates the changes.
+    fn finish(&self, db: &mut Db<'_>, had_consumer: bool, propagated: Vec<Args>) {
+        if EMPTY_CLAIM_CREATES_CONSUMER.is_in(db.release)
+            && let Ok(Some(group)) = group_mut(db, db.key(1), self.group)
+        {
+            group.touch_consumer(self.consumer, self.now);
+        }
+        if !had_consumer && self.has_consumer(db) {
+            report_new_consumer(db, self.key);
+        }
+        db.server.count_changes(propagated.len());
+        propagate_all(db, propagated);
+    }
+
     /// Claims an entry if it is eligible, and records the commands to propagate.
     fn apply(
         &self,
@@ -55,23 +77,23 @@ impl ItemClaim<'_> {
             let forgotten = before?.clone();
             // The entry is deleted on replicas too, so this XCLAIM removes it from their pending
             // lists.
-            propagated.push(xclaim_command(self.key, self.group, id, &forgotten, group.last_id));
+            propagated.push(match forgotten.is_released {
+                true => args([b"XACK", self.key, self.group, id.to_string().as_bytes()]),
+                false => xclaim_command(self.key, self.group, id, &forgotten, group.last_id),
+            });
             group.acknowledge(id);
             return Some(ClaimedItem::Deleted);
         }
         if before.is_none() && !self.force {
             return None;
         }
-        if before.is_some_and(|before| (self.now - before.delivered).0 < self.min_idle) {
+        if before.is_some_and(|before| !before.is_idle_for(self.min_idle, self.now)) {
             return None;
         }
-        let more = u64::from(!self.only_ids);
-        let deliveries = before.map_or(more, |before| before.deliveries + more);
-        let pending = PendingItem {
-            consumer: self.consumer.to_vec(),
-            delivered: self.delivered,
-            deliveries: self.deliveries.unwrap_or(deliveries),
-        };
+        // FORCE creates the entry as if it had been delivered once.
+        let deliveries = before.map_or(1, |before| before.deliveries) + u64::from(!self.only_ids);
+        let deliveries = self.deliveries.unwrap_or(deliveries);
+        let pending = PendingItem::new(self.consumer, self.delivered, deliveries);
         group.touch_consumer(self.consumer, self.now);
         if let Some(consumer) = group.consumers.get_mut(self.consumer) {
             consumer.active = Some(self.now);
@@ -144,39 +166,41 @@ fn options(
     Ok(last_id)
 }
 
+fn check_group(db: &mut Db<'_>) -> Result<(), CommandError> {
+    let (key, group) = (db.key(1), db.arg(2));
+    match read(db, key)?.is_some_and(|stream| stream.groups.contains_key(group)) {
+        true => Ok(()),
+        false => Err(no_key_or_group(group, key.bytes)),
+    }
+}
+
 /// Implements XCLAIM.
 pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
     let key = db.key(1);
-    if group_mut(db, key, db.arg(2))?.is_none() {
-        return Err(no_key_or_group(db.arg(2), key.bytes));
-    }
+    check_group(db)?;
     let mut claim = claim(db)?;
     let ids: Vec<StreamId> =
         db.args[5..].iter().map_while(|word| StreamId::parse(word, 0)).collect();
     let last_id = options(db, &mut claim, 5 + ids.len())?;
     let (mut propagated, mut found) = (Vec::new(), Vec::new());
-    let mut changes = 0;
+    let (had_consumer, release) = (claim.has_consumer(db), db.release);
     if let Some(stream) = write(db, key)? {
-        if let Some(group) = stream.groups.get_mut(claim.group).filter(|it| last_id > it.last_id) {
+        let group = stream.groups.get_mut(claim.group).filter(|group| last_id > group.last_id);
+        let setid = group.map(|group| {
             group.last_id = last_id;
-            let last_id = last_id.to_string();
-            propagated.push(args([
-                b"XGROUP",
-                &b"SETID"[..],
-                claim.key,
-                claim.group,
-                last_id.as_bytes(),
-            ]));
-        }
+            setid_command(claim.key, claim.group, group, release)
+        });
         for id in ids {
             if let Some(ClaimedItem::Shown(item)) = claim.apply(stream, id, &mut propagated) {
                 found.push(item);
             }
         }
-        changes = propagated.len();
+        // Each XCLAIM already carries the group's last ID.
+        if propagated.is_empty() {
+            propagated.extend(setid);
+        }
     }
-    db.changed(&key, changes);
-    propagate_all(db, propagated);
+    claim.finish(db, had_consumer, propagated);
     Ok(Reply::Array(found))
 }
 
@@ -192,7 +216,9 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
             at += 1;
             let given = integer(db.arg(at)).ok().and_then(|count| usize::try_from(count).ok());
             let wrong = CommandError::fixed("ERR COUNT must be > 0");
-            count = given.filter(|count| *count > 0).ok_or(wrong)?;
+            count = given
+                .filter(|count| (1..=i64::MAX as u64 / 16).contains(&(*count as u64)))
+                .ok_or(wrong)?;
         } else if db.is(at, "justid") {
             claim.only_ids = true;
         } else {
@@ -200,6 +226,8 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
         }
         at += 1;
     }
+    check_group(db)?;
+    let had_consumer = claim.has_consumer(db);
     let group = group_mut(db, key, claim.group)?;
     let group = group.ok_or_else(|| no_key_or_group(claim.group, key.bytes))?;
     let ids = group.pending.range(start..).map(|(id, _)| *id);
@@ -222,8 +250,7 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
             }
         }
     }
-    db.changed(&key, propagated.len());
-    propagate_all(db, propagated);
+    claim.finish(db, had_consumer, propagated);
     let mut reply = vec![id_reply(next), Reply::Array(found)];
     reply.extend(claim.forgets_deleted.then_some(Reply::Array(deleted)));
     Ok(Reply::Array(reply))

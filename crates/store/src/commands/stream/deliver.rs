@@ -2,9 +2,10 @@
 
 use crate::commands::Db;
 use crate::commands::blocking::GroupReader;
+use crate::commands::stream::quota::ReadQuota;
 use crate::commands::stream::{entry_reply, id_reply};
-use crate::keys::stream::{Stream, StreamEntry, StreamId};
-use crate::keys::stream_group::PendingItem;
+use crate::keys::stream::{Stream, StreamId};
+use crate::keys::stream_group::{PendingItem, StreamGroup};
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
 use crate::rules::Since;
@@ -20,6 +21,7 @@ const PROPAGATES_ATOMICALLY: Since = Since::redis(7, 0);
 /// Since Redis 8.10, the group's new last ID is propagated once per read instead of with each
 /// XCLAIM.
 const PROPAGATES_LAST_ID_ONCE: Since = Since::redis(8, 10);
+const ALWAYS_PROPAGATES_CONSUMER: Since = Since::redis(8, 10);
 
 /// A read from a single stream by a member of a consumer group.
 pub(super) struct GroupRead<'a> {
@@ -28,105 +30,165 @@ pub(super) struct GroupRead<'a> {
     /// The ID after which to start reading. `StreamId::MAX` stands for `>`, which selects the
     /// entries that were never delivered to the group.
     pub(super) after: StreamId,
-    pub(super) count: usize,
     pub(super) now: Millis,
     pub(super) release: Release,
 }
 
 impl GroupRead<'_> {
-    /// Performs the read. Returns the entries, if any, and the commands to propagate.
-    pub(super) fn execute(&self, stream: &mut Stream) -> (Option<Vec<Reply>>, Vec<Args>) {
-        let name = &self.reader.group;
-        let Some(last_id) = stream.groups.get(name).map(|group| group.last_id) else {
-            return (None, Vec::new());
+    /// Returns true if the read has something to report.
+    pub(super) fn is_ready(&self, stream: &Stream) -> bool {
+        let Some(group) = stream.groups.get(&self.reader.group) else { return false };
+        let is_claimable = |min_idle: i64| {
+            let mut idle =
+                group.pending.iter().filter(|(_, it)| it.is_idle_for(min_idle, self.now));
+            idle.any(|(id, _)| stream.get(*id).is_some())
         };
-        let wants_new_entries = self.after == StreamId::MAX;
-        let is_served = !wants_new_entries || stream.entries_after(last_id).next().is_some();
+        self.after != StreamId::MAX
+            || stream.entries_after(group.last_id).next().is_some()
+            || self.reader.claims_after.is_some_and(is_claimable)
+    }
+
+    /// Performs the read, and records the commands to propagate. Returns true if it has created the
+    /// consumer.
+    pub(super) fn execute(
+        &self,
+        stream: &mut Stream,
+        quota: &mut ReadQuota<'_>,
+        propagated: &mut Vec<Args>,
+    ) -> bool {
+        let GroupReader { group: name, consumer, no_ack, .. } = self.reader;
+        let is_served = quota.has_room() && self.is_ready(stream);
         let is_known = is_served || EMPTY_READ_CREATES_CONSUMER.is_in(self.release);
         let group = stream.groups.get_mut(name).filter(|_| is_known);
-        let is_new =
-            group.is_some_and(|group| group.touch_consumer(&self.reader.consumer, self.now));
-        let mut propagated = Vec::new();
-        if is_new
-            && (self.reader.no_ack || (!is_served && PROPAGATES_LAST_ID_ONCE.is_in(self.release)))
+        let is_new = group.is_some_and(|group| group.touch_consumer(consumer, self.now));
+        let start = propagated.len();
+        if is_served {
+            quota.open(self.key);
+            if self.after == StreamId::MAX {
+                self.claim(stream, quota, propagated);
+                self.deliver(stream, quota, propagated);
+            } else {
+                self.history(stream, quota);
+            }
+            quota.close();
+        }
+        // An XCLAIM creates the consumer on a replica.
+        let is_unknown =
+            propagated.len() == start && ALWAYS_PROPAGATES_CONSUMER.is_in(self.release);
+        if is_new && (*no_ack || is_unknown) {
+            let words = [b"XGROUP", &b"CREATECONSUMER"[..], self.key, name, consumer];
+            propagated.insert(start, args(words));
+        }
+        is_new
+    }
+
+    /// Makes an entry pending for this consumer, and returns the command that replicates this.
+    fn assign(
+        &self,
+        group: &mut StreamGroup,
+        id: StreamId,
+        deliveries: u64,
+        last_id: StreamId,
+    ) -> Args {
+        let pending = PendingItem::new(&self.reader.consumer, self.now, deliveries);
+        let command = xclaim_command(self.key, &self.reader.group, id, &pending, last_id);
+        group.deliver(id, pending);
+        if let Some(consumer) = group.consumers.get_mut(&self.reader.consumer) {
+            consumer.active = Some(self.now);
+        }
+        command
+    }
+
+    /// Adds the idle time and the delivery count to an entry if the read has the CLAIM option.
+    fn annotate(&self, mut entry: Reply, idle: i64, deliveries: u64) -> Reply {
+        if let (Reply::Array(parts), Some(_)) = (&mut entry, self.reader.claims_after) {
+            parts.extend([Reply::Int(idle), Reply::Int(deliveries as i64)]);
+        }
+        entry
+    }
+
+    /// Takes over the pending entries that the CLAIM option selects.
+    fn claim(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>, propagated: &mut Vec<Args>) {
+        let name = &self.reader.group;
+        let Some((min_idle, group)) = self.reader.claims_after.zip(stream.groups.get(name)) else {
+            return;
+        };
+        for id in group.claim_order(&|item| item.is_idle_for(min_idle, self.now)) {
+            if !quota.has_room() {
+                break;
+            }
+            if let Some(entry) = stream.get(id).map(entry_reply)
+                && let Some(group) = stream.groups.get_mut(name)
+                && let Some(&PendingItem { delivered, deliveries, .. }) = group.pending.get(&id)
+            {
+                quota.push(self.annotate(entry, (self.now - delivered).0.max(0), deliveries));
+                propagated.push(self.assign(group, id, deliveries + 1, group.last_id));
+            }
+        }
+    }
+
+    /// Delivers the entries that have never been delivered to the group.
+    fn deliver(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>, propagated: &mut Vec<Args>) {
+        let (name, release) = (&self.reader.group, self.release);
+        let Some(old_id) = stream.groups.get(name).map(|group| group.last_id) else { return };
+        while quota.has_room()
+            && let Some(group) = stream.groups.get(name)
         {
-            propagated.push(self.xgroup_command("CREATECONSUMER", &self.reader.consumer));
-        }
-        if !is_served {
-            return (None, propagated);
-        }
-        let items = match wants_new_entries {
-            true => self.deliver(stream, &mut propagated),
-            false => self.history(stream),
-        };
-        (items, propagated)
-    }
-
-    /// Builds an XGROUP command for this group.
-    fn xgroup_command(&self, subcommand: &str, word: &[u8]) -> Args {
-        args([b"XGROUP", subcommand.as_bytes(), self.key, &self.reader.group, word])
-    }
-
-    /// Delivers new entries to this consumer. An entry is new if it has never been delivered to the
-    /// group.
-    fn deliver(&self, stream: &mut Stream, propagated: &mut Vec<Args>) -> Option<Vec<Reply>> {
-        let counts = COUNTS_ENTRIES_READ.is_in(self.release);
-        let propagates_setid = ALWAYS_PROPAGATES_SETID.is_in(self.release);
-        let group = stream.groups.get(&self.reader.group)?;
-        let items: Vec<StreamEntry> =
-            stream.entries_after(group.last_id).take(self.count).cloned().collect();
-        let last = items.last()?.id;
-        let read = stream.count_up_to(last, group, items.len() as u64).filter(|_| counts);
-        let group = stream.groups.get_mut(&self.reader.group)?;
-        group.consumers.get_mut(&self.reader.consumer)?.active = Some(self.now);
-        let old_id = group.last_id;
-        (group.last_id, group.read) = (last, read);
-        for item in items.iter().filter(|_| !self.reader.no_ack) {
-            let pending = PendingItem {
-                consumer: self.reader.consumer.clone(),
-                delivered: self.now,
-                deliveries: 1,
-            };
-            let last_id =
-                if PROPAGATES_LAST_ID_ONCE.is_in(self.release) { old_id } else { item.id };
-            propagated.push(xclaim_command(
-                self.key,
-                &self.reader.group,
-                item.id,
-                &pending,
-                last_id,
-            ));
-            group.deliver(item.id, pending);
-        }
-        if self.reader.no_ack || propagates_setid {
-            let mut words = self.xgroup_command("SETID", last.to_string().as_bytes());
-            if counts {
-                let read = read.map_or("-1".to_owned(), |read| read.to_string());
-                words.extend(args(["ENTRIESREAD", &read]));
+            let Some(item) = stream.entries_after(group.last_id).next() else { break };
+            let id = item.id;
+            let read = stream.count_up_to_in(id, group, 1, release);
+            quota.push(self.annotate(entry_reply(item), 0, 0));
+            let Some(group) = stream.groups.get_mut(name) else { return };
+            (group.last_id, group.read) = (id, read.filter(|_| COUNTS_ENTRIES_READ.is_in(release)));
+            if !self.reader.no_ack {
+                let last_id = if PROPAGATES_LAST_ID_ONCE.is_in(release) { old_id } else { id };
+                propagated.push(self.assign(group, id, 1, last_id));
             }
-            propagated.push(words);
         }
-        Some(items.iter().map(entry_reply).collect())
+        if let Some(group) = stream.groups.get(name).filter(|group| group.last_id != old_id)
+            && (self.reader.no_ack || ALWAYS_PROPAGATES_SETID.is_in(release))
+        {
+            propagated.push(setid_command(self.key, name, group, release));
+        }
     }
 
-    /// Returns the consumer's pending entries. Deleted entries appear as an ID with no fields.
-    fn history(&self, stream: &mut Stream) -> Option<Vec<Reply>> {
-        let consumer =
-            stream.groups.get(&self.reader.group)?.consumers.get(&self.reader.consumer)?;
-        let Some(from) = self.after.next() else { return Some(Vec::new()) };
-        let ids: Vec<StreamId> = consumer.pending.range(from..).take(self.count).copied().collect();
-        let one = |id: StreamId| {
-            let Some(item) = stream.get(id).map(entry_reply) else {
-                return Reply::Array(vec![id_reply(id), Reply::NilArray]);
+    /// Reads the consumer's pending entries. Deleted entries appear as an ID with no fields.
+    fn history(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>) {
+        let GroupReader { group: name, consumer, .. } = self.reader;
+        let mut after = self.after;
+        while quota.has_room()
+            && let Some(own) = stream.groups.get(name).and_then(|it| it.consumers.get(consumer))
+            && let Some(&id) = after.next().and_then(|from| own.pending.range(from..).next())
+        {
+            after = id;
+            let Some(entry) = stream.get(id).map(entry_reply) else {
+                quota.push(Reply::Array(vec![id_reply(id), Reply::NilArray]));
+                continue;
             };
-            let group = stream.groups.get_mut(&self.reader.group);
-            if let Some(pending) = group.and_then(|group| group.pending.get_mut(&id)) {
-                (pending.delivered, pending.deliveries) = (self.now, pending.deliveries + 1);
+            quota.push(entry);
+            if let Some(group) = stream.groups.get_mut(name)
+                && let Some(deliveries) = group.pending.get(&id).map(|item| item.deliveries)
+            {
+                group.deliver(id, PendingItem::new(consumer, self.now, deliveries + 1));
             }
-            item
-        };
-        Some(ids.into_iter().map(one).collect())
+        }
     }
+}
+
+/// Builds the XGROUP SETID command that replicates a group's position.
+pub(super) fn setid_command(
+    key: &[u8],
+    name: &[u8],
+    group: &StreamGroup,
+    release: Release,
+) -> Args {
+    let last_id = group.last_id.to_string();
+    let mut words = args([b"XGROUP", &b"SETID"[..], key, name, last_id.as_bytes()]);
+    if COUNTS_ENTRIES_READ.is_in(release) {
+        let read = group.read.map_or("-1".to_owned(), |read| read.to_string());
+        words.extend(args(["ENTRIESREAD", &read]));
+    }
+    words
 }
 
 /// Builds the XCLAIM command that replicates a delivery.

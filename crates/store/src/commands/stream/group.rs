@@ -1,8 +1,8 @@
 //! XGROUP and XACK, which manage consumer groups.
 
 use crate::commands::error::{CommandResult, text};
-use crate::commands::stream::{id, read, write, write_or_create};
-use crate::commands::{CommandError, Db};
+use crate::commands::stream::{LIMITS_ENTRIES_READ, id, ids, open_or_create, write};
+use crate::commands::{CommandError, Db, EventClass};
 use crate::keys::keyspace::Key;
 use crate::keys::stream::StreamId;
 use crate::keys::stream_group::StreamGroup;
@@ -12,6 +12,22 @@ use crate::rules::Since;
 const HAS_ENTRIESREAD: Since = Since::redis(7, 0);
 /// Since Redis 7.0, deleting a missing consumer does not count as a write.
 const SKIPS_MISSING_CONSUMER: Since = Since::redis(7, 0);
+/// Since Redis 7.0, reads and claims also report the consumers that they create.
+const REPORTS_IMPLICIT_CONSUMERS: Since = Since::redis(7, 0);
+
+/// Reports that a read or a claim has created a consumer.
+pub(super) fn report_new_consumer(db: &mut Db<'_>, key: &[u8]) {
+    if REPORTS_IMPLICIT_CONSUMERS.is_in(db.release) {
+        db.notify(EventClass::STREAM, "xgroup-createconsumer", key);
+    }
+}
+
+/// Records a change to a consumer group. This is not a modification of the key for WATCH or for
+/// client-side caching.
+fn record(db: &mut Db<'_>, key: &[u8], event: &str) {
+    db.server.count_changes(1);
+    db.notify(EventClass::STREAM, event, key);
+}
 
 /// Returns the NOGROUP error for a missing consumer group.
 pub(super) fn no_group(group: &[u8], key: &[u8]) -> CommandError {
@@ -49,8 +65,8 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     let is_later = HAS_ENTRIESREAD.is_in(db.release);
     let name = text(db.arg(1)).to_ascii_lowercase();
     let takes = match name.as_str() {
-        "create" => 5..=if is_later { 8 } else { 6 },
-        "setid" => 5..=if is_later { 7 } else { 5 },
+        "create" => 5..=if is_later { usize::MAX } else { 6 },
+        "setid" => 5..=if is_later { usize::MAX } else { 5 },
         "createconsumer" | "delconsumer" => 5..=5,
         "destroy" => 4..=4,
         _ => return Err(db.server.unknown_subcommand()),
@@ -59,8 +75,13 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
         return Err(db.server.unknown_subcommand());
     }
     let (key, group) = (db.key(2), db.arg(3));
-    let options = GroupOptions::parse(db, &name)?;
+    let mut options = GroupOptions::parse(db, &name)?;
+    let limits_read = LIMITS_ENTRIES_READ.is_in(db.release);
     let stream = write(db, key)?;
+    if limits_read {
+        let added = stream.as_ref().map_or(0, |stream| stream.added);
+        options.read = options.read.map(|read| read.min(added));
+    }
     if stream.is_none() && !options.makes_stream {
         return Err(CommandError::fixed(
             "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want \
@@ -69,18 +90,24 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     }
     let has_group = stream.is_some_and(|stream| stream.groups.contains_key(group));
     match name.as_str() {
+        "create" if words > 8 => return Err(db.server.subcommand_syntax_error()),
         "create" => return create(db, &options),
         "destroy" => return destroy(db),
         _ if !has_group => return Err(no_group(group, key.bytes)),
+        "setid" if words > 7 => return Err(db.server.subcommand_syntax_error()),
         "setid" => {}
         "createconsumer" => return create_consumer(db),
         _ => return delete_consumer(db),
     }
-    let last_id = start(db, key)?;
+    let last_id = match db.arg(4) {
+        b"-" => StreamId::default(),
+        b"+" => StreamId::MAX,
+        _ => start(db, key)?,
+    };
     if let Some(group) = group_mut(db, key, group)? {
         (group.last_id, group.read) = (last_id, options.read);
     }
-    db.touched(&key);
+    record(db, &key, "xgroup-setid");
     Ok(Reply::ok())
 }
 
@@ -118,7 +145,7 @@ impl GroupOptions {
 /// Parses the group's starting ID, where `$` means the stream's last ID.
 fn start(db: &mut Db<'_>, key: Key<'_>) -> Result<StreamId, CommandError> {
     match db.arg(4) {
-        b"$" => Ok(read(db, key)?.map_or(StreamId::default(), |stream| stream.last_id)),
+        b"$" => Ok(write(db, key)?.map_or(StreamId::default(), |stream| stream.last_id)),
         word => id(word, 0),
     }
 }
@@ -126,20 +153,26 @@ fn start(db: &mut Db<'_>, key: Key<'_>) -> Result<StreamId, CommandError> {
 fn create(db: &mut Db<'_>, options: &GroupOptions) -> CommandResult {
     let (key, name) = (db.key(2), db.arg(3));
     let last_id = start(db, key)?;
-    let stream = write_or_create(db, key)?;
+    if !db.exists(key) {
+        db.touch(&key);
+    }
+    let stream = open_or_create(db, key)?;
     if stream.groups.contains_key(name) {
         return Err(CommandError::fixed("BUSYGROUP Consumer Group name already exists"));
     }
     let group = StreamGroup { last_id, read: options.read, ..StreamGroup::default() };
     stream.groups.insert(name.to_vec(), group);
-    db.touched(&key);
+    record(db, &key, "xgroup-create");
     Ok(Reply::ok())
 }
 
 fn destroy(db: &mut Db<'_>) -> CommandResult {
     let (key, group) = (db.key(2), db.arg(3));
     let destroyed = write(db, key)?.and_then(|stream| stream.groups.remove(group)).is_some();
-    db.changed(&key, usize::from(destroyed));
+    if destroyed {
+        record(db, &key, "xgroup-destroy");
+        db.server.signal_ready(&key);
+    }
     Ok(Reply::Int(i64::from(destroyed)))
 }
 
@@ -148,27 +181,27 @@ fn create_consumer(db: &mut Db<'_>) -> CommandResult {
     let is_new = group_mut(db, key, group)?.is_some_and(|group| {
         !group.consumers.contains_key(name) && group.touch_consumer(name, now)
     });
-    db.changed(&key, usize::from(is_new));
+    if is_new {
+        record(db, &key, "xgroup-createconsumer");
+    }
     Ok(Reply::Int(i64::from(is_new)))
 }
 
 fn delete_consumer(db: &mut Db<'_>) -> CommandResult {
     let (key, group, name) = (db.key(2), db.arg(3), db.arg(4));
     let pending = group_mut(db, key, group)?.and_then(|group| group.delete_consumer(name));
-    let counts = pending.is_some() || !SKIPS_MISSING_CONSUMER.is_in(db.release);
-    db.changed(&key, usize::from(counts));
+    if pending.is_some() || !SKIPS_MISSING_CONSUMER.is_in(db.release) {
+        record(db, &key, "xgroup-delconsumer");
+    }
     Ok(Reply::Int(pending.unwrap_or(0) as i64))
 }
 
 /// Implements `XACK key group id [id …]`.
 pub fn xack(db: &mut Db<'_>) -> CommandResult {
     let (key, name, words) = (db.key(1), db.arg(2), &db.args[3..]);
-    if group_mut(db, key, name)?.is_none() {
-        return Ok(Reply::Int(0));
-    }
-    let ids = words.iter().map(|word| id(word, 0)).collect::<Result<Vec<_>, _>>()?;
-    let done = group_mut(db, key, name)?
-        .map_or(0, |group| ids.iter().filter(|id| group.acknowledge(**id)).count());
-    db.changed(&key, done);
+    super::read(db, key)?;
+    let Some(group) = group_mut(db, key, name)? else { return Ok(Reply::Int(0)) };
+    let done = ids(words)?.into_iter().filter(|id| group.acknowledge(*id)).count();
+    db.server.count_changes(done);
     Ok(Reply::Int(done as i64))
 }

@@ -17,9 +17,6 @@ const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
 const REPORTS_NACKED: Since = Since::redis(8, 8);
 /// Since Redis 8.4, `radix-tree-nodes` does not count the root.
 const OMITS_ROOT_NODE: Since = Since::redis(8, 4);
-/// Since Redis 7.4, if a group has not read the first entry yet, its lag is the length of the
-/// stream.
-const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);
 
 type InfoFields = Vec<(&'static str, Reply)>;
 
@@ -40,31 +37,37 @@ pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
     {
         return Err(db.server.unknown_subcommand());
     }
-    let key = db.key(2);
-    let stream = read(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?.clone();
-    if db.is(1, "groups") {
+    let (key, name) = (db.key(2), db.args.get(3));
+    let (lists_groups, lists_consumers) = (db.is(1, "groups"), db.is(1, "consumers"));
+    // Errors about the key take precedence over those about the options.
+    let most = match words {
+        3 => Ok(None),
+        4 if db.is(3, "full") => Ok(Some(10)),
+        6 if db.is(3, "full") && db.is(4, "count") => {
+            db.integer(5).map(|count| Some(usize::try_from(count).unwrap_or(10)))
+        }
+        _ => Err(db.server.subcommand_syntax_error()),
+    };
+    let stream = read(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
+    if lists_groups {
         let groups = stream.groups.iter();
         return Ok(Reply::Array(
-            groups.map(|it| Reply::map(of_group(&stream, it, release))).collect(),
+            groups.map(|it| Reply::map(of_group(stream, it, release))).collect(),
         ));
     }
-    if db.is(1, "consumers") {
-        let name = db.arg(3);
+    if let Some(name) = name.filter(|_| lists_consumers) {
         let group = stream.groups.get(name).ok_or_else(|| no_group(name, key.bytes))?;
         let consumers = group.consumers.iter();
         return Ok(Reply::Array(consumers.map(|it| of_consumer(it, now, release)).collect()));
     }
-    let most = match words {
-        3 => return Ok(of_stream(&stream, release)),
-        4 if db.is(3, "full") => 10,
-        6 if db.is(3, "full") && db.is(4, "count") => usize::try_from(db.integer(5)?).unwrap_or(10),
-        _ => return Err(db.server.subcommand_syntax_error()),
-    };
-    Ok(in_full(&stream, if most == 0 { usize::MAX } else { most }, release))
+    Ok(match most? {
+        None => of_stream(stream, now, release),
+        Some(most) => in_full(stream, if most == 0 { usize::MAX } else { most }, now, release),
+    })
 }
 
 /// Returns the fields common to XINFO STREAM and XINFO STREAM FULL.
-fn head(stream: &Stream, release: Release) -> InfoFields {
+fn head(stream: &Stream, now: Millis, release: Release) -> InfoFields {
     let mut fields = vec![
         ("length", count(stream.len())),
         ("radix-tree-keys", count(stream.nodes().len())),
@@ -80,21 +83,22 @@ fn head(stream: &Stream, release: Release) -> InfoFields {
         ]);
     }
     if REPORTS_IDEMPOTENCY.is_in(release) {
-        // Idempotent XADD is not modelled, so these are the default values.
+        let log = &stream.idempotency;
+        let (producers, ids) = log.tracked(now);
         fields.extend([
-            ("idmp-duration", Reply::Int(100)),
-            ("idmp-maxsize", Reply::Int(100)),
-            ("pids-tracked", Reply::Int(0)),
-            ("iids-tracked", Reply::Int(0)),
-            ("iids-added", Reply::Int(0)),
-            ("iids-duplicates", Reply::Int(0)),
+            ("idmp-duration", Reply::Int(log.duration as i64)),
+            ("idmp-maxsize", Reply::Int(log.max_size as i64)),
+            ("pids-tracked", count(producers)),
+            ("iids-tracked", count(ids)),
+            ("iids-added", Reply::Int(log.added as i64)),
+            ("iids-duplicates", Reply::Int(log.duplicates as i64)),
         ]);
     }
     fields
 }
 
-fn of_stream(stream: &Stream, release: Release) -> Reply {
-    let mut fields = head(stream, release);
+fn of_stream(stream: &Stream, now: Millis, release: Release) -> Reply {
+    let mut fields = head(stream, now, release);
     let item = |item| Option::map_or(item, Reply::Nil, entry_reply);
     fields.extend([
         ("groups", count(stream.groups.len())),
@@ -140,16 +144,9 @@ fn progress(stream: &Stream, group: &StreamGroup, release: Release) -> InfoField
     if !REPORTS_LAG.is_in(release) {
         return Vec::new();
     }
-    let number = |number: Option<u64>| number.map_or(Reply::Nil, |it| Reply::Int(it as i64));
-    let is_at_start = stream
-        .iter()
-        .next()
-        .is_some_and(|first| group.last_id < first.id && stream.last_deleted < first.id);
-    let lag = match is_at_start && UNREAD_LAG_IS_LENGTH.is_in(release) {
-        true => Some(stream.len() as u64),
-        false => stream.lag(group),
-    };
-    vec![("entries-read", number(group.read)), ("lag", number(lag))]
+    let read = group.read.map_or(Reply::Nil, |read| Reply::Int(read as i64));
+    let lag = stream.lag_in(group, release).map_or(Reply::Nil, Reply::Int);
+    vec![("entries-read", read), ("lag", lag)]
 }
 
 fn of_consumer(
@@ -169,8 +166,8 @@ fn of_consumer(
     Reply::map(fields)
 }
 
-fn in_full(stream: &Stream, most: usize, release: Release) -> Reply {
-    let mut fields = head(stream, release);
+fn in_full(stream: &Stream, most: usize, now: Millis, release: Release) -> Reply {
+    let mut fields = head(stream, now, release);
     fields.push(("entries", Reply::Array(stream.iter().take(most).map(entry_reply).collect())));
     let groups = stream.groups.iter().map(|(name, group)| {
         let pending = group.pending.iter().take(most).map(|(id, item)| {
@@ -184,7 +181,8 @@ fn in_full(stream: &Stream, most: usize, release: Release) -> Reply {
         fields.extend(progress(stream, group, release));
         fields.push(("pel-count", count(group.pending.len())));
         if REPORTS_NACKED.is_in(release) {
-            fields.push(("nacked-count", Reply::Int(0)));
+            let released = group.pending.values().filter(|item| item.is_released);
+            fields.push(("nacked-count", count(released.count())));
         }
         fields.extend([
             ("pending", Reply::Array(pending.collect())),

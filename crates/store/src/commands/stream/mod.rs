@@ -2,26 +2,37 @@
 
 mod add;
 mod claim;
+mod delete;
 mod deliver;
 mod group;
+mod idempotent;
 mod info;
+mod nack;
 mod pending;
+mod quota;
 mod read;
+mod read_options;
 
 pub use add::{xadd, xtrim};
 pub use claim::{xautoclaim, xclaim};
+pub use delete::{xackdel, xdel, xdelex};
 pub use group::{xack, xgroup};
+pub use idempotent::{xcfgset, xidmprecord};
 pub use info::xinfo;
+pub use nack::xnack;
 pub use pending::xpending;
-pub use read::{serve, xread, xreadgroup};
+pub use read::{RETRIES_WHOLE_COMMAND, is_claim_due, serve, xread};
 
-use crate::commands::error::{CommandResult, integer};
-use crate::commands::{CommandError, Db, Direction};
+use crate::commands::error::CommandResult;
+use crate::commands::{CommandError, Db, Direction, EventClass};
 use crate::keys::keyspace::{Key, Value};
-use crate::keys::stream::{Stream, StreamEntry, StreamId};
+use crate::keys::stream::{ReferencePolicy, Stream, StreamEntry, StreamId};
 use crate::resp3::Reply;
 use crate::rules::Since;
 
+const HAS_REFERENCE_POLICIES: Since = Since::redis(8, 2);
+/// A group's `entries-read` never exceeds the stream's `entries-added`.
+const LIMITS_ENTRIES_READ: Since = Since::redis(8, 2);
 const XSETID_CHECKS_DELETED_ID: Since = Since::redis(7, 2);
 
 const BAD_ID: CommandError =
@@ -31,7 +42,33 @@ fn id(text: &[u8], missing_seq: u64) -> Result<StreamId, CommandError> {
     StreamId::parse(text, missing_seq).ok_or(BAD_ID)
 }
 
+fn ids(words: &[Vec<u8>]) -> Result<Vec<StreamId>, CommandError> {
+    words.iter().map(|word| id(word, 0)).collect()
+}
+
+/// Parses KEEPREF, DELREF or ACKED.
+fn reference_policy(db: &Db<'_>, at: usize) -> Option<ReferencePolicy> {
+    let policies = [
+        ("keepref", ReferencePolicy::Keep),
+        ("delref", ReferencePolicy::Delete),
+        ("acked", ReferencePolicy::Acknowledged),
+    ];
+    let found = policies.into_iter().find(|(name, _)| db.is(at, name));
+    found.map(|(_, policy)| policy).filter(|_| HAS_REFERENCE_POLICIES.is_in(db.release))
+}
+
 accessors!(Stream, Stream);
+
+/// Returns a stream for writing. A missing one is created with the configured defaults.
+fn open_or_create<'d>(db: &'d mut Db<'_>, key: Key<'_>) -> Result<&'d mut Stream, CommandError> {
+    let defaults = (!db.exists(key)).then(|| db.server.stream_settings());
+    let stream = write_or_create(db, key)?;
+    if let Some(defaults) = defaults {
+        stream.idempotency.duration = defaults.idmp_duration;
+        stream.idempotency.max_size = defaults.idmp_max_size;
+    }
+    Ok(stream)
+}
 
 fn entry_reply(item: &StreamEntry) -> Reply {
     let words = item.words.iter().map(Reply::bulk);
@@ -69,11 +106,13 @@ pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
     let reverse = direction == Direction::Reverse;
     let (from, to) = if reverse { (3, 2) } else { (2, 3) };
     let (from, to) = (bound(db.arg(from), false)?, bound(db.arg(to), true)?);
-    let count = match db.args.len() {
-        4 => usize::MAX,
-        6 if db.is(4, "count") => usize::try_from(integer(db.arg(5))?.max(0)).unwrap_or(usize::MAX),
-        _ => return Err(CommandError::SYNTAX),
-    };
+    let mut count = usize::MAX;
+    for at in (4..db.args.len()).step_by(2) {
+        if !db.is(at, "count") || at + 1 == db.args.len() {
+            return Err(CommandError::SYNTAX);
+        }
+        count = usize::try_from(db.integer(at + 1)?.max(0)).unwrap_or(usize::MAX);
+    }
     let key = db.key(1);
     let Some(stream) = read(db, key)? else { return Ok(Reply::Array(Vec::new())) };
     if count == 0 {
@@ -84,19 +123,6 @@ pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
         true => items.rev().take(count).map(entry_reply).collect(),
         false => items.take(count).map(entry_reply).collect(),
     }))
-}
-
-/// Implements `XDEL key id [id …]`.
-pub fn xdel(db: &mut Db<'_>) -> CommandResult {
-    let (key, words) = (db.key(1), &db.args[2..]);
-    if write(db, key)?.is_none() {
-        return Ok(Reply::Int(0));
-    }
-    let ids = words.iter().map(|word| id(word, 0)).collect::<Result<Vec<_>, _>>()?;
-    let deleted =
-        write(db, key)?.map_or(0, |stream| ids.iter().filter(|id| stream.delete(**id)).count());
-    db.changed(&key, deleted);
-    Ok(Reply::Int(deleted as i64))
 }
 
 /// Implements `XSETID key last-id [ENTRIESADDED entries-added MAXDELETEDID max-deleted-id]`.
@@ -115,13 +141,14 @@ pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
                     "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id",
                 ));
             }
-            last_deleted = Some(deleted);
+            last_deleted = Some(deleted).filter(|id| *id != StreamId::default());
         } else {
             return Err(CommandError::SYNTAX);
         }
         at += 2;
     }
     let knows_deleted = XSETID_CHECKS_DELETED_ID.is_in(db.release);
+    let limit = added.filter(|_| LIMITS_ENTRIES_READ.is_in(db.release));
     let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
     if knows_deleted && last_id < stream.last_deleted {
         return Err(CommandError::fixed(
@@ -141,6 +168,10 @@ pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
     stream.last_id = last_id;
     stream.added = added.unwrap_or(stream.added);
     stream.last_deleted = last_deleted.unwrap_or(stream.last_deleted);
-    db.touched(&key);
+    if let Some(limit) = limit {
+        stream.groups.values_mut().for_each(|it| it.read = it.read.map(|read| read.min(limit)));
+    }
+    db.server.count_changes(1);
+    db.notify(EventClass::STREAM, "xsetid", &key);
     Ok(Reply::ok())
 }

@@ -1,6 +1,6 @@
 //! XPENDING, which lists entries that were delivered but not acknowledged.
 
-use crate::commands::error::{CommandResult, integer};
+use crate::commands::error::{CommandResult, integer, is_keyword};
 use crate::commands::stream::group::no_key_or_group;
 use crate::commands::stream::{bound, id_reply, read};
 use crate::commands::{CommandError, Db};
@@ -22,16 +22,13 @@ impl PendingFilter<'_> {
     fn parse(words: &[Vec<u8>]) -> Result<Option<PendingFilter<'_>>, CommandError> {
         let (least_idle, words) = match words {
             [] => return Ok(None),
-            [idle, least, rest @ ..] if idle.eq_ignore_ascii_case(b"idle") => {
-                (integer(least)?, rest)
-            }
+            _ if !(3..=6).contains(&words.len()) => return Err(CommandError::SYNTAX),
+            [idle, least, rest @ ..] if is_keyword(idle, "idle") => (integer(least)?, rest),
             _ => (0, words),
         };
-        let (start, end, count, consumer) = match words {
-            [start, end, count] => (start, end, count, None),
-            [start, end, count, consumer] => (start, end, count, Some(consumer.as_slice())),
-            _ => return Err(CommandError::SYNTAX),
-        };
+        // Redis ignores any arguments after the consumer.
+        let [start, end, count, rest @ ..] = words else { return Err(CommandError::SYNTAX) };
+        let consumer = rest.first().map(Vec::as_slice);
         let count = usize::try_from(integer(count)?).unwrap_or(0);
         let (from, to) = (bound(start, false)?, bound(end, true)?);
         Ok(Some(PendingFilter { min_idle: least_idle, from, to, count, consumer }))
@@ -68,14 +65,14 @@ pub fn xpending(db: &mut Db<'_>) -> CommandResult {
         return Ok(Reply::Array(Vec::new()));
     }
     let items = group.pending.range(filter.from..=filter.to).filter(|(_, item)| {
-        (now - item.delivered).0 >= filter.min_idle
-            && filter.consumer.is_none_or(|consumer| item.consumer == consumer)
+        item.is_idle_for(filter.min_idle, now)
+            && filter.consumer.is_none_or(|consumer| item.consumer == consumer && !item.is_released)
     });
     let shown = items.take(filter.count).map(|(id, item)| {
         Reply::Array(vec![
             id_reply(*id),
             Reply::bulk(&item.consumer),
-            Reply::Int((now - item.delivered).0.max(0)),
+            Reply::Int(if item.is_released { -1 } else { (now - item.delivered).0.max(0) }),
             Reply::Int(item.deliveries as i64),
         ])
     });

@@ -1,247 +1,147 @@
 //! XREAD and XREADGROUP.
 
-use crate::commands::blocking::{
-    BlockingOutcome, BlockingResult, GroupReader, KeyWait, StreamReadRequest, deadline_in_millis,
-};
-use crate::commands::error::{integer, text};
+use crate::commands::blocking::{BlockingOutcome, BlockingResult, KeyWait, StreamReadRequest};
 use crate::commands::stream::deliver::{GroupRead, propagate_all};
-use crate::commands::stream::{entry_reply, id, read};
+use crate::commands::stream::entry_reply;
+use crate::commands::stream::group::report_new_consumer;
+use crate::commands::stream::quota::ReadQuota;
+use crate::commands::stream::read_options::{before_latest, look_up, parse};
 use crate::commands::{CommandError, Db};
-use crate::keys::keyspace::Value;
+use crate::keys::keyspace::{Keyspace, Value};
 use crate::keys::stream::{Stream, StreamId};
 use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::time::Millis;
 
-const UNBALANCED_ERROR_NAMES_COMMAND: Since = Since::redis(7, 2);
-const PLUS_IS_LAST_ENTRY: Since = Since::redis(7, 4);
-/// In Valkey, `+` refers to the stream's last ID, even if the entry with that ID has been deleted.
-const PLUS_IS_LAST_ID: Since = Since::VALKEY;
+/// Since Redis 7.2, a blocked command is executed again when one of its keys is ready. Older
+/// releases only read that key.
+pub const RETRIES_WHOLE_COMMAND: Since = Since::redis(7, 2);
+const DELETION_UNBLOCKS_GROUPS: Since = Since::redis(7, 0);
+/// The COUNT of a blocked read that has none, before [`RETRIES_WHOLE_COMMAND`].
+const BLOCKED_COUNT: usize = 1_000;
 
-/// The parsed arguments of XREAD or XREADGROUP.
-struct StreamRead {
-    blocks: bool,
-    reading: StreamReadRequest,
-}
-
-/// Implements `XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key …] id [id …]`.
+/// Implements XREAD and XREADGROUP.
 pub fn xread(db: &mut Db<'_>) -> BlockingResult {
-    let StreamRead { blocks, reading } = parse_args(db)?;
-    let mut found = Vec::new();
-    for (at, key) in reading.keys.iter().enumerate() {
-        if let Some(Value::Stream(stream)) = db.read(key) {
-            found.extend(of_stream(stream, key, &reading, at));
+    let (mut request, blocks) = parse(db)?;
+    reserve_deliveries(db, &request)?;
+    Ok(match execute(db, &request, 0..request.keys.len()) {
+        Some(reply) => BlockingOutcome::Done(reply),
+        None if blocks => {
+            if request.count == usize::MAX && !RETRIES_WHOLE_COMMAND.is_in(db.release) {
+                request.count = BLOCKED_COUNT;
+            }
+            db.block(KeyWait::Stream(request), Reply::NilArray)
         }
-    }
-    Ok(reply_or_block(db, found, blocks.then_some(reading)))
-}
-
-/// Implements XREADGROUP.
-pub fn xreadgroup(db: &mut Db<'_>) -> BlockingResult {
-    let StreamRead { blocks, reading } = parse_args(db)?;
-    let (now, release) = (db.now, db.release);
-    reserve_deliveries(db, &reading)?;
-    let (mut found, mut all_propagated) = (Vec::new(), Vec::new());
-    for (at, key) in reading.keys.iter().enumerate() {
-        let Some(Value::Stream(stream)) = db.write(key) else { continue };
-        let Some(group_read) = of_group(&reading, at, now, release) else { continue };
-        let (items, propagated) = group_read.execute(stream);
-        found.extend(items.map(|items| of_key(key, items)));
-        if !propagated.is_empty() {
-            db.server.touch(key, propagated.len());
-            all_propagated.extend(propagated);
-        }
-    }
-    propagate_all(db, all_propagated);
-    Ok(reply_or_block(db, found, blocks.then_some(reading)))
-}
-
-fn parse_args(db: &mut Db<'_>) -> Result<StreamRead, CommandError> {
-    let is_group = db.name == "xreadgroup";
-    let (mut until, mut blocks, mut count, mut at) = (None, false, usize::MAX, 1);
-    let mut group: Option<GroupReader> = None;
-    let mut no_ack = false;
-    let words = db.args.len();
-    while at < words && !(db.is(at, "streams") && at + 1 < words) {
-        if db.is(at, "block") && at + 1 < words {
-            (until, blocks) = (deadline_in_millis(db.arg(at + 1), db.now)?, true);
-        } else if db.is(at, "count") && at + 1 < words {
-            let limit = usize::try_from(integer(db.arg(at + 1))?).unwrap_or(0);
-            count = if limit == 0 { usize::MAX } else { limit };
-        } else if db.is(at, "group") && at + 2 < words {
-            only_for_groups(is_group, "GROUP")?;
-            let (name, consumer) = (db.arg(at + 1).to_vec(), db.arg(at + 2).to_vec());
-            group = Some(GroupReader { group: name, consumer, no_ack: false });
-            at += 1;
-        } else if db.is(at, "noack") {
-            only_for_groups(is_group, "NOACK")?;
-            no_ack = true;
-            at += 1;
-            continue;
-        } else {
-            return Err(CommandError::SYNTAX);
-        }
-        at += 2;
-    }
-    if at >= words {
-        return Err(CommandError::SYNTAX);
-    }
-    let named = &db.args[at + 1..];
-    if !named.len().is_multiple_of(2) {
-        return Err(unbalanced(db));
-    }
-    if is_group && group.is_none() {
-        return Err(CommandError::fixed("ERR Missing GROUP option for XREADGROUP"));
-    }
-    let group = group.map(|group| Box::new(GroupReader { no_ack, ..group }));
-    let (keys, ids) = named.split_at(named.len() / 2);
-    let mut after = Vec::new();
-    for (key, text) in keys.iter().zip(ids) {
-        after.push(start(db, key, text, group.as_deref())?);
-    }
-    Ok(StreamRead {
-        blocks,
-        reading: StreamReadRequest { until, keys: keys.to_vec(), after, count, group },
+        None => BlockingOutcome::Done(Reply::NilArray),
     })
 }
 
-fn only_for_groups(is_group: bool, option: &str) -> Result<(), CommandError> {
-    match is_group {
-        true => Ok(()),
-        false => Err(CommandError::err(format_args!(
-            "The {option} option is only supported by XREADGROUP. You called XREAD instead."
-        ))),
-    }
-}
-
-fn unbalanced(db: &Db<'_>) -> CommandError {
-    let (name, what) = match db.name {
-        _ if !UNBALANCED_ERROR_NAMES_COMMAND.is_in(db.release) => ("XREAD", "an ID or '$'"),
-        "xreadgroup" => ("'xreadgroup'", "an ID or '>'"),
-        _ if PLUS_IS_LAST_ENTRY.is_in(db.release) => ("'xread'", "an ID, '+', or '$'"),
-        _ => ("'xread'", "an ID or '$'"),
-    };
-    CommandError::err(format_args!(
-        "Unbalanced {name} list of streams: for each stream key {what} must be specified."
-    ))
-}
-
-/// Parses the exclusive start ID. `>` is represented as `StreamId::MAX`.
-fn start(
+/// Reads the streams at the given positions. Returns `None` if there is nothing to report.
+fn execute(
     db: &mut Db<'_>,
-    key: &[u8],
-    word: &[u8],
-    group: Option<&GroupReader>,
-) -> Result<StreamId, CommandError> {
-    let release = db.release;
-    let stream = read(db, key.into())?;
-    let last = stream.map_or(StreamId::default(), |stream| stream.last_id);
-    if let Some(GroupReader { group, .. }) = group
-        && !stream.is_some_and(|stream| stream.groups.contains_key(group))
-    {
-        return Err(CommandError::coded(format_args!(
-            "NOGROUP No such key '{}' or consumer group '{}' in XREADGROUP with GROUP option",
-            text(key),
-            text(group)
-        )));
-    }
-    match (word, group) {
-        (b"$", Some(_)) => Err(CommandError::fixed(
-            "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read the history \
-             of this consumer by specifying a proper ID, or use the > ID to get new messages. The $ \
-             ID would just return an empty result set.",
-        )),
-        (b"$", None) => Ok(last),
-        (b">", Some(_)) => Ok(StreamId::MAX),
-        (b">", None) => Err(CommandError::fixed(
-            "ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> \
-             <consumer> option.",
-        )),
-        (b"+", None) if PLUS_IS_LAST_ID.is_in(release) => Ok(last.previous().unwrap_or_default()),
-        (b"+", None) if PLUS_IS_LAST_ENTRY.is_in(release) => {
-            let last = stream.and_then(|stream| stream.iter().next_back());
-            Ok(last.and_then(|item| item.id.previous()).unwrap_or_default())
-        }
-        _ => id(word, 0),
-    }
-}
-
-/// Serves a blocked client from the stream at `key`. Returns `None` if the client has to keep waiting.
-pub fn serve(db: &mut Db<'_>, key: &[u8], reading: &StreamReadRequest) -> Option<Reply> {
-    let at = reading.keys.iter().position(|other| other == key)?;
+    request: &StreamReadRequest,
+    positions: std::ops::Range<usize>,
+) -> Option<Reply> {
     let (now, release) = (db.now, db.release);
-    let Some(GroupReader { group, .. }) = reading.group.as_deref() else {
-        let Value::Stream(stream) = &db.keys().get(key)?.value else { return None };
-        return Some(Reply::PairedMap(of_stream(stream, key, reading, at)?.into()));
-    };
-    let Value::Stream(stream) = db.keys_mut().value_mut(key)? else { return None };
-    if !stream.groups.contains_key(group) {
-        return Some(Reply::Error(
-            "NOGROUP the consumer group this client was blocked on no longer exists".to_owned(),
-        ));
+    let mut quota = ReadQuota::new(request, db.server.speaks_resp3());
+    let mut propagated = Vec::new();
+    for at in positions {
+        let key = request.keys[at].as_slice();
+        let Some(Value::Stream(stream)) = db.read(key) else { continue };
+        if let Some(group_read) = of_group(request, at, now, release) {
+            if let Some(Value::Stream(stream)) = db.write(key)
+                && group_read.execute(stream, &mut quota, &mut propagated)
+            {
+                report_new_consumer(db, key);
+            }
+            continue;
+        }
+        let mut entries = stream.entries_after(start(request, at, stream, release)).peekable();
+        if quota.has_room() && entries.peek().is_some() {
+            quota.open(key);
+            while let Some(entry) = entries.next().filter(|_| quota.has_room()) {
+                quota.push(entry_reply(entry));
+            }
+            quota.close();
+        }
     }
-    let (items, propagated) = of_group(reading, at, now, release)?.execute(stream);
-    let reply = of_key(key, items?);
-    db.touch(key);
+    db.server.count_changes(propagated.len());
     propagate_all(db, propagated);
-    Some(Reply::PairedMap(reply.into()))
+    quota.finish()
 }
 
-fn of_stream(
-    stream: &Stream,
-    key: &[u8],
-    reading: &StreamReadRequest,
-    at: usize,
-) -> Option<[Reply; 2]> {
-    let from = reading.after[at].next()?;
-    let items: Vec<Reply> =
-        stream.range(from, StreamId::MAX).take(reading.count).map(entry_reply).collect();
-    (!items.is_empty()).then(|| of_key(key, items))
+/// Returns the ID after which XREAD starts in the stream at index `at`.
+fn start(request: &StreamReadRequest, at: usize, stream: &Stream, release: Release) -> StreamId {
+    if request.latest.contains(&at) { before_latest(stream, release) } else { request.after[at] }
 }
 
-/// Builds the `GroupRead` for the stream at index `at`.
-fn of_group<'r>(
-    reading: &'r StreamReadRequest,
+/// Serves a blocked client after a change to `key`. Returns `None` if it has to keep waiting.
+pub fn serve(db: &mut Db<'_>, key: &[u8], request: &StreamReadRequest) -> Option<Reply> {
+    let at = request.keys.iter().position(|other| other == key)?;
+    let stream = stream_at(db.keys(), key);
+    let group = request.group.as_deref().map(|reader| reader.group.as_slice());
+    if stream.is_none() && !(group.is_some() && DELETION_UNBLOCKS_GROUPS.is_in(db.release)) {
+        return None;
+    }
+    if RETRIES_WHOLE_COMMAND.is_in(db.release) {
+        return match request.keys.iter().try_for_each(|key| look_up(db, key, group).map(drop)) {
+            Ok(()) => execute(db, request, 0..request.keys.len()),
+            Err(error) => Some(error.into()),
+        };
+    }
+    let error = match (stream, group) {
+        (None, _) => "UNBLOCKED the stream key no longer exists",
+        (Some(stream), Some(group)) if !stream.groups.contains_key(group) => {
+            "NOGROUP the consumer group this client was blocked on no longer exists"
+        }
+        _ => return execute(db, request, at..at + 1),
+    };
+    Some(CommandError::fixed(error).into())
+}
+
+/// Returns true if the CLAIM option of a blocked read now selects an entry of its stream `at`.
+#[must_use]
+pub fn is_claim_due(
+    keys: &Keyspace,
+    request: &StreamReadRequest,
     at: usize,
     now: Millis,
     release: Release,
-) -> Option<GroupRead<'r>> {
-    let reader = reading.group.as_deref()?;
-    let (key, after) = (reading.keys[at].as_slice(), reading.after[at]);
-    Some(GroupRead { key, reader, after, count: reading.count, now, release })
+) -> bool {
+    let read = of_group(request, at, now, release).filter(|it| it.reader.claims_after.is_some());
+    read.is_some_and(|read| stream_at(keys, read.key).is_some_and(|stream| read.is_ready(stream)))
 }
 
-fn of_key(key: &[u8], items: Vec<Reply>) -> [Reply; 2] {
-    [Reply::bulk(key), Reply::Array(items)]
+fn stream_at<'k>(keys: &'k Keyspace, key: &[u8]) -> Option<&'k Stream> {
+    match &keys.get(key)?.value {
+        Value::Stream(stream) => Some(stream),
+        _ => None,
+    }
+}
+
+/// Builds the `GroupRead` for the stream at index `at`.
+fn of_group(
+    request: &StreamReadRequest,
+    at: usize,
+    now: Millis,
+    release: Release,
+) -> Option<GroupRead<'_>> {
+    let reader = request.group.as_deref()?;
+    Some(GroupRead { key: request.keys.get(at)?, reader, after: request.after[at], now, release })
 }
 
 /// Reserves memory for the new entries that XREADGROUP will deliver.
-fn reserve_deliveries(db: &mut Db<'_>, reading: &StreamReadRequest) -> Result<(), CommandError> {
-    let Some(reader) = reading.group.as_deref() else { return Ok(()) };
-    for (key, _) in reading.keys.iter().zip(&reading.after).filter(|(_, id)| **id == StreamId::MAX)
+fn reserve_deliveries(db: &mut Db<'_>, request: &StreamReadRequest) -> Result<(), CommandError> {
+    let Some(reader) = request.group.as_deref() else { return Ok(()) };
+    for (key, _) in request.keys.iter().zip(&request.after).filter(|(_, id)| **id == StreamId::MAX)
     {
-        let value = db.keys().get(key).map(|entry| &entry.value);
-        let Some(Value::Stream(stream)) = value else { continue };
+        let Some(stream) = stream_at(db.keys(), key) else { continue };
         let Some(group) = stream.groups.get(&reader.group) else { continue };
-        let entries = stream.entries_after(group.last_id).take(reading.count).count();
+        let entries = stream.entries_after(group.last_id).take(request.count).count();
         if entries > 0 {
             db.reserve_claims(entries, [key, &reader.group, &reader.consumer])?;
         }
     }
     Ok(())
-}
-
-/// Replies with the entries that were found. If there are no entries and the command has the BLOCK
-/// option, blocks the client instead.
-fn reply_or_block(
-    db: &Db<'_>,
-    found: Vec<[Reply; 2]>,
-    wait: Option<StreamReadRequest>,
-) -> BlockingOutcome {
-    match wait {
-        _ if !found.is_empty() => BlockingOutcome::Done(Reply::PairedMap(found.into_flattened())),
-        Some(reading) => db.block(KeyWait::Stream(reading), Reply::NilArray),
-        None => BlockingOutcome::Done(Reply::NilArray),
-    }
 }

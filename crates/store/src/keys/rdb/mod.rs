@@ -259,7 +259,7 @@ mod tests {
         }
         for item in stream.iter() {
             let pending =
-                PendingItem { consumer: b"busy".to_vec(), delivered: Millis(7), deliveries: 70 };
+                PendingItem::new(b"busy", Millis(7), 70);
             group.deliver(item.id, pending);
         }
         stream.groups.insert(b"group".to_vec(), group);

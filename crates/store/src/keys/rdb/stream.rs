@@ -5,7 +5,7 @@ use super::read::RdbReader;
 use super::write::{length, string, unsigned};
 use crate::keys::footprint::Footprint;
 use crate::keys::rdb::{kind, listpack};
-use crate::keys::stream::{Stream, StreamEntry, StreamId, StreamNode};
+use crate::keys::stream::{IdempotencyLog, Stream, StreamEntry, StreamId, StreamNode};
 use crate::keys::stream_group::{PendingItem, StreamConsumer, StreamGroup};
 use crate::text::number;
 use crate::time::Millis;
@@ -14,9 +14,6 @@ const DELETED: i64 = 1;
 const SAME_FIELDS: i64 = 2;
 /// The `entries-read` value of a group for which the counter is unknown.
 const UNKNOWN_READ: u64 = u64::MAX;
-/// The state of a stream that has never had an idempotent producer: the default
-/// `stream-idmp-duration` and `stream-idmp-maxsize`, no producers and two counters of zero.
-const NO_IDEMPOTENT_PRODUCERS: [u64; 5] = [100, 100, 0, 0, 0];
 
 fn fields(item: &StreamEntry) -> impl Iterator<Item = &Vec<u8>> {
     item.words.iter().step_by(2)
@@ -84,8 +81,24 @@ pub(super) fn write(out: &mut Vec<u8>, stream: &Stream, kind: u8) {
     length(out, stream.groups.len());
     stream.groups.iter().for_each(|(name, group)| write_group(out, name, group, kind));
     if kind >= kind::STREAM_LISTPACKS_4 {
-        NO_IDEMPOTENT_PRODUCERS.iter().for_each(|&number| unsigned(out, number));
+        write_idempotency(out, &stream.idempotency);
     }
+}
+
+fn write_idempotency(out: &mut Vec<u8>, log: &IdempotencyLog) {
+    unsigned(out, log.duration);
+    unsigned(out, log.max_size);
+    length(out, log.producers.len());
+    for (producer, ids) in &log.producers {
+        string(out, producer);
+        length(out, ids.records.len());
+        for (name, id) in &ids.records {
+            string(out, name);
+            write_id(out, *id);
+        }
+    }
+    unsigned(out, log.added);
+    unsigned(out, log.duplicates);
 }
 
 fn write_id(out: &mut Vec<u8>, id: StreamId) {
@@ -103,7 +116,7 @@ fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup, kind: u8) {
     for (id, item) in &group.pending {
         out.extend(id.bytes());
         out.extend(item.delivered.0.to_le_bytes());
-        length(out, item.deliveries as usize);
+        unsigned(out, item.deliveries);
     }
     length(out, group.consumers.len());
     for (name, consumer) in &group.consumers {
@@ -116,8 +129,9 @@ fn write_group(out: &mut Vec<u8>, name: &[u8], group: &StreamGroup, kind: u8) {
         consumer.pending.iter().for_each(|id| out.extend(id.bytes()));
     }
     if kind >= kind::STREAM_LISTPACKS_5 {
-        // Pending entries without a consumer are not modelled, so their count is zero.
-        length(out, 0);
+        let released = group.claim_order(&|item| item.is_released);
+        length(out, released.len());
+        released.iter().for_each(|id| out.extend(id.bytes()));
     }
 }
 
@@ -150,11 +164,23 @@ pub(super) fn read(reader: &mut RdbReader<'_>, kind: u8) -> Option<Stream> {
         }
     }
     if kind >= kind::STREAM_LISTPACKS_4 {
-        let [_duration, _size, producers] = [reader.number()?, reader.number()?, reader.number()?];
-        // Idempotent producers are not modelled.
-        (producers == 0).then_some(())?;
+        stream.idempotency = read_idempotency(reader)?;
     }
     Some(stream)
+}
+
+fn read_idempotency(reader: &mut RdbReader<'_>) -> Option<IdempotencyLog> {
+    let (duration, max_size) = (reader.number()?, reader.number()?);
+    let mut log = IdempotencyLog { duration, max_size, ..IdempotencyLog::default() };
+    for _ in 0..reader.plain_length()? {
+        let producer = reader.string()?;
+        for _ in 0..reader.plain_length()? {
+            log.record(&producer, reader.string()?, read_id(reader)?);
+        }
+    }
+    let mut counter = || reader.number().filter(|&count| count < 1 << 63);
+    (log.added, log.duplicates) = (counter()?, counter()?);
+    Some(log)
 }
 
 fn read_id(reader: &mut RdbReader<'_>) -> Option<StreamId> {
@@ -176,8 +202,10 @@ fn read_group(reader: &mut RdbReader<'_>, kind: u8) -> Option<StreamGroup> {
     for _ in 0..reader.plain_length()? {
         let id = StreamId::of_bytes(reader.take(16)?)?;
         let delivered = read_time(reader)?;
-        times.push((id, delivered, reader.plain_length()? as u64));
+        times.push((id, delivered, reader.number()?));
     }
+    let find =
+        |id: StreamId| times.binary_search_by_key(&id, |(id, ..)| *id).ok().map(|at| times[at]);
     for _ in 0..reader.plain_length()? {
         let (name, seen) = (reader.string()?, read_time(reader)?);
         let active = match kind {
@@ -188,17 +216,20 @@ fn read_group(reader: &mut RdbReader<'_>, kind: u8) -> Option<StreamGroup> {
         let consumer = StreamConsumer { seen, active, ..StreamConsumer::default() };
         group.consumers.insert(name.clone(), consumer);
         for _ in 0..reader.plain_length()? {
-            let id = StreamId::of_bytes(reader.take(16)?)?;
-            let at = times.binary_search_by_key(&id, |(id, ..)| *id).ok()?;
-            let (_, delivered, deliveries) = times[at];
+            let (id, delivered, deliveries) = find(StreamId::of_bytes(reader.take(16)?)?)?;
             reader.allocate(name.footprint())?;
-            group.deliver(id, PendingItem { consumer: name.clone(), delivered, deliveries });
+            group.deliver(id, PendingItem::new(&name, delivered, deliveries));
         }
     }
-    if kind >= kind::STREAM_LISTPACKS_5 && reader.number()? > 0 {
-        return None;
+    // Entries with the same delivery time are claimed in the order of their IDs.
+    group.pending.values_mut().for_each(|item| item.sequence = 0);
+    if kind >= kind::STREAM_LISTPACKS_5 {
+        for _ in 0..reader.plain_length()? {
+            let (id, _, deliveries) = find(StreamId::of_bytes(reader.take(16)?)?)?;
+            group.deliver(id, PendingItem::released(deliveries));
+        }
     }
-    // Every pending entry must belong to a consumer.
+    // Every pending entry must belong to a consumer or be released.
     (group.pending.len() == times.len()).then_some(group)
 }
 
