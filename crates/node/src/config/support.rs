@@ -27,7 +27,6 @@ pub(super) const TRACKING: Support = Ignored("the tracking table has no size lim
 pub(super) const COLLATION: Support = Ignored("strings are always compared bytewise");
 pub(super) const IDENTITY: Support = Ignored("Valkey never reports itself as Redis");
 pub(super) const LUA_API: Support = Ignored("scripts always have the default set of functions");
-pub(super) const IDEMPOTENCY: Support = Ignored("streams have the default idempotency limits");
 pub(super) const TCP_OPTIONS: Support = Ignored("the options of server sockets are fixed");
 pub(super) const AOF_REWRITES: Support =
     Ignored("the append-only file is never rewritten automatically");

@@ -69,6 +69,8 @@ pub trait DbHost {
 
     /// Returns the `stream-*` directives.
     fn stream_settings(&self) -> StreamSettings;
+    /// Returns true if a script has issued the command.
+    fn is_in_script(&self) -> bool;
     /// Returns true if the client uses RESP3.
     fn speaks_resp3(&self) -> bool;
     /// Returns true if the server is a replica.

@@ -54,6 +54,7 @@ impl LuaInterpreter {
         let lua = Lua::new_with(libraries, LuaOptions::new())?;
         let run = Rc::new(ScriptRun::new(release));
         run.budget.install(&lua)?;
+        lua.set_app_data(release);
         let native = lua.create_table()?;
         let mut removed = vec!["dofile", "loadfile", "require", "module", "package"];
         if STRICT_SANDBOX.is_in(release) {

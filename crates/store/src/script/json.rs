@@ -8,8 +8,18 @@ use std::rc::Rc;
 
 use mlua::{Lua, MultiValue, Result, Table, Value};
 
-use super::budget::{self, DEPTH_MAX, ScriptBudget, TABLE_COST};
+use super::budget::{self, ScriptBudget, TABLE_COST};
 use super::error::{self, ScriptError};
+use crate::rules::Since;
+use crate::rules::version::Release;
+
+const HAS_ARRAY_MARKS: Since = Since::redis(8, 4);
+/// The metatable field that marks a table as an array.
+const ARRAY_MARK: &str = "__is_cjson_array";
+
+fn has_array_marks(lua: &Lua) -> bool {
+    lua.app_data_ref::<Release>().is_some_and(|release| HAS_ARRAY_MARKS.is_in(*release))
+}
 
 /// The `cjson` options that scripts can change.
 #[derive(Debug, Clone, Copy)]
@@ -24,6 +34,8 @@ struct JsonSettings {
     /// The number of significant digits to print.
     precision: i64,
     encodes_nan: bool,
+    /// Mark decoded arrays with a metatable, so that an empty one is encoded as `[]`.
+    marks_arrays: bool,
 }
 
 impl Default for JsonSettings {
@@ -36,6 +48,7 @@ impl Default for JsonSettings {
             decode_depth: 1_000,
             precision: 14,
             encodes_nan: false,
+            marks_arrays: false,
         }
     }
 }
@@ -59,7 +72,7 @@ pub(super) fn library(lua: &Lua) -> Result<Table> {
         let text = text.ok_or_else(|| {
             error::argument(lua, 1, "decode", "string expected, got something else")
         })?;
-        decode::decode(lua, &text.as_bytes(), shared.get().decode_depth.min(DEPTH_MAX as i64))
+        decode::decode(lua, &text.as_bytes(), &shared.get())
     };
     table.raw_set("decode", budget::function(lua, decode)?)?;
     table.raw_set("null", Value::NULL)?;
@@ -109,6 +122,16 @@ fn set_settings(lua: &Lua, table: &Table, settings: &Rc<Cell<JsonSettings>>) -> 
         Ok(now.encodes_nan)
     };
     table.raw_set("encode_invalid_numbers", budget::function(lua, invalid)?)?;
+    if has_array_marks(lua) {
+        let shared = Rc::clone(settings);
+        let marks = move |_: &Lua, value: Option<bool>| {
+            let mut now = shared.get();
+            now.marks_arrays = value.unwrap_or(now.marks_arrays);
+            shared.set(now);
+            Ok(now.marks_arrays)
+        };
+        table.raw_set("decode_array_with_array_mt", budget::function(lua, marks)?)?;
+    }
     // These options are accepted but have no effect.
     for name in ["decode_invalid_numbers", "encode_keep_buffer"] {
         let same = budget::function(lua, |_, value: Option<bool>| Ok(value.unwrap_or(true)))?;

@@ -15,10 +15,15 @@ use crate::keys::footprint::Footprint;
 use crate::resp::Args;
 use crate::resp3::Reply;
 use crate::rules::{ByRelease, Since};
+use crate::text::float;
 use crate::text::log::Level;
 
 const INVALID_LEVEL: ByRelease<&str> =
     ByRelease("Invalid debug level.", &[(Since::redis(7, 2), "Invalid log level.")]);
+/// Since Redis 7.2, a number is passed to a command with the fewest digits that round-trip.
+const PASSES_SHORTEST_NUMBERS: Since = Since::redis(7, 2);
+const SET_REPL_ARITY: ByRelease<&str> =
+    ByRelease("two arguments", &[(Since::redis(7, 2), "one argument")]);
 const HAS_ACL_CHECK: Since = Since::redis(7, 0);
 const HAS_VERSION_CONSTANTS: Since = Since::redis(7, 0);
 const NO_ARGUMENTS: ByRelease<&str> = ByRelease(
@@ -208,10 +213,15 @@ impl ScriptRun {
         if args.is_empty() {
             return Err(NO_ARGUMENTS.get(release).to_owned());
         }
+        let format = |number: f64| match PASSES_SHORTEST_NUMBERS.is_in(release) {
+            true if number == 0.0 => b"0".to_vec(),
+            true if !number.is_nan() => float::shortest(number).into_bytes(),
+            _ => general(number, 17).into_bytes(),
+        };
         let word = |value: &Value| match value {
-            Value::Number(number) => Ok(general(*number, 17).into_bytes()),
+            Value::Number(number) => Ok(format(*number)),
             // Format integers as doubles, which is how Lua 5.1 stores them.
-            Value::Integer(number) => Ok(general(*number as f64, 17).into_bytes()),
+            Value::Integer(number) => Ok(format(*number as f64)),
             Value::String(text) => Ok(text.as_bytes().to_vec()),
             _ => Err(INVALID_ARGUMENT.get(release).to_owned()),
         };
@@ -293,6 +303,10 @@ impl ScriptRun {
 
     /// Implements `redis.set_repl`.
     fn set_replication(&self, lua: &Lua, args: MultiValue) -> Result<Value> {
+        if args.len() != 1 {
+            let (api, expected) = (self.api_name(), SET_REPL_ARITY.get(self.release));
+            return Err(self.api_error(&format!("{api}.set_repl() requires {expected}.")));
+        }
         let flags = args.front().map(|flags| lua.coerce_integer(flags.clone())).transpose()?;
         match flags.flatten() {
             Some(flags @ 0..=3) => {

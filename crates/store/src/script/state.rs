@@ -213,7 +213,10 @@ impl ScriptRun {
             return ScriptError { text, is_coded: false };
         }
         let text = match error {
-            Value::Table(table) => table.raw_get::<Option<String>>("err").ok().flatten(),
+            Value::Table(table) => {
+                let text = table.raw_get::<Option<String>>("err").ok().flatten();
+                text.or_else(|| Some("ERR unknown error".to_owned()))
+            }
             _ => None,
         };
         let is_coded = text.is_some();

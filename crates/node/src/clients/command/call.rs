@@ -7,6 +7,7 @@ use crate::clients::command::spec::Spec;
 use crate::clients::command::{help, lookup, unknown};
 use crate::effect::{Ctx, LinkId};
 use sim_store::commands::EventClass;
+use sim_store::commands::hash_expiry;
 use sim_store::keys::keyspace::{Key, StoredValue, Value};
 use sim_store::resp::{Args, args};
 use sim_store::resp3::Reply;
@@ -152,10 +153,16 @@ impl Node {
             return;
         }
         while let Some((key, fields)) = self.keys.take_expired_fields(now) {
+            if !fields.is_empty() {
+                let fields: Vec<&[u8]> = fields.iter().map(Vec::as_slice).collect();
+                let class = hash_expiry::expiry_class(self.config.version.release());
+                self.notify_fields(ctx, class, "hexpired", &key, &fields);
+            }
             if let Some(Value::Hash(hash)) = self.keys.value_mut(&key) {
                 fields.iter().for_each(|field| _ = hash.remove(field));
                 if hash.fields.is_empty() {
                     self.keys.remove(&key);
+                    self.notify(ctx, EventClass::GENERIC, "del", &key);
                 }
             }
             self.keys.note_field_deadline(&key);

@@ -109,6 +109,10 @@ impl DbHost for CommandCall<'_, '_> {
         }
     }
 
+    fn is_in_script(&self) -> bool {
+        self.node.clients.scripts.is_running
+    }
+
     fn speaks_resp3(&self) -> bool {
         self.node.clients.get(self.client).is_some_and(|client| client.speaks_resp3)
     }

@@ -11,7 +11,7 @@ mod library;
 mod missing;
 mod shebang;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 pub(super) use busy::{kill, refusal, running};
@@ -42,12 +42,21 @@ const NO_SCRIPT: ByRelease<&str> = ByRelease(
 const EXISTS_NEEDS_A_DIGEST: Since = Since::redis(7, 0);
 /// Since Redis 7.0, SCRIPT LOAD and SCRIPT FLUSH are not replicated.
 const SCRIPT_CACHE_IS_LOCAL: Since = Since::redis(7, 0);
+/// Only the 500 most recently used scripts that EVAL has added stay in the cache.
+const EVICTS_EVAL_SCRIPTS: Since = Since::redis(7, 4).and_valkey(8, 0);
+const EVAL_SCRIPTS_MAX: usize = 500;
+/// In Valkey, SCRIPT LOAD also protects a script that EVAL has already added.
+const LOAD_PREVENTS_EVICTION: Since = Since::valkey(8, 1);
 
 /// The script cache and the scripting state of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct ScriptCache {
     /// Script sources, keyed by SHA1 digest.
     texts: BTreeMap<String, Arc<[u8]>>,
+    /// The digests of the scripts that can be evicted, least recently used first.
+    evictable: VecDeque<String>,
+    /// The number of scripts evicted so far.
+    pub(crate) evicted: u64,
     /// The state of the `math.random` generator.
     #[cfg(feature = "scripts")]
     random: u64,
@@ -62,6 +71,23 @@ pub(crate) struct ScriptCache {
 impl ScriptCache {
     pub(crate) fn count(&self) -> usize {
         self.texts.len()
+    }
+
+    /// Makes a new script evictable, and evicts the least recently used one if there are too many.
+    fn track(&mut self, digest: &str) {
+        self.evictable.push_back(digest.to_owned());
+        if self.evictable.len() > EVAL_SCRIPTS_MAX
+            && let Some(oldest) = self.evictable.pop_front()
+        {
+            self.texts.remove(&oldest);
+            self.evicted += 1;
+        }
+    }
+
+    /// Removes a script from the eviction order, and returns its digest if it was there.
+    fn untrack(&mut self, digest: &str) -> Option<String> {
+        let at = self.evictable.iter().rposition(|other| other == digest)?;
+        self.evictable.remove(at)
     }
 
     /// Returns true if a busy script is blocking the event loop, which prevents the cron from
@@ -83,6 +109,8 @@ impl Default for ScriptCache {
     fn default() -> ScriptCache {
         ScriptCache {
             texts: BTreeMap::new(),
+            evictable: VecDeque::new(),
+            evicted: 0,
             // The default `rand48` seed.
             #[cfg(feature = "scripts")]
             random: 0x1234_ABCD_330E,
@@ -139,6 +167,11 @@ fn run_eval(
     if is_new {
         compile(call, &text)?;
         call.node.clients.scripts.texts.insert(digest.clone(), Arc::clone(&text));
+        if EVICTS_EVAL_SCRIPTS.is_in(call.release()) {
+            call.node.clients.scripts.track(&digest);
+        }
+    } else if let Some(digest) = call.node.clients.scripts.untrack(&digest) {
+        call.node.clients.scripts.evictable.push_back(digest);
     }
     flags.no_writes |= call.spec.name.ends_with("_ro");
     run(call, &ScriptRequest { text, digest, is_function: false, flags, keys })
@@ -219,6 +252,9 @@ fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
     compile(call, text)?;
     let digest = of_script(text);
     call.node.clients.scripts.texts.insert(digest.clone(), text.into());
+    if LOAD_PREVENTS_EVICTION.is_in(call.release()) {
+        call.node.clients.scripts.untrack(&digest);
+    }
     replicate_cache_change(call);
     Ok(Reply::bulk(digest))
 }
@@ -234,6 +270,7 @@ fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::err("SCRIPT FLUSH only support SYNC|ASYNC option"));
     }
     call.node.clients.scripts.texts.clear();
+    call.node.clients.scripts.evictable.clear();
     replicate_cache_change(call);
     Ok(Reply::ok())
 }

@@ -354,7 +354,12 @@ fn xread_keys(args: &[Vec<u8>]) -> Range<usize> {
     let mut at = 1;
     while at < args.len() {
         at += match () {
-            () if is(at, "block") || is(at, "count") => 2,
+            () if ["block", "count", "maxcount", "maxsize", "claim"]
+                .iter()
+                .any(|it| is(at, it)) =>
+            {
+                2
+            }
             () if is(at, "group") => 3,
             () if is(at, "noack") => 1,
             () => break,

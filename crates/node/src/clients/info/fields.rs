@@ -221,6 +221,7 @@ fn value(node: &Node, name: &str) -> String {
         "clients_hz" => node.config.hz as usize,
         "pubsub_clients" => count(Client::is_subscribed),
         "watching_clients" => count(|client| !client.watched.is_empty()),
+        "evicted_scripts" => clients.scripts.evicted as usize,
         "total_watched_keys" => clients.watched_keys().len(),
         "pubsubshard_channels" => clients.subscriptions.shard_channels.len(),
         _ => 0,

@@ -12,6 +12,7 @@ use crate::time::Millis;
 const OPTIONS_IN_ANY_ORDER: Since = Since::redis(8, 4);
 /// Valkey implemented these commands independently, with its own parser and errors.
 const VALKEY_SYNTAX: Since = Since::VALKEY;
+const HAS_KEY_CONDITIONS: Since = Since::valkey(9, 1);
 
 /// Valkey's error for a `numfields` that does not match the number of fields.
 pub(super) const BAD_COUNT: CommandError = CommandError::fixed(
@@ -38,7 +39,25 @@ pub(super) enum FieldTtl {
     Until(Millis),
 }
 
-/// The FNX or FXX condition of HSETEX.
+impl FieldTtl {
+    pub(super) fn deadline(self) -> Option<Millis> {
+        match self {
+            FieldTtl::Until(at) => Some(at),
+            FieldTtl::Keep | FieldTtl::Persist => None,
+        }
+    }
+}
+
+/// The options of HSETEX.
+pub(super) struct SetOptions {
+    /// Valkey's NX or XX.
+    pub(super) of_key: Option<Existence>,
+    /// FNX or FXX.
+    pub(super) of_fields: Option<Existence>,
+    pub(super) lifetime: FieldTtl,
+}
+
+/// A condition of HSETEX.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Existence {
     None,
@@ -184,7 +203,6 @@ fn lifetime(
     (same, meaning): (&str, FieldTtl),
     found: &mut Option<FieldTtl>,
 ) -> Parsed<Option<usize>> {
-    let is_valkey = VALKEY_SYNTAX.is_in(db.release);
     let time = TimeUnit::named(&words[0]);
     if time.is_none() && !is_keyword(&words[0], same) {
         return Ok(None);
@@ -194,7 +212,7 @@ fn lifetime(
             "Only one of EX, PX, EXAT, PXAT or {} arguments can be specified",
             same.to_uppercase()
         );
-        return Err(if is_valkey { CommandError::SYNTAX } else { CommandError::err(text) });
+        return Err(CommandError::err(text));
     }
     let Some(time) = time else {
         *found = Some(meaning);
@@ -205,19 +223,51 @@ fn lifetime(
     Ok(Some(2))
 }
 
+/// Parses HGETEX or HSETEX as Valkey does. An option may be repeated, and the time is checked last.
+fn valkey_options<'a>(db: &Db<'a>, sets: bool) -> Parsed<(SetOptions, ArgSlice<'a>)> {
+    fn choose<T: PartialEq>(chosen: &mut Option<T>, value: T) -> Parsed<()> {
+        match chosen.replace(value) {
+            Some(before) if Some(&before) != chosen.as_ref() => Err(CommandError::SYNTAX),
+            _ => Ok(()),
+        }
+    }
+    let (options, fields) = around_fields(db, 2)?;
+    let has_key_conditions = sets && HAS_KEY_CONDITIONS.is_in(db.release);
+    let (mut of_key, mut of_fields, mut ttl_option, mut time) = (None, None, None, None);
+    let mut options = options.iter();
+    while let Some(word) = options.next() {
+        let option = word.to_ascii_lowercase();
+        match option.as_slice() {
+            b"nx" if has_key_conditions => choose(&mut of_key, Existence::None)?,
+            b"xx" if has_key_conditions => choose(&mut of_key, Existence::All)?,
+            b"fnx" if sets => choose(&mut of_fields, Existence::None)?,
+            b"fxx" if sets => choose(&mut of_fields, Existence::All)?,
+            b"keepttl" if sets => choose(&mut ttl_option, option)?,
+            b"persist" if !sets => choose(&mut ttl_option, option)?,
+            _ => {
+                time = Some(TimeUnit::named(word).zip(options.next()).ok_or(CommandError::SYNTAX)?);
+                choose(&mut ttl_option, option)?;
+            }
+        }
+    }
+    let fields = counted(fields, 1 + usize::from(sets), BAD_COUNT)?;
+    let lifetime = match time {
+        Some((unit, word)) => FieldTtl::Until(deadline(db, unit, word)?),
+        None if sets == ttl_option.is_some() => FieldTtl::Keep,
+        None => FieldTtl::Persist,
+    };
+    Ok((SetOptions { of_key, of_fields, lifetime }, fields))
+}
+
 /// Parses the arguments of HGETEX into the TTL change and the fields.
 pub(super) fn get<'a>(db: &Db<'a>) -> Parsed<(FieldTtl, ArgSlice<'a>)> {
     const NO_COUNT: CommandError = CommandError::fixed("ERR invalid number of fields");
     let same = ("persist", FieldTtl::Persist);
     let mut found = None;
-    let fields = if VALKEY_SYNTAX.is_in(db.release) {
-        let (mut options, fields) = around_fields(db, 2)?;
-        while !options.is_empty() {
-            let taken = lifetime(db, options, same, &mut found)?.ok_or(CommandError::SYNTAX)?;
-            options = &options[taken..];
-        }
-        counted(fields, 1, BAD_COUNT)?
-    } else if OPTIONS_IN_ANY_ORDER.is_in(db.release) {
+    if VALKEY_SYNTAX.is_in(db.release) {
+        return valkey_options(db, false).map(|(options, fields)| (options.lifetime, fields));
+    }
+    let fields = if OPTIONS_IN_ANY_ORDER.is_in(db.release) {
         let fields = parse_any_order(&db.args[2..], 1, &NO_COUNT, |words| {
             lifetime(db, words, same, &mut found)?.ok_or_else(|| unknown(&words[0]))
         })?;
@@ -233,49 +283,39 @@ pub(super) fn get<'a>(db: &Db<'a>) -> Parsed<(FieldTtl, ArgSlice<'a>)> {
     Ok((found.unwrap_or(FieldTtl::Keep), fields))
 }
 
-/// Parses the arguments of HSETEX into the condition, the TTL change and the field-value pairs.
-pub(super) fn set<'a>(db: &Db<'a>) -> Parsed<(Option<Existence>, FieldTtl, ArgSlice<'a>)> {
+/// Parses the arguments of HSETEX into the options and the field-value pairs.
+pub(super) fn set<'a>(db: &Db<'a>) -> Parsed<(SetOptions, ArgSlice<'a>)> {
     const NO_COUNT: CommandError = CommandError::fixed("ERR invalid number of fields");
-    let is_valkey = VALKEY_SYNTAX.is_in(db.release);
+    if VALKEY_SYNTAX.is_in(db.release) {
+        return valkey_options(db, true);
+    }
     let same = ("keepttl", FieldTtl::Keep);
-    let (mut existence, mut found) = (None, None);
+    let (mut of_fields, mut found) = (None, None);
     let mut option = |words: &[Vec<u8>]| {
         let wanted = match words[0].to_ascii_lowercase().as_slice() {
             b"fnx" => Existence::None,
             b"fxx" => Existence::All,
-            _ if is_valkey => {
-                return lifetime(db, words, same, &mut found)?.ok_or(CommandError::SYNTAX);
-            }
-            _ => {
-                let taken = lifetime(db, words, same, &mut found)?;
-                return taken.ok_or_else(|| unknown(&words[0]));
-            }
+            _ => return lifetime(db, words, same, &mut found)?.ok_or_else(|| unknown(&words[0])),
         };
-        if existence.replace(wanted).is_some() {
-            let text = "ERR Only one of FXX or FNX arguments can be specified";
-            return Err(if is_valkey { CommandError::SYNTAX } else { CommandError::fixed(text) });
+        match of_fields.replace(wanted) {
+            None => Ok(1),
+            _ => Err(CommandError::fixed("ERR Only one of FXX or FNX arguments can be specified")),
         }
-        Ok(1)
     };
-    let pairs = if is_valkey {
-        let (mut options, fields) = around_fields(db, 2)?;
-        while !options.is_empty() {
-            let taken = option(options)?;
-            options = &options[taken..];
-        }
-        counted(fields, 2, BAD_COUNT)?
+    let pairs = if OPTIONS_IN_ANY_ORDER.is_in(db.release) {
+        parse_any_order(&db.args[2..], 2, &NO_COUNT, option)?.ok_or(MISSING)?
     } else {
-        let words = &db.args[2..];
-        let at = words.iter().position(|word| is_keyword(word, "fields"));
-        if let Some(at) = at.filter(|_| !OPTIONS_IN_ANY_ORDER.is_in(db.release))
-            && let Some(count) = words.get(at + 1).and_then(|count| integer(count).ok())
-            && count > 0
-            && usize::try_from(count).ok().and_then(|count| count.checked_mul(2))
-                != Some(words.len() - at - 2)
-        {
+        let mut words = &db.args[2..];
+        while words.first().is_some_and(|word| !is_keyword(word, "fields")) {
+            words = &words[option(words)?..];
+        }
+        let [_, count, pairs @ ..] = words else { return Err(CommandError::arity(db.name)) };
+        let count = integer(count).ok().filter(|count| *count > 0).ok_or(NO_COUNT)?;
+        if count.checked_mul(2) != Some(pairs.len() as i64) {
             return Err(CommandError::arity(db.name));
         }
-        parse_any_order(words, 2, &NO_COUNT, option)?.ok_or(MISSING)?
+        pairs
     };
-    Ok((existence, found.unwrap_or(FieldTtl::Persist), pairs))
+    let lifetime = found.unwrap_or(FieldTtl::Persist);
+    Ok((SetOptions { of_key: None, of_fields, lifetime }, pairs))
 }

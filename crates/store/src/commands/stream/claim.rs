@@ -208,6 +208,8 @@ pub fn xclaim(db: &mut Db<'_>) -> CommandResult {
 pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
     /// The command scans at most `count * ATTEMPTS_FACTOR` pending entries.
     const ATTEMPTS_FACTOR: usize = 10;
+    // The lookup counts as a hit or a miss even if the arguments are invalid.
+    let has_group = check_group(db);
     let mut claim = claim(db)?;
     let (key, start) = (db.key(1), bound(db.arg(5), false)?);
     let (mut count, mut at) = (100, 6);
@@ -226,7 +228,7 @@ pub fn xautoclaim(db: &mut Db<'_>) -> CommandResult {
         }
         at += 1;
     }
-    check_group(db)?;
+    has_group?;
     let had_consumer = claim.has_consumer(db);
     let group = group_mut(db, key, claim.group)?;
     let group = group.ok_or_else(|| no_key_or_group(claim.group, key.bytes))?;

@@ -30,6 +30,8 @@ pub(super) struct GroupRead<'a> {
     /// The ID after which to start reading. `StreamId::MAX` stands for `>`, which selects the
     /// entries that were never delivered to the group.
     pub(super) after: StreamId,
+    /// The CLAIM option, if it applies to this stream.
+    pub(super) claims_after: Option<i64>,
     pub(super) now: Millis,
     pub(super) release: Release,
 }
@@ -45,7 +47,7 @@ impl GroupRead<'_> {
         };
         self.after != StreamId::MAX
             || stream.entries_after(group.last_id).next().is_some()
-            || self.reader.claims_after.is_some_and(is_claimable)
+            || self.claims_after.is_some_and(is_claimable)
     }
 
     /// Performs the read, and records the commands to propagate. Returns true if it has created the
@@ -101,7 +103,7 @@ impl GroupRead<'_> {
 
     /// Adds the idle time and the delivery count to an entry if the read has the CLAIM option.
     fn annotate(&self, mut entry: Reply, idle: i64, deliveries: u64) -> Reply {
-        if let (Reply::Array(parts), Some(_)) = (&mut entry, self.reader.claims_after) {
+        if let (Reply::Array(parts), Some(_)) = (&mut entry, self.claims_after) {
             parts.extend([Reply::Int(idle), Reply::Int(deliveries as i64)]);
         }
         entry
@@ -110,7 +112,7 @@ impl GroupRead<'_> {
     /// Takes over the pending entries that the CLAIM option selects.
     fn claim(&self, stream: &mut Stream, quota: &mut ReadQuota<'_>, propagated: &mut Vec<Args>) {
         let name = &self.reader.group;
-        let Some((min_idle, group)) = self.reader.claims_after.zip(stream.groups.get(name)) else {
+        let Some((min_idle, group)) = self.claims_after.zip(stream.groups.get(name)) else {
             return;
         };
         for id in group.claim_order(&|item| item.is_idle_for(min_idle, self.now)) {

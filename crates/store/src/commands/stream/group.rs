@@ -64,18 +64,20 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     }
     let is_later = HAS_ENTRIESREAD.is_in(db.release);
     let name = text(db.arg(1)).to_ascii_lowercase();
-    let takes = match name.as_str() {
-        "create" => 5..=if is_later { usize::MAX } else { 6 },
-        "setid" => 5..=if is_later { usize::MAX } else { 5 },
-        "createconsumer" | "delconsumer" => 5..=5,
-        "destroy" => 4..=4,
-        _ => return Err(db.server.unknown_subcommand()),
+    let is_valid = match name.as_str() {
+        "create" => words == 5 || words == 6 || is_later && words > 6,
+        "setid" => words == 5 || is_later && words > 5,
+        "createconsumer" | "delconsumer" => words == 5,
+        "destroy" => words == 4,
+        _ => false,
     };
-    if !takes.contains(&words) {
+    // Redis 6.2 looks up the key and the group before it rejects the subcommand.
+    if !is_valid && (is_later || words < 4) {
         return Err(db.server.unknown_subcommand());
     }
     let (key, group) = (db.key(2), db.arg(3));
-    let mut options = GroupOptions::parse(db, &name)?;
+    let mut options =
+        if is_valid { GroupOptions::parse(db, &name)? } else { GroupOptions::default() };
     let limits_read = LIMITS_ENTRIES_READ.is_in(db.release);
     let stream = write(db, key)?;
     if limits_read {
@@ -90,10 +92,13 @@ pub fn xgroup(db: &mut Db<'_>) -> CommandResult {
     }
     let has_group = stream.is_some_and(|stream| stream.groups.contains_key(group));
     match name.as_str() {
+        "setid" | "createconsumer" | "delconsumer" if !has_group => {
+            return Err(no_group(group, key.bytes));
+        }
+        _ if !is_valid => return Err(db.server.unknown_subcommand()),
         "create" if words > 8 => return Err(db.server.subcommand_syntax_error()),
         "create" => return create(db, &options),
         "destroy" => return destroy(db),
-        _ if !has_group => return Err(no_group(group, key.bytes)),
         "setid" if words > 7 => return Err(db.server.subcommand_syntax_error()),
         "setid" => {}
         "createconsumer" => return create_consumer(db),

@@ -109,7 +109,7 @@ pub fn is_claim_due(
     now: Millis,
     release: Release,
 ) -> bool {
-    let read = of_group(request, at, now, release).filter(|it| it.reader.claims_after.is_some());
+    let read = of_group(request, at, now, release).filter(|it| it.claims_after.is_some());
     read.is_some_and(|read| stream_at(keys, read.key).is_some_and(|stream| read.is_ready(stream)))
 }
 
@@ -128,7 +128,11 @@ fn of_group(
     release: Release,
 ) -> Option<GroupRead<'_>> {
     let reader = request.group.as_deref()?;
-    Some(GroupRead { key: request.keys.get(at)?, reader, after: request.after[at], now, release })
+    let (key, after) = (request.keys.get(at)?, request.after[at]);
+    // Redis ignores CLAIM from the first stream whose history is read.
+    let reads_only_new = |_: &i64| request.after[..=at].iter().all(|id| *id == StreamId::MAX);
+    let claims_after = reader.claims_after.filter(reads_only_new);
+    Some(GroupRead { key, reader, after, claims_after, now, release })
 }
 
 /// Reserves memory for the new entries that XREADGROUP will deliver.

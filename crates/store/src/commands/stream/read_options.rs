@@ -13,6 +13,7 @@ const PLUS_IS_LAST_ENTRY: Since = Since::redis(7, 4);
 /// In Valkey, `+` refers to the stream's last ID, even if the entry with that ID has been deleted.
 const PLUS_IS_LAST_ID: Since = Since::VALKEY;
 const PLUS_ACCEPTS_NEW_STREAM: Since = Since::redis(7, 4).and_valkey(9, 0);
+const SCRIPTS_MAY_BLOCK: Since = Since::redis(7, 2);
 const HAS_CLAIM: Since = Since::redis(8, 4);
 const HAS_REPLY_LIMITS: Since = Since::redis(8, 10);
 
@@ -26,6 +27,12 @@ pub(super) fn parse(db: &mut Db<'_>) -> Result<(StreamReadRequest, bool), Comman
     while at < words && !(db.is(at, "streams") && at + 1 < words) {
         let has_value = at + 1 < words;
         if db.is(at, "block") && has_value {
+            if db.server.is_in_script() && !SCRIPTS_MAY_BLOCK.is_in(db.release) {
+                let name = text(db.arg(0));
+                return Err(CommandError::err(format_args!(
+                    "{name} command is not allowed with BLOCK option from scripts"
+                )));
+            }
             (until, blocks) = (deadline_in_millis(db.arg(at + 1), db.now)?, true);
         } else if db.is(at, "count") && has_value {
             count = positive(db, at + 1)?;

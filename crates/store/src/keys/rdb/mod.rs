@@ -258,8 +258,7 @@ mod tests {
             group.touch_consumer(consumer, Millis(5));
         }
         for item in stream.iter() {
-            let pending =
-                PendingItem::new(b"busy", Millis(7), 70);
+            let pending = PendingItem::new(b"busy", Millis(7), 70);
             group.deliver(item.id, pending);
         }
         stream.groups.insert(b"group".to_vec(), group);

@@ -2,16 +2,19 @@
 
 use mlua::{Lua, Result, Value};
 
-use super::refuse;
-use crate::script::budget::{ScriptBudget, TABLE_COST, VALUE_COST};
+use super::{ARRAY_MARK, JsonSettings, refuse};
+use crate::script::budget::{DEPTH_MAX, ScriptBudget, TABLE_COST, VALUE_COST};
 
-pub(super) fn decode(lua: &Lua, text: &[u8], depth_max: i64) -> Result<Value> {
+pub(super) fn decode(lua: &Lua, text: &[u8], settings: &JsonSettings) -> Result<Value> {
     if text.len() >= 2 && (text[0] == 0 || text[1] == 0) {
         return Err(refuse(lua, "JSON parser does not support UTF-16 or UTF-32".to_owned()));
     }
     let budget = ScriptBudget::of(lua);
     budget.spend(text.len())?;
-    let mut decoder = JsonDecoder { lua, budget: &budget, text, at: 0, depth: 0, depth_max };
+    let depth_max = settings.decode_depth.min(DEPTH_MAX as i64);
+    let marks_arrays = settings.marks_arrays;
+    let mut decoder =
+        JsonDecoder { lua, budget: &budget, text, at: 0, depth: 0, depth_max, marks_arrays };
     let first = decoder.token();
     let value = decoder.value(first)?;
     match decoder.token() {
@@ -62,6 +65,7 @@ struct JsonDecoder<'a> {
     at: usize,
     depth: i64,
     depth_max: i64,
+    marks_arrays: bool,
 }
 
 impl JsonDecoder<'_> {
@@ -124,6 +128,9 @@ impl JsonDecoder<'_> {
     fn array(&mut self) -> Result<Value> {
         self.deeper()?;
         let table = self.lua.create_table()?;
+        if self.marks_arrays {
+            table.set_metatable(Some(self.lua.create_table_from([(ARRAY_MARK, true)])?))?;
+        }
         let mut token = self.token();
         if token.1 != JsonToken::Punct(b']') {
             for at in 1.. {

@@ -2,7 +2,7 @@
 
 use mlua::{Lua, Result, Table, Value};
 
-use super::{JsonSettings, refuse};
+use super::{ARRAY_MARK, JsonSettings, has_array_marks, refuse};
 use crate::script::budget::{DEPTH_MAX, ScriptBudget, TABLE_COST, VALUE_COST};
 use crate::script::numbers::general;
 
@@ -84,7 +84,12 @@ impl JsonEncoder<'_> {
         if depth > self.settings.encode_depth.min(DEPTH_MAX as i64) {
             return Err(refuse(self.lua, format!("Cannot serialise, excessive depth ({depth})")));
         }
-        match self.length(table)? {
+        let mark = table.metatable().filter(|_| has_array_marks(self.lua));
+        let length = match mark.map(|meta| meta.raw_get(ARRAY_MARK)).transpose()? {
+            Some(true) => Some(table.raw_len() as i64),
+            _ => self.length(table)?,
+        };
+        match length {
             Some(length) => {
                 self.out.push(b'[');
                 for at in 1..=length {

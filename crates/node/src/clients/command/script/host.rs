@@ -56,6 +56,8 @@ const NOT_ALLOWED: ByRelease<&str> = ByRelease(
         (Since::valkey(9, 0), "This Valkey command is not allowed from script"),
     ],
 );
+const ACL_CHECK_API: ByRelease<&str> = ByRelease("redis", &[(Since::VALKEY, "server")]);
+const ACL_CHECK_CHECKS_ARITY: Since = Since::redis(8, 10);
 const SLOT_ERRORS_OMIT_SUBJECT: Since = Since::valkey(9, 0);
 
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.";
@@ -216,11 +218,21 @@ impl ScriptHost for NodeHost<'_, '_> {
     }
 
     fn allows(&self, command: &Args) -> Result<bool, String> {
-        match self.find(command) {
-            Ok(Some(spec)) => {
-                Ok(acl::check_in_script(self.node, self.client, spec, command).is_ok())
+        let release = self.node.config.version.release();
+        let api = ACL_CHECK_API.get(release);
+        let spec = lookup::find_in(&command[0], release)
+            .ok_or_else(|| format!("Invalid command passed to {api}.acl_check_cmd()"))?;
+        match spec.accepts_argc(command.len()) {
+            true => Ok(acl::check_in_script(self.node, self.client, spec, command).is_ok()),
+            false if ACL_CHECK_CHECKS_ARITY.is_in(release) => {
+                Err(format!("Wrong number of args for {api}.acl_check_cmd()"))
             }
-            _ => Err("ERR Invalid command passed to redis.acl_check_cmd()".to_owned()),
+            // The ACL check relies on the arity, so the missing arguments count as empty.
+            false => {
+                let mut padded = command.clone();
+                padded.resize(command.len().max(spec.arity.unsigned_abs() as usize), Vec::new());
+                Ok(acl::check_in_script(self.node, self.client, spec, &padded).is_ok())
+            }
         }
     }
 
