@@ -71,6 +71,7 @@ mod signals;
 mod slot_migration;
 mod snapshot_tests;
 mod story;
+mod streams;
 mod sweep;
 mod tradeoff;
 mod transcripts;

@@ -7,9 +7,11 @@
 
 mod collections;
 mod connection;
+mod field_expiry;
 mod generate;
 mod real_defects;
 mod server;
+mod streams;
 mod strings;
 mod undefined;
 
@@ -30,7 +32,8 @@ use connection::{WireClient, WireValue, shown};
 use generate::{CommandGenerator, CommandTable, RandomCommand};
 use server::{BatchResult, ObservedServer};
 
-const TABLES: &[CommandTable] = &[strings::TABLE, collections::TABLE];
+const TABLES: &[CommandTable] =
+    &[strings::TABLE, collections::TABLE, field_expiry::TABLE, streams::TABLE];
 
 /// The number of batches after which the data is compared and flushed.
 const ROUND: usize = 400;

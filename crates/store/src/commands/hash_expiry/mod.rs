@@ -15,6 +15,8 @@ use parse::{Existence, FieldTtl, SetOptions};
 
 /// Valkey treats a deadline in the past as an expiry, while Redis treats it as a deletion.
 const PAST_DEADLINE_EXPIRES_FIELDS: Since = Since::VALKEY;
+/// In Redis, HGETEX and HGETDEL do not count a missing key as a miss.
+const READS_FOR_WRITING: Since = Since::REDIS;
 /// Redis checks the type of the key before it parses the arguments.
 const CHECKS_TYPE_FIRST: Since = Since::REDIS;
 /// The number of milliseconds to add before truncating a time to seconds. Redis rounds up, while
@@ -128,10 +130,11 @@ pub fn ttl(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
     let origin = unit.origin(db.now);
     let rounding = if unit.millis == 1 { 0 } else { ROUNDING.get(db.release) };
     let time = |at: Millis| (at - origin).0.saturating_add(rounding) / unit.millis;
-    check_type(db)?;
-    let fields = parse::fields(db, CommandError::SYNTAX)?;
-    let key = db.key(1);
-    let hash = hash::read(db, key)?;
+    let fields = match parse::fields(db, CommandError::SYNTAX) {
+        Err(error) if !CHECKS_TYPE_FIRST.is_in(db.release) => return Err(error),
+        fields => fields,
+    };
+    let (hash, fields) = (hash::read(db, db.key(1))?, fields?);
     Ok(of_each(fields, |field| match hash.filter(|hash| hash.fields.contains_key(field)) {
         None => MISSING_FIELD,
         Some(hash) => hash.deadline(field).map_or(NO_TTL, time),
@@ -149,6 +152,9 @@ pub fn hpersist(db: &mut Db<'_>) -> CommandResult {
 /// Replies with the values of `fields`. If they are about to be deleted, a repeated field has a
 /// value only the first time.
 fn values(db: &mut Db<'_>, fields: &[Vec<u8>], deletes: bool) -> CommandResult {
+    if READS_FOR_WRITING.is_in(db.release) && !db.exists(db.key(1)) {
+        return Ok(Reply::Array(vec![Reply::Nil; fields.len()]));
+    }
     let mut reply = hash::values(db, fields)?;
     if let (Reply::Array(values), true) = (&mut reply, deletes) {
         let mut seen = BTreeSet::new();

@@ -5,7 +5,7 @@
 
 use crate::commands::error::{integer, text};
 use crate::commands::key::ExpireOptions;
-use crate::commands::{CommandError, Db, TimeUnit};
+use crate::commands::{CommandError, Db, TimeUnit, hash};
 use crate::rules::Since;
 use crate::time::Millis;
 
@@ -142,7 +142,8 @@ fn parse_any_order<'a>(
         if names.is_empty() {
             return Err(TOO_SHORT);
         }
-        let count = integer(count).ok().filter(|count| *count > 0).ok_or_else(|| wrong.clone())?;
+        let count = integer(count).ok().filter(|count| (1..=i32::MAX.into()).contains(count));
+        let count = count.ok_or_else(|| wrong.clone())?;
         let count = usize::try_from(count).ok().and_then(|count| count.checked_mul(each));
         let named = count.and_then(|count| names.get(..count));
         let named = named.ok_or(CommandError::fixed("ERR wrong number of arguments"))?;
@@ -223,8 +224,9 @@ fn lifetime(
     Ok(Some(2))
 }
 
-/// Parses HGETEX or HSETEX as Valkey does. An option may be repeated, and the time is checked last.
-fn valkey_options<'a>(db: &Db<'a>, sets: bool) -> Parsed<(SetOptions, ArgSlice<'a>)> {
+/// Parses HGETEX or HSETEX as Valkey does. An option may be repeated, and the time is checked after
+/// the key.
+fn valkey_options<'a>(db: &mut Db<'a>, sets: bool) -> Parsed<(SetOptions, ArgSlice<'a>)> {
     fn choose<T: PartialEq>(chosen: &mut Option<T>, value: T) -> Parsed<()> {
         match chosen.replace(value) {
             Some(before) if Some(&before) != chosen.as_ref() => Err(CommandError::SYNTAX),
@@ -252,7 +254,11 @@ fn valkey_options<'a>(db: &Db<'a>, sets: bool) -> Parsed<(SetOptions, ArgSlice<'
     }
     let fields = counted(fields, 1 + usize::from(sets), BAD_COUNT)?;
     let lifetime = match time {
-        Some((unit, word)) => FieldTtl::Until(deadline(db, unit, word)?),
+        Some((unit, word)) => match deadline(db, unit, word) {
+            Ok(at) => FieldTtl::Until(at),
+            Err(error) if sets => return hash::write(db, db.key(1)).and(Err(error)),
+            Err(error) => return hash::read(db, db.key(1)).and(Err(error)),
+        },
         None if sets == ttl_option.is_some() => FieldTtl::Keep,
         None => FieldTtl::Persist,
     };
@@ -260,7 +266,7 @@ fn valkey_options<'a>(db: &Db<'a>, sets: bool) -> Parsed<(SetOptions, ArgSlice<'
 }
 
 /// Parses the arguments of HGETEX into the TTL change and the fields.
-pub(super) fn get<'a>(db: &Db<'a>) -> Parsed<(FieldTtl, ArgSlice<'a>)> {
+pub(super) fn get<'a>(db: &mut Db<'a>) -> Parsed<(FieldTtl, ArgSlice<'a>)> {
     const NO_COUNT: CommandError = CommandError::fixed("ERR invalid number of fields");
     let same = ("persist", FieldTtl::Persist);
     let mut found = None;
@@ -284,7 +290,7 @@ pub(super) fn get<'a>(db: &Db<'a>) -> Parsed<(FieldTtl, ArgSlice<'a>)> {
 }
 
 /// Parses the arguments of HSETEX into the options and the field-value pairs.
-pub(super) fn set<'a>(db: &Db<'a>) -> Parsed<(SetOptions, ArgSlice<'a>)> {
+pub(super) fn set<'a>(db: &mut Db<'a>) -> Parsed<(SetOptions, ArgSlice<'a>)> {
     const NO_COUNT: CommandError = CommandError::fixed("ERR invalid number of fields");
     if VALKEY_SYNTAX.is_in(db.release) {
         return valkey_options(db, true);
