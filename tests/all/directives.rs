@@ -14,7 +14,7 @@ version = "valkey-9.1"
 [[node]]
 port = 7001
 member = true
-config = { cluster-databases = 16 }
+config = { tcp-keepalive = 60 }
 [script]
 steps = [
   "send on 7000 config set hz 20 active-expire-effort 5",
@@ -37,7 +37,7 @@ fn ignored_directives_are_reported_with_their_location() {
             places,
             [
                 "warning: redis.conf:2: `maxmemory`",
-                "warning: a.toml:13: `cluster-databases`",
+                "warning: a.toml:13: `tcp-keepalive`",
                 "warning: a.toml:16: `active-expire-effort`",
                 "warning: a.toml:17: `cluster-ping-interval`",
             ],

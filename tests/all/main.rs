@@ -21,6 +21,7 @@ mod chaos;
 mod cli;
 mod commands;
 mod counterfactual;
+mod databases;
 mod detection_times;
 mod determinism;
 mod differential;

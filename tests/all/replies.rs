@@ -274,6 +274,9 @@ fn mask(line: &str) -> String {
 fn replay(recording: &str, version: Version, frames: bool) -> String {
     let mode = if recording.contains("#! plain") { Mode::Standalone } else { Mode::Cluster };
     let mut lab = ReplyHarness::new(mode, version, frames);
+    if let Some(count) = recording.lines().find_map(|it| it.strip_prefix("#! cluster-databases ")) {
+        lab.node.config.set("cluster-databases", count).unwrap();
+    }
     let mut out: Vec<String> = Vec::new();
     if mode == Mode::Cluster && !recording.contains("#! fresh") {
         let slots = (0..16_384).map(|slot| slot.to_string());

@@ -6,7 +6,7 @@
 A file is a list of commands and their replies:
 
     #            a comment; "#! fresh" leaves the server without slots, "#! plain" starts one that is
-                 not in cluster mode
+                 not in cluster mode, "#! cluster-databases 16" sets that directive
     > GET k      a command of the first client; "2> GET k" of the second
     "v"          its replies; "2< …" is something that another client got meanwhile
     wait 250     let so many milliseconds pass
@@ -146,6 +146,7 @@ def record(binary, path):
     plain = "#! plain" in lines
     mode = "no" if plain else "yes"
     config = [f"port {PORT}", f"cluster-enabled {mode}", f"dir {folder}", "cluster-node-timeout 3000"]
+    config += [line[3:] for line in lines if line.startswith("#! cluster-databases")]
     open(folder + "/redis.conf", "w").write("\n".join(config) + "\n")
     server = subprocess.Popen([binary, folder + "/redis.conf"], stdout=subprocess.DEVNULL)
     out, clients = [], {}

@@ -85,6 +85,12 @@ pub trait Host {
         Release::Redis(6, 2, 3)
     }
 
+    /// Returns `cluster-databases`. valkey-cli reads it with CONFIG GET, but that round trip is not
+    /// simulated.
+    fn cluster_databases(&self) -> u32 {
+        1
+    }
+
     /// Opens a connection with no client-side timeout (cli §3.1). Errors are OS messages such as
     /// `Connection refused`.
     async fn connect(&mut self, to: &Address) -> Result<Connection, String>;

@@ -26,6 +26,8 @@ pub struct Clients {
     by_link: BTreeMap<LinkId, Client>,
     /// The client whose command was executed most recently.
     pub(crate) current: Option<LinkId>,
+    /// The database that [`Clients::touch`] and [`Clients::watch`] refer to.
+    pub(crate) selected_database: u32,
     /// The number of client IDs allocated, including those of replicas, masters and internal
     /// clients.
     last_id: u64,
@@ -118,6 +120,8 @@ pub struct Client {
     pub last_seen: i64,
     /// The replication offset after the client's last command.
     pub written: u64,
+    /// Set by SELECT.
+    pub(crate) database: u32,
     /// Set by ASKING, and valid for the next command only (§11.11).
     pub asking: bool,
     /// Set by READONLY (§11.7).
@@ -130,6 +134,8 @@ pub struct Client {
     pub watched: Vec<Vec<u8>>,
     /// The watched keys that had already expired when they were watched.
     pub(crate) watched_expired: Vec<Vec<u8>>,
+    /// The database of each watched key.
+    pub(crate) watched_in: Vec<u32>,
     /// True if a watched key has been modified, which makes EXEC fail.
     pub touched: bool,
     /// The reason the client is blocked, if it is.
@@ -327,11 +333,12 @@ impl Clients {
 
     pub(crate) fn watch(&mut self, link: LinkId, key: &[u8], is_expired: bool) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
-        if client.watched.iter().any(|watched| watched == key) {
+        if client.watches(self.selected_database, key) {
             return;
         }
         client.watched.push(key.to_vec());
         client.watched_expired.extend(is_expired.then(|| key.to_vec()));
+        client.watched_in.push(self.selected_database);
         self.watchers.entry(key.to_vec()).or_default().push(link);
     }
 
@@ -340,6 +347,7 @@ impl Clients {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         client.touched = false;
         client.watched_expired.clear();
+        client.watched_in.clear();
         for key in std::mem::take(&mut client.watched) {
             pubsub::remove(&mut self.watchers, &key, link);
         }
@@ -353,7 +361,7 @@ impl Clients {
             self.tracked.note(key);
         }
         if let Some(limit) = &mut self.memory_limit {
-            limit.note(key);
+            limit.note(self.selected_database, key);
         }
         if !self.blocked.is_empty() || !self.watchers.is_empty() {
             self.touch_watched_or_blocked(key);
@@ -372,9 +380,14 @@ impl Clients {
         let Some(watchers) = self.watchers.get(key) else { return };
         for link in watchers {
             if let Some(client) = self.by_link.get_mut(link) {
-                client.touched = true;
+                client.touched = client.touched || client.watches(self.selected_database, key);
             }
         }
+    }
+
+    /// Schedules all clients that are blocked on keys to be served.
+    pub(crate) fn signal_all_ready(&mut self) {
+        self.ready = self.blocked.keys().cloned().collect();
     }
 
     pub(crate) fn block(&mut self, link: LinkId, block: Block) {
@@ -453,6 +466,10 @@ impl Client {
             is_subscriber: self.is_subscribed() && !self.speaks_resp3,
             in_transaction: self.transaction.is_some(),
         }
+    }
+
+    fn watches(&self, database: u32, key: &[u8]) -> bool {
+        self.watched.iter().zip(&self.watched_in).any(|(own, of)| own == key && *of == database)
     }
 
     /// Returns true if the client has any subscription.

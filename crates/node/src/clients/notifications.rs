@@ -40,7 +40,9 @@ impl Node {
         }
         let mut publish = |flag, prefix: &str, name: &[&[u8]], message: &[&[u8]]| {
             if enabled.any(flag) {
-                let channel = [format!("__{prefix}@0__:").into_bytes(), name.concat()].concat();
+                let channel =
+                    [format!("__{prefix}@{}__:", self.keys.selected()).into_bytes(), name.concat()]
+                        .concat();
                 self.deliver(ctx, &channel, &message.concat());
             }
         };

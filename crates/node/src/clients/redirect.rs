@@ -12,6 +12,7 @@ use crate::clients::command::{
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
+use sim_store::commands::error::database;
 use sim_store::keys::keyspace::Key;
 use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
@@ -109,9 +110,17 @@ pub(crate) fn check(
     let mut keys = KeySummary { readonly: flags.readonly, ..KeySummary::default() };
     if spec.name == "exec" {
         queue = transaction::queue(node, client);
-        for (queued, args) in &queue {
-            collect_keys(node, queued, args, &mut keys, ctx)?;
-        }
+        let selected = node.keys.selected();
+        let collected = queue.iter().try_for_each(|(queued, args)| {
+            if queued.name == "select"
+                && let Ok(number) = database(&args[1]).and_then(|it| node.check_database(it))
+            {
+                node.select_database(number);
+            }
+            collect_keys(node, queued, args, &mut keys, ctx)
+        });
+        node.select_database(selected);
+        collected?;
         keys.has_channels &= EXEC_KNOWS_CHANNELS.is_in(node.config.version.release());
     } else {
         collect_keys(node, spec, args, &mut keys, ctx)?;
@@ -192,6 +201,9 @@ fn collect_keys<'a>(
             Some(_) => keys.multiple |= keys.first != key.bytes,
         }
         if (keys.migrating.is_some() || keys.importing) && !is_channel {
+            if crosses_databases(node, spec, args) {
+                return Err(Redirect::TryAgain);
+            }
             let is_here = match CHECK_HAS_NO_EFFECTS.is_in(node.config.version.release()) {
                 true => node.keys.get(key).is_some_and(|entry| {
                     entry.expires.is_none_or(|deadline| ctx.now.millis() <= deadline)
@@ -203,6 +215,19 @@ fn collect_keys<'a>(
         }
     }
     Ok(())
+}
+
+/// Returns true for a MOVE or COPY into another database. In an open slot, the node cannot tell
+/// whether the destination key exists, because it may have been migrated.
+fn crosses_databases(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
+    let crosses = match (spec.name, args) {
+        ("move", _) => true,
+        ("copy", [_, _, _, option, number, ..]) if option.eq_ignore_ascii_case(b"db") => {
+            database(number).ok().map(i64::from) != Some(node.keys.selected().into())
+        }
+        _ => false,
+    };
+    crosses && !node.config.forbids_select()
 }
 
 /// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8). The closures

@@ -179,6 +179,10 @@ impl Node {
             false => return,
         };
         self.clients.push(ctx, to, Reply::Push(message));
+        // Output also restarts the idle `timeout`.
+        if let Some(receiver) = self.clients.get_mut(to) {
+            receiver.last_seen = ctx.now.secs();
+        }
     }
 }
 

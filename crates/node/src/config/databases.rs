@@ -1,12 +1,23 @@
 //! The number of databases, which depends on the mode and the release.
 
 use crate::config::{Config, Mode};
+use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
 use sim_store::rules::Since;
 
-const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);
 const CLUSTER_RESETS_DATABASES: Since = Since::redis(7, 2);
 
 impl Config {
+    /// Returns the number of databases.
+    #[must_use]
+    pub fn databases(&self) -> u32 {
+        let name = match self.mode {
+            _ if self.resets_databases() => return 1,
+            Mode::Cluster if !self.forbids_select() => "cluster-databases",
+            _ => "databases",
+        };
+        self.get(name).and_then(|count| count.parse().ok()).unwrap_or(1)
+    }
+
     /// Returns true if cluster mode overwrites the `databases` directive with 1.
     pub(crate) fn resets_databases(&self) -> bool {
         self.forbids_select() && CLUSTER_RESETS_DATABASES.is_in(self.version.release())

@@ -6,7 +6,7 @@ use crate::config::setting::SettingKind;
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
     ANNOUNCEMENTS, AOF_TAIL, BUFFERS, BUS_PORT, BUS_PROTECTION, CLIENT_EVICTION, COLLATION,
-    CONFIG_SAVES, DATABASES, EXPIRY, HEARTBEATS, HISTORIES, IDENTITY, LOADING, LUA_API,
+    CONFIG_SAVES, EXPIRY, HEARTBEATS, HISTORIES, IDENTITY, LOADING, LUA_API,
     MIGRATION_LIMITS, REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
 };
 use sim_store::rules::Since;
@@ -42,7 +42,8 @@ impl LaterDirective {
             | "min-string-size-avoid-copy-reply-threaded"
             | "repl-diskless-sync-max-replicas"
             | "shutdown-timeout" => SettingKind::Integer(0, INT_MAX),
-            "cluster-manual-failover-timeout"
+            "cluster-databases"
+            | "cluster-manual-failover-timeout"
             | "cluster-slot-migration-max-archived-tasks"
             | "lookahead" => SettingKind::Integer(1, INT_MAX),
             "active-defrag-cycle-us" => SettingKind::Integer(0, 100_000),
@@ -239,7 +240,7 @@ const LISTED: &[LaterDirective] = later! {
         "cluster-announce-client-port" = "0" => ANNOUNCEMENTS,
         "cluster-announce-client-tls-port" = "0" => ANNOUNCEMENTS,
         "cluster-config-save-behavior" = "sync" => CONFIG_SAVES,
-        "cluster-databases" = "1" => DATABASES,
+        "cluster-databases" = "1" => Modelled,
         "cluster-slot-migration-log-max-len" = "1000" => HISTORIES,
         "hash-seed" = "" => Irrelevant,
         "mptcp" = "no" => TCP_OPTIONS,

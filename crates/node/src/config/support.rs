@@ -41,7 +41,6 @@ pub(super) const BUS_PORT: Support = Ignored("the bus port is always the client 
 pub(super) const BUS_PROTECTION: Support = Ignored("the bus port accepts every connection");
 pub(super) const ANNOUNCEMENTS: Support =
     Ignored("nodes do not announce this value to clients or peers");
-pub(super) const DATABASES: Support = Ignored("there is only database 0");
 pub(super) const HEARTBEATS: Support = Ignored("heartbeats have the default interval and contents");
 pub(super) const CONFIG_SAVES: Support = Ignored("nodes.conf is always saved synchronously");
 pub(super) const SYNC_CHANNELS: Support =

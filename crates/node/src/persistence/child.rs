@@ -108,7 +108,8 @@ impl Node {
         };
         let base = self.process.loop_draws.span(low, high);
         let written = dump::handling_time(dump.bytes());
-        let runs = base + written + key_delay(dump.keys.len(), self.config.rdb_key_save_delay);
+        let runs =
+            base + written + key_delay(dump.keys.total_len(), self.config.rdb_key_save_delay);
         self.server.stats.forks += 1;
         self.process.forks += 1;
         let pid = self.process.pid + self.process.forks;

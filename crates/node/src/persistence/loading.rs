@@ -202,7 +202,7 @@ impl Node {
             // Redis syncs and closes the append-only file for the duration of the load.
             before.end_journal();
         }
-        let is_instant = purpose != LoadPurpose::Start && dump.keys.is_empty();
+        let is_instant = purpose != LoadPurpose::Start && dump.keys.total_len() == 0;
         self.loading = Some(Loading {
             dump,
             done: 0,
@@ -355,7 +355,7 @@ impl Node {
         };
         let is_file = !(loading.is_at_start() && self.config.appendonly);
         if is_file && LOGS_LOADED_KEYS.is_in(self.config.version.release()) {
-            let keys = self.keys.len();
+            let keys = self.keys.total_len();
             notice!(self, ctx, "Done loading RDB, keys loaded: {keys}, keys expired: 0.");
         }
         match loading.purpose {

@@ -71,7 +71,7 @@ pub(crate) const CLEANING: &str =
 
 /// Returns the summary that Redis 8.4 and later log after writing an RDB.
 pub(crate) fn dump_is_done(dump: &Dump) -> String {
-    let (keys, bytes) = (dump.keys.len(), dump.bytes());
+    let (keys, bytes) = (dump.keys.total_len(), dump.bytes());
     format!("BGSAVE done, {keys} keys saved, 0 keys skipped, {bytes} bytes written.")
 }
 
@@ -201,9 +201,11 @@ impl Node {
             }
             if self.is_master() {
                 // Replicas that resync partially still have the keys that expired in the meantime.
-                for key in self.drop_expired_keys(ctx.now.millis()) {
-                    self.propagate_to_replicas(ctx, args([b"DEL".as_slice(), &key]));
-                }
+                self.in_each_database(&mut |node| {
+                    for key in node.drop_expired_keys(ctx.now.millis()) {
+                        node.propagate_to_replicas(ctx, args([b"DEL".as_slice(), &key]));
+                    }
+                });
             }
         }
         self.serve(ctx);
@@ -232,7 +234,7 @@ impl Node {
         self.keys = file.keys.loaded();
         self.keys.end_journal();
         if self.is_master() {
-            self.drop_expired_keys(ctx.now.millis());
+            self.in_each_database(&mut |node| drop(node.drop_expired_keys(ctx.now.millis())));
         }
         true
     }
@@ -253,7 +255,7 @@ impl Node {
 
     /// Writes the RDB file synchronously (`SAVE`).
     pub(crate) fn save(&mut self, ctx: &mut Ctx<'_>) {
-        let takes = key_delay(self.keys.len(), self.config.rdb_key_save_delay);
+        let takes = key_delay(self.keys.total_len(), self.config.rdb_key_save_delay);
         if takes > Span::ZERO {
             ctx.out.effects.push(Effect::Sleep(takes));
         }
@@ -271,14 +273,29 @@ impl Node {
     /// Deletes all keys and returns how many there were. Watched and tracked keys are invalidated.
     pub(crate) fn empty_keys(&mut self) -> usize {
         self.touch_watched_keys();
+        self.signal_flush();
+        self.keys.clear()
+    }
+
+    /// Like [`Node::empty_keys`], for the selected database only.
+    pub(crate) fn empty_selected(&mut self) -> usize {
+        self.touch_watched_keys_of_selected();
+        self.signal_flush();
+        self.keys.clear_selected()
+    }
+
+    fn signal_flush(&mut self) {
         self.signal_group_readers(|_, _, _| true);
         self.clients.tracked.note_flush();
         self.clients.memory_limit = None;
-        self.keys.clear()
     }
 
     /// Marks all watched keys that exist as modified. Called before the dataset is flushed.
     pub(crate) fn touch_watched_keys(&mut self) {
+        self.in_each_database(&mut Node::touch_watched_keys_of_selected);
+    }
+
+    pub(crate) fn touch_watched_keys_of_selected(&mut self) {
         for key in self.clients.watched_keys() {
             if self.keys.get(&key).is_some() {
                 self.clients.touch(&key);
@@ -321,6 +338,7 @@ impl Node {
             && !storage.rewrite_scheduled
             && !storage.save_scheduled
             && self.keys.expiring() == 0
+            && !self.keys.uses_databases()
             && self.server.stats.stale == 0
             && storage.mean_ttl == 0
     }
@@ -352,6 +370,10 @@ impl Node {
     /// Deletes expired keys on a master. Redis samples keys and may need several cycles, whereas
     /// the simulator deletes all expired keys at once.
     pub(crate) fn active_expire(&mut self, ctx: &mut Ctx<'_>) {
+        self.in_each_database(&mut |node| node.expire_selected(ctx));
+    }
+
+    fn expire_selected(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now.millis();
         let expiring = self.keys.expiring();
         if self.server.active_expire && self.keys.has_expired_fields(now) && self.is_master() {
@@ -372,7 +394,9 @@ impl Node {
             self.expire(ctx, &key);
         }
         let mean = self.keys.mean_deadline().map_or(0, |mean| (mean - now).0.max(0));
-        self.server.storage.mean_ttl = mean;
+        if self.keys.selected() == 0 {
+            self.server.storage.mean_ttl = mean;
+        }
     }
 
     /// Writes the RDB file just before the process exits (Appendix B.1).

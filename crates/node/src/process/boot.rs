@@ -22,7 +22,6 @@ use sim_store::text::log::{Level, Role};
 use sim_store::time::Span;
 
 const WARNS_OF_MISSING_AUTH: Since = Since::redis(8, 10);
-const CLUSTER_HAS_DATABASES: Since = Since::valkey(9, 0);
 /// The role character in the first few log lines. Redis writes these lines before it has recorded
 /// its own PID (§13.1).
 const EARLY_LOG_ROLE: ByRelease<Role> = ByRelease(Role::Child, &[(Since::VALKEY, Role::Master)]);
@@ -219,7 +218,7 @@ impl Node {
     /// log.
     fn log_early_warnings(&self, ctx: &mut Ctx<'_>) {
         let release = self.config.version.release();
-        if self.in_cluster_mode() && !CLUSTER_HAS_DATABASES.is_in(release) {
+        if self.config.forbids_select() {
             let text =
                 "WARNING: Changing databases number from 16 to 1 since we are in cluster mode";
             self.log_as_child(ctx, text.to_owned());
@@ -319,8 +318,7 @@ impl Node {
     /// Reconciles slot ownership with the keys that were loaded from disk (§12.4).
     pub(crate) fn verify_keys(&mut self, ctx: &mut Ctx<'_>) {
         if self.bus.is_master() {
-            let with_keys: Vec<_> =
-                self.keys.slots().filter(|&slot| self.keys.count_in_slot(slot) > 0).collect();
+            let with_keys = self.keys.occupied_slots();
             for slot in self.with_bus(ctx, |bus, ctx| bus.verify_slots(ctx, &with_keys)) {
                 self.delete_lost_keys(ctx, slot);
             }

@@ -103,7 +103,7 @@ impl Node {
             Decision::ReleaseSlots { slots, keeps_keys } => {
                 let is_trimmed_later = self.slots_lost(ctx, &slots);
                 for slot in slots.iter().filter(|_| !keeps_keys && !is_trimmed_later) {
-                    if self.keys.count_in_slot(slot) > 0 {
+                    if self.keys.total_in_slot(slot) > 0 {
                         self.with_bus(ctx, |bus, ctx| bus.log_dirty_slot(ctx, slot));
                         self.delete_lost_keys(ctx, slot);
                     }

@@ -380,7 +380,7 @@ impl Node {
     ) {
         if self.records_writes() {
             self.announce_transaction(ctx);
-            let write = Write::new(args, slot);
+            let write = Write::new(args, slot).in_database(self.keys.selected());
             self.feed_migration(ctx, &write);
             if self.config.appendonly {
                 self.server.storage.append_only_size.grow(&write, ctx.now.millis());
@@ -420,8 +420,10 @@ impl Node {
                 u64::from(counts && self.replication.master.is_none());
             return;
         }
-        if std::mem::take(&mut self.replication.history.select_pending) {
-            self.feed(ctx, StreamCommand::Select);
+        let (history, database) = (&mut self.replication.history, self.keys.selected());
+        if std::mem::take(&mut history.select_pending) || history.selected != database {
+            history.selected = database;
+            self.feed(ctx, StreamCommand::select(database));
         }
         self.feed(ctx, command);
     }

@@ -23,6 +23,8 @@ pub struct History {
     pub backlog: Option<Backlog>,
     /// True if the next write must be preceded by `SELECT`.
     pub select_pending: bool,
+    /// The database of the last `SELECT` in the stream.
+    pub(crate) selected: u32,
 }
 
 /// The reason why a replica needs a full resync (A.8).
@@ -54,6 +56,7 @@ impl History {
             offset: 0,
             backlog: None,
             select_pending: true,
+            selected: 0,
         }
     }
 

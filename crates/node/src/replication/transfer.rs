@@ -100,7 +100,7 @@ impl Node {
     pub(super) fn loads_from_connection(&self) -> bool {
         match self.config.repl_diskless_load {
             DisklessLoad::Disabled => false,
-            DisklessLoad::OnEmptyDb => self.keys.is_empty(),
+            DisklessLoad::OnEmptyDb => self.keys.total_len() == 0,
             DisklessLoad::SwapDb => true,
         }
     }

@@ -163,11 +163,12 @@ impl Node {
 
     /// Deletes the keys of a slot and propagates the deletions.
     pub(crate) fn delete_keys_of(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
-        let keys: Vec<Vec<u8>> = self.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
+        self.in_each_database(&mut |node| {
+            for key in node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect::<Vec<_>>() {
+                node.propagate_in(ctx, Some(slot), args([b"DEL".to_vec(), key]));
+            }
+        });
         self.keys.delete_slot(slot);
-        for key in keys {
-            self.propagate_in(ctx, Some(slot), args([b"DEL".to_vec(), key]));
-        }
     }
 
     /// Fails all running jobs. If `of` is set, only the jobs on that side are affected.

@@ -33,7 +33,7 @@ pub(super) struct SnapshotTransfer {
 
 /// Returns the batch of keys that starts at index `first`, given the time needed per key.
 fn next_batch(dump: Arc<Dump>, first: usize, key_delay: Span) -> KeyBatch {
-    let (keys, bytes) = (dump.keys.len(), dump.bytes());
+    let (keys, bytes) = (dump.keys.total_len(), dump.bytes());
     let of_size = BATCH_BYTES / (bytes / keys.max(1) as u64).max(1);
     let in_time = BATCH_TIME.as_micros().checked_div(key_delay.as_micros()).unwrap_or(u64::MAX);
     let most = usize::try_from(of_size.min(in_time).max(1)).unwrap_or(usize::MAX);
@@ -74,7 +74,7 @@ impl Node {
         };
         let (dump, sent) = (Arc::clone(&batch.dump), batch.first + batch.count);
         self.send_slot_message(ctx, to, SlotMessage::Keys(batch));
-        if sent < dump.keys.len() {
+        if sent < dump.keys.total_len() {
             return self.write_keys(ctx, to, (dump, sent), Span::ZERO);
         }
         self.signal_slots(ctx, to, SlotSignal::SnapshotEnds);
@@ -100,10 +100,10 @@ impl Node {
 
     /// Imports the keys in a received batch.
     pub(super) fn import_keys(&mut self, ctx: &mut Ctx<'_>, link: LinkId, batch: &KeyBatch) {
-        for (key, entry) in batch.dump.keys.iter_from(batch.first).take(batch.count) {
+        for (database, key, entry) in batch.dump.keys.entries_from(batch.first).take(batch.count) {
             let slot = Some(Slot::of_key(key));
             for words in restore_commands(key, entry) {
-                self.apply_migrated(ctx, link, &Write::new(words, slot));
+                self.apply_migrated(ctx, link, &Write::new(words, slot).in_database(database));
             }
         }
     }
@@ -114,7 +114,9 @@ impl Node {
         let before = self.server.storage.dirty;
         self.apply_from_master(ctx, link, spec, write);
         if self.server.storage.dirty > before {
+            let selected = self.select_database(write.database());
             self.propagate_in(ctx, write.slot(), Arc::clone(write.args()));
+            self.select_database(selected);
         }
     }
 }

@@ -80,6 +80,8 @@ pub struct Write {
     args: Arc<Args>,
     wire_bytes: u64,
     slot: Option<Slot>,
+    /// The database that the preceding `SELECT` of the stream has selected.
+    database: u32,
 }
 
 impl Write {
@@ -88,7 +90,18 @@ impl Write {
     pub fn new(args: impl Into<Arc<Args>>, slot: Option<Slot>) -> Write {
         let args = args.into();
         let wire_bytes = command_bytes(args.iter().map(Vec::len));
-        Write { args, wire_bytes, slot }
+        Write { args, wire_bytes, slot, database: 0 }
+    }
+
+    /// Makes the write apply to a database other than 0.
+    #[must_use]
+    pub fn in_database(self, database: u32) -> Write {
+        Write { database, ..self }
+    }
+
+    #[must_use]
+    pub fn database(&self) -> u32 {
+        self.database
     }
 
     #[must_use]
@@ -175,6 +188,14 @@ impl StreamCommand {
     #[must_use]
     pub fn write(args: impl Into<Arc<Args>>) -> StreamCommand {
         StreamCommand::Write(Write::new(args, None))
+    }
+
+    /// Creates the `SELECT` for a database.
+    pub(crate) fn select(database: u32) -> StreamCommand {
+        match database {
+            0 => StreamCommand::Select,
+            _ => StreamCommand::write(vec![b"SELECT".to_vec(), database.to_string().into_bytes()]),
+        }
     }
 
     /// Returns true if this is the command `word` without arguments.

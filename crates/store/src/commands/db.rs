@@ -29,6 +29,10 @@ pub trait DbHost {
     fn look_up(&mut self, key: Key<'_>) -> Option<&StoredValue>;
     /// Returns true if the key has expired. On a master, this also deletes the key.
     fn expire_if_needed(&mut self, key: Key<'_>) -> bool;
+    /// Returns a database index, or an error if the server has no such database.
+    fn check_database(&self, number: i32) -> Result<u32, CommandError>;
+    /// Selects a database, and returns the number of the previous one.
+    fn select(&mut self, number: u32) -> u32;
     /// Returns the slots that are hidden from KEYS, SCAN, RANDOMKEY and DBSIZE.
     fn hidden_slots(&self) -> SlotSet;
     /// Returns true if `slot` is one of the [hidden slots](DbHost::hidden_slots).
@@ -77,7 +81,7 @@ pub trait DbHost {
     fn is_replica(&self) -> bool;
     /// Returns true if the command comes from the replication stream.
     fn is_from_master(&self) -> bool;
-    /// Returns true if a command may only access keys in one slot of database 0.
+    /// Returns true if a command may only access keys in one slot.
     fn is_sharded(&self) -> bool;
     /// Returns true if the command may block. Blocking is not allowed in transactions or scripts.
     fn may_block(&self) -> bool;

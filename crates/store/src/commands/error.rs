@@ -71,9 +71,6 @@ impl CommandError {
     /// The user name or the password is wrong.
     pub const BAD_PASSWORD: CommandError = CommandError::fixed(BAD_PASSWORD);
     pub const NOT_AUTHENTICATED: CommandError = CommandError::fixed(NOT_AUTHENTICATED);
-    /// Only database 0 is modelled.
-    pub const OTHER_DATABASE: CommandError =
-        CommandError::fixed("ERR databases other than 0 are not modelled here");
     pub const NO_SUCH_DATABASE: CommandError = CommandError::fixed("ERR DB index is out of range");
 
     /// Creates an error from a constant message that includes the error code.
@@ -171,19 +168,6 @@ pub fn keyword(argument: &[u8]) -> String {
 /// Parses a database index.
 pub fn database(argument: &[u8]) -> Result<i32, CommandError> {
     i32::try_from(integer(argument)?).map_err(|_| CommandError::NOT_AN_INT)
-}
-
-/// The valid database indices with the default `databases` setting.
-const DATABASES: std::ops::Range<i32> = 0..16;
-
-/// Validates a database index and returns true if it is 0. In the simulator, only database 0 can
-/// hold keys.
-pub fn is_first_database(number: i32) -> Result<bool, CommandError> {
-    match number {
-        0 => Ok(true),
-        number if DATABASES.contains(&number) => Ok(false),
-        _ => Err(CommandError::NO_SUCH_DATABASE),
-    }
 }
 
 /// Parses a `numkeys` argument.

@@ -3,7 +3,7 @@
 use crate::commands::error::{self, CommandResult, text};
 use crate::commands::{CommandError, Db, EventClass, TimeUnit};
 use crate::keys::footprint::Footprint;
-use crate::keys::keyspace::{StoredValue, Value};
+use crate::keys::keyspace::{CLUSTER_HAS_DATABASES, StoredValue, Value};
 use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::slot::Slot;
@@ -226,41 +226,46 @@ fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
     Ok(true)
 }
 
-/// Implements `COPY source destination [DB 0] [REPLACE]`.
+/// Implements `COPY source destination [DB number] [REPLACE]`.
 pub fn copy(db: &mut Db<'_>) -> CommandResult {
     let (from, to) = (db.arg(1), db.arg(2));
     let mut replace = false;
-    let mut is_other_db = false;
+    let source = db.keys().selected();
+    let mut target = source;
     let mut at = 3;
     while at < db.args.len() {
         if db.is(at, "replace") {
             replace = true;
         } else if db.is(at, "db") && at + 1 < db.args.len() {
             at += 1;
-            let database = error::database(db.arg(at))?;
-            is_other_db = !error::is_first_database(database)?;
+            target = db.server.check_database(error::database(db.arg(at))?)?;
         } else {
             return Err(CommandError::SYNTAX);
         }
         at += 1;
     }
-    if is_other_db && !db.server.is_sharded() {
-        return Err(CommandError::OTHER_DATABASE);
-    }
-    if is_other_db {
+    if target != 0 && db.server.is_sharded() && !CLUSTER_HAS_DATABASES.is_in(db.release) {
         return Err(CommandError::fixed(
             "ERR Copying to another database is not allowed in cluster mode",
         ));
     }
-    if from == to {
+    if from == to && source == target {
         return Err(CommandError::SAME_OBJECT);
     }
-    if db.source(from.into(), true).is_none() || (db.exists(to) && !replace) {
+    if db.source(from.into(), true).is_none() {
+        return Ok(Reply::Int(0));
+    }
+    db.server.select(target);
+    let is_taken = db.exists(to) && !replace;
+    db.server.select(source);
+    if is_taken {
         return Ok(Reply::Int(0));
     }
     db.server.reserve(db.keys().get(from).map_or(0, Footprint::footprint))?;
     if let Some(entry) = db.keys().get(from).cloned() {
+        db.server.select(target);
         db.recreate(to.into(), entry, &[("copy_to", to)]);
+        db.server.select(source);
     }
     Ok(Reply::Int(1))
 }

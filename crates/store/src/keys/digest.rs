@@ -84,16 +84,14 @@ pub fn of_entry(entry: Option<&StoredValue>) -> Digest {
 #[must_use]
 pub fn of_keys(keys: &Keyspace) -> Digest {
     let mut all = Digest::default();
-    if keys.is_empty() {
-        return all;
-    }
-    // Redis mixes in the database number first.
-    all.mix(&0_u32.to_be_bytes());
-    for (key, entry) in keys.unordered() {
-        let mut one = Digest::default();
-        one.mix(key);
-        one.add_entry(entry);
-        all.xor(&one.0);
+    for (number, keys) in keys.databases().filter(|(_, keys)| !keys.is_empty()) {
+        all.mix(&number.to_be_bytes());
+        for (key, entry) in keys.iter() {
+            let mut one = Digest::default();
+            one.mix(key);
+            one.add_entry(entry);
+            all.xor(&one.0);
+        }
     }
     all
 }

@@ -101,7 +101,7 @@ impl Dump {
     #[must_use]
     pub fn first_block(&self) -> DumpOffset {
         let mut block = DumpOffset { bytes: self.end().bytes.min(EMPTY_BYTES), keys: 0 };
-        for (key, entry) in self.keys.iter().take(self.part(0).keys) {
+        for (_, key, entry) in self.keys.entries_from(0).take(self.part(0).keys) {
             if block.bytes >= BLOCK_BYTES {
                 break;
             }
@@ -141,15 +141,18 @@ fn replication_bytes(keys: &Keyspace) -> u64 {
     })
 }
 
-/// Returns the size of the function libraries, plus the SELECTDB and RESIZEDB opcodes if there are
-/// keys.
+/// Returns the size of the function libraries, plus the SELECTDB and RESIZEDB opcodes of each
+/// database that has keys.
 fn head_bytes(keys: &Keyspace) -> u64 {
     let libraries = keys.libraries.0.values();
     let libraries: u64 = libraries.map(|library| 1 + rdb::string_bytes(&library.code)).sum();
-    if keys.is_empty() {
-        return libraries;
-    }
-    libraries + 2 + 1 + rdb::length_bytes(keys.len()) + rdb::length_bytes(keys.expiring())
+    let databases = keys.databases().filter(|(_, keys)| !keys.is_empty()).map(|(number, keys)| {
+        2 + [number as usize, keys.len(), keys.expiring()]
+            .map(rdb::length_bytes)
+            .iter()
+            .sum::<u64>()
+    });
+    libraries + databases.sum::<u64>()
 }
 
 /// Splits a file into parts, assuming that strings are not compressed. `head` is the number of
@@ -157,7 +160,7 @@ fn head_bytes(keys: &Keyspace) -> u64 {
 fn marks(keys: &Keyspace, head: u64) -> Vec<DumpOffset> {
     let mut marks = Vec::new();
     let mut at = DumpOffset { bytes: head, keys: 0 };
-    for (key, entry) in keys.iter() {
+    for (_, key, entry) in keys.entries_from(0) {
         let bytes = at.bytes + entry_bytes(key, entry);
         if bytes / PART_BYTES > at.bytes / PART_BYTES && at.keys > 0 {
             marks.push(at);

@@ -3,6 +3,7 @@
 use super::load::text_of;
 use super::{Host, Manager, MemberIx, Stop, ToolRelease};
 use crate::admin::release::MOVES_SLOT_RANGES;
+use sim_store::keys::keyspace::CLUSTER_HAS_DATABASES;
 use sim_store::resp::{Reply, args};
 use sim_store::rules::Since;
 use sim_store::slot::Slot;
@@ -184,14 +185,40 @@ impl<H: Host> Manager<'_, H> {
         Ok(())
     }
 
-    /// Migrates the slot's keys in batches until none remain (cli §8.2).
+    /// Migrates the slot's keys, one database after the other.
     async fn move_keys(&mut self, step: SlotMove) -> Result<(), Stop> {
+        let has_databases = self.release.has(CLUSTER_HAS_DATABASES);
+        let databases = if has_databases { self.host.cluster_databases() } else { 1 };
+        let mut moved = Ok(());
+        for database in 0..databases {
+            // An error means that the source has fewer databases than another node.
+            if moved.is_err() || database > 0 && !self.select(step.source, database).await? {
+                break;
+            }
+            moved = self.move_keys_of(step, database).await;
+        }
+        if databases > 1 {
+            self.select(step.source, 0).await?;
+        }
+        moved
+    }
+
+    /// Sends SELECT, and returns false if the node rejects it.
+    async fn select(&mut self, node: MemberIx, database: u32) -> Result<bool, Stop> {
+        let reply = self.send(node, args(["SELECT", &database.to_string()])).await;
+        Ok(reply.ok_or(Stop::Failed)?.error().is_none())
+    }
+
+    /// Migrates the slot's keys in the selected database in batches until none remain (cli §8.2).
+    async fn move_keys_of(&mut self, step: SlotMove, database: u32) -> Result<(), Stop> {
         loop {
             let Some(keys) = self.keys_to_move(step).await? else { return Ok(()) };
-            match self.migrate(step, &keys, false).await {
+            match self.migrate(step, database, &keys, false).await {
                 // The next request will detect the lost connection.
                 None => continue,
-                Some(Reply::Error(error)) => self.handle_migrate_error(step, &keys, error).await?,
+                Some(Reply::Error(error)) => {
+                    self.handle_migrate_error(step, database, &keys, error).await?
+                }
                 Some(_) => {}
             }
             if !step.mode.is_quiet() {
@@ -215,11 +242,23 @@ impl<H: Host> Manager<'_, H> {
         }
     }
 
-    async fn migrate(&mut self, step: SlotMove, keys: &KeysReply, replace: bool) -> Option<Reply> {
+    async fn migrate(
+        &mut self,
+        step: SlotMove,
+        database: u32,
+        keys: &KeysReply,
+        replace: bool,
+    ) -> Option<Reply> {
         let target = self[step.target].address.clone();
         let timeout = self.options.timeout_ms.to_string();
-        let mut command =
-            args(["MIGRATE", &target.host, &target.port.to_string(), "", "0", &timeout]);
+        let mut command = args([
+            "MIGRATE",
+            &target.host,
+            &target.port.to_string(),
+            "",
+            &database.to_string(),
+            &timeout,
+        ]);
         if replace {
             command.push(b"REPLACE".to_vec());
         }
@@ -233,6 +272,7 @@ impl<H: Host> Manager<'_, H> {
     async fn handle_migrate_error(
         &mut self,
         step: SlotMove,
+        database: u32,
         keys: &KeysReply,
         error: String,
     ) -> Result<(), Stop> {
@@ -240,7 +280,14 @@ impl<H: Host> Manager<'_, H> {
         if busy {
             self.warn("\n*** Target key exists\n");
             if !self.options.replace {
+                // The target is compared in the same database as the source.
+                if database > 0 {
+                    self.select(step.target, database).await?;
+                }
                 self.compare_values(step, keys).await?;
+                if database > 0 {
+                    self.select(step.target, 0).await?;
+                }
             }
             self.warn("*** Replacing target keys...\n");
         } else if self.is_served(step.source, step.slot).await {
@@ -251,7 +298,7 @@ impl<H: Host> Manager<'_, H> {
             // An error here is printed, but `MIGRATE` is retried regardless.
             let _ = self.expect_set_slot(step.source, step.slot, "node", step.target).await;
         }
-        match self.migrate(step, keys, busy).await {
+        match self.migrate(step, database, keys, busy).await {
             None => Err(Stop::Failed),
             Some(Reply::Error(error)) => self.give_up(step.source, &error),
             Some(_) => Ok(()),

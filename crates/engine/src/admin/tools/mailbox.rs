@@ -44,6 +44,7 @@ pub(super) enum ToolResponse {
 #[derive(Debug)]
 pub(super) struct ToolMailbox {
     release: Release,
+    cluster_databases: u32,
     now: Time,
     wall: Wall,
     request: Option<Request>,
@@ -60,9 +61,15 @@ pub(super) struct ToolMailbox {
 }
 
 impl ToolMailbox {
-    pub(super) fn new(seed: Seed, release: Release, stdin: Stdin) -> ToolMailbox {
+    pub(super) fn new(
+        seed: Seed,
+        release: Release,
+        cluster_databases: u32,
+        stdin: Stdin,
+    ) -> ToolMailbox {
         ToolMailbox {
             release,
+            cluster_databases,
             now: Time::ZERO,
             wall: Wall::default(),
             request: None,
@@ -143,6 +150,10 @@ impl MailboxHost {
 impl Host for MailboxHost {
     fn release(&self) -> Release {
         self.0.borrow().release
+    }
+
+    fn cluster_databases(&self) -> u32 {
+        self.0.borrow().cluster_databases
     }
 
     async fn connect(&mut self, to: &Address) -> Result<Connection, String> {

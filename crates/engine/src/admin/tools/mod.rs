@@ -154,7 +154,8 @@ impl Tools {
         self.started += 1;
         let release =
             self.release.unwrap_or_else(|| net.release_at(first_contact(&invocation.words)));
-        self.tools.insert(no, Tool::new(no, (self.seed, release), site, invocation));
+        let environment = (self.seed, release, net.cluster_databases());
+        self.tools.insert(no, Tool::new(no, environment, site, invocation));
         self.running.push(no);
         self.update(no, |tool| tool.launch(net));
         no

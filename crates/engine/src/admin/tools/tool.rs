@@ -81,14 +81,14 @@ impl fmt::Debug for Tool {
 impl Tool {
     pub(super) fn new(
         no: ToolNo,
-        (seed, release): (Seed, Release),
+        (seed, release, databases): (Seed, Release, u32),
         site: Site,
         invocation: Invocation,
     ) -> Tool {
         let Invocation { words, shell, typed, dies_after } = invocation;
         let mut stdin = Stdin::new(shell.stdin_is_terminal);
         typed.iter().for_each(|line| stdin.push_line(line));
-        let mailbox = Rc::new(RefCell::new(ToolMailbox::new(seed, release, stdin)));
+        let mailbox = Rc::new(RefCell::new(ToolMailbox::new(seed, release, databases, stdin)));
         let mut host = MailboxHost(Rc::clone(&mailbox));
         Tool {
             no,

@@ -16,6 +16,10 @@ pub trait ToolTransport {
     fn wall(&self) -> Wall;
     /// Returns the release of the server at an address, falling back to the first node.
     fn release_at(&self, address: Option<SocketAddr>) -> Release;
+    /// Returns the highest number of databases that a node has in cluster mode.
+    fn cluster_databases(&self) -> u32 {
+        1
+    }
 
     fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo;
     fn send(&mut self, client: ClientNo, command: Args);
@@ -46,6 +50,12 @@ impl<P: Program> ToolTransport for World<P> {
         let mut nodes = (0..self.node_count() as u32).map(NodeNo);
         let node = nodes.find(|node| address == Some(self.address(*node))).unwrap_or(NodeNo(0));
         self.node_setup(node).map_or(Version::default(), |setup| setup.config.version).release()
+    }
+
+    fn cluster_databases(&self) -> u32 {
+        let setups = (0..self.node_count() as u32).filter_map(|node| self.node_setup(NodeNo(node)));
+        let counts = setups.filter_map(|setup| setup.config.kept.get("cluster-databases"));
+        counts.filter_map(|count| count.parse().ok()).max().unwrap_or(1)
     }
 
     fn connect(&mut self, tool: ToolNo, from: Site, to: SocketAddr) -> ClientNo {

@@ -31,7 +31,11 @@ fn serve_all(node: &mut Node, ctx: &mut Ctx<'_>) {
     while !node.clients.ready.is_empty() {
         for key in std::mem::take(&mut node.clients.ready) {
             for client in node.clients.blocked_on(&key) {
+                // Keys are ready by name, so this is a no-op for a client in another database.
+                let database = node.clients.get(client).map_or(0, |state| state.database);
+                let selected = node.select_database(database);
                 serve_one(node, client, &key, ctx);
+                node.select_database(selected);
             }
         }
     }
@@ -63,8 +67,9 @@ impl Node {
             if let Some(Block::Stream(request @ StreamReadRequest { group: Some(_), .. })) =
                 &client.block
             {
-                let selected =
-                    (0..request.keys.len()).filter(|at| select(&self.keys, request, *at));
+                let keys = self.keys.database(client.database);
+                let is_selected = |at: &usize| keys.is_none_or(|keys| select(keys, request, *at));
+                let selected = (0..request.keys.len()).filter(is_selected);
                 ready.extend(selected.map(|at| request.keys[at].clone()));
             }
         }

@@ -57,7 +57,7 @@ impl ClientCriterion<'_> {
             Self::Capabilities(capabilities) => {
                 capabilities.is_empty() || line.client.is_some_and(|it| it.follows_redirects)
             }
-            Self::Database(number) => number == 0,
+            Self::Database(number) => number == line.client.map_or(0, |it| it.database.into()),
             Self::ConnectedBy(time) => line.registration.since <= time,
             Self::IdleSince(time) => line.last_seen <= time,
         }
@@ -179,7 +179,7 @@ fn criterion<'a>(
         "flags" => ClientCriterion::Flags(letters(b"ABEIMNOPRSTUbcdeirtux")?),
         "capa" => ClientCriterion::Capabilities(letters(b"r")?),
         "db" => {
-            let (option, last) = (option.to_uppercase(), 0);
+            let (option, last) = (option.to_uppercase(), i64::from(call.node.config.databases()) - 1);
             match number(&option)? {
                 database if (0..=last).contains(&database) => ClientCriterion::Database(database),
                 _ => {

@@ -121,7 +121,8 @@ impl ClientLine<'_> {
                 let redirected = client.is_some_and(|client| client.follows_redirects);
                 write!(out, " capa={}", if redirected { "r" } else { "" })?;
             }
-            write!(out, " db=0 sub={}", count(|client| client.channels.len()))?;
+            write!(out, " db={}", client.map_or(0, |client| client.database))?;
+            write!(out, " sub={}", count(|client| client.channels.len()))?;
             write!(out, " psub={}", count(|client| client.patterns.len()))?;
             if has(SHOWS_SHARD_CHANNELS) {
                 write!(out, " ssub={}", count(|client| client.shard_channels.len()))?;

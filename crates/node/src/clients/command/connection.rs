@@ -1,7 +1,7 @@
 //! Connection commands, such as PING, HELLO, CLIENT and ASKING.
 
 use crate::clients::client::{Block, Client, ReplyMode};
-use crate::clients::command::error::{self, CommandResult, integer, is_keyword, keyword, text};
+use crate::clients::command::error::{CommandResult, integer, is_keyword, keyword, text};
 use crate::clients::command::{
     CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, module, state,
     tracking, transaction, wait,
@@ -31,18 +31,6 @@ pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `ECHO message`.
 pub(super) fn echo(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::bulk(call.arg(1)))
-}
-
-/// Implements SELECT. Cluster mode only allows database 0 (§11.15).
-pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let number = error::database(call.arg(1))?;
-    if call.node.in_cluster_mode() && number != 0 {
-        return Err(CommandError::fixed("ERR SELECT is not allowed in cluster mode"));
-    }
-    match error::is_first_database(number)? {
-        true => Ok(Reply::ok()),
-        false => Err(CommandError::OTHER_DATABASE),
-    }
 }
 
 /// The HELLO error for an unauthenticated client. Redis 7.2 added `<proto>` to the text.

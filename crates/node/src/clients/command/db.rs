@@ -40,6 +40,14 @@ impl DbHost for CommandCall<'_, '_> {
         self.node.expire_if_needed(self.ctx, key)
     }
 
+    fn check_database(&self, number: i32) -> Result<u32, CommandError> {
+        self.node.check_database(number)
+    }
+
+    fn select(&mut self, number: u32) -> u32 {
+        self.node.select_database(number)
+    }
+
     fn hidden_slots(&self) -> SlotSet {
         self.node.hidden_slots()
     }

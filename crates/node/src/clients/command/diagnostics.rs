@@ -38,16 +38,18 @@ pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Implements MEMORY STATS. The totals are estimates, and the other sizes are placeholders.
 fn statistics(call: &CommandCall<'_, '_>) -> Reply {
-    let (used, keys) = (call.node.used_memory() as i64, call.node.keys.len() as i64);
+    let (used, keys) = (call.node.used_memory() as i64, call.node.keys.total_len() as i64);
     let dataset = call.node.dataset_memory() as i64;
     let number = Reply::Int;
     let ratio = |text: &str| Reply::Double(text.to_owned());
-    let database = vec![
-        Reply::bulk("overhead.hashtable.main"),
-        number(keys * 72),
-        Reply::bulk("overhead.hashtable.expires"),
-        number(call.node.keys.expiring() as i64 * 32),
-    ];
+    let mut databases = Vec::new();
+    for (index, keys) in call.node.keys.databases().filter(|(_, keys)| !keys.is_empty()) {
+        let overheads = [
+            ("overhead.hashtable.main", number(keys.len() as i64 * 72)),
+            ("overhead.hashtable.expires", number(keys.expiring() as i64 * 32)),
+        ];
+        databases.push((format!("db.{index}"), Reply::map(overheads)));
+    }
     let mut fields = vec![
         ("peak.allocated", number(used)),
         ("total.allocated", number(used)),
@@ -58,9 +60,7 @@ fn statistics(call: &CommandCall<'_, '_>) -> Reply {
         ("aof.buffer", number(0)),
         ("lua.caches", number(0)),
     ];
-    if keys > 0 {
-        fields.push(("db.0", Reply::Map(database)));
-    }
+    fields.extend(databases.iter().map(|(name, overheads)| (name.as_str(), overheads.clone())));
     fields.extend([
         ("overhead.total", number(used - dataset)),
         ("keys.count", number(keys)),

@@ -7,15 +7,22 @@ use sim_store::resp3::Reply;
 
 /// Implements `FLUSHDB [ASYNC|SYNC]`.
 pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    flush(call, false)
+}
+
+fn flush(call: &mut CommandCall<'_, '_>, all: bool) -> CommandResult {
     match call.args {
         [_] => {}
         [_, _] if call.is(1, "sync") || call.is(1, "async") => {}
         _ => return Err(CommandError::SYNTAX),
     }
     call.node.flush_ends_migrations(call.ctx);
-    let flushed = call.node.empty_keys();
+    let flushed = if all { call.node.empty_keys() } else { call.node.empty_selected() };
     call.ctx.out.memory.note_bulk_change();
-    call.ctx.out.notice(Notice::Flushed);
+    // Observers only follow database 0.
+    if all || call.node.keys.selected() == 0 {
+        call.ctx.out.notice(Notice::Flushed);
+    }
     call.add_dirty(flushed);
     Ok(Reply::ok())
 }
@@ -23,7 +30,7 @@ pub(super) fn flushdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `FLUSHALL [ASYNC|SYNC]`. If save points are configured, this also writes an empty RDB
 /// file.
 pub(super) fn flushall(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    flushdb(call)?;
+    flush(call, true)?;
     call.node.flush_file(call.ctx);
     call.add_dirty(1);
     Ok(Reply::ok())

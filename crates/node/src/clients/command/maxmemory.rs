@@ -25,11 +25,12 @@ pub(super) const OUT_OF_MEMORY: &str = "-OOM command not allowed when used memor
 /// The state that a node needs to enforce `maxmemory`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MemoryLimit {
-    sizes: BTreeMap<Vec<u8>, u64>,
+    /// The size of each key, by database and name.
+    sizes: BTreeMap<(u32, Vec<u8>), u64>,
     /// The sum of `sizes`.
     total: u64,
     /// The keys that have been modified since they were measured.
-    modified: Vec<Vec<u8>>,
+    modified: Vec<(u32, Vec<u8>)>,
     /// True if the limit was exceeded when the current command started.
     is_exceeded: bool,
 }
@@ -37,20 +38,21 @@ pub(crate) struct MemoryLimit {
 impl MemoryLimit {
     /// Records a modified key. If no command ever checks the limit, as on a replica, the sizes are
     /// eventually dropped instead, so that the list stays bounded.
-    pub(crate) fn note(&mut self, key: &[u8]) {
+    pub(crate) fn note(&mut self, database: u32, key: &[u8]) {
         const BACKLOG: usize = 1_024;
         if self.modified.len() > self.sizes.len() + BACKLOG {
             *self = MemoryLimit { is_exceeded: self.is_exceeded, ..MemoryLimit::default() };
         }
         if !self.sizes.is_empty() {
-            self.modified.push(key.to_vec());
+            self.modified.push((database, key.to_vec()));
         }
     }
 
     /// Brings the sizes up to date.
     fn measure(&mut self, keys: &Keyspace) {
         for key in std::mem::take(&mut self.modified) {
-            let size = keys.get(&key).map(|entry| allocated_bytes(&key, entry));
+            let entry = keys.database(key.0).and_then(|keys| keys.get(&key.1));
+            let size = entry.map(|entry| allocated_bytes(&key.1, entry));
             let before = match size {
                 Some(size) => self.sizes.insert(key, size),
                 None => self.sizes.remove(&key),
@@ -58,10 +60,10 @@ impl MemoryLimit {
             self.total = self.total + size.unwrap_or(0) - before.unwrap_or(0);
         }
         // Bulk changes, such as a flush or the loss of a slot, do not report each key.
-        if self.sizes.len() != keys.len() {
+        if self.sizes.len() != keys.total_len() {
             self.sizes.clear();
-            for (key, entry) in keys.unordered() {
-                self.sizes.insert(key.to_vec(), allocated_bytes(key, entry));
+            for (database, key, entry) in keys.entries_from(0) {
+                self.sizes.insert((database, key.to_vec()), allocated_bytes(key, entry));
             }
             self.total = self.sizes.values().sum();
         }
@@ -71,7 +73,8 @@ impl MemoryLimit {
 impl Node {
     /// Returns the estimated size of all keys, in bytes. This takes linear time.
     pub(crate) fn dataset_memory(&self) -> u64 {
-        self.keys.unordered().map(|(key, entry)| allocated_bytes(key, entry)).sum()
+        let entries = self.keys.databases().flat_map(|(_, keys)| keys.unordered());
+        entries.map(|(key, entry)| allocated_bytes(key, entry)).sum()
     }
 
     /// Returns `used_memory`. This takes linear time.

@@ -109,6 +109,8 @@ pub(crate) struct PendingMigrate {
     client: LinkId,
     /// The payload to resend if the first connection fails before any key is acknowledged.
     retry: Option<MigratePayload>,
+    /// The database that the keys are in.
+    database: u32,
     /// The keys that were sent, in order.
     keys: Vec<Vec<u8>>,
     /// The number of replies (AUTH, SELECT) that precede the per-key replies.
@@ -203,6 +205,7 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Migrating(Box::new(PendingMigrate {
         client: call.client,
         retry: Some(sending),
+        database: call.node.keys.selected(),
         keys: present,
         preamble,
         copy: options.copy,
@@ -240,7 +243,8 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         node.clients.pending_migrate = Some(awaited);
         return;
     }
-    let PendingMigrate { client, keys, preamble, copy, execution, .. } = *awaited;
+    let PendingMigrate { client, database, keys, preamble, copy, execution, .. } = *awaited;
+    node.select_database(database);
     let release = node.config.version.release();
     let settled = apply_restore_replies(node, ctx, &keys, preamble, copy, &replies);
     let reply = match (settled, error.map(|error| failure(error, release))) {
@@ -256,6 +260,7 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         Some(execution) => transaction::resume(node, client, execution, reply, ctx),
         None => CommandOutcome::Reply(reply),
     };
+    node.select_database(0);
     conclude(node, client, outcome, false, ctx);
     wait::process_pending(node, client, ctx);
 }

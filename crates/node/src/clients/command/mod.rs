@@ -14,6 +14,7 @@ pub(crate) mod client_list;
 mod cluster;
 mod config;
 mod connection;
+mod databases;
 mod db;
 mod debug;
 mod diagnostics;
@@ -117,6 +118,7 @@ pub fn client_disconnected(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
 fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
     let start = ctx.out.effects.len();
     let outcome = dispatch(node, client, args, ctx);
+    node.select_database(0);
     let asking = args[0].eq_ignore_ascii_case(b"asking");
     outcome::conclude(node, client, outcome, asking, ctx);
     if node.config.keyspace_events != EventClass::default() {
@@ -158,6 +160,8 @@ fn dispatch(
         let subcommand = lists_subcommand.then(|| spec.subcommand(args, release)).flatten();
         state.registration.last_command = subcommand.unwrap_or(spec.name);
         flags = state.flags();
+        let database = state.database;
+        node.select_database(database);
     }
     let slot = match check(node, client, flags, spec, args, ctx) {
         Ok(slot) => slot,
@@ -307,6 +311,7 @@ fn call(
     if script::is_script_command(spec) {
         monitor::feed(node, source, spec, args, ctx);
     }
+    let database = node.keys.selected();
     let outer = node.clients.tracked.writer.replace(client);
     let mut call =
         CommandCall { node, ctx, client, args, spec, slot, in_exec, rewritten: Vec::new() };
@@ -333,7 +338,9 @@ fn call(
     if node.clients.tracked.is_used() && spec.flags.any(CommandFlags::READONLY) {
         node.clients.note_reads(client, spec.key_positions(args).map(|at| &args[at]));
     }
-    if !script::is_script_command(spec) {
+    if script::is_script_command(spec) {
+        node.select_database(database);
+    } else {
         monitor::feed(node, source, spec, args, ctx);
     }
     // EXEC and scripts propagate each of their commands individually.

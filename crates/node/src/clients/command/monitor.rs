@@ -49,7 +49,9 @@ fn feed_all(node: &Node, source: MonitorSource, spec: &Spec, args: &[Vec<u8>], c
         MonitorSource::Client(link) => client_address(node, link),
         MonitorSource::Script => "lua".to_owned(),
     };
-    let mut line = format!("{}.{:06} [0 {source}]", micros / 1_000_000, micros % 1_000_000);
+    let database = node.keys.selected();
+    let mut line =
+        format!("{}.{:06} [{database} {source}]", micros / 1_000_000, micros % 1_000_000);
     for (at, word) in args.iter().enumerate() {
         line.push(' ');
         match at > 0 && spec.name == "auth" {

@@ -83,6 +83,7 @@ impl Node {
         spec: &'static Spec,
         write: &Write,
     ) {
+        let selected = self.select_database(write.database());
         let mut call = CommandCall {
             node: self,
             ctx,
@@ -105,6 +106,7 @@ impl Node {
                 return self.die_of_memory_budget(ctx, write.wire_bytes());
             }
         }
+        self.select_database(selected);
         // The write may unblock clients that are reading from this replica.
         blocking::serve(self, ctx);
     }

@@ -1,9 +1,7 @@
-//! Commands that are rejected in cluster mode: REPLICAOF, FAILOVER, MOVE and SWAPDB (§11.15).
-//!
-//! Only database 0 is modelled, so the other databases are always empty.
+//! Commands that are rejected in cluster mode: REPLICAOF and FAILOVER (§11.15).
 
 use crate::clients::command::client_list::own_line;
-use crate::clients::command::error::{self, CommandResult, integer, text};
+use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::{CommandCall, CommandError};
 use sim_store::id::Endpoint;
 use sim_store::resp3::Reply;
@@ -61,40 +59,6 @@ pub(super) fn failover(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Err(CommandError::not_modelled(call.spec.name))
 }
 
-/// Implements `MOVE key database`.
-pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if call.node.in_cluster_mode() {
-        return Err(CommandError::fixed("ERR MOVE is not allowed in cluster mode"));
-    }
-    if error::is_first_database(error::database(call.arg(2))?)? {
-        return Err(CommandError::SAME_OBJECT);
-    }
-    let key = call.arg(1);
-    match call.db().exists(key) {
-        true => Err(CommandError::OTHER_DATABASE),
-        false => Ok(Reply::Int(0)),
-    }
-}
-
-/// Implements `SWAPDB database database`.
-pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if call.node.in_cluster_mode() {
-        return Err(CommandError::fixed("ERR SWAPDB is not allowed in cluster mode"));
-    }
-    let number = |at, which| {
-        error::database(call.arg(at))
-            .map_err(|_| CommandError::err(format_args!("invalid {which} DB index")))
-    };
-    let (one, other) = (number(1, "first")?, number(2, "second")?);
-    match (error::is_first_database(one)?, error::is_first_database(other)?) {
-        // This would move keys out of database 0.
-        (first, second) if first != second && !call.node.keys.is_empty() => {
-            Err(CommandError::OTHER_DATABASE)
-        }
-        _ => Ok(Reply::ok()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use crate::config::{Config, Mode};
@@ -102,23 +66,9 @@ mod tests {
     use crate::process::Disk;
     use sim_store::resp::Reply;
 
-    const ELSEWHERE: &str = "ERR databases other than 0 are not modelled here";
-
     fn standalone(count: usize) -> Lab {
         let config = Config { mode: Mode::Standalone, ..Config::default() };
         Lab::start(count, |_| Disk::default(), config)
-    }
-
-    #[test]
-    fn keys_cannot_leave_database_0() {
-        let mut lab = standalone(1);
-        lab.ask(0, "SET a 1");
-        for words in ["SELECT 1", "MOVE a 1", "SWAPDB 0 1", "SWAPDB 2 0", "COPY a b DB 15"] {
-            assert_eq!(lab.ask(0, words), Reply::Error(ELSEWHERE.to_owned()), "{words}");
-        }
-        assert_eq!(lab.ask(0, "GET a"), Reply::bulk("1"));
-        lab.ask(0, "FLUSHALL");
-        assert_eq!(lab.ask(0, "SWAPDB 0 1"), Reply::ok(), "both databases are empty");
     }
 
     #[test]

@@ -14,7 +14,7 @@ use crate::clients::command::spec::KeySearch::{
 use crate::clients::command::spec::bits::*;
 use crate::clients::command::spec::{Spec, V6_2, command, modelled, name_only, not_modelled};
 use crate::clients::command::{
-    acl, cluster, config, connection, debug, diagnostics, flush, function, migrate, module,
+    acl, cluster, config, connection, databases, debug, diagnostics, flush, function, migrate, module,
     monitor, publish, replicate, script, server, shard_channels, shutdown, slowlog, standalone,
     transaction, wait,
 };
@@ -271,7 +271,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("expiretime", V7_0, 2, READONLY | FAST, [1, 1, 1], &["keyspace"], Data(|db| key::ttl(db, TimeUnit::EXAT))),
     command("keys", V6_2, 2, READONLY | SORT_FOR_SCRIPT, [0, 0, 0], &["keyspace", "dangerous"], Data(key::keys)),
     command("migrate", V6_2, -6, WRITE | RANDOM | MOVABLEKEYS, [0, 0, 0], &["keyspace", "dangerous"], Control(migrate::migrate)).with_keys(Migrate),
-    command("move", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Answer(standalone::move_key)),
+    command("move", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Answer(databases::move_key)),
     command("object", V6_2, -2, READONLY | RANDOM | LISTS_SUBCOMMAND, [2, 2, 1], &["keyspace"], Data(key::object))
         .with_subcommands(&[
             modelled(V6_2, &["object|encoding", "object|freq", "object|help", "object|idletime", "object|refcount"]),
@@ -313,7 +313,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("hello", V6_2, -1, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | QUERY, [0, 0, 0], &["connection"], Answer(connection::hello)),
     command("ping", V6_2, -1, STALE | FAST | QUERY, [0, 0, 0], &["connection"], Answer(connection::ping)),
     command("reset", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["connection"], Control(connection::reset)),
-    command("select", V6_2, 2, LOADING | STALE | FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(connection::select)),
+    command("select", V6_2, 2, LOADING | STALE | FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(databases::select)),
 
     // Transactions
     command("discard", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Answer(transaction::discard_command)),
@@ -449,7 +449,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("slowlog", V6_2, -2, ADMIN | RANDOM | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(slowlog::slowlog))
         .with_queries(&["get", "help", "len"])
         .with_subcommands(&[modelled(V6_2, &["slowlog|get", "slowlog|help", "slowlog|len", "slowlog|reset"])]),
-    command("swapdb", V6_2, 3, WRITE | FAST, [0, 0, 0], &["keyspace", "dangerous"], Answer(standalone::swapdb)),
+    command("swapdb", V6_2, 3, WRITE | FAST, [0, 0, 0], &["keyspace", "dangerous"], Answer(databases::swapdb)),
     command("sync", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Control(replicate::sync)),
     command("time", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &[], Answer(server::time)),
     command("wait", V6_2, 3, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait::wait)),

@@ -182,9 +182,14 @@ pub(crate) fn unwatch(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Returns true if a key has expired since the client started to watch it.
 fn has_expired_watch(call: &mut CommandCall<'_, '_>) -> bool {
     let state = state(call.node, call.client, call.ctx);
-    let is_live = |key: &&Vec<u8>| !state.watched_expired.contains(key);
-    let keys: Vec<Vec<u8>> = state.watched.iter().filter(is_live).cloned().collect();
-    keys.iter().any(|key| call.node.expire_if_needed(call.ctx, key))
+    let watched = state.watched.iter().cloned().zip(state.watched_in.iter().copied());
+    let live: Vec<_> = watched.filter(|(key, _)| !state.watched_expired.contains(key)).collect();
+    live.iter().any(|(key, database)| {
+        let selected = call.node.select_database(*database);
+        let has_expired = call.node.expire_if_needed(call.ctx, key);
+        call.node.select_database(selected);
+        has_expired
+    })
 }
 
 pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
@@ -216,6 +221,8 @@ fn run(
 ) -> CommandOutcome {
     propagate::begin(node);
     while let Some(args) = execution.remaining.pop_front() {
+        let database = node.clients.get(client).map_or(0, |state| state.database);
+        node.select_database(database);
         // The lookup already succeeded when the command was queued.
         let Some(spec) = lookup::find(&args[0]) else { continue };
         if let Err(error) = acl::check_in_exec(node, client, spec, &args, ctx) {

@@ -268,20 +268,22 @@ fn cluster(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     lines!(out, "cluster_enabled": u8::from(node.in_cluster_mode()))
 }
 
-fn keyspace(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
-    let keys = &node.keys;
-    if keys.is_empty() {
-        return Ok(());
+fn keyspace(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
+    for (number, keys) in node.keys.databases().filter(|(_, keys)| !keys.is_empty()) {
+        let mean = match number {
+            0 => node.server.storage.mean_ttl,
+            _ => keys.mean_deadline().map_or(0, |mean| (mean - ctx.now.millis()).0.max(0)),
+        };
+        write!(out, "db{number}:keys={},expires={},avg_ttl={mean}", keys.len(), keys.expiring())?;
+        if SHOWS_SUBEXPIRY.is_in(node.config.version.release()) {
+            write!(out, ",subexpiry={}", keys.hashes_with_deadlines())?;
+        }
+        if SHOWS_VOLATILE_ITEMS.is_in(node.config.version.release()) {
+            write!(out, ",keys_with_volatile_items={}", keys.hashes_with_deadlines())?;
+        }
+        write!(out, "\r\n")?;
     }
-    let mean = node.server.storage.mean_ttl;
-    write!(out, "db0:keys={},expires={},avg_ttl={mean}", keys.len(), keys.expiring())?;
-    if SHOWS_SUBEXPIRY.is_in(node.config.version.release()) {
-        write!(out, ",subexpiry={}", keys.hashes_with_deadlines())?;
-    }
-    if SHOWS_VOLATILE_ITEMS.is_in(node.config.version.release()) {
-        write!(out, ",keys_with_volatile_items={}", keys.hashes_with_deadlines())?;
-    }
-    write!(out, "\r\n")
+    Ok(())
 }
 
 #[cfg(test)]

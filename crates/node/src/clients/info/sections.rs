@@ -5,7 +5,7 @@ use std::fmt::{self, Write as _};
 use crate::Node;
 use crate::clients::info::lines;
 use crate::effect::Ctx;
-use sim_store::keys::keyspace::Value;
+use sim_store::keys::keyspace::{Keyspace, Value};
 use sim_store::rules::{ByRelease, Since};
 
 /// A module that is compiled into the server.
@@ -73,12 +73,16 @@ pub(super) fn engines(out: &mut String, _: &Node, _: &Ctx<'_>) -> fmt::Result {
 
 /// Writes the Keysizes section, a histogram of value sizes in power-of-two buckets.
 pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
+    node.keys.databases().try_for_each(|(number, keys)| key_sizes_of(out, number, keys))
+}
+
+fn key_sizes_of(out: &mut String, database: u32, keys: &Keyspace) -> fmt::Result {
     const KINDS: [&str; 5] =
         ["strings_sizes", "lists_items", "sets_items", "zsets_items", "hashes_items"];
     /// One bucket for each power of two below 2^63, plus one for empty strings.
     const BUCKETS: usize = 64;
     let mut counts = [[0_u64; BUCKETS]; KINDS.len()];
-    for (_, entry) in node.keys.unordered() {
+    for (_, entry) in keys.unordered() {
         let (kind, size) = match &entry.value {
             Value::String(bytes) => (0, bytes.len()),
             Value::List(list) => (1, list.len()),
@@ -93,7 +97,7 @@ pub(super) fn key_sizes(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Resu
         let used = counts.iter().enumerate().filter(|(_, count)| **count > 0);
         let texts: Vec<String> = used.map(|(at, count)| format!("{}={count}", lower(at))).collect();
         if !texts.is_empty() {
-            write!(out, "db0_distrib_{name}:{}\r\n", texts.join(","))?;
+            write!(out, "db{database}_distrib_{name}:{}\r\n", texts.join(","))?;
         }
     }
     Ok(())

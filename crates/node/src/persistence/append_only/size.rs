@@ -23,7 +23,7 @@ pub(crate) struct AofSize {
 impl AofSize {
     /// Estimates the size of an existing file from its keys, as if it had just been rewritten.
     pub(crate) fn found(dump: &Dump) -> AofSize {
-        let is_new = dump.keys.is_empty() && dump.keys.saved_at.is_none();
+        let is_new = dump.keys.total_len() == 0 && dump.keys.saved_at.is_none();
         let bytes = if is_new { 0 } else { dump.bytes_of_keys() };
         AofSize { current: bytes, base: bytes, offset: dump.keys.aof_offset, ..AofSize::default() }
     }

@@ -20,6 +20,12 @@ pub(super) struct Journal {
 }
 
 impl Journal {
+    /// Returns an empty journal for another database, which is active if this one is.
+    pub(super) fn sibling(&self) -> Journal {
+        let entries = self.entries.as_ref().map(|_| BTreeMap::new());
+        Journal { entries, touched: false, flushes: self.flushes }
+    }
+
     /// Returns true if the journal is active and has no entry for `key` yet.
     #[inline]
     pub(super) fn lacks(&mut self, key: &[u8]) -> bool {
@@ -44,11 +50,13 @@ impl Keyspace {
     pub fn begin_journal(&mut self) {
         self.journal =
             Journal { entries: Some(BTreeMap::new()), touched: false, flushes: self.flushes };
+        self.others.parked.iter_mut().for_each(|(_, keys)| keys.journal = self.journal.sibling());
     }
 
     /// Disables the journal and discards its entries.
     pub fn end_journal(&mut self) {
         self.journal = Journal::default();
+        self.others.parked.iter_mut().for_each(|(_, keys)| keys.end_journal());
     }
 
     /// Returns a copy without the journal, for saving or for sending to another process.
@@ -56,6 +64,7 @@ impl Keyspace {
     pub fn without_journal(&self) -> Keyspace {
         let mut keys = self.clone();
         keys.end_journal();
+        keys.select(0);
         keys
     }
 
@@ -68,19 +77,25 @@ impl Keyspace {
         self.journal.entries.as_ref().is_some_and(|noted| noted.contains_key(key))
     }
 
-    /// Returns true if the journal has recorded any change.
+    /// Returns true if the journal has recorded a change in any database.
     pub fn is_changed(&self) -> bool {
         self.journal.entries.as_ref().is_some_and(|noted| !noted.is_empty())
+            || self.others.parked.iter().any(|(_, keys)| keys.is_changed())
     }
 
     /// Returns true if any key was accessed for writing since the last call.
     pub fn take_touched(&mut self) -> bool {
-        std::mem::take(&mut self.journal.touched)
+        let others = self.others.parked.iter_mut().map(|(_, keys)| keys.take_touched());
+        others.fold(std::mem::take(&mut self.journal.touched), |any, touched| any | touched)
     }
 
     /// Undoes every change made since the journal was started.
     #[must_use]
     pub fn rolled_back(mut self) -> Keyspace {
+        self.select(0);
+        for (_, keys) in &mut self.others.parked {
+            *keys = std::mem::take(keys).rolled_back();
+        }
         if self.has_journal() {
             self.flushes = self.journal.flushes;
         }

@@ -4,6 +4,7 @@
 //! GETKEYSINSLOT in Redis 6.2. The simulator uses the same order for KEYS, whereas Redis returns
 //! those keys in hash table order.
 
+mod databases;
 mod journal;
 mod key;
 mod listing;
@@ -14,6 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::keys::footprint::{self, Footprint, MemoryTally};
+use crate::keys::keyspace::databases::OtherDatabases;
 use crate::keys::keyspace::journal::Journal;
 use crate::keys::keyspace::slot_keys::SlotKeys;
 use crate::keys::keyspace::slot_table::SlotKeyTable;
@@ -25,6 +27,7 @@ use crate::rules::version::Release;
 use crate::slot::{Slot, SlotSet};
 use crate::time::Millis;
 
+pub use crate::keys::keyspace::databases::CLUSTER_HAS_DATABASES;
 pub use crate::keys::keyspace::key::Key;
 pub use crate::keys::keyspace::listing::KeyCursor;
 pub use crate::keys::value::Value;
@@ -53,7 +56,8 @@ impl StoredValue {
     }
 }
 
-/// The keys of database 0, which is the only database in cluster mode.
+/// A dataset. Unless stated otherwise, its methods apply to the [selected](Keyspace::select)
+/// database.
 #[derive(Debug, Clone, Default)]
 pub struct Keyspace {
     table: SlotKeyTable,
@@ -64,6 +68,7 @@ pub struct Keyspace {
     field_deadlines: BTreeSet<(Millis, Vec<u8>)>,
     /// The sum of all key deadlines, for computing the average TTL.
     deadline_sum: i128,
+    others: OtherDatabases,
     /// The snapshot's save time, in Unix seconds.
     pub saved_at: Option<i64>,
     /// The format of the snapshot, or of the base of the append-only file. An append-only file that
@@ -91,8 +96,11 @@ impl PartialEq for Keyspace {
     fn eq(&self, other: &Keyspace) -> bool {
         (self.saved_at, self.position) == (other.saved_at, other.position)
             && self.libraries == other.libraries
-            && self.len == other.len
-            && self.unordered().eq(other.unordered())
+            && self.total_len() == other.total_len()
+            && self.databases().all(|(number, keys)| {
+                let theirs = other.database(number).into_iter().flat_map(Keyspace::unordered);
+                keys.unordered().eq(theirs)
+            })
     }
 }
 
@@ -197,6 +205,7 @@ impl Keyspace {
     #[must_use]
     pub fn loaded(&self) -> Keyspace {
         let mut keys = self.replayed();
+        keys.others.parked.iter_mut().for_each(|(_, other)| *other = other.loaded());
         let is_raw = |keys: &&mut Arc<SlotKeys>| keys.unordered().any(|(_, entry)| entry.raw);
         for keys in keys.table.occupied_mut().filter(is_raw) {
             Arc::make_mut(keys).values_mut().for_each(|entry| entry.raw = false);
@@ -208,21 +217,23 @@ impl Keyspace {
     /// encodings.
     #[must_use]
     pub fn replayed(&self) -> Keyspace {
-        Keyspace {
+        let mut keys = Keyspace {
             saved_at: None,
             format: None,
             is_multi_part: false,
             aof_offset: 0,
             position: None,
             ..self.clone()
-        }
+        };
+        keys.select(0);
+        keys
     }
 
     /// Returns a copy that contains only the keys in `slots`.
     #[must_use]
     pub fn only(&self, slots: &SlotSet) -> Keyspace {
         let mut copy = self.replayed();
-        let others = self.slots().filter(|slot| !slots.contains(*slot));
+        let others = self.occupied_slots().into_iter().filter(|slot| !slots.contains(*slot));
         others.for_each(|slot| {
             copy.delete_slot(slot);
         });
@@ -231,10 +242,12 @@ impl Keyspace {
 
     /// Loads `count` keys from a snapshot, starting at index `from`.
     pub fn load_part(&mut self, copy: &Keyspace, from: usize, count: usize) {
-        for (key, entry) in copy.iter_from(from).take(count) {
+        for (database, key, entry) in copy.entries_from(from).take(count) {
+            self.select(database);
             self.insert(key, entry.value.clone());
             self.set_expiry(key, entry.expires);
         }
+        self.select(0);
     }
 
     pub fn remove<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<StoredValue> {
@@ -269,14 +282,15 @@ impl Keyspace {
         before
     }
 
-    /// Deletes all keys but keeps the function libraries. Returns the number of keys deleted.
-    pub fn clear(&mut self) -> usize {
+    /// Deletes the keys of the selected database, and returns how many there were.
+    pub fn clear_selected(&mut self) -> usize {
         let before = self.len;
         let mut journal = std::mem::take(&mut self.journal);
         self.unordered().for_each(|(key, entry)| journal.record(key, Some(entry)));
-        let (copied_in, flushes) = (self.copied_in, self.flushes + 1);
+        let (copied_in, flushes) = (self.copied_in, self.flushes + u32::from(self.selected() == 0));
         let libraries = std::mem::take(&mut self.libraries);
-        *self = Keyspace { journal, copied_in, flushes, libraries, ..Keyspace::default() };
+        let others = std::mem::take(&mut self.others);
+        *self = Keyspace { others, journal, copied_in, flushes, libraries, ..Keyspace::default() };
         before
     }
 
@@ -352,9 +366,11 @@ impl Keyspace {
         self.table.slot(slot).map_or(0, SlotKeys::len)
     }
 
-    /// Deletes all keys in a slot and returns the number of keys deleted (§5.8.6).
+    /// Deletes a slot's keys from all databases, and returns how many there were (§5.8.6).
     pub fn delete_slot(&mut self, slot: Slot) -> usize {
-        let Some(keys) = self.table.take_slot(slot) else { return 0 };
+        let others = self.others.parked.iter_mut().map(|(_, keys)| keys.delete_slot(slot));
+        let deleted: usize = others.sum();
+        let Some(keys) = self.table.take_slot(slot) else { return deleted };
         self.len -= keys.len();
         for (key, entry) in keys.unordered() {
             self.journal.record(key, Some(entry));
@@ -362,7 +378,7 @@ impl Keyspace {
                 self.drop_deadline(deadline, key.to_vec());
             }
         }
-        keys.len()
+        deleted + keys.len()
     }
 }
 
@@ -375,6 +391,7 @@ impl Footprint for Keyspace {
         tally.all(self.deadlines.iter().chain(&self.field_deadlines).map(|(_, key)| key));
         tally.all(self.libraries.0.values().map(|library| &library.code));
         self.journal.tally(tally);
+        self.others.parked.iter().for_each(|(_, keys)| keys.tally(tally));
     }
 }
 

@@ -38,20 +38,22 @@ pub fn file(keys: &Keyspace) -> Vec<u8> {
     }
     aux("aof-preamble", "0");
     write_libraries(keys.libraries.0.values().map(|library| &*library.code), &mut out);
-    if !keys.is_empty() {
-        out.extend([opcode::DATABASE, 0, opcode::SIZES]);
+    for (number, keys) in keys.databases().filter(|(_, keys)| !keys.is_empty()) {
+        out.push(opcode::DATABASE);
+        length(&mut out, number as usize);
+        out.push(opcode::SIZES);
         length(&mut out, keys.len());
         length(&mut out, keys.expiring());
-    }
-    for (key, entry) in keys.iter() {
-        if let Some(deadline) = entry.expires {
-            out.push(opcode::EXPIRY);
-            out.extend(deadline.0.to_le_bytes());
+        for (key, entry) in keys.iter() {
+            if let Some(deadline) = entry.expires {
+                out.push(opcode::EXPIRY);
+                out.extend(deadline.0.to_le_bytes());
+            }
+            let value = value_in(&entry.value, format);
+            out.push(value[0]);
+            string(&mut out, key);
+            out.extend_from_slice(&value[1..]);
         }
-        let value = value_in(&entry.value, format);
-        out.push(value[0]);
-        string(&mut out, key);
-        out.extend_from_slice(&value[1..]);
     }
     out.push(opcode::END);
     let checksum = CHECKSUM.checksum(&out);

@@ -67,7 +67,9 @@ impl RdbFormat {
 
     /// Returns true if a value has a type that was added after Redis and Valkey diverged.
     fn needs_unshared_type(self, keys: &Keyspace) -> bool {
-        keys.unordered().any(|(_, entry)| write::kind_of(&entry.value, self) > kind::LAST_SHARED)
+        keys.databases()
+            .flat_map(|(_, keys)| keys.unordered())
+            .any(|(_, entry)| write::kind_of(&entry.value, self) > kind::LAST_SHARED)
     }
 
     /// Returns the first nine bytes of a file.

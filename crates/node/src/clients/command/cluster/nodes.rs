@@ -121,7 +121,7 @@ pub(super) fn replicate(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::fixed("ERR I can only replicate a master, not a replica."));
     }
     let slots = bus.table.peer(bus.myself).slot_count;
-    if bus.is_master() && (slots != 0 || !call.node.keys.is_empty()) {
+    if bus.is_master() && (slots != 0 || call.node.keys.total_len() > 0) {
         return Err(CommandError::fixed(
             "ERR To set a master the node must be empty and without assigned slots.",
         ));
@@ -209,7 +209,7 @@ pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> CommandResult {
         3 if !call.is(2, "soft") => return Err(CommandError::SYNTAX),
         _ => false,
     };
-    if call.node.bus.is_master() && !call.node.keys.is_empty() {
+    if call.node.bus.is_master() && call.node.keys.total_len() > 0 {
         return Err(CommandError::fixed(
             "ERR CLUSTER RESET can't be called with master nodes containing keys",
         ));

@@ -110,7 +110,7 @@ fn metrics(call: &CommandCall<'_, '_>) -> Vec<&'static str> {
 fn value(call: &CommandCall<'_, '_>, slot: Slot, metric: &str) -> u64 {
     let traffic = call.node.clients.slot_traffic.get(&slot).copied().unwrap_or_default();
     match metric {
-        "key-count" => call.node.keys.count_in_slot(slot) as u64,
+        "key-count" => call.node.keys.total_in_slot(slot) as u64,
         "memory-bytes" => memory_of_slot(call, slot),
         "cpu-usec" => traffic.micros,
         "network-bytes-in" => traffic.input,

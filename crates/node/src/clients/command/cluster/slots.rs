@@ -24,7 +24,7 @@ pub(super) fn parse(argument: &[u8]) -> Result<Slot, CommandError> {
 
 /// Implements `CLUSTER FLUSHSLOTS` (§9.7).
 pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if !call.node.keys.is_empty() {
+    if call.node.keys.total_len() > 0 {
         return Err(CommandError::fixed("ERR DB must be empty to perform CLUSTER FLUSHSLOTS."));
     }
     call.node.bus.flush_slots();
@@ -41,11 +41,19 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !call.node.bus.is_master() && call.node.config.replica_read_only {
         return Err(CommandError::fixed("READONLY You can't write against a read only replica."));
     }
-    let keys: Vec<Vec<u8>> = call.node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
-    for key in keys {
-        call.db().delete(&key);
-        call.db().propagate_instead([b"DEL".as_slice(), &key]);
+    let selected = call.node.keys.selected();
+    for number in call.node.keys.databases().map(|(number, _)| number).collect::<Vec<_>>() {
+        call.node.select_database(number);
+        let keys: Vec<Vec<u8>> = call.node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
+        for key in keys {
+            call.db().delete(&key);
+            match number == selected {
+                true => call.db().propagate_instead([b"DEL".as_slice(), &key]),
+                false => call.node.propagate(call.ctx, vec![b"DEL".to_vec(), key]),
+            }
+        }
     }
+    call.node.select_database(selected);
     Ok(Reply::ok())
 }
 

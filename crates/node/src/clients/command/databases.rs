@@ -1,0 +1,118 @@
+//! SELECT, MOVE and SWAPDB, and the selection of a database for the duration of a command.
+
+use crate::Node;
+use crate::clients::command::error::{self, CommandResult};
+use crate::clients::command::{CommandCall, CommandError};
+use sim_store::commands::EventClass;
+use sim_store::resp3::Reply;
+
+impl Node {
+    /// Selects the database that keys refer to, and returns the number of the previous one. The
+    /// caller has to restore the selection before the node returns to its event loop.
+    #[inline]
+    pub(crate) fn select_database(&mut self, number: u32) -> u32 {
+        self.clients.selected_database = number;
+        self.keys.select(number)
+    }
+
+    /// Calls `action` once for each database in use, with that database selected.
+    pub(crate) fn in_each_database(&mut self, action: &mut dyn FnMut(&mut Node)) {
+        if !self.keys.uses_databases() {
+            return action(self);
+        }
+        let selected = self.keys.selected();
+        for number in self.keys.databases().map(|(number, _)| number).collect::<Vec<_>>() {
+            self.select_database(number);
+            action(self);
+        }
+        self.select_database(selected);
+    }
+
+    /// Returns a database index, or an error if this node has no such database.
+    pub(crate) fn check_database(&self, number: i32) -> Result<u32, CommandError> {
+        let number = u32::try_from(number).ok();
+        let exists = |number: &u32| *number == 0 || *number < self.config.databases();
+        number.filter(exists).ok_or(CommandError::NO_SUCH_DATABASE)
+    }
+}
+
+/// Implements SELECT. Before Valkey 9.0, cluster mode only allows database 0 (§11.15).
+pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let number = error::database(call.arg(1))?;
+    if number != 0 && call.node.config.forbids_select() {
+        return Err(CommandError::fixed("ERR SELECT is not allowed in cluster mode"));
+    }
+    let number = call.node.check_database(number)?;
+    call.node.select_database(number);
+    // A script's selection ends with the script.
+    if !call.node.clients.scripts.is_running
+        && let Some(client) = call.node.clients.get_mut(call.client)
+    {
+        client.database = number;
+    }
+    Ok(Reply::ok())
+}
+
+/// Implements `MOVE key database`.
+pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.node.config.forbids_select() {
+        return Err(CommandError::fixed("ERR MOVE is not allowed in cluster mode"));
+    }
+    let target = call.node.check_database(error::database(call.arg(2))?)?;
+    let (key, source) = (call.arg(1), call.node.keys.selected());
+    if source == target {
+        return Err(CommandError::SAME_OBJECT);
+    }
+    if !call.db().exists(key) {
+        return Ok(Reply::Int(0));
+    }
+    call.node.select_database(target);
+    let is_taken = call.db().exists(key);
+    call.node.select_database(source);
+    if is_taken {
+        return Ok(Reply::Int(0));
+    }
+    let Some(entry) = call.node.keys.remove(key) else { return Ok(Reply::Int(0)) };
+    call.node.clients.touch(key);
+    call.node.select_database(target);
+    call.db().recreate(key.into(), entry, &[]);
+    for (database, event) in [(source, "move_from"), (target, "move_to")] {
+        call.node.select_database(database);
+        call.node.notify(call.ctx, EventClass::GENERIC, event, key);
+    }
+    call.node.select_database(source);
+    Ok(Reply::Int(1))
+}
+
+/// Implements `SWAPDB database database`.
+pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.node.in_cluster_mode() {
+        return Err(CommandError::fixed("ERR SWAPDB is not allowed in cluster mode"));
+    }
+    let number = |at, which| {
+        error::database(call.arg(at))
+            .map_err(|_| CommandError::err(format_args!("invalid {which} DB index")))
+    };
+    let (one, other) = (number(1, "first")?, number(2, "second")?);
+    let (one, other) = (call.node.check_database(one)?, call.node.check_database(other)?);
+    call.add_dirty(1);
+    if one == other {
+        return Ok(Reply::ok());
+    }
+    // A watched key counts as modified if it exists before or after the swap.
+    let node = &mut *call.node;
+    let touch_both = |node: &mut Node| {
+        for number in [one, other] {
+            let selected = node.select_database(number);
+            node.touch_watched_keys_of_selected();
+            node.select_database(selected);
+        }
+    };
+    touch_both(node);
+    node.keys.swap_databases(one, other);
+    touch_both(node);
+    node.clients.signal_all_ready();
+    node.clients.memory_limit = None;
+    call.ctx.out.memory.note_bulk_change();
+    Ok(Reply::ok())
+}
