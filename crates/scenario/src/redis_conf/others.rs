@@ -41,8 +41,10 @@ pub(super) const CREDENTIALS: [&str; 5] =
     ["masterauth", "masteruser", "primaryauth", "primaryuser", "requirepass"];
 
 /// Values of supported directives that are only valid in later versions.
-const LATER_VALUES: [(&str, &str); 3] = [
+const LATER_VALUES: [(&str, &str); 5] = [
     ("loglevel", "nothing"),
+    ("maxmemory-policy", "allkeys-lrm"),
+    ("maxmemory-policy", "volatile-lrm"),
     ("repl-diskless-load", "flush-before-load"),
     ("repl-diskless-load", "flushdb"),
 ];

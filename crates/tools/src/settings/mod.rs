@@ -47,8 +47,13 @@ pub fn convert(text: &str) -> Result<Option<Converted>, SettingsError> {
 }
 
 /// Directives that describe one node rather than the cluster.
-const PER_NODE: [&str; 4] =
-    ["port", "cluster-enabled", "cluster-replica-no-failover", "cluster-slave-no-failover"];
+const PER_NODE: [&str; 5] = [
+    "availability-zone",
+    "port",
+    "cluster-enabled",
+    "cluster-replica-no-failover",
+    "cluster-slave-no-failover",
+];
 
 /// Returns the modelled directives in `config` that differ from the defaults of its version.
 #[must_use]
