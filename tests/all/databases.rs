@@ -64,19 +64,16 @@ fn replicas_get_every_database_from_the_stream_and_from_a_snapshot() {
     ask(&mut master, "SET {06S} short PX 10");
     step(&mut served, "wait 2s");
     assert_eq!(contents(replica), ["0=0", "4=3"]);
-    step(&mut served, &format!("kill {replica}"));
-    for text in [&format!("start {replica}"), "wait 10s"] {
-        step(&mut served, text);
-    }
+    let other = first + 4;
+    step(&mut served, &format!("send on {other} cluster replicate {{{first}.id}}"));
+    step(&mut served, "wait 10s");
     assert!(ask(&mut master, "INFO stats").text().unwrap().contains("sync_full:2"));
-    assert_eq!(contents(replica), ["0=0", "4=3"]);
+    assert_eq!(contents(other), ["0=0", "4=3"]);
 }
 
 #[test]
 fn every_database_is_loaded_after_a_restart() {
-    for (setting, stop) in
-        [("config.appendonly=no", "stop"), ("config.appendonly=yes", "kill")]
-    {
+    for (setting, stop) in [("config.appendonly=no", "stop"), ("config.appendonly=yes", "kill")] {
         let mut served = cluster(&[setting]);
         let master = served.port;
         for text in [&format!("{stop} {master}"), "wait 1s", &format!("start {master}"), "wait 4s"]
