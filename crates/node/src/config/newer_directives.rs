@@ -6,8 +6,8 @@ use crate::config::setting::SettingKind;
 use crate::config::support::Support::{self, Irrelevant, Modelled};
 use crate::config::support::{
     ANNOUNCEMENTS, AOF_TAIL, BUFFERS, BUS_PORT, BUS_PROTECTION, CLIENT_EVICTION, COLLATION,
-    CONFIG_SAVES, EXPIRY, HEARTBEATS, HISTORIES, IDENTITY, LOADING, LUA_API,
-    MIGRATION_LIMITS, REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
+    CONFIG_SAVES, EXPIRY, HEARTBEATS, HISTORIES, IDENTITY, LOADING, LUA_API, MIGRATION_LIMITS,
+    REPLICA_ERRORS, SYNC_CHANNELS, TCP_OPTIONS,
 };
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;

@@ -179,7 +179,8 @@ fn criterion<'a>(
         "flags" => ClientCriterion::Flags(letters(b"ABEIMNOPRSTUbcdeirtux")?),
         "capa" => ClientCriterion::Capabilities(letters(b"r")?),
         "db" => {
-            let (option, last) = (option.to_uppercase(), i64::from(call.node.config.databases()) - 1);
+            let (option, last) =
+                (option.to_uppercase(), i64::from(call.node.config.databases()) - 1);
             match number(&option)? {
                 database if (0..=last).contains(&database) => ClientCriterion::Database(database),
                 _ => {

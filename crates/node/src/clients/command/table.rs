@@ -14,9 +14,9 @@ use crate::clients::command::spec::KeySearch::{
 use crate::clients::command::spec::bits::*;
 use crate::clients::command::spec::{Spec, V6_2, command, modelled, name_only, not_modelled};
 use crate::clients::command::{
-    acl, cluster, config, connection, databases, debug, diagnostics, flush, function, migrate, module,
-    monitor, publish, replicate, script, server, shard_channels, shutdown, slowlog, standalone,
-    transaction, wait,
+    acl, cluster, config, connection, databases, debug, diagnostics, flush, function, migrate,
+    module, monitor, publish, replicate, script, server, shard_channels, shutdown, slowlog,
+    standalone, transaction, wait,
 };
 use sim_store::commands::Direction::{Forward, Reverse};
 use sim_store::commands::geo::GeoForm;

@@ -272,6 +272,8 @@ fn keyspace(out: &mut String, node: &Node, ctx: &Ctx<'_>) -> fmt::Result {
     for (number, keys) in node.keys.databases().filter(|(_, keys)| !keys.is_empty()) {
         let mean = match number {
             0 => node.server.storage.mean_ttl,
+            // Only the expiry cycle of a master updates the average.
+            _ if !node.is_master() => 0,
             _ => keys.mean_deadline().map_or(0, |mean| (mean - ctx.now.millis()).0.max(0)),
         };
         write!(out, "db{number}:keys={},expires={},avg_ttl={mean}", keys.len(), keys.expiring())?;
