@@ -89,7 +89,11 @@ impl LiveCluster<'_> {
             }
             ControlCommand::Node(node) => text(self.session.address(self.node(&node)?).to_string()),
             ControlCommand::Log(node) => {
-                let node = self.session.plan().name(self.node(&node)?);
+                let node = self.node(&node)?;
+                if let Some(log) = self.session.log_file(node) {
+                    return Ok(Some(text(log)));
+                }
+                let node = self.session.plan().name(node);
                 let plan = self.replay_plan(Some(&format!("cat {node}/redis.log")))?;
                 return self.replay(token, plan, |plan| Ok(analysis::log(plan)));
             }

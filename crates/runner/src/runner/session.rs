@@ -3,16 +3,22 @@
 //! The caller advances time between steps, and external clients can connect. A session can be
 //! exported as a scenario that replays it exactly.
 
+mod action_log;
+mod log_files;
 mod network;
 mod references;
 mod step;
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::rc::Rc;
 
 pub use step::{DEFAULT_WAIT, FinishedStep, ParsedStep, RunningStep};
 
 use crate::runner::record::{Silence, Sink};
+use crate::runner::session::action_log::ActionLog;
+use crate::runner::session::log_files::LogFiles;
 use crate::runner::{Halt, Options, Runner, Suspended};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
@@ -22,7 +28,7 @@ use sim_engine::world::{ClientEvent, ProcessStatus};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
-use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder, recording};
+use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
 use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
 use sim_scenario::template::BoundValue;
 use sim_store::id::NodeId;
@@ -32,8 +38,6 @@ use sim_store::time::{Span, Time};
 const MAX_DURATION: Span = Span::secs(8_760 * 3_600);
 /// The time limit of a scenario that does not set one.
 const DEFAULT_LIMIT: Span = Span::secs(3_600);
-/// The maximum size of the recording of external clients. A larger recording is discarded.
-const RECORDED_BYTES_MAX: usize = 64 << 20;
 
 /// Loads a scenario from its text, including the files that it references.
 type Load<'a> = &'a dyn Fn(&str) -> Result<Plan, Box<Rejected>>;
@@ -59,8 +63,9 @@ pub struct LiveSession<'a> {
     done: Vec<DoneStep>,
     /// The number of the next step, which seeds its random choices.
     number: u64,
-    /// The recorded actions of external clients. `None` once the recording has grown too large.
-    recording: Option<String>,
+    /// The recorded actions of external clients.
+    recording: ActionLog,
+    log_files: Rc<RefCell<LogFiles>>,
     /// A copy of the script's variables, which remains available while a step owns the run.
     names: BTreeMap<String, BoundValue>,
     next_client: u32,
@@ -142,6 +147,8 @@ impl<'a> LiveSession<'a> {
         let options = Options { without_logs: true, ..Options::default() };
         let mut silence = Silence;
         let mut runner = Runner::new(&plan, &options, &mut silence);
+        let log_files = Rc::new(RefCell::new(LogFiles::default()));
+        runner.stage.world.observe(Box::new(Rc::clone(&log_files)));
         let outcome = runner.start_and_run_script().and_then(|()| {
             runner.script.horizon = Time::ZERO + MAX_DURATION;
             match plan.recording.last() {
@@ -177,7 +184,8 @@ impl<'a> LiveSession<'a> {
             is_cut_short: false,
             done: Vec::new(),
             number,
-            recording: Some(String::new()),
+            recording: ActionLog::default(),
+            log_files,
             names,
             next_client,
             acted: None,
@@ -338,14 +346,7 @@ impl<'a> LiveSession<'a> {
 
     fn act_from_outside(&mut self, act: ExternalAction) {
         let at = if self.is_in_step() { self.now() + Span(1) } else { self.now() };
-        if let Some(recording) = &mut self.recording {
-            let has_room = recording.len() + act.bytes() <= RECORDED_BYTES_MAX;
-            if has_room {
-                recording::write_line(at, &act, recording);
-            } else {
-                self.recording = None;
-            }
-        }
+        self.recording.push(at, &act);
         match &mut self.run {
             // No event budget is set, so this cannot fail.
             Some(run) => drop(run.stage.apply_external(act)),
@@ -448,7 +449,7 @@ impl<'a> LiveSession<'a> {
         }
         if with_clients {
             let before = self.base.recording.as_ref().map_or("", |text| text.value.as_str());
-            let recording = format!("{before}{}", self.recording.as_ref()?);
+            let recording = format!("{before}{}", self.recording.text()?);
             file.recording = (!recording.is_empty()).then(|| Located::new(recording));
         }
         Some(file)

@@ -1,0 +1,45 @@
+//! Keeps the log files of a session's nodes, so that reading one needs no replay.
+
+use crate::runner::record::LogLine;
+use crate::runner::session::LiveSession;
+use sim_engine::network::NodeNo;
+use sim_engine::world::{Observer, Record, RecordPayload, Wants};
+use sim_store::id::Ids;
+use sim_store::text::log::Level;
+
+/// The maximum total size of the kept logs. With `loglevel debug`, nodes log megabytes per minute.
+const LOG_BYTES_MAX: usize = 8 << 20;
+
+/// The text of each node's log. All of it is dropped once it exceeds [`LOG_BYTES_MAX`].
+#[derive(Debug, Default)]
+pub(super) struct LogFiles {
+    texts: Vec<String>,
+    bytes: usize,
+}
+
+impl Observer for LogFiles {
+    fn wants(&self) -> Wants {
+        // Request every level; each node already filters by its own `loglevel`.
+        Wants { log: Some(Level::Debug), ..Wants::default() }
+    }
+
+    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        let RecordPayload::Log { node, pid, wall, level, role, text } = record.what else { return };
+        if self.bytes > LOG_BYTES_MAX {
+            return self.texts.clear();
+        }
+        let line = format!("{}\n", LogLine { node, pid, role, wall, level, text: text.to_owned() });
+        self.bytes += line.len();
+        self.texts.resize(self.texts.len().max(node.index() + 1), String::new());
+        self.texts[node.index()].push_str(&line);
+    }
+}
+
+impl LiveSession<'_> {
+    /// Returns a node's log file. Returns `None` if the node has not logged anything, or if the logs
+    /// have grown so large that only a [replay](LiveSession::replay_plan) can produce them.
+    #[must_use]
+    pub fn log_file(&self, node: NodeNo) -> Option<String> {
+        self.log_files.borrow().texts.get(node.index()).filter(|text| !text.is_empty()).cloned()
+    }
+}
