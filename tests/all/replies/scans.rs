@@ -7,10 +7,10 @@ use proptest::prelude::*;
 use super::*;
 
 /// A node that owns every slot.
-pub(super) struct ScannedNode(ReplyHarness);
+struct ScannedNode(ReplyHarness);
 
 impl ScannedNode {
-    pub(super) fn new(version: &str) -> ScannedNode {
+    fn new(version: &str) -> ScannedNode {
         let mut lab = ReplyHarness::new(Mode::Cluster, Version::named(version).unwrap(), true);
         let slots = (0..16_384).map(|slot| slot.to_string());
         lab.send(client(1), args(["CLUSTER".into(), "ADDSLOTS".into()].into_iter().chain(slots)));
@@ -20,7 +20,7 @@ impl ScannedNode {
     }
 
     /// Returns the strings and integers of a command's reply.
-    pub(super) fn ask(&mut self, command: &str) -> Vec<String> {
+    fn ask(&mut self, command: &str) -> Vec<String> {
         self.0.send(client(1), split(command));
         let (mut lines, (_, reply)) = (Vec::new(), self.0.replies.pop().unwrap());
         render(&mut reply.unwrap().as_slice(), 0, &mut lines);
@@ -171,4 +171,32 @@ fn randomkey_finds_the_one_key_that_has_not_expired() {
     node.ask("SET live v");
     node.0.now = node.0.now + Span::millis(6_000);
     assert_eq!(node.ask("RANDOMKEY"), ["live"]);
+}
+
+#[test]
+fn clusterscan_returns_every_key_once() {
+    let mut node = ScannedNode::new("valkey-9.1");
+    let keys = (0..200).map(|number| KINDS[number % 2].run(&mut node, KEYS.add, number));
+    let all: BTreeSet<_> = keys.collect();
+    let kind = ScanCommands { scan: "CLUSTERSCAN $", ..KEYS };
+    let (mut cursor, mut seen) = ("0".to_owned(), Vec::new());
+    assert_eq!(kind.page(&mut node, &mut cursor, 7), [""; 0]);
+    while cursor != "0" {
+        let page = kind.page(&mut node, &mut cursor, 7);
+        assert!(page.len() <= 7);
+        page.iter().step_by(2).for_each(|key| _ = node.ask(&format!("DEL {key}")));
+        seen.extend(page);
+    }
+    seen.sort();
+    assert!(seen.iter().eq(&all));
+}
+
+#[test]
+fn clusterscan_stops_at_the_end_of_a_slot_range() {
+    let mut node = ScannedNode::new("valkey-9.1");
+    node.ask("CONFIG SET cluster-require-full-coverage no");
+    node.ask("SET b in-slot-3300");
+    node.ask("SET a in-slot-15495");
+    node.ask("CLUSTER DELSLOTS 4001");
+    assert_eq!(node.ask("CLUSTERSCAN 0-{06S}-0"), ["0-{it}-0", "b"]);
 }

@@ -45,6 +45,7 @@ macro_rules! accessors {
 pub mod bitfield;
 pub mod bits;
 pub mod blocking;
+pub mod cluster_scan;
 mod db;
 pub mod error;
 mod events;

@@ -51,29 +51,37 @@ const TYPE_NAMES: [&str; 6] = ["string", "list", "set", "zset", "hash", "stream"
 
 /// The kind of collection that a command scans.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ScanTarget {
+pub(super) enum ScanTarget {
     Keys,
+    Cluster,
     Set,
     Hash,
     SortedSet,
 }
 
-struct ScanOptions<'a> {
+pub(super) struct ScanOptions<'a> {
     count: usize,
     pattern: Option<&'a [u8]>,
     type_name: Option<&'a [u8]>,
+    /// The SLOT option of CLUSTERSCAN.
+    pub(super) slot: Option<Slot>,
     /// False with NOVALUES or NOSCORES.
     with_values: bool,
 }
 
 impl<'a> ScanOptions<'a> {
-    fn parse(
+    pub(super) fn parse(
         args: &'a [Vec<u8>],
         target: ScanTarget,
         release: Release,
     ) -> Result<ScanOptions<'a>, CommandError> {
-        let mut options =
-            ScanOptions { count: 10, pattern: None, type_name: None, with_values: true };
+        let mut options = ScanOptions {
+            count: 10,
+            pattern: None,
+            type_name: None,
+            slot: None,
+            with_values: true,
+        };
         let mut words = args.iter();
         while let Some(name) = words.next() {
             let mut value = || words.next().ok_or(CommandError::SYNTAX);
@@ -84,8 +92,16 @@ impl<'a> ScanOptions<'a> {
                     options.count = usize::try_from(count).unwrap_or(usize::MAX);
                 }
                 b"match" => options.pattern = Some(value()?),
-                b"type" if target == ScanTarget::Keys => {
+                b"type" if matches!(target, ScanTarget::Keys | ScanTarget::Cluster) => {
                     options.type_name = Some(type_name(value()?, release)?);
+                }
+                b"slot" if target == ScanTarget::Cluster => {
+                    let slot = number::parse(value()?).and_then(|slot| u16::try_from(slot).ok());
+                    if options.slot.is_some() {
+                        return Err(CommandError::err("SLOT option can only be specified once"));
+                    }
+                    let invalid = CommandError::fixed("ERR Invalid or out of range slot");
+                    options.slot = Some(slot.and_then(Slot::new).ok_or(invalid)?);
                 }
                 b"novalues" if HAS_NOVALUES.is_in(release) => {
                     if target != ScanTarget::Hash {
@@ -111,7 +127,7 @@ impl<'a> ScanOptions<'a> {
     }
 
     /// Returns the only slot whose keys can match the pattern, if there is one (`patternHashSlot`).
-    fn pattern_slot(&self) -> Option<Slot> {
+    pub(super) fn pattern_slot(&self) -> Option<Slot> {
         let pattern = self.pattern?;
         let Some(wildcard) = pattern.iter().position(|byte| b"*?[\\".contains(byte)) else {
             return Some(Slot::of_key(pattern));
@@ -132,7 +148,7 @@ fn type_name(name: &[u8], release: Release) -> Result<&[u8], CommandError> {
 }
 
 /// Parses a cursor. As with `strtoul`, a sign is allowed and negative values wrap around.
-fn cursor(word: &[u8], release: Release) -> Result<u64, CommandError> {
+pub(super) fn cursor(word: &[u8], release: Release) -> Result<u64, CommandError> {
     const INVALID: CommandError = CommandError::fixed("ERR invalid cursor");
     let word = match REJECTS_NEGATIVE_CURSORS.is_in(release) {
         true if number::parse(word).is_some_and(|number| number < 0) => return Err(INVALID),
@@ -149,7 +165,7 @@ fn cursor(word: &[u8], release: Release) -> Result<u64, CommandError> {
     Ok(if is_negative { cursor.wrapping_neg() } else { cursor })
 }
 
-fn reply(cursor: u64, elements: Vec<Reply>) -> Reply {
+pub(super) fn reply(cursor: impl ToString, elements: Vec<Reply>) -> Reply {
     Reply::Array(vec![Reply::bulk(cursor.to_string()), Reply::Array(elements)])
 }
 
@@ -173,7 +189,7 @@ pub fn scan(db: &mut Db<'_>) -> CommandResult {
 
 /// Scans one page of keys. Returns the next cursor, and the keys that pass the filters and have not
 /// expired.
-fn scan_keys(
+pub(super) fn scan_keys(
     db: &mut Db<'_>,
     options: &ScanOptions<'_>,
     from: KeyCursor,

@@ -15,7 +15,7 @@ const CHECKS_SAMPLE_COUNT: Since = Since::redis(7, 0);
 const INTERSECTION_CHECKS_ALL_TYPES: Since = Since::redis(7, 0);
 
 /// The cost to a script of searching for a member, relative to the cost of copying it.
-const LOOKUP_COST: u64 = 8;
+pub(super) const LOOKUP_COST: u64 = 8;
 
 accessors!(Set, Set);
 

@@ -23,8 +23,7 @@ fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
         "get" | "getdel" | "getex" | "getset" | "mget" | "lcs" | "stralgo" | "hgetall"
         | "hkeys" | "hvals" | "smembers" | "zrangestore" | "geosearchstore" | "digest"
         | "lmovem" | "blmovem" => 1,
-        "dump" | "migrate" | "zdiff" | "zdiffstore" | "zinter" | "zintercard" | "zinterstore"
-        | "zunion" | "zunionstore" => 2,
+        "dump" | "migrate" => 2,
         "bitop" | "sort" | "sdiffcard" | "sunioncard" | "sort_ro" => 3,
         // The same stream may be listed repeatedly, which multiplies the reply size.
         "xread" | "xreadgroup" => u64::from(spec.key_positions(args).len() > 1),

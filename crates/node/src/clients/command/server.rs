@@ -130,7 +130,7 @@ pub(super) fn keys_of(release: Release, command: &[Vec<u8>]) -> CommandResult {
         let invalid = CommandError::fixed("ERR Invalid command specified");
         return Err(unknown::not_modelled(command, release).unwrap_or(invalid));
     };
-    if !spec.may_have_keys() || is_about_shard_channels(spec) {
+    if !spec.may_have_keys() || is_about_shard_channels(spec) || spec.is_routed_by_cursor() {
         return Err(CommandError::fixed("ERR The command has no key arguments"));
     }
     if unknown::check_arity(spec, command, release).is_err() {

@@ -279,6 +279,11 @@ impl Spec {
         self.keys.first != 0 || self.flags.any(CommandFlags::MOVABLEKEYS)
     }
 
+    /// Returns true if the argument that routes the command is a cursor instead of a key.
+    pub(crate) fn is_routed_by_cursor(&self) -> bool {
+        self.name == "clusterscan"
+    }
+
     /// Returns the indices of the keys in `args`.
     #[inline]
     pub(crate) fn key_positions(&self, args: &[Vec<u8>]) -> Positions {

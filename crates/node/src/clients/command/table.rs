@@ -384,9 +384,10 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
                 "cluster|migrateslots",
             ]),
         ]),
+    command("clusterscan", VALKEY_9_1, -2, READONLY | RANDOM, [1, 1, 1], &["keyspace"], InCluster(cluster::clusterscan)),
     command("readonly", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], InCluster(connection::readonly)),
     command("readwrite", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(connection::readwrite)),
-    name_only("trimslots", V8_4), name_only("clusterscan", VALKEY_9_1),
+    name_only("trimslots", V8_4),
 
     // Server
     command("acl", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Answer(acl::acl))

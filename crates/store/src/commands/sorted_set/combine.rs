@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use crate::commands::db::QUOTES_COMMAND_NAME;
 use crate::commands::error::{CommandResult, integer};
 use crate::commands::float_syntax::FloatSyntax;
-use crate::commands::set::SetOperation;
+use crate::commands::set::{LOOKUP_COST, SetOperation};
 use crate::commands::sorted_set::{listed, store};
 use crate::commands::{CommandError, Db};
+use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::Value;
 use crate::keys::sorted_set::{ScoredMember, SortedSet};
 use crate::resp3::Reply;
@@ -43,9 +44,9 @@ fn number_or_zero(number: f64) -> f64 {
 }
 
 /// The parsed arguments of a sorted set operation.
-struct CombineArgs {
-    /// The members of each input key.
-    sources: Vec<Vec<ScoredMember>>,
+struct CombineArgs<'a> {
+    /// The input keys, with `None` for those that do not exist.
+    sources: Vec<Option<&'a [u8]>>,
     weights: Vec<f64>,
     aggregate: Aggregate,
     with_scores: bool,
@@ -60,14 +61,14 @@ enum CombinePurpose {
     Count,
 }
 
-impl CombineArgs {
+impl<'a> CombineArgs<'a> {
     /// Parses the arguments starting at `numkeys`. Like Redis, reads the keys before the options.
     fn parse(
-        db: &mut Db<'_>,
+        db: &mut Db<'a>,
         at: usize,
         combination: SetOperation,
         purpose: CombinePurpose,
-    ) -> Result<CombineArgs, CommandError> {
+    ) -> Result<CombineArgs<'a>, CommandError> {
         let count = db.integer(at)?;
         let count = usize::try_from(count).ok().filter(|&count| count > 0).ok_or_else(|| {
             let name = db.name;
@@ -116,38 +117,83 @@ impl CombineArgs {
         Ok(options)
     }
 
-    /// Computes the resulting sorted set.
-    fn evaluate(&mut self, combination: SetOperation) -> SortedSet {
-        let mut sources: Vec<_> = self.sources.drain(..).zip(&self.weights).collect();
+    /// Computes the resulting sorted set. An intersection only visits the members of the smallest
+    /// input, and a difference those of the first.
+    fn evaluate(
+        &self,
+        db: &mut Db<'_>,
+        combination: SetOperation,
+    ) -> Result<SortedSet, CommandError> {
+        let mut sources: Vec<_> = self.sources.iter().copied().zip(&self.weights).collect();
         if combination != SetOperation::Difference {
             // Floating-point addition is not associative, so process the inputs smallest first,
             // like Redis.
-            sources.sort_by_key(|(source, _)| source.len());
+            sources.sort_by_key(|(key, _)| CombineInput::at(db, *key).len());
         }
-        let mut sources = sources.into_iter().map(|(source, weight)| {
-            let weighted = |it: ScoredMember| {
-                let score = if self.aggregate == Aggregate::Count { 1.0 } else { it.score };
-                (it.member, number_or_zero(weight * score))
-            };
-            source.into_iter().map(weighted).collect::<BTreeMap<_, _>>()
-        });
-        let mut all = sources.next().unwrap_or_default();
-        for source in sources {
-            match combination {
-                SetOperation::Union => source.into_iter().for_each(|(member, score)| {
-                    all.entry(member)
-                        .and_modify(|before| *before = self.aggregate.of(*before, score))
-                        .or_insert(score);
-                }),
-                SetOperation::Intersection => all.retain(|member, score| {
-                    let other = source.get(member);
-                    *score = other.map_or(*score, |other| self.aggregate.of(*score, *other));
-                    other.is_some()
-                }),
-                SetOperation::Difference => all.retain(|member, _| !source.contains_key(member)),
+        let visited = if combination == SetOperation::Union { sources.len() } else { 1 };
+        let (visited, probed) = sources.split_at(visited);
+        let size = |(key, _): &(_, _)| CombineInput::at(db, *key).0.map_or(0, Footprint::footprint);
+        let bytes = 2 * visited.iter().map(size).sum::<u64>();
+        db.server.check_buffer(bytes)?;
+        db.server.note_work(bytes.saturating_mul(LOOKUP_COST + probed.len() as u64));
+        let weighted = |weight: &f64, score| {
+            weight * if self.aggregate == Aggregate::Count { 1.0 } else { score }
+        };
+        let mut all = BTreeMap::new();
+        for (key, weight) in visited {
+            for ScoredMember { score, member } in CombineInput::at(db, *key).members() {
+                let score = number_or_zero(weighted(weight, score));
+                all.entry(member)
+                    .and_modify(|before| *before = self.aggregate.of(*before, score))
+                    .or_insert(score);
             }
         }
-        all.into_iter().map(|(member, score)| ScoredMember { score, member }).collect()
+        for (key, weight) in probed {
+            let input = CombineInput::at(db, *key);
+            all.retain(|member, score| match input.score(member) {
+                Some(other) if combination == SetOperation::Intersection => {
+                    // Like Redis, pass a NaN product on to the aggregate.
+                    *score = self.aggregate.of(*score, weighted(weight, other));
+                    true
+                }
+                other => other.is_none() && combination == SetOperation::Difference,
+            });
+        }
+        Ok(all.into_iter().map(|(member, score)| ScoredMember { score, member }).collect())
+    }
+}
+
+/// A sorted set, a missing key, or a plain set, whose members have a score of 1.
+struct CombineInput<'v>(Option<&'v Value>);
+
+impl<'v> CombineInput<'v> {
+    fn at(db: &'v Db<'_>, key: Option<&[u8]>) -> CombineInput<'v> {
+        CombineInput(key.and_then(|key| db.keys().get(key)).map(|entry| &entry.value))
+    }
+
+    fn len(&self) -> usize {
+        match self.0 {
+            Some(Value::SortedSet(set)) => set.len(),
+            Some(Value::Set(set)) => set.len(),
+            _ => 0,
+        }
+    }
+
+    fn score(&self, member: &[u8]) -> Option<f64> {
+        match self.0? {
+            Value::SortedSet(set) => set.score(member),
+            Value::Set(set) => set.contains(member).then_some(1.0),
+            _ => None,
+        }
+    }
+
+    fn members(&self) -> Vec<ScoredMember> {
+        let one = |member: Vec<u8>| ScoredMember { score: 1.0, member: member.into() };
+        match self.0 {
+            Some(Value::SortedSet(set)) => set.iter().cloned().collect(),
+            Some(Value::Set(set)) => set.members().into_iter().map(one).collect(),
+            _ => Vec::new(),
+        }
     }
 }
 
@@ -175,36 +221,36 @@ fn limit(word: &[u8]) -> Result<usize, CommandError> {
     }
 }
 
-/// Returns the scored members of an input key. Members of a plain set have a score of 1.
-fn source(db: &mut Db<'_>, key: &[u8], stores: bool) -> Result<Vec<ScoredMember>, CommandError> {
+/// Checks the type of an input key, and returns the key if it exists.
+fn source<'k>(
+    db: &mut Db<'_>,
+    key: &'k [u8],
+    stores: bool,
+) -> Result<Option<&'k [u8]>, CommandError> {
     match db.source(key.into(), stores) {
-        None => Ok(Vec::new()),
-        Some(Value::SortedSet(set)) => Ok(set.iter().cloned().collect()),
-        Some(Value::Set(set)) => {
-            let one = |member: Vec<u8>| ScoredMember { score: 1.0, member: member.into() };
-            Ok(set.members().into_iter().map(one).collect())
-        }
+        None => Ok(None),
+        Some(Value::SortedSet(_) | Value::Set(_)) => Ok(Some(key)),
         Some(_) => Err(CommandError::WRONG_TYPE),
     }
 }
 
 /// Implements ZINTER, ZUNION and ZDIFF.
 pub fn combine_and_reply(db: &mut Db<'_>, combination: SetOperation) -> CommandResult {
-    let mut options = CombineArgs::parse(db, 1, combination, CombinePurpose::Show)?;
-    let set = options.evaluate(combination);
+    let options = CombineArgs::parse(db, 1, combination, CombinePurpose::Show)?;
+    let set = options.evaluate(db, combination)?;
     Ok(listed(set.iter(), options.with_scores.then_some(db.release)))
 }
 
 /// Implements ZINTERSTORE, ZUNIONSTORE and ZDIFFSTORE.
 pub fn combine_and_store(db: &mut Db<'_>, combination: SetOperation) -> CommandResult {
-    let mut options = CombineArgs::parse(db, 2, combination, CombinePurpose::Store)?;
-    let (target, set) = (db.key(1), options.evaluate(combination));
+    let options = CombineArgs::parse(db, 2, combination, CombinePurpose::Store)?;
+    let (target, set) = (db.key(1), options.evaluate(db, combination)?);
     store(db, target, set)
 }
 
 /// Implements `ZINTERCARD numkeys key [key …] [LIMIT limit]`.
 pub fn zintercard(db: &mut Db<'_>) -> CommandResult {
-    let mut options = CombineArgs::parse(db, 1, SetOperation::Intersection, CombinePurpose::Count)?;
-    let len = options.evaluate(SetOperation::Intersection).len();
+    let options = CombineArgs::parse(db, 1, SetOperation::Intersection, CombinePurpose::Count)?;
+    let len = options.evaluate(db, SetOperation::Intersection)?.len();
     Ok(Reply::Int(len.min(options.limit) as i64))
 }

@@ -15,6 +15,7 @@ mod slots;
 mod tests;
 
 pub(super) use set_slot::replicate_setslot_first;
+pub(super) use slots::clusterscan;
 
 use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
+use sim_store::commands::cluster_scan;
 use sim_store::resp3::Reply;
 use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
@@ -161,6 +162,13 @@ pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let count = if call.node.hides_unowned_slot(slot) { 0 } else { count };
     let keys = call.node.keys.keys_in_slot(slot).take(count);
     Ok(Reply::Array(keys.map(Reply::bulk).collect()))
+}
+
+/// Implements `CLUSTERSCAN cursor [option …]`, which scans up to the next change of slot owner.
+pub(crate) fn clusterscan(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let slot = Slot::of_key(call.arg(1));
+    let range = call.node.bus.slots.parts((slot, Slot::LAST)).next();
+    cluster_scan::clusterscan(&mut call.db(), range.map_or(slot, |((_, last), _)| last))
 }
 
 /// Parses the first and the last slot of a range.
