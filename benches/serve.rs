@@ -43,9 +43,10 @@ impl Drop for MeasuredServer {
 }
 
 impl MeasuredServer {
-    fn start(mut command: Command, port: u16, directory: TempDir) -> BenchResult<MeasuredServer> {
+    fn start(mut command: Command, port: u16) -> BenchResult<MeasuredServer> {
         // Never send commands to a server that this program did not start.
         drop(std::net::TcpListener::bind(("127.0.0.1", port))?);
+        let directory = TempDir::new()?;
         command.current_dir(&directory).stdin(Stdio::null());
         let process = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         let mut server = MeasuredServer { process, connections: Vec::new(), _directory: directory };
@@ -111,17 +112,16 @@ fn setting(name: &str, default: &str) -> String {
 /// Starts the virtual and the real server.
 fn start(real_server: &OsString) -> BenchResult<[MeasuredServer; 2]> {
     let port: u16 = setting("BENCH_PORT", "17500").parse()?;
-    let (directory, version) = (TempDir::new()?, setting("SIM_VERSION", "redis-8.10"));
-    let scenario = format!("[cluster]\nmasters = 1\nformed = true\nversion = \"{version}\"\n");
-    fs::write(directory.path().join("one.toml"), scenario)?;
     let mut sim = Command::new(fs::canonicalize(setting("SIM_BINARY", env!("CARGO_BIN_EXE_sim")))?);
-    sim.args(["serve", "one.toml", "--port", &port.to_string()]);
+    sim.args(["serve", "--as", &setting("SIM_VERSION", "redis-8.10")]);
+    sim.args(["--set", "cluster.masters=1", "--set", "cluster.replicas-per-master=0"]);
+    sim.args(["--port", &port.to_string()]);
     sim.args(["--control", &(port + 1).to_string()]);
-    let sim = MeasuredServer::start(sim, port, directory)?;
+    let sim = MeasuredServer::start(sim, port)?;
     let mut real = Command::new(real_server);
     real.args(["--bind", "127.0.0.1", "--cluster-enabled", "yes"]);
     real.args(["--port", &(port + 2).to_string()]);
-    let mut real = MeasuredServer::start(real, port + 2, TempDir::new()?)?;
+    let mut real = MeasuredServer::start(real, port + 2)?;
     let slots: String = (0..16_384).map(|slot| format!(" {slot}")).collect();
     real.run(1, &|_| format!("CLUSTER ADDSLOTS{slots}"))?;
     // A master waits two seconds after startup before it serves clients.
