@@ -8,8 +8,8 @@ use socket2::SockRef;
 
 use crate::live::silence;
 use crate::live::stream::ClientStream;
-use sim_engine::codec::{ProtocolError, Requests, write_frame};
-use sim_store::resp::Args;
+use sim_engine::codec::{ProtocolError, Requests, write_frame, write_reply};
+use sim_store::resp::{Args, Reply};
 use sim_store::resp3::Frame;
 
 /// The server stops reading from a client that has more than this many bytes of unsent replies.
@@ -131,6 +131,12 @@ impl RealConnection {
     pub(super) fn take_reply(&mut self, frame: Frame) {
         self.pending = self.pending.saturating_sub(frame.ends_command.into());
         write_frame(frame, &mut self.out);
+    }
+
+    /// Queues the RESP2 reply to a command.
+    pub(super) fn take_resp2_reply(&mut self, reply: &Reply) {
+        self.pending = self.pending.saturating_sub(1);
+        write_reply(reply, &mut self.out);
     }
 
     /// Returns true if the output buffer is small enough to accept more commands.

@@ -8,7 +8,7 @@ mod steps;
 mod time;
 mod watches;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::time::{Duration, Instant};
@@ -27,6 +27,7 @@ use crate::live::server::watches::PendingWatch;
 use crate::live::tls::TlsAuthority;
 use sim_node::effect::UnmodelledRequests;
 use sim_scenario::diagnostic::Rejected;
+use sim_store::connection_map::ConnectionMap;
 use sim_store::resp::Args;
 use sim_store::time::Time;
 use sim_tools::real::allowlist::NotAllowed;
@@ -88,8 +89,8 @@ pub struct LiveCluster<'a> {
     peers: RealPeers,
     #[cfg(feature = "tls")]
     tls: Option<TlsAuthority>,
-    connections: BTreeMap<Token, (ConnectionKind, RealConnection)>,
-    clients: BTreeMap<u32, Token>,
+    connections: ConnectionMap<Token, (ConnectionKind, RealConnection)>,
+    clients: ConnectionMap<u32, Token>,
     next_token: usize,
     /// Connections that need to be flushed or closed.
     touched: Vec<Token>,
@@ -161,8 +162,8 @@ impl<'a> LiveCluster<'a> {
             #[cfg(feature = "tls")]
             tls: None,
             control: listener,
-            connections: BTreeMap::new(),
-            clients: BTreeMap::new(),
+            connections: ConnectionMap::default(),
+            clients: ConnectionMap::default(),
             touched: Vec::new(),
             unaccepted: BTreeSet::new(),
             unread: BTreeSet::new(),

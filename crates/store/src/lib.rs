@@ -4,6 +4,7 @@
 
 pub mod commands;
 mod compat;
+pub mod connection_map;
 pub mod id;
 pub mod keys;
 pub mod resp;

@@ -32,7 +32,7 @@ impl LiveCluster<'_> {
     /// Silences the connections that are cut, and resets those that the node has forgotten.
     fn sweep_connections(&mut self) {
         let mut forgotten = Vec::new();
-        for (&token, (kind, connection)) in &mut self.connections {
+        for (&token, (kind, connection)) in self.connections.iter_mut() {
             let ConnectionKind::Client(client) = *kind else { continue };
             match self.session.reach(client) {
                 None | Some(TcpReach::Acknowledged) => connection.set_silent(false),

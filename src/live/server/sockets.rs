@@ -146,6 +146,9 @@ impl LiveCluster<'_> {
         } else {
             self.unread.remove(&token);
         }
+        if let ConnectionKind::Client(client) = peer {
+            self.session.prefetch(client, &commands);
+        }
         self.take_commands(token, peer, commands.drain(..));
         (self.commands, self.buffer) = (commands, buffer);
         let Some(reply) = error.map(|error| Reply::err(error.to_string())) else { return };
@@ -214,7 +217,9 @@ impl LiveCluster<'_> {
             let Some(&token) = self.clients.get(&client) else { continue };
             match event {
                 ClientEvent::Connected => {}
-                ClientEvent::Reply(reply) => self.reply(token, reply),
+                ClientEvent::Reply(reply) => {
+                    self.with(token, |connection| connection.take_resp2_reply(&reply));
+                }
                 ClientEvent::Frame(frame) => self.reply(token, *frame),
                 ClientEvent::Refused | ClientEvent::Closed => {
                     self.clients.remove(&client);

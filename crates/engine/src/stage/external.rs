@@ -3,13 +3,14 @@
 //! An external action always runs after all other events in the same microsecond. This makes a
 //! replay identical to the original session.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::network::{ClientNo, Site, TcpReach};
 use crate::world::remote::{RemoteAction, RemoteLink};
 use crate::world::{ClientEvent, ClientOwner, World};
+use sim_store::connection_map::ConnectionMap;
 use sim_store::resp::Args;
 use sim_store::time::Time;
 
@@ -57,7 +58,7 @@ pub struct RecordedAction {
 pub struct ExternalClients {
     /// The recorded actions that have not been replayed yet, in time order.
     pending: VecDeque<RecordedAction>,
-    open: BTreeMap<u32, ClientNo>,
+    open: ConnectionMap<u32, ClientNo>,
     /// Client events waiting to be consumed.
     events: VecDeque<(u32, ClientEvent)>,
     /// Whether client events are queued. If false, they are discarded.
@@ -107,6 +108,16 @@ impl ExternalClients {
     /// time order.
     pub fn enqueue(&mut self, act: RecordedAction) {
         self.pending.push_back(act);
+    }
+
+    /// Prepares a client's node for commands that it is about to receive. This only affects speed.
+    pub fn prefetch(&self, world: &World, client: u32, commands: &[Args]) {
+        let peer = self.open.get(&client).and_then(|&connection| world.client_peer(connection));
+        if let Some(Site::Node(node)) = peer
+            && let Some(node) = world.node(node)
+        {
+            node.keys.prefetch(commands);
+        }
     }
 
     /// Returns the time of the last queued action.

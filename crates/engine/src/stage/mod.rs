@@ -321,7 +321,15 @@ impl Stage {
     /// # Errors
     /// Returns an error if the event budget is exhausted.
     pub fn apply_external(&mut self, act: ExternalAction) -> Result<(), BudgetSpent> {
-        self.run_until(self.now())?;
+        // Between the commands of a pipeline, there is usually nothing to run.
+        let is_caught_up = self.crew.is_empty()
+            && !self.tools.any_running()
+            && self.has_no_exit_actions()
+            && !self.world.has_notifications()
+            && self.next_event().is_none_or(|next| next > self.now());
+        if !is_caught_up {
+            self.run_until(self.now())?;
+        }
         self.external.act(&mut self.world, act);
         Ok(())
     }

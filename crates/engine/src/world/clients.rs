@@ -6,7 +6,7 @@
 //! Events on a connection with a [`ClientOwner`] are routed to that owner. Other connections queue
 //! their events for [`World::client_take`].
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
@@ -17,6 +17,7 @@ use crate::network::{Dial, Probe, Site, TcpReach};
 use crate::world::fingerprint::{EventTag, ExternalTag};
 use crate::world::{BudgetSpent, Program, RecordPayload, World};
 use sim_node::effect::LinkId;
+use sim_store::connection_map::ConnectionMap;
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::{Args, Reply};
 use sim_store::resp3::Frame;
@@ -72,7 +73,7 @@ pub struct ClientNotification {
 /// The clients that have an open connection or unread events.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OpenClients {
-    present: BTreeMap<ClientNo, OpenClient>,
+    present: ConnectionMap<ClientNo, OpenClient>,
     /// The total number of clients created.
     opened: u32,
     /// The undelivered events of connections that have a `ClientOwner`.
@@ -184,6 +185,12 @@ impl<P: Program> World<P> {
         self.clients.present.get(&client)?.port
     }
 
+    /// Returns the site that a client's open connection leads to.
+    pub(crate) fn client_peer(&self, client: ClientNo) -> Option<Site> {
+        let link = self.clients.present.get(&client)?.link?;
+        self.network.connection(link).end(link.other()).site()
+    }
+
     /// Sends a command. It is silently dropped if the connection is closed.
     pub fn client_send(&mut self, client: ClientNo, args: impl Into<Arc<Args>>) {
         self.begin_client_act(ExternalTag::ClientSend, client);
@@ -254,6 +261,10 @@ impl<P: Program> World<P> {
     #[inline]
     pub fn take_notification(&mut self) -> Option<(ClientOwner, ClientNotification)> {
         self.clients.notifications.pop_front()
+    }
+
+    pub(crate) fn has_notifications(&self) -> bool {
+        !self.clients.notifications.is_empty()
     }
 
     /// Removes and returns the next event of a redis-cli client, leaving other events queued.

@@ -10,6 +10,7 @@ use crate::clients::slot_traffic::SlotTraffics;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
 use sim_store::commands::blocking::{KeyWait, ListPop, SortedSetPop, StreamReadRequest};
+use sim_store::connection_map::ConnectionMap;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp::Args;
 use sim_store::rules::version::Release;
@@ -23,7 +24,7 @@ const INTERNAL_CLIENTS: ByRelease<u64> =
 /// All clients of a node, plus the state they share.
 #[derive(Debug, Clone, Default)]
 pub struct Clients {
-    by_link: BTreeMap<LinkId, Client>,
+    by_link: ConnectionMap<LinkId, Client>,
     /// The client whose command was executed most recently.
     pub(crate) current: Option<LinkId>,
     /// The database that [`Clients::touch`] and [`Clients::watch`] refer to.
@@ -284,7 +285,7 @@ impl Clients {
     /// Returns the state of a client, creating it for a new connection.
     pub(crate) fn get_or_insert(&mut self, link: LinkId, now: i64) -> &mut Client {
         let (ids_given, acl) = (&mut self.last_id, &self.acl);
-        self.by_link.entry(link).or_insert_with(|| {
+        self.by_link.get_or_insert_with(link, || {
             let registration = Registration::next(ids_given, now);
             let user = acl.is_open().then(|| DEFAULT_USER.to_vec());
             Client { registration, user, last_seen: now, ..Client::default() }

@@ -32,6 +32,7 @@ use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
 use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
 use sim_scenario::template::BoundValue;
 use sim_store::id::NodeId;
+use sim_store::resp::Args;
 use sim_store::time::{Span, Time};
 
 /// The maximum length of a session, which equals the maximum time limit of a scenario.
@@ -325,6 +326,12 @@ impl<'a> LiveSession<'a> {
     pub fn act(&mut self, client: u32, act: ClientAction) {
         self.switch_actor(Actor::Client);
         self.act_from_outside(ExternalAction::Client(client, act));
+    }
+
+    /// Prepares for commands that a client is about to send. This only affects speed.
+    pub fn prefetch(&self, client: u32, commands: &[Args]) {
+        let stage = self.stage();
+        stage.external.prefetch(&stage.world, client, commands);
     }
 
     /// Applies a real server's action on one of its bus links.

@@ -23,11 +23,14 @@ struct VecChunk<T> {
     items: Arc<Vec<T>>,
 }
 
-/// Makes room for one more element. Growing by 12.5% instead of doubling wastes less memory, and an
-/// insertion into a sorted vector has to move elements anyway.
+/// Makes room for one more element. Allocators have four size classes per power of two, and growing
+/// to the next class wastes less memory than doubling. An insertion has to move elements anyway.
 pub(super) fn reserve_one<T>(items: &mut Vec<T>) {
     if items.len() == items.capacity() {
-        items.reserve_exact((items.len() / 8).max(items.len().clamp(1, 4)));
+        let size = size_of::<T>().max(1);
+        let bytes = (items.len() + items.len().clamp(1, 4)) * size;
+        let class = bytes.next_multiple_of(bytes.next_power_of_two().div_ceil(8));
+        items.reserve_exact(class / size - items.len());
     }
 }
 

@@ -54,7 +54,7 @@ impl ActionLog {
         write_number(words.len() as u64, out);
         for (index, word) in words.iter().enumerate() {
             let before = last_words.get(index).map_or(&[][..], Vec::as_slice);
-            let shared = word.iter().zip(before).take_while(|(one, other)| one == other).count();
+            let shared = common_prefix(word, before);
             write_number(shared as u64, out);
             write_bytes(&word[shared..], out);
         }
@@ -88,6 +88,16 @@ impl ActionLog {
         }
         (self.text_bytes <= TEXT_BYTES_MAX).then_some(text)
     }
+}
+
+/// Returns the length of the common prefix. This crate is optimised for size, which would leave an
+/// iterator chain as several calls per byte.
+fn common_prefix(one: &[u8], other: &[u8]) -> usize {
+    let mut len = 0;
+    while len < one.len() && len < other.len() && one[len] == other[len] {
+        len += 1;
+    }
+    len
 }
 
 /// Appends a number in LEB128 format.

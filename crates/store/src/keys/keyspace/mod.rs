@@ -8,6 +8,7 @@ mod databases;
 mod journal;
 mod key;
 mod listing;
+mod prefetch;
 mod slot_keys;
 mod slot_table;
 

@@ -47,11 +47,16 @@ impl Default for SlotKeys {
     }
 }
 
+#[inline]
+fn expected_position(keys: &[SlotEntry], hash: u32) -> usize {
+    ((u64::from(hash) * keys.len() as u64) >> 32) as usize
+}
+
 /// Returns the index at which `key` is stored or would be inserted. Hashes are uniform, so the
 /// search starts at the expected index, which causes fewer cache misses than a binary search.
 #[inline]
 fn position(keys: &[SlotEntry], hash: u32, key: &[u8]) -> usize {
-    let mut at = ((u64::from(hash) * keys.len() as u64) >> 32) as usize;
+    let mut at = expected_position(keys, hash);
     while keys.get(at).is_some_and(|(other, _)| other.precedes(hash, key)) {
         at += 1;
     }
@@ -89,6 +94,16 @@ impl SlotKeys {
         match self {
             SlotKeys::Few(keys) => search(keys, key).map(|at| &mut keys[at].1),
             SlotKeys::Many(keys) => keys.entries.get_mut(key),
+        }
+    }
+
+    /// Reads the entries that a search for `hash` visits first, without branching on their content.
+    #[inline]
+    pub(super) fn prefetch(&self, hash: u32) {
+        let SlotKeys::Few(keys) = self else { return };
+        let (expected, last) = (expected_position(keys, hash), keys.len().saturating_sub(1));
+        for at in [expected.saturating_sub(1), expected, last.min(expected + 1)] {
+            std::hint::black_box(keys.get(at).map(|(key, entry)| (key.hash(), entry.raw)));
         }
     }
 
