@@ -68,6 +68,7 @@ mod serve_network;
 mod serve_steps;
 mod serve_tls;
 mod served_replies;
+mod session_logs;
 mod signals;
 mod slot_migration;
 mod snapshot_tests;

@@ -1,0 +1,41 @@
+//! Checks the log files that a session keeps against those of its replay.
+
+use std::ops::ControlFlow;
+
+use sim_engine::network::NodeNo;
+use sim_runner::runner::record::{Record, RecordEvent, Sink};
+use sim_runner::runner::session::LiveSession;
+use sim_runner::runner::{self, Options};
+
+const CLUSTER: &str = r#"
+    cluster = { masters = 3, replicas-per-master = 1, formed = true }
+    script.steps = ["wait until cluster ok"]
+"#;
+
+#[derive(Default)]
+struct PrintedLog(String);
+
+impl Sink for PrintedLog {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if let RecordEvent::Output(_, _, text) = &record.what {
+            self.0.push_str(text);
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+#[test]
+fn a_kept_log_equals_the_log_of_a_replay() {
+    let load = |text: &str| sim_scenario::load("session", text.as_bytes(), &[]);
+    let file = sim_scenario::parse("session", CLUSTER.as_bytes(), &[]).unwrap();
+    let mut session = LiveSession::begin(&file, &load).unwrap();
+    for step in ["kill 7000", "wait 30s", "start 7000", "wait 5s"] {
+        session.step(step).unwrap();
+    }
+    for node in [0, 3] {
+        let plan = session.replay_plan(Some(&format!("cat 700{node}/redis.log"))).unwrap();
+        let mut printed = PrintedLog::default();
+        runner::run(&plan, &Options::default(), &mut printed);
+        assert_eq!(session.log_file(NodeNo(node)), Some(printed.0));
+    }
+}
