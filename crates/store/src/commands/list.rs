@@ -2,6 +2,7 @@
 
 use crate::commands::error::{self, CommandResult, integer};
 use crate::commands::{CommandError, Db, EventClass};
+use crate::keys::footprint::Footprint;
 use crate::keys::keyspace::{Key, Value};
 pub(super) use crate::keys::list::List;
 use crate::resp3::Reply;
@@ -119,11 +120,21 @@ pub fn linsert(db: &mut Db<'_>) -> CommandResult {
     };
     let (key, pivot, element) = (db.key(1), db.arg(3), db.arg(4));
     let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
-    let Some(at) = list.iter().position(|other| other == pivot) else { return Ok(Reply::Int(-1)) };
+    let Some(at) = list.iter().position(|other| other == pivot) else {
+        let visited = list.len();
+        note_search(db, visited, pivot);
+        return Ok(Reply::Int(-1));
+    };
     list.insert(at + after, element.to_vec());
     let len = list.len();
+    note_search(db, at, pivot);
     changed(db, key, "linsert", 1);
     Ok(Reply::Int(len as i64))
+}
+
+/// Charges a calling script for comparing `visited` elements with `wanted`.
+fn note_search(db: &mut Db<'_>, visited: usize, wanted: &[u8]) {
+    db.server.note_work(wanted.footprint().saturating_mul(visited as u64));
 }
 
 pub fn llen(db: &mut Db<'_>) -> CommandResult {
@@ -266,22 +277,21 @@ pub fn lpos(db: &mut Db<'_>) -> CommandResult {
         return Ok(search.count.map_or(Reply::Nil, |_| Reply::Array(Vec::new())));
     };
     let forward = search.rank > 0;
-    let indices: Vec<usize> = if forward {
-        (0..list.len()).take(search.limit).collect()
-    } else {
-        (0..list.len()).rev().take(search.limit).collect()
-    };
+    let mut visited = 0;
+    let indices = (0..list.len().min(search.limit)).inspect(|_| visited += 1);
+    let indices = indices.map(|step| if forward { step } else { list.len() - 1 - step });
     let skipped = usize::try_from(search.rank.unsigned_abs() - 1).unwrap_or(usize::MAX);
     let mut found = indices
-        .into_iter()
         .filter(|&at| list.get(at).is_some_and(|other| other == element))
         .skip(skipped)
         .map(|at| at as i64);
-    Ok(match search.count {
+    let reply = match search.count {
         None => found.next().map_or(Reply::Nil, Reply::Int),
         Some(0) => Reply::Array(found.map(Reply::Int).collect()),
         Some(count) => Reply::Array(found.take(count).map(Reply::Int).collect()),
-    })
+    };
+    note_search(db, visited, element);
+    Ok(reply)
 }
 
 /// Implements `LREM key count element`.
@@ -296,13 +306,19 @@ pub fn lrem(db: &mut Db<'_>) -> CommandResult {
         Ok(limit) => limit,
     };
     let Some(list) = write(db, key)? else { return Ok(Reply::Int(0)) };
-    let hits = list.iter().enumerate().filter(|(_, other)| *other == element).map(|(at, _)| at);
+    let mut visited = 0;
+    let hits = list
+        .iter()
+        .enumerate()
+        .inspect(|_| visited += 1)
+        .filter(|(_, other)| *other == element)
+        .map(|(at, _)| at);
     let mut to_remove: Vec<usize> =
         if count < 0 { hits.rev().take(limit).collect() } else { hits.take(limit).collect() };
     to_remove.sort_unstable();
+    list.remove_all(&to_remove);
+    note_search(db, visited, element);
     if !to_remove.is_empty() {
-        let is_kept = |(at, _): &(usize, &Vec<u8>)| to_remove.binary_search(at).is_err();
-        *list = list.iter().enumerate().filter(is_kept).map(|(_, other)| other.clone()).collect();
         changed(db, key, "lrem", to_remove.len());
     }
     Ok(Reply::Int(to_remove.len() as i64))

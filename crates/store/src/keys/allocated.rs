@@ -20,7 +20,14 @@ const SAMPLE: usize = 128;
 /// Returns the estimated size of a key and its value, in bytes.
 #[must_use]
 pub fn allocated_bytes(key: &[u8], entry: &StoredValue) -> u64 {
-    let value = match &entry.value {
+    let expiry = entry.expires.map_or(0, |_| EXPIRY_OVERHEAD);
+    KEY_OVERHEAD + key.len() as u64 + value_bytes(&entry.value) + expiry
+}
+
+/// Returns the estimated size of a value, in bytes.
+#[must_use]
+pub fn value_bytes(value: &Value) -> u64 {
+    match value {
         Value::String(bytes) => bytes.len() as u64,
         Value::List(list) => elements(list.len(), PACKED, &mut list.iter().map(|it| it.len())),
         Value::Set(set @ Set::Integers(_)) => set.len() as u64 * PACKED,
@@ -40,8 +47,7 @@ pub fn allocated_bytes(key: &[u8], entry: &StoredValue) -> u64 {
             let mut lengths = stream.iter().map(|it| it.words.iter().map(|it| it.len() + 2).sum());
             elements(stream.len(), 2 * PACKED, &mut lengths)
         }
-    };
-    KEY_OVERHEAD + key.len() as u64 + value + entry.expires.map_or(0, |_| EXPIRY_OVERHEAD)
+    }
 }
 
 /// Returns the size of `count` elements. `overhead` applies to those of a large collection.

@@ -115,9 +115,33 @@ impl List {
 
     /// Inserts an element before index `at`.
     pub fn insert(&mut self, at: usize, element: Vec<u8>) {
-        let behind: Vec<Vec<u8>> = (at..self.len()).filter_map(|_| self.pop_back()).collect();
-        self.push_back(element);
-        behind.into_iter().rev().for_each(|element| self.push_back(element));
+        self.edit_near(at..at, |moved, first| moved.insert(at - first, element));
+    }
+
+    /// Removes the elements at `indices`, which must be sorted and in bounds.
+    pub(crate) fn remove_all(&mut self, indices: &[usize]) {
+        let (Some(&low), Some(&high)) = (indices.first(), indices.last()) else { return };
+        self.edit_near(low..high + 1, |moved, first| {
+            let mut positions = first..;
+            moved
+                .retain(|_| positions.next().is_some_and(|at| indices.binary_search(&at).is_err()));
+        });
+    }
+
+    /// Takes out the elements between the nearer end of the list and the far side of `indices`, and
+    /// puts them back after `edit` has changed them. `edit` also gets the index of the first one.
+    fn edit_near(&mut self, indices: Range<usize>, edit: impl FnOnce(&mut Vec<Vec<u8>>, usize)) {
+        let behind = self.len().saturating_sub(indices.start);
+        if indices.end < behind {
+            let mut moved = (0..indices.end).filter_map(|_| self.pop_front()).collect();
+            edit(&mut moved, 0);
+            moved.into_iter().rev().for_each(|element| self.push_front(element));
+        } else {
+            let mut moved: Vec<_> = (0..behind).filter_map(|_| self.pop_back()).collect();
+            moved.reverse();
+            edit(&mut moved, indices.start);
+            moved.into_iter().for_each(|element| self.push_back(element));
+        }
     }
 
     /// Removes all elements outside the range.
@@ -168,7 +192,7 @@ mod tests {
         #[test]
         fn list_matches_vecdeque_and_clones_are_independent(
             length in 0..500_usize,
-            steps in prop::collection::vec((0..8_u8, any::<prop::sample::Index>()), 0..300),
+            steps in prop::collection::vec((0..9_u8, any::<prop::sample::Index>()), 0..300),
         ) {
             let mut list: List = (0..length).map(word).collect();
             let mut model: VecDeque<Vec<u8>> = (0..length).map(word).collect();
@@ -189,6 +213,11 @@ mod tests {
                     6 => {
                         list.insert(at, word(number));
                         model.insert(at, word(number));
+                    }
+                    7 => {
+                        let indices: Vec<_> = (at..model.len()).step_by(7).take(3).collect();
+                        list.remove_all(&indices);
+                        indices.iter().rev().for_each(|&at| drop(model.remove(at)));
                     }
                     _ => {
                         let exists = model.get_mut(at).map(|old| *old = word(number)).is_some();

@@ -3,6 +3,7 @@
 
 use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
+use sim_store::keys::allocated;
 use sim_store::keys::keyspace::Value;
 use sim_store::keys::rdb;
 use sim_store::resp3::Reply;
@@ -104,7 +105,21 @@ fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
 pub(super) fn memory_of(key: &[u8], value: &Value) -> usize {
     /// The per-key overhead, on top of the key name and the DUMP payload.
     const OVERHEAD: usize = 49;
-    OVERHEAD + key.len() + rdb::dump(value).len()
+    /// Like a real server, a larger collection is estimated from a sample of its elements.
+    const MEASURED_MAX: usize = 512;
+    let len = match value {
+        Value::String(_) => 0,
+        Value::List(list) => list.len(),
+        Value::Set(set) => set.len(),
+        Value::SortedSet(set) => set.len(),
+        Value::Hash(hash) => hash.fields.len(),
+        Value::Stream(stream) => stream.len(),
+    };
+    let bytes = match len {
+        ..=MEASURED_MAX => rdb::dump(value).len(),
+        _ => allocated::value_bytes(value) as usize,
+    };
+    OVERHEAD + key.len() + bytes
 }
 
 pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {

@@ -21,8 +21,7 @@ impl From<MemoryExceeded> for CommandError {
 fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
     match spec.name {
         "get" | "getdel" | "getex" | "getset" | "mget" | "lcs" | "stralgo" | "hgetall"
-        | "hkeys" | "hvals" | "smembers" | "zrangestore" | "geosearchstore" | "digest"
-        | "lmovem" | "blmovem" => 1,
+        | "hkeys" | "hvals" | "smembers" | "geosearchstore" | "digest" | "lmovem" | "blmovem" => 1,
         "dump" | "migrate" => 2,
         "bitop" | "sort" | "sdiffcard" | "sunioncard" | "sort_ro" => 3,
         // The same stream may be listed repeatedly, which multiplies the reply size.
@@ -64,15 +63,12 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
                 bound(first).zip(bound(first + 1)).filter(|(from, to)| (*from < 0) == (*to < 0));
             values().min(range.map_or(u64::MAX, |(from, to)| from.abs_diff(to))) * MERGE_FACTOR
         }
-        "linsert"
-        | "lpos"
-        | "lrem"
-        | "georadius"
+        "georadius"
         | "georadius_ro"
         | "georadiusbymember"
         | "georadiusbymember_ro"
         | "geosearch" => values(),
-        "xread" | "xreadgroup" | "zrangestore" => 0,
+        "xread" | "xreadgroup" => 0,
         _ => match copies(spec, args) {
             0 => 0,
             1 => values(),
