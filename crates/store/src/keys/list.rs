@@ -241,7 +241,7 @@ mod tests {
         let copy = list.clone();
         list.push_back(word(1));
         list.set(5, word(2));
-        let shared = list.chunks.iter().zip(&copy.chunks).filter(|(a, b)| Arc::ptr_eq(a, b));
+        let shared = list.chunks.iter().zip(copy.chunks.iter()).filter(|(a, b)| Arc::ptr_eq(a, b));
         assert_eq!(shared.count(), 9);
     }
 }

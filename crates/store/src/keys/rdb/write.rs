@@ -101,7 +101,7 @@ fn write_sorted_set(out: &mut Vec<u8>, set: &SortedSet, kind: u8, format: RdbFor
     let words = set.iter().flat_map(|it| [it.member.to_vec(), score(it.score).into_bytes()]);
     match kind {
         kind::SORTED_SET_LISTPACK => string(out, &listpack::write(words)),
-        _ => string(out, &ziplist::write(&words.collect::<Vec<_>>())),
+        _ => string(out, &ziplist::write(words)),
     }
 }
 

@@ -117,7 +117,10 @@ impl AclPermissions {
         {
             return Err(Forbidden::Command);
         }
-        if !self.allows_all_keys && !spec.flags.any(CommandFlags::PUBSUB) {
+        if !self.allows_all_keys
+            && !spec.flags.any(CommandFlags::PUBSUB)
+            && !spec.is_routed_by_cursor()
+        {
             for (key, flags) in catalog::key_flags(release, spec, args) {
                 self.check_key(key, &flags)?;
             }
