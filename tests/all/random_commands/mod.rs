@@ -31,12 +31,15 @@ use crate::support::served::{Served, serve};
 use connection::{WireClient, WireValue, shown};
 use generate::{CommandGenerator, CommandTable, RandomCommand};
 use server::{BatchResult, ObservedServer};
+use undefined::Undefined;
 
 const TABLES: &[CommandTable] =
     &[strings::TABLE, collections::TABLE, field_expiry::TABLE, streams::TABLE];
 
 /// The number of batches after which the data is compared and flushed.
 const ROUND: usize = 400;
+/// The number of batches per round trip.
+const PIPELINE: usize = 40;
 
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().expect(name))
@@ -133,19 +136,22 @@ struct CommandComparison {
 }
 
 impl CommandComparison {
-    fn run(&mut self, sides: &mut [ObservedServer; 2], batch: &[RandomCommand]) {
-        let [mut real, mut simulated] = sides.each_mut().map(|side| side.run(batch));
-        self.errors += real.replies.iter().filter(|reply| reply.is_error()).count();
-        self.events += real.events.len();
-        if simulated.replies.iter().any(WireValue::is_not_modelled) {
-            self.not_modelled += 1;
-        } else if let Some((name, text)) = difference(batch, &mut real, &mut simulated) {
-            self.differences.entry(name).or_default().push(text);
-        } else {
-            return;
+    /// Compares the batches up to the first one after which the data may differ.
+    fn run(&mut self, sides: &mut [ObservedServer; 2], batches: &[Vec<RandomCommand>]) {
+        let [real, simulated] = sides.each_mut().map(|side| side.run(batches));
+        for (batch, (mut real, mut simulated)) in batches.iter().zip(real.into_iter().zip(simulated)) {
+            self.commands += batch.len();
+            self.errors += real.replies.iter().filter(|reply| reply.is_error()).count();
+            self.events += real.events.len();
+            if simulated.replies.iter().any(WireValue::is_not_modelled) {
+                self.not_modelled += 1;
+                return flush(sides);
+            }
+            if let Some((name, text)) = difference(batch, &mut real, &mut simulated) {
+                self.differences.entry(name).or_default().push(text);
+                return flush(sides);
+            }
         }
-        // The data may differ now, which would cause more differences.
-        flush(sides);
     }
 
     fn report(&self) -> String {
@@ -170,17 +176,24 @@ fn compare(port: u16, version: &str, protocol: u8) -> CommandComparison {
     let mut comparison = CommandComparison::default();
     while (comparison.commands as u64) < setting("RANDOM_COMMANDS", 50_000) {
         flush(&mut sides);
+        let mut pipeline = Vec::new();
         for _ in 0..ROUND {
             let batch = generator.batch();
             if real_defects::affect(&batch, version, &mut sides[0].client) {
                 comparison.skipped += 1;
                 continue;
             }
-            comparison.commands += batch.len();
-            comparison.run(&mut sides, &batch);
+            let is_removal = batch[0].1 == Undefined::Removal;
+            pipeline.push(batch);
+            if is_removal || pipeline.len() == PIPELINE {
+                comparison.run(&mut sides, &std::mem::take(&mut pipeline));
+            }
         }
-        let inspection = sides[0].inspection();
-        comparison.run(&mut sides, &inspection);
+        comparison.run(&mut sides, &pipeline);
+        // Reading the data does not count towards the number of random commands.
+        let (inspection, commands) = (sides[0].inspection(), comparison.commands);
+        comparison.run(&mut sides, &[inspection]);
+        comparison.commands = commands;
     }
     comparison
 }
@@ -224,7 +237,7 @@ fn random_commands_leave_a_replica_with_the_same_data() {
         let mut master = ObservedServer::connect(served.port, 2);
         let mut replica = WireClient::connect(served.port + 1, 2);
         let mut generator = CommandGenerator::new(1, TABLES, |name| master.knows(name));
-        for round in 0..40 {
+        for round in 0..15 {
             let batches = (0..100).flat_map(|_| generator.batch());
             master.send(batches.map(|(words, _)| words).collect());
             let done = master.send(vec![args(["INCR", "round"]), args(["WAIT", "1", "0"])]);

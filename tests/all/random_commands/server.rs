@@ -37,9 +37,24 @@ impl ObservedServer {
         !self.client.call(&format!("COMMAND INFO {name}")).items()[0].items().is_empty()
     }
 
-    pub fn run(&mut self, batch: &[RandomCommand]) -> BatchResult {
-        let result = self.send(batch.iter().map(|(words, _)| words.clone()).collect());
-        if let ([(words, Undefined::Removal)], [reply]) = (batch, &result.replies[..]) {
+    /// Runs the batches in one pipeline. Only the last one may remove random members.
+    pub fn run(&mut self, batches: &[Vec<RandomCommand>]) -> Vec<BatchResult> {
+        let commands = |batch: &Vec<RandomCommand>| {
+            let words = batch.iter().map(|(words, _)| words.clone());
+            words.chain([args(["PUBLISH", END, ""])]).collect::<Vec<_>>()
+        };
+        let commands: Vec<Args> = batches.iter().flat_map(commands).collect();
+        let mut replies = self.client.pipeline(&commands).into_iter();
+        let result = |batch: &Vec<RandomCommand>| {
+            let own = replies.by_ref().take(batch.len()).collect();
+            assert_eq!(replies.next().unwrap().text(), "1");
+            let messages = std::iter::repeat_with(|| self.subscriber.receive().expect("a message"));
+            let events = messages.take_while(|message| message.items()[2].text() != END).collect();
+            BatchResult { replies: own, events }
+        };
+        let results: Vec<BatchResult> = batches.iter().map(result).collect();
+        if let Some([(words, Undefined::Removal)]) = batches.last().map(Vec::as_slice) {
+            let reply = &results[results.len() - 1].replies[0];
             let members = match reply {
                 WireValue::Scalar('$', _) => std::slice::from_ref(reply),
                 _ => reply.items(),
@@ -47,16 +62,12 @@ impl ObservedServer {
             let add = |member: &WireValue| args([b"SADD", &words[1][..], member.bytes()]);
             self.send(members.iter().map(add).collect());
         }
-        result
+        results
     }
 
-    pub fn send(&mut self, mut commands: Vec<Args>) -> BatchResult {
-        commands.push(args(["PUBLISH", END, ""]));
-        let mut replies = self.client.pipeline(&commands);
-        assert_eq!(replies.pop().unwrap().text(), "1");
-        let messages = std::iter::repeat_with(|| self.subscriber.receive().expect("a message"));
-        let events = messages.take_while(|message| message.items()[2].text() != END).collect();
-        BatchResult { replies, events }
+    pub fn send(&mut self, commands: Vec<Args>) -> BatchResult {
+        let batch = commands.into_iter().map(|words| (words, Undefined::Nothing)).collect();
+        self.run(&[batch]).remove(0)
     }
 
     /// Returns the commands that read the value and the TTL of every key.
