@@ -139,7 +139,9 @@ impl CommandComparison {
     /// Compares the batches up to the first one after which the data may differ.
     fn run(&mut self, sides: &mut [ObservedServer; 2], batches: &[Vec<RandomCommand>]) {
         let [real, simulated] = sides.each_mut().map(|side| side.run(batches));
-        for (batch, (mut real, mut simulated)) in batches.iter().zip(real.into_iter().zip(simulated)) {
+        for (batch, (mut real, mut simulated)) in
+            batches.iter().zip(real.into_iter().zip(simulated))
+        {
             self.commands += batch.len();
             self.errors += real.replies.iter().filter(|reply| reply.is_error()).count();
             self.events += real.events.len();

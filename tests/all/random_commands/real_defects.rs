@@ -20,7 +20,7 @@ pub fn affect(batch: &[RandomCommand], version: &str, real: &mut WireClient) -> 
             // The model is 6.2.3, and these commands were changed in later patch releases.
             // Redis 6.2.14 can also crash when a script calls a command that is rewritten.
             "6.2.3" => {
-                is_one_of("SINTER SINTERSTORE ZPOPMIN ZPOPMAX")
+                is_one_of("SINTER SINTERSTORE")
                     || is_one_of("LPOP RPOP") && command.len() > 2
                     || is_one_of("SRANDMEMBER") && has("-9223372036854775808")
                     || is_watched

@@ -150,10 +150,15 @@ fn execute(db: &mut Db<'_>, actions: &[(Bitfield, FieldAction)]) -> CommandResul
     };
     let always_counts = !SKIPS_UNCHANGED_BITS.is_in(db.release);
     let (bytes, was_long) = grow_to_bit(db, key, last_written)?;
-    let counts = always_counts || !was_long;
     let (replies, changes): (Vec<Reply>, Vec<Option<bool>>) =
         actions.iter().map(|(field, action)| act(bytes, *field, *action)).unzip();
-    let changes = changes.into_iter().flatten().filter(|is_changed| *is_changed || counts).count();
+    let changes = match always_counts {
+        // Even a write that fails with OVERFLOW FAIL counts.
+        true => actions.iter().filter(|(_, action)| !matches!(action, FieldAction::Get)).count(),
+        false => {
+            changes.into_iter().flatten().filter(|is_changed| *is_changed || !was_long).count()
+        }
+    };
     db.edited(key, EventClass::STRING, "setbit", changes);
     Ok(Reply::Array(replies))
 }

@@ -12,6 +12,7 @@ use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::time::Millis;
 
+/// Before Redis 7.0, a count below 1 gives an empty reply without even looking up the key.
 const REJECTS_NEGATIVE_COUNT: Since = Since::redis(7, 0);
 
 /// The MIN or MAX end of a sorted set.
@@ -83,6 +84,9 @@ pub fn pop(db: &mut Db<'_>, end: ScoreEnd) -> CommandResult {
         [_, _, count] => error::count(count)?,
         _ => return Err(CommandError::SYNTAX),
     };
+    if count == 0 && !REJECTS_NEGATIVE_COUNT.is_in(release) {
+        return Ok(Reply::Array(Vec::new()));
+    }
     let members = write(db, key)?.map(|set| end.pop(set, count)).unwrap_or_default();
     db.edited(key, EventClass::SORTED_SET, end.event(), members.len());
     Ok(match db.args {
