@@ -30,6 +30,7 @@ const PAGES: &[(&str, &str)] = pages![
     "kubernetes",
     "logs",
     "clients",
+    "verdicts",
     "analysis",
     "fuzzing",
     "lockstep",

@@ -135,7 +135,7 @@ fn run(args: &CliArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliR
         #[cfg(unix)]
         CliCommand::Verify(args) => verify::run(args, out),
         #[cfg(unix)]
-        CliCommand::Serve(args) => serve::run(args, err),
+        CliCommand::Serve(args) => serve::run(args, out, err),
         CliCommand::Whatif(args) => whatif::run(args, out, err),
         CliCommand::Diagnose(args) => diagnose_logs::run(args, out),
     }

@@ -148,6 +148,12 @@ pub(super) fn check_unused(directory: &Path) -> CliResult<()> {
     }
 }
 
+/// Creates a file for a child process to write to. Fails if the path exists.
+#[cfg(unix)]
+pub(super) fn create_log(path: &Path) -> io::Result<File> {
+    File::create_new(path)
+}
+
 /// Creates a file atomically. Fails if the path exists.
 pub(super) fn create(path: &Path, text: &str) -> CliResult<()> {
     let created = temporary(path).and_then(|new| {

@@ -1,5 +1,6 @@
 //! `sim serve`: serves a virtual cluster to real clients over TCP.
 
+mod faults;
 mod imported;
 mod origin;
 mod supervisor;
@@ -7,6 +8,7 @@ mod tls;
 
 use std::io::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
+use std::ops::ControlFlow;
 use std::process::Command;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -16,6 +18,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::ScenarioFiles;
 use crate::cli::load;
 use crate::cli::output::{OutputFile, OutputKind};
+use crate::cli::serve::faults::FaultRun;
 use crate::cli::serve::imported::ImportedFiles;
 use crate::cli::serve::origin::ScenarioOrigin;
 use crate::cli::serve::supervisor::Supervisor;
@@ -44,7 +47,10 @@ impl<E: Into<CliError>> From<E> for ServeError {
     }
 }
 
-pub(super) fn run(args: &ServeArgs, err: &mut dyn io::Write) -> CliResult {
+pub(super) fn run(args: &ServeArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+    if !args.verdict.faults.is_empty() && args.verdict.run_fault.is_none() {
+        return faults::run(args, out, err);
+    }
     let origin = ScenarioOrigin::read(args)?;
     let mut tries = 0;
     loop {
@@ -99,6 +105,7 @@ fn serve(
     let authority = args.tls.then(|| tls::enable(args, &mut server)).transpose()?;
     let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
     let first = SocketAddr::new(args.bind.unwrap_or(first.ip()), first.port());
+    let mut fault = FaultRun::start(&args.verdict);
     let command = args.command.split_first().map(|(program, words)| {
         let mut command = Command::new(program);
         command.args(words).env("SIM_PORT", control.port().to_string());
@@ -107,6 +114,7 @@ fn serve(
         let scheme = if args.tls { "rediss" } else { "redis" };
         command.envs(authority.as_ref().map(|file| ("SIM_TLS_CA", &file.path)));
         command.env("REDIS_URL", format!("{scheme}://{}", SocketAddr::new(ip, first.port())));
+        fault.iter().for_each(|fault| fault.prepare(&mut command));
         command
     });
     let announce = || {
@@ -117,12 +125,17 @@ fn serve(
         }
     };
     let supervisor = Supervisor::start(command, announce).map_err(cannot_start)?;
-    let served = server.serve_with(|| supervisor.control());
+    let served = server.serve_driven(
+        || supervisor.control(),
+        |session| fault.as_mut().map_or(ControlFlow::Continue(()), |fault| fault.drive(session)),
+    );
     let _ = write!(err, "{}", server.unmodelled());
     // The server is dropped after the recording is saved. This closes the ports even if the command
     // is still running.
-    let (saved, exit_code) =
-        supervisor.finish(move || recording.map_or(Ok(()), |file| save(&file, server.session())));
+    let (saved, exit_code) = supervisor.finish(move || match fault {
+        Some(fault) => fault.finish(&mut server),
+        None => recording.map_or(Ok(()), |file| save(&file, server.session())),
+    });
     served.map_err(server_error)?;
     saved?;
     match exit_code {
@@ -158,6 +171,25 @@ fn scenario(
         true => Ok(file),
         false => Err(origin.error(&Rejected { source: plan.source, diagnostics })),
     }
+}
+
+/// Checks the scenario, and returns true if its cluster cannot be moved to free ports.
+fn has_fixed_ports(args: &ServeArgs, origin: &ScenarioOrigin) -> CliResult<bool> {
+    /// A first port that a scenario is unlikely to name.
+    const ELSEWHERE: u16 = 21_357;
+    let path = args.file.as_deref().unwrap_or_else(|| "session".as_ref());
+    let (name, files) = (load::name(path), ScenarioFiles::of(path));
+    let read = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &files);
+    let file = scenario(args, origin, &read)?;
+    if file.node.iter().any(|node| node.value.real.as_ref().is_some_and(|real| real.value)) {
+        let message = "`--faults` cannot be used with real servers";
+        return Err(CliError::usage(message, "remove the nodes that have `real = true`"));
+    }
+    let can_move = || {
+        let moved = origin.at_port(ELSEWHERE);
+        file.node.is_empty() && moved.is_ok_and(|file| LiveSession::check(&file, &read).is_ok())
+    };
+    Ok(args.port.is_some_and(|port| port != 0) || !can_move())
 }
 
 fn cannot_start(error: RealError) -> CliError {

@@ -16,6 +16,7 @@ use sim_runner::story::{RecordingOptions, Story, Timeline};
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time};
 use sim_tools::real_runner::RealFinished;
+use sim_tools::traffic::audited_story;
 
 pub(super) fn run(
     args: &TimelineArgs,
@@ -41,7 +42,7 @@ pub(super) fn run(
             record_real(real, &plan, &options, &mut ProgressSink { sink: Silence, progress })?
         }
         (TimelineFormat::Svg, None) => with_deliveries(&plan),
-        _ => record(&plan, &options, &RecordingOptions::default()),
+        _ => record(&plan, &options, &RecordingOptions::default(), false),
     };
     let timeline = Timeline::of(&story);
     let report = TimelineReport {
@@ -67,9 +68,16 @@ pub(super) fn record<'a>(
     plan: &'a Plan,
     options: &Options,
     attention: &RecordingOptions,
+    needs_losses: bool,
 ) -> Story<'a> {
     let progress = &Progress::of_run(plan, options.until);
-    Story::with_options(plan, options, attention, &mut ProgressSink { sink: Silence, progress })
+    audited_story(
+        plan,
+        options,
+        attention,
+        needs_losses,
+        &mut ProgressSink { sink: Silence, progress },
+    )
 }
 
 /// Runs a plan on real servers and derives its events from the trace.

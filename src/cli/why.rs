@@ -37,7 +37,8 @@ pub(super) fn run(args: &WhyArgs, out: &mut dyn io::Write) -> CliResult {
 fn find(args: &WhyArgs, plan: &Plan, question: &Question) -> CliResult<Result<Answer, NoAnswer>> {
     let judged = matches!(question, Question::Broken(_));
     let options = Options { without_logs: true, judged, ..Options::default() };
-    let story = record(plan, &options, &question.recording_options());
+    let needs_losses = matches!(question, Question::Lost(_));
+    let story = record(plan, &options, &question.recording_options(), needs_losses);
     let at = timeline_time("--at", args.at.as_ref(), &story, zero(&story))?;
     Ok(answer(&story, question, at))
 }
@@ -55,7 +56,7 @@ fn suggest_questions(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> Cl
     }
     let options = Options { without_logs: true, judged: true, ..Options::default() };
     let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-    let story = record(plan, &options, &attention);
+    let story = record(plan, &options, &attention, false);
     let scenario = args.scenario.file.display().to_string();
     let prompts = prompts(&story);
     let report = PromptsReport { scenario: &scenario, zero: zero(&story), prompts: &prompts };

@@ -10,9 +10,10 @@ use sim_runner::report::why::{PromptsReport, WhyReport};
 use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, Options};
 use sim_runner::story::why::{self, Question};
-use sim_runner::story::{RecordingOptions, Story, Timeline};
+use sim_runner::story::{RecordingOptions, Timeline};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
+use sim_tools::traffic::audited_story;
 
 /// Formats the first diagnostic as a one-line error.
 fn reason(rejected: &Rejected) -> String {
@@ -31,7 +32,7 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
     let written = if query.is_empty() {
         let options = Options { without_logs: true, judged: true, ..Options::default() };
         let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
-        let story = Story::with_options(plan, &options, &attention, &mut Silence);
+        let story = audited_story(plan, &options, &attention, true, &mut Silence);
         let prompts = why::prompts(&story);
         let zero = why::zero(&story);
         PromptsReport { scenario: "session.toml", zero, prompts: &prompts }.text(&mut out)
@@ -40,7 +41,7 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
         let judged = matches!(question, Question::Broken(_));
         let options = Options { without_logs: true, judged, ..Options::default() };
         let story =
-            Story::with_options(plan, &options, &question.recording_options(), &mut Silence);
+            audited_story(plan, &options, &question.recording_options(), true, &mut Silence);
         let answer = why::answer(&story, &question, None);
         let answer = answer.map_err(|none| format!("{}; {}", none.message, none.hint))?;
         WhyReport { question: query, answer: &answer }.text(&mut out)
@@ -52,7 +53,7 @@ pub(super) fn why(plan: &Plan, query: &str) -> Result<String, String> {
 /// Answers `SIM TIMELINE`.
 pub(super) fn timeline(plan: &Plan) -> Result<String, String> {
     let options = Options { without_logs: true, ..Options::default() };
-    let story = Story::with_options(plan, &options, &RecordingOptions::default(), &mut Silence);
+    let story = audited_story(plan, &options, &RecordingOptions::default(), false, &mut Silence);
     let timeline = Timeline::of(&story);
     let report = TimelineReport { story: &story, timeline: &timeline, from: None, to: None };
     let mut out = Vec::new();

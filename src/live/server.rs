@@ -1,6 +1,7 @@
 //! The event loop of `sim serve`: advances virtual time, reads requests and writes replies.
 
 mod commands;
+mod hangups;
 mod reachability;
 mod requests;
 mod sockets;
@@ -11,6 +12,7 @@ mod watches;
 use std::collections::BTreeSet;
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
+use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
 use mio::net::TcpListener;
@@ -100,6 +102,7 @@ pub struct LiveCluster<'a> {
     unread: BTreeSet<Token>,
     /// The total number of replies that clients are waiting for.
     awaited: usize,
+    hung_up: hangups::HungUpClients,
     watches: Vec<PendingWatch>,
     queue: ControlQueue,
     buffer: Vec<u8>,
@@ -168,6 +171,7 @@ impl<'a> LiveCluster<'a> {
             unaccepted: BTreeSet::new(),
             unread: BTreeSet::new(),
             awaited: 0,
+            hung_up: hangups::HungUpClients::default(),
             watches: Vec::new(),
             queue: ControlQueue::default(),
             buffer: vec![0; 64 << 10],
@@ -208,6 +212,10 @@ impl<'a> LiveCluster<'a> {
         all
     }
 
+    pub(crate) fn session_mut(&mut self) -> &mut LiveSession<'a> {
+        &mut self.session
+    }
+
     /// Serves clients until `SIM SHUTDOWN`, or until `should_continue` returns false.
     ///
     /// # Errors
@@ -224,12 +232,26 @@ impl<'a> LiveCluster<'a> {
     /// # Errors
     /// Returns an error if a system call fails, or if a virtual node tries to send a disallowed
     /// message to a real server.
-    pub fn serve_with(
+    pub fn serve_with(&mut self, control: impl FnMut() -> ServeControl) -> Result<(), ServerError> {
+        self.serve_driven(control, |_| ControlFlow::Continue(()))
+    }
+
+    /// Like [`LiveCluster::serve_with`], but also passes the session to `drive` between steps, until
+    /// it returns `Break`.
+    pub(crate) fn serve_driven(
         &mut self,
         mut control: impl FnMut() -> ServeControl,
+        mut drive: impl FnMut(&mut LiveSession<'a>) -> ControlFlow<()>,
     ) -> Result<(), ServerError> {
         let mut events = Events::with_capacity(1024);
         while !self.is_over && control() != ServeControl::Stop {
+            let before = self.session.fingerprint();
+            if drive(&mut self.session).is_break() {
+                break;
+            }
+            if self.session.fingerprint() != before {
+                self.set_ports()?;
+            }
             self.turn(&mut events, self.poll_timeout())?;
             self.run_steps(&mut events, &mut control)?;
             self.write_all()?;
@@ -256,6 +278,7 @@ impl<'a> LiveCluster<'a> {
         self.dispatch()?;
         self.exchange_with_peers()?;
         self.run_ahead_for_replies();
+        self.close_hung_up_clients();
         self.poll_watches();
         self.exchange_with_peers()?;
         self.set_ports()

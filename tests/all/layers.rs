@@ -49,7 +49,7 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
     (
         "crates/tools/src",
         &[
-            &["real", "settings"],
+            &["real", "settings", "traffic"],
             &["real_runner", "trial"],
             &["remedy"],
             &["fuzz", "whatif", "diagnosis", "incident", "verify"],

@@ -19,6 +19,7 @@ mod causes;
 mod challenges;
 mod chaos;
 mod cli;
+mod client_audit;
 mod commands;
 mod counterfactual;
 mod databases;
@@ -79,6 +80,8 @@ mod tradeoff;
 mod transcripts;
 mod tutorial;
 mod upstream;
+#[cfg(unix)]
+mod verdicts;
 mod verify;
 mod versions;
 mod watch;

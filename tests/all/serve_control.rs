@@ -12,6 +12,34 @@ use redis_cluster_sim::runner::record::Ending;
 use crate::support::served::{Client, assert_error, assert_replays, pong, serve, wait_until};
 
 #[test]
+fn a_blocked_client_that_hangs_up_consumes_nothing() {
+    let served = serve(&[]);
+    let (mut gone, mut producer) = (Client::connect(served.port), Client::connect(served.port));
+    let mut await_blocked = |count: u32| {
+        let line = format!("blocked_clients:{count}");
+        wait_until(&line, || producer.call(&["INFO", "clients"]).text().unwrap().contains(&line));
+    };
+    gone.send(&["BLPOP", "b", "0"]);
+    await_blocked(1);
+    drop(gone);
+    await_blocked(0);
+    producer.call(&["RPUSH", "b", "job"]);
+    assert_eq!(producer.call(&["LLEN", "b"]), Reply::Int(1));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_client_that_only_stops_sending_gets_late_replies() {
+    let mut served = serve(&[]);
+    let mut client = Client::connect(served.port);
+    assert_eq!(client.call(&["PING"]), pong());
+    served.sim(&format!("pause {} for 400ms", served.port));
+    client.send(&["PING"]);
+    client.stream.shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(client.receive(), pong());
+}
+
+#[test]
 fn unbounded_wait_times_out_and_replays() {
     let mut served = serve(&["--speed", "step"]);
     assert_error(&served.sim("wait until cluster fail"), "UNMET timed out after 5m");

@@ -193,6 +193,12 @@ pub enum Effect {
     /// Report the new state of an atomic slot migration, so that a scenario can inject a crash at
     /// that point.
     Milestone(Milestone),
+    /// Report to observers that a client's current command has changed the dataset.
+    Wrote {
+        client: LinkId,
+        /// The replication offset after the change.
+        offset: u64,
+    },
     Exit(Exit),
 }
 
@@ -230,6 +236,8 @@ pub struct Outbox {
     pub notices: bool,
     /// True if an observer wants view notices.
     pub beliefs: bool,
+    /// True if an observer wants [`Effect::Wrote`].
+    pub writes: bool,
     /// The number of view observers attached so far. Every node republishes its full view when this
     /// changes.
     pub audience: u32,

@@ -13,6 +13,7 @@ pub mod real_runner;
 pub mod remedy;
 pub mod report;
 pub mod settings;
+pub mod traffic;
 pub mod trial;
 #[cfg(all(feature = "servers", unix))]
 pub mod verify;

@@ -32,10 +32,11 @@ Examples:
 Exit codes:
   0    success
   1    an assertion failed, a snapshot did not match, a safety invariant was
-       violated, or `diagnose` or `verify` found a problem
+       violated, or `diagnose`, `verify` or `serve --faults` found a problem
   2    invalid arguments or input, a step that cannot run, or an I/O error
   3    the scenario timed out, or a liveness invariant was violated
-  4    a `fuzz` campaign is incomplete
+  4    a `fuzz` campaign is incomplete, or a verdict of `serve --faults` is
+       unknown
   101  internal error: a bug in sim
   130  interrupted by SIGINT (143: by SIGTERM)
   `sim serve -- COMMAND` exits with COMMAND's exit code.";

@@ -1,6 +1,8 @@
 //! The command-line arguments.
 
 mod cluster;
+#[cfg(unix)]
+mod faults;
 mod help;
 #[cfg(unix)]
 mod random;
@@ -17,6 +19,8 @@ use std::path::PathBuf;
 use clap::{Parser, Subcommand, ValueEnum};
 
 pub(super) use cluster::{DiagnoseArgs, DiagnoseFormat, NewArgs, WhatifArgs, WhatifFormat};
+#[cfg(unix)]
+pub(super) use faults::{FaultArgs, FaultFormat, FaultName};
 pub(super) use help::command;
 pub(super) use scenario::{
     CheckArgs, GraphArgs, PageArgs, RunArgs, RunFormat, ScenarioArgs, TestArgs, TimelineArgs,

@@ -63,6 +63,9 @@ pub(in crate::cli) struct ServeArgs {
     /// the command's exit code.
     #[arg(last = true, value_name = "COMMAND")]
     pub(in crate::cli) command: Vec<OsString>,
+
+    #[command(flatten)]
+    pub(in crate::cli) verdict: super::FaultArgs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -69,7 +69,7 @@ pub(in crate::cli) enum TradeoffFormat {
     Json,
 }
 
-fn duration(text: &str) -> Result<Span, String> {
+pub(super) fn duration(text: &str) -> Result<Span, String> {
     units::duration(text).map_err(|error| match error.hint {
         Some(hint) => format!("{}; {hint}", error.problem),
         None => error.problem,

@@ -3,7 +3,7 @@
 mod case;
 mod diff;
 mod discover;
-mod junit;
+pub(super) mod junit;
 mod layout;
 mod print;
 mod real;

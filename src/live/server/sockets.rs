@@ -136,11 +136,14 @@ impl LiveCluster<'_> {
         let peer = *peer;
         let (mut commands, mut buffer) =
             (std::mem::take(&mut self.commands), std::mem::take(&mut self.buffer));
-        let (mut error, mut is_unread) = (None, false);
+        let (mut error, mut is_unread, mut has_ended) = (None, false, false);
         self.with(token, |connection| {
             error = connection.read(&mut buffer, &mut commands);
-            is_unread = connection.has_unread;
+            (is_unread, has_ended) = (connection.has_unread, connection.has_ended);
         });
+        if has_ended && peer != ConnectionKind::Control {
+            self.hung_up.insert(token);
+        }
         if is_unread {
             self.unread.insert(token);
         } else {

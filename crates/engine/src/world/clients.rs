@@ -13,8 +13,9 @@ use std::sync::Arc;
 pub use crate::network::ClientNo;
 
 use crate::network::message::{Kind, Message};
-use crate::network::{Dial, Probe, Site, TcpReach};
+use crate::network::{Dial, NodeNo, Probe, Site, TcpReach};
 use crate::world::fingerprint::{EventTag, ExternalTag};
+use crate::world::traffic::TrafficRecord;
 use crate::world::{BudgetSpent, Program, RecordPayload, World};
 use sim_node::effect::LinkId;
 use sim_store::connection_map::ConnectionMap;
@@ -165,7 +166,14 @@ impl<P: Program> World<P> {
         self.clients.opened += 1;
         self.begin_client_act(ExternalTag::ClientConnect, client);
         if self.observers.wants.commands {
-            self.record(RecordPayload::ClientDials { client, to: SocketAddr::new(ip, port) });
+            let to = SocketAddr::new(ip, port);
+            self.record(RecordPayload::ClientDials { client, to });
+            let owner = match sink {
+                ClientEventSink::Owner(owner) => Some(owner),
+                ClientEventSink::Mailbox(_) => None,
+            };
+            let node = (0..self.node_count() as u32).map(NodeNo).find(|&it| self.address(it) == to);
+            self.record(RecordPayload::Traffic(TrafficRecord::Opened { client, owner, node }));
         }
         let link = self.out.new_link();
         self.clients.present.insert(client, OpenClient { link: Some(link), port: None, sink });
@@ -296,6 +304,7 @@ impl<P: Program> World<P> {
     pub fn client_close(&mut self, client: ClientNo) {
         self.begin_client_act(ExternalTag::ClientClose, client);
         if let Some(link) = self.clients.update(client, |state| state.link.take()) {
+            self.record_close(client);
             self.close(link);
         }
     }
@@ -304,6 +313,7 @@ impl<P: Program> World<P> {
     pub fn client_abort(&mut self, client: ClientNo) {
         self.begin_client_act(ExternalTag::ClientClose, client);
         if let Some(link) = self.clients.update(client, |state| state.link.take()) {
+            self.record_close(client);
             self.vanish(link);
         }
     }

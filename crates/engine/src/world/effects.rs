@@ -31,6 +31,9 @@ enum EffectFlow {
 impl<P: Program> World<P> {
     /// Executes a node's pending effects in order.
     pub(super) fn execute_effects(&mut self, node: NodeNo) {
+        if self.observers.wants.commands {
+            self.record_dataset(node);
+        }
         let mut effects = std::mem::take(&mut self.out.effects);
         self.pass = 0;
         let death = self.prepare_effects(node, &mut effects);
@@ -121,6 +124,7 @@ impl<P: Program> World<P> {
                 return self.wait(node, busy, takes);
             }
             Effect::Milestone(_) => {}
+            Effect::Wrote { client, offset } => self.record_write(node, client, offset),
             Effect::PassEnds => self.pass = self.pass.saturating_add(1),
             Effect::Log { level, role, text } => {
                 let pid = role.own_pid().or(self.pid(node)).unwrap_or_default();
@@ -215,6 +219,9 @@ impl<P: Program> World<P> {
             return;
         }
         self.admit_reply(link, &mut frame.reply);
+        if self.observers.wants.commands {
+            self.record_answer(node, link, frame.ends_command);
+        }
         let is_plain = frame.ends_command && !frame.is_resp3;
         if !is_plain
             && let Some(ClientOwner::Tool(_) | ClientOwner::External(_)) = self.owner_of(link)

@@ -40,6 +40,7 @@ mod settled;
 pub mod setup;
 pub mod stats;
 mod storage;
+pub mod traffic;
 pub mod view;
 
 #[cfg(test)]
@@ -334,6 +335,7 @@ impl<P: Program> World<P> {
         self.out.log_level = self.observers.wants.log;
         self.out.notices = self.observers.wants.notices;
         self.out.beliefs = self.observers.wants.beliefs;
+        self.out.writes = self.observers.wants.commands;
     }
 
     /// Returns the time of the next event.

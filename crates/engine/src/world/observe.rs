@@ -20,6 +20,7 @@ use crate::world::clients::{ClientEvent, ClientNo};
 pub use crate::world::fault::Fault;
 use crate::world::interception::{Interception, MessageFilter};
 use crate::world::queue::EventId;
+use crate::world::traffic::TrafficRecord;
 use sim_node::config::Mode;
 use sim_node::effect::{Exit, LinkId, LinkLoss, Notice};
 use sim_node::wire::packet::Packet;
@@ -126,6 +127,7 @@ impl Wants {
             | RecordPayload::Reply { .. }
             | RecordPayload::ClientDials { .. }
             | RecordPayload::ClientSends { .. }
+            | RecordPayload::Traffic(_)
             | RecordPayload::ClientHears { .. } => self.commands,
             RecordPayload::Saved { .. } => self.disk,
         }
@@ -253,6 +255,8 @@ pub enum RecordPayload<'a> {
     /// A client received a reply, or the state of its connection changed. The record's cause is the
     /// event that sent the message.
     ClientHears { client: ClientNo, event: &'a ClientEvent },
+    /// A detail that the audit of client traffic needs.
+    Traffic(TrafficRecord<'a>),
     /// A node wrote its nodes.conf.
     Saved {
         node: NodeNo,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use sim_node::Node;
 use sim_node::config::Config;
 use sim_node::effect::{Ctx, Input, LinkEnd, LinkId};
+use sim_node::process::dataset::DatasetState;
 use sim_node::process::{Boot, Death};
 use sim_node::table::PeerIx;
 use sim_store::keys::dump::Dump;
@@ -67,6 +68,11 @@ pub trait Program: Sized {
 
     /// Returns the keys that a disk snapshot taken now would contain.
     fn keys_on_disk(&self) -> Option<Keyspace> {
+        None
+    }
+
+    /// Describes the origin of the process's data, for observers.
+    fn dataset_state(&self) -> Option<DatasetState> {
         None
     }
 
@@ -133,6 +139,10 @@ impl Program for Node {
 
     fn keys_on_disk(&self) -> Option<Keyspace> {
         Node::keys_on_disk(self)
+    }
+
+    fn dataset_state(&self) -> Option<DatasetState> {
+        Some(Node::dataset_state(self))
     }
 
     fn count_memory(&mut self) -> MemoryTally {

@@ -137,6 +137,7 @@ impl Lab {
                 | Effect::SyncKeys
                 | Effect::ReadFrom(..)
                 | Effect::PassEnds
+                | Effect::Wrote { .. }
                 | Effect::Milestone(_) => {}
                 Effect::LoadFor(span) => {
                     self.running.push((self.now + span, node, LabJob::Load));

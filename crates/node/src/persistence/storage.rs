@@ -60,7 +60,7 @@ pub struct Storage {
     pub(crate) is_file_for_replicas: bool,
     pub(super) syncs: AofSyncState,
     pub(crate) append_only_size: append_only::AofSize,
-    save_at_exit: bool,
+    pub(crate) save_at_exit: bool,
     /// The `avg_ttl` for `INFO` as of the last cron run, in milliseconds.
     pub(crate) mean_ttl: i64,
 }

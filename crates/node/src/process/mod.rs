@@ -3,6 +3,7 @@
 mod boot;
 mod bus_driver;
 mod crash;
+pub mod dataset;
 mod idle_cron;
 mod listen;
 pub(crate) mod memory;

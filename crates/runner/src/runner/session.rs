@@ -24,7 +24,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
 use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
-use sim_engine::world::{ClientEvent, ProcessStatus};
+use sim_engine::world::{ClientEvent, Observer, ProcessStatus, World};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
@@ -209,6 +209,16 @@ impl<'a> LiveSession<'a> {
         let own = self.run.as_mut().map(|run| &mut run.stage);
         own.or(self.lent.as_mut())
             .expect("a running step lends its stage before the session is used")
+    }
+
+    #[must_use]
+    pub fn world(&self) -> &World {
+        &self.stage().world
+    }
+
+    /// Registers an observer for the rest of the session.
+    pub fn observe(&mut self, observer: Box<dyn Observer>) {
+        self.stage_mut().world.observe(observer);
     }
 
     #[must_use]

@@ -10,6 +10,7 @@
 //! run. Layout, colours and files belong to the reports.
 
 mod causes;
+pub mod clients;
 pub mod contents;
 pub mod deliveries;
 mod event;
@@ -35,17 +36,18 @@ pub use crate::story::timeline::Timeline;
 
 use crate::runner::record::{Sink, Summary};
 use crate::runner::{self, Options};
+use crate::story::clients::ClientTraffic;
 use crate::story::contents::{KeySample, KeyWatch};
 use crate::story::deliveries::{Deliveries, WithDeliveries};
 use crate::story::recorder::{Recorder, ScriptRecorder};
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_engine::workload;
-use sim_engine::world::{Observer, View};
+use sim_engine::world::{Observer, Record, View, Wants, World};
 use sim_scenario::condition::Condition;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
-use sim_store::id::{GroupIx, NodeId, NodeIx};
+use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
 use sim_store::time::Time;
 
 /// The recorded history of a finished run.
@@ -61,6 +63,8 @@ pub struct Story<'a> {
     pub turns: Vec<StoryEvent>,
     /// The results of the workloads.
     pub workloads: Vec<workload::Summary>,
+    /// The traffic of other clients, or `None` if it was not audited.
+    pub clients: Option<ClientTraffic>,
     /// The changes in the truth value of the watched condition. The first entry is its initial
     /// value.
     pub changes: Vec<Change>,
@@ -102,6 +106,21 @@ pub struct Change {
     pub holds: bool,
 }
 
+/// Two observers, each of which receives only the records that it subscribes to.
+struct ObserverPair([(Wants, Box<dyn Observer>); 2]);
+
+impl Observer for ObserverPair {
+    fn wants(&self) -> Wants {
+        self.0[0].0.or(self.0[1].0)
+    }
+
+    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        for (_, observer) in self.0.iter_mut().filter(|(wants, _)| wants.covers(&record.what)) {
+            observer.record(record, ids);
+        }
+    }
+}
+
 impl<'a> Story<'a> {
     /// Runs a plan and records its history. `sink` receives the same records as with
     /// [`runner::run`].
@@ -116,14 +135,26 @@ impl<'a> Story<'a> {
         recording: &RecordingOptions,
         sink: &mut dyn Sink,
     ) -> Story<'a> {
-        Story::record(plan, options, recording, None, sink)
+        Story::record(plan, options, recording, None, None, sink).0
+    }
+
+    /// Like [`Story::with_options`], but also attaches `observer`, and returns the final state.
+    pub fn with_observer(
+        plan: &'a Plan,
+        options: &Options,
+        recording: &RecordingOptions,
+        observer: Box<dyn Observer>,
+        sink: &mut dyn Sink,
+    ) -> (Story<'a>, World) {
+        Story::record(plan, options, recording, None, Some(observer), sink)
     }
 
     /// Like [`Story::of`], but also records message deliveries.
     pub fn with_deliveries(plan: &'a Plan, options: &Options, sink: &mut dyn Sink) -> Story<'a> {
         let deliveries = Rc::new(RefCell::new(Deliveries::of(plan)));
         let recording = RecordingOptions::default();
-        let story = Story::record(plan, options, &recording, Some(Rc::clone(&deliveries)), sink);
+        let (story, _) =
+            Story::record(plan, options, &recording, Some(Rc::clone(&deliveries)), None, sink);
         let mut deliveries = deliveries.take();
         deliveries.end(story.ended);
         Story { deliveries, ..story }
@@ -134,8 +165,9 @@ impl<'a> Story<'a> {
         options: &Options,
         recording: &RecordingOptions,
         deliveries: Option<Rc<RefCell<Deliveries>>>,
+        extra: Option<Box<dyn Observer>>,
         sink: &mut dyn Sink,
-    ) -> Story<'a> {
+    ) -> (Story<'a>, World) {
         let recorder = Rc::new(RefCell::new(Recorder::new(plan, recording.refusals)));
         let mut script = ScriptRecorder {
             recorder: Rc::clone(&recorder),
@@ -151,16 +183,21 @@ impl<'a> Story<'a> {
             Some(deliveries) => Box::new(WithDeliveries(notes, deliveries)),
             None => Box::new(notes),
         };
+        let observer = match extra {
+            Some(extra) => Box::new(ObserverPair([observer, extra].map(|it| (it.wants(), it)))),
+            None => observer,
+        };
         let finished = runner::run_watched(plan, options, &mut script, Some(observer));
         let changes = script.changes;
         let contents = script.keys.map_or_else(Vec::new, |keys| keys.contents);
         let (report, ended) = (finished.report, finished.world.now());
-        Story {
+        let story = Story {
             changes,
             breaches: report.map_or_else(Vec::new, |report| report.violations().cloned().collect()),
             contents,
             ..Story::recorded(plan, recorder.take(), finished.summary, finished.began, ended)
-        }
+        };
+        (story, finished.world)
     }
 
     fn recorded(
@@ -177,6 +214,7 @@ impl<'a> Story<'a> {
             summary,
             turns: recorder.events,
             workloads: recorder.workloads,
+            clients: None,
             changes: Vec::new(),
             breaches: Vec::new(),
             deliveries: Deliveries::default(),

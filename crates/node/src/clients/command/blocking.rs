@@ -133,7 +133,11 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
         // A reader that keeps waiting may have recreated its consumer.
         Ok(None) => propagate::atomically(node, ctx, None, instead),
         Ok(Some(reply)) => {
+            let is_write = !instead.is_empty();
             propagate::atomically(node, ctx, None, instead);
+            if is_write && ctx.out.writes {
+                super::observed::note_write(node, client, ctx);
+            }
             node.count_slot_wait(client, key, &reply);
             end_wait(node, client, reply, ctx);
         }

@@ -27,6 +27,7 @@ mod memory_demand;
 pub(crate) mod migrate;
 mod module;
 mod monitor;
+mod observed;
 mod outcome;
 pub(crate) mod propagate;
 mod publish;
@@ -55,6 +56,7 @@ pub use lookup::{is_later_and_not_modelled, is_modelled, is_query, later, names,
 pub(crate) use lookup::{known, sorted};
 pub(crate) use maxmemory::MemoryLimit;
 pub use migrate::call_done;
+pub use observed::{name_and_key, pauses_writes};
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::{ScriptCache, declares_writes as script_declares_writes};
 pub(crate) use shard_channels::is_shard_channel_command as is_about_shard_channels;
@@ -347,6 +349,9 @@ fn call(
     let already_propagated = spec.name == "exec" || script::is_script_command(spec);
     if node.server.storage.dirty > dirty && !already_propagated {
         propagate::changed(node, ctx, slot, args, instead);
+    }
+    if ctx.out.writes && node.server.storage.dirty > dirty {
+        observed::note_write(node, client, ctx);
     }
     let failed = matches!(&outcome, CommandOutcome::Reply(reply) if reply.error().is_some());
     node.server.stats.count_call(spec, args, node.config.version.release(), failed);

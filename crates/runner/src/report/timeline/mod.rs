@@ -79,6 +79,7 @@ impl TimelineReport<'_> {
         let workloads = self.story.workloads.iter();
         workloads
             .map(workload_summary)
+            .chain(self.story.clients.as_ref().and_then(|clients| clients.summary.clone()))
             .try_for_each(|text| write!(out, "{}", width.paragraph(&text)))
     }
 

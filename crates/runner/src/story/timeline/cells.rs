@@ -201,6 +201,7 @@ pub(super) fn words(content: &RowContent) -> Vec<(NodeNo, Activity)> {
         RowContent::Meets(pairs) => firsts(pairs, Activity::Meets),
         RowContent::Forgets(pairs) => firsts(pairs, Activity::Forgets),
         RowContent::Rejects(node, ..) => vec![(*node, Activity::No)],
+        RowContent::Clients(..) => Vec::new(),
         RowContent::Flushes(nodes) => all(nodes, Activity::Flush),
         RowContent::Observed(node, Observation::DataTooOld) => vec![(*node, Activity::No)],
         RowContent::Observed(node, Observation::ElectionExpired) => vec![(*node, Activity::Lost)],

@@ -105,11 +105,15 @@ impl Timeline {
         }
         expire_pauses(&mut builder, &mut outages, story.ended);
         let opening = opening.unwrap_or_else(|| builder.view.clone());
-        let zero = hindsight.zero(story);
+        // Without a fault, times count from the first row about clients.
+        let first_row = story.clients.as_ref().and_then(|clients| clients.rows.first());
+        let first_row = first_row.filter(|_| hindsight.first >= story.turns.len());
+        let zero = first_row.map_or_else(|| hindsight.zero(story), |row| row.at);
         let (outages, only_held) = outages.end(story.ended);
         let names = Names::of(&story.plan.roster);
         let shards = shards(story, &opening);
-        let lines = lines(story, &names, opening, &builder);
+        let mut lines = lines(story, &names, opening, &builder);
+        insert_client_lines(story, &builder, &mut lines);
         Timeline { names, zero, shards, lines, outages, only_held }
     }
 }
@@ -176,6 +180,29 @@ fn lines(
         }
     };
     builder.drafts.iter().map(line).collect()
+}
+
+/// Inserts the rows about real clients, each with the cluster's state at its start.
+fn insert_client_lines(story: &Story<'_>, builder: &TimelineBuilder<'_>, lines: &mut Vec<Line>) {
+    let Some(clients) = &story.clients else { return };
+    let (mut view, mut events) = (story.initial_view().clone(), story.turns.iter().peekable());
+    for row in &clients.rows {
+        while let Some(event) = events.next_if(|event| event.at <= row.at) {
+            event.act.apply_to(&mut view);
+        }
+        let sign = |node| Cell::Sign(NodeSymbol::of(view.node(node), &builder.failures));
+        let line = Line {
+            at: row.at,
+            until: row.until,
+            plot: RowContent::Clients(row.kind, row.text.clone()),
+            text: row.text.clone(),
+            cells: story.plan.roster.all().map(sign).collect(),
+            served: served_by(&view).len(),
+            told: Vec::new(),
+            turns: Vec::new(),
+        };
+        lines.insert(lines.iter().position(|it| it.at > row.at).unwrap_or(lines.len()), line);
+    }
 }
 
 /// Groups nodes into shards. A node without a known master forms its own shard.

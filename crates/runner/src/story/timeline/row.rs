@@ -168,6 +168,8 @@ pub enum RowContent {
     },
     /// A real server logs an event, or exits abnormally.
     Observed(NodeNo, Observation),
+    /// Real clients do or receive something. Contains the row's kind and its description.
+    Clients(&'static str, String),
 }
 
 /// The current occupant of a peer's old address.
@@ -258,6 +260,7 @@ impl RowContent {
             RowContent::Flushes(_) => "flushes",
             RowContent::Astray { .. } => "looks-at-old-address",
             RowContent::Observed(_, observation) => observation.kind(),
+            RowContent::Clients(kind, _) => kind,
         }
     }
 

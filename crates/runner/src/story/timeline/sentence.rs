@@ -191,6 +191,7 @@ impl RowFormatter<'_> {
             RowContent::Rejects(node, command, error) => {
                 format!("{} rejects {}: {error}", self.name(*node), shortened(command))
             }
+            RowContent::Clients(_, text) => text.clone(),
             RowContent::Flushes(nodes) => {
                 let delete = verb(nodes.len(), "deletes all its keys", "delete all their keys");
                 format!("{} {delete}", list(nodes))

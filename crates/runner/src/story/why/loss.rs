@@ -1,40 +1,34 @@
-//! Explains lost writes, based on the causes recorded by the workload's audit.
+//! Explains lost writes, based on the causes recorded by the audits of workloads and other clients.
 
+use crate::story::clients::{ClientLoss, ClientTraffic};
 use crate::story::narration::Names;
 use crate::story::why::{Answer, Explainer, NoAnswer, Reason};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Cause, Loss};
+use sim_engine::workload::Cause;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
 
 impl Explainer<'_> {
     /// Explains the first lost write, optionally restricted to one key.
     pub(super) fn lost(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
-        let losses = || {
-            let all = self.story.workloads.iter();
-            all.flat_map(|node_view| {
-                node_view.losses.iter().map(move |loss| (loss, node_view.events[loss.event].cause))
-            })
-        };
-        let is_match = |(loss, _): &(&Loss, Cause)| key.is_none_or(|key| loss.key == key);
-        let Some((loss, cause)) = losses().find(is_match) else {
-            let key =
-                key.map_or_else(|| "no write".to_owned(), |key| format!("no write to `{key}`"));
-            let mut others: Vec<String> =
-                losses().map(|(loss, _)| format!("`lost {}`", loss.key)).collect();
-            others.dedup();
-            others.truncate(4);
-            let hint = match others.is_empty() {
-                true => "lost writes are only tracked for a `[[workload]]`",
-                false => "you can ask about: ",
-            };
-            let hint = format!("{hint}{}", others.join(", "));
-            return Err(NoAnswer { message: format!("{key} was lost in this run"), hint });
-        };
-        let mut answer = self.answer(self.loss(loss), &self.loss_events(cause));
+        let is_match = |lost: &str| key.is_none_or(|key| lost == key);
+        let of_workloads = self.story.workloads.iter().find_map(|clients| {
+            let loss = clients.losses.iter().find(|loss| is_match(&loss.key))?;
+            let write = format!("{} = {}", loss.key, loss.value);
+            Some((write, loss.acknowledged, clients.events[loss.event].cause))
+        });
+        let found = of_workloads.or_else(|| {
+            let loss = self.client_losses().iter().find(|loss| is_match(&loss.key))?;
+            Some((format!("{} {}", loss.command, loss.key), Some(loss.acknowledged), loss.cause))
+        });
+        let (write, acknowledged, cause) = found.ok_or_else(|| self.no_loss(key))?;
+        let by = acknowledged.map(|(_, by)| self.names.of_node(by));
+        let by = by.map_or(String::new(), |by| format!(", acknowledged by {by},"));
+        let claim = format!("the write {write}{by} is lost");
+        let mut answer = self.answer(claim, &self.loss_events(cause));
         answer.because = Some(describe_loss(&self.names, cause, "it"));
-        if let Some((at, by)) = loss.acknowledged {
+        if let Some((at, by)) = acknowledged {
             let text = format!("{} acknowledges the write", self.names.of_node(by));
             let index = answer.reasons.partition_point(|reason| reason.at <= at);
             answer.reasons.insert(index, Reason { at, until: at, text, after: Vec::new() });
@@ -87,12 +81,44 @@ impl Explainer<'_> {
         events.into_iter().flatten().collect()
     }
 
-    fn loss(&self, loss: &Loss) -> String {
-        let by = match loss.acknowledged {
-            Some((_, by)) => format!(", acknowledged by {},", self.names.of_node(by)),
-            None => String::new(),
+    pub(super) fn client_losses(&self) -> &[ClientLoss] {
+        self.story.clients.as_ref().map_or(&[], |clients| &clients.losses)
+    }
+
+    /// Builds the error for a question about a loss that was not found. The message only denies the
+    /// loss of writes that were examined.
+    fn no_loss(&self, key: Option<&str>) -> NoAnswer {
+        let write = key.map_or_else(|| "write".to_owned(), |key| format!("write to `{key}`"));
+        let is_undecided = |clients: &ClientTraffic| match key {
+            Some(key) => clients.undecided.contains(key),
+            None => !clients.undecided.is_empty(),
         };
-        format!("the write {} = {}{by} is lost", loss.key, loss.value)
+        let (message, scope) = match &self.story.clients {
+            None => (
+                format!("no workload lost a {write} in this run"),
+                "the writes of other clients were not examined",
+            ),
+            Some(clients) if is_undecided(clients) => (
+                format!("it is unknown whether a {write} was lost"),
+                "the slot has no running master, or the origin of the master's data is unknown",
+            ),
+            Some(_) => (
+                format!("no {write} was lost to a failover or a restart in this run"),
+                "only acknowledged writes count, each under its first key; deletion and expiry \
+                 are not examined",
+            ),
+        };
+        let of_workloads = self.story.workloads.iter().flat_map(|clients| &clients.losses);
+        let keys = of_workloads.map(|loss| &loss.key);
+        let keys = keys.chain(self.client_losses().iter().map(|loss| &loss.key));
+        let mut others: Vec<String> = keys.map(|key| format!("`lost {key}`")).collect();
+        others.dedup();
+        others.truncate(4);
+        let hint = match others.is_empty() {
+            true => scope.to_owned(),
+            false => format!("you can ask about: {}", others.join(", ")),
+        };
+        NoAnswer { message, hint }
     }
 }
 

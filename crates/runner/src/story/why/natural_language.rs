@@ -84,6 +84,9 @@ enum QuestionTopic {
 /// Returns the first unknown word, or `None` if all words are known but do not form a supported
 /// question.
 pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<String>> {
+    if let Some(key) = lost_key(text, roster) {
+        return Ok(Question::Lost(Some(key.to_owned())));
+    }
     let text = text.to_lowercase().replace('’', "'").replace(" over", "-over");
     let text = FAILED_TO.iter().fold(text, |text, failed_to| text.replace(failed_to, " not "));
     let trim = |word: &str| word.trim_matches(['?', '!', '.', ',', '"']).to_owned();
@@ -112,6 +115,29 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
         topics.retain(|&topic| topic != QuestionTopic::Cluster);
     }
     question(&nodes, &topics, is_negated).ok_or(None)
+}
+
+/// Returns the key in "why was KEY lost?" or "why was key KEY lost?". The first form does not accept
+/// words that have a meaning in questions, such as "data".
+fn lost_key<'t>(text: &'t str, roster: &Roster) -> Option<&'t str> {
+    let is = |list: &str, word: &str| is_in(list, &word.to_lowercase());
+    let words = text.trim_end_matches(['?', ' ']).split_whitespace();
+    let words: Vec<&str> = words.skip_while(|word| is("why", word)).collect();
+    let [verb, subject @ .., state] = words.as_slice() else { return None };
+    let has_meaning = |word: &str| {
+        let mut lists = TOPICS.iter().map(|(_, words)| *words).chain([FILLERS, NEGATIONS]);
+        // An article cannot be the subject.
+        word != "a" && lists.any(|list| is(list, word))
+            || is("anything something", word)
+            || roster.find(word).is_ok()
+    };
+    let key = match *subject {
+        ["key", key] | ["the", "key", key] => key,
+        [key] if !has_meaning(key) => key,
+        _ => return None,
+    };
+    (is("was is", verb) && is("lost gone missing", state))
+        .then(|| key.trim_matches(['`', '\'', '"']))
 }
 
 fn question(nodes: &[NodeNo], topics: &[QuestionTopic], is_negated: bool) -> Option<Question> {

@@ -207,6 +207,11 @@ impl Explainer<'_> {
             what: "an acknowledged write is lost".to_owned(),
             question: format!("lost {}", loss.key),
         };
-        all.take(1).map(ask).collect()
+        let of_clients = self.client_losses().iter().map(|loss| Prompt {
+            at: loss.acknowledged.0,
+            what: format!("an acknowledged {} is lost", loss.command),
+            question: format!("lost {}", loss.key),
+        });
+        all.map(ask).chain(of_clients).take(1).collect()
     }
 }

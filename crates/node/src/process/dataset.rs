@@ -1,0 +1,40 @@
+//! Describes a node's dataset to observers, which use it to decide whether a write has survived.
+
+use crate::Node;
+use crate::process::BootStage;
+use sim_store::keys::position::{Position, ReplicationId};
+
+/// The origin of a node's data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DatasetState {
+    /// The current replication ID.
+    pub id: ReplicationId,
+    /// The previous replication ID, and the last offset that the node has of it.
+    pub former: Option<Position>,
+    pub is_master: bool,
+    /// False until the process has loaded its data at startup.
+    pub is_serving: bool,
+    /// True if the disk would hold all of the data after the process has exited.
+    pub is_persisted: bool,
+    /// The replication ID and, if recorded, the offset of the file that has yet to be loaded.
+    pub on_disk: Option<(Option<ReplicationId>, Option<u64>)>,
+}
+
+impl Node {
+    #[must_use]
+    pub fn dataset_state(&self) -> DatasetState {
+        let (history, storage) = (&self.replication.history, &self.server.storage);
+        let former = |(id, next): (_, u64)| Position { id, offset: next.saturating_sub(1) };
+        DatasetState {
+            id: history.id,
+            former: history.former.map(former),
+            is_master: self.replication.master.is_none(),
+            is_serving: self.process.stage == BootStage::Running,
+            is_persisted: self.config.appendonly || storage.dirty == 0 || storage.save_at_exit,
+            on_disk: self.process.disk.keys.as_ref().map(|keys| match keys.position {
+                Some(position) => (Some(position.id), Some(position.offset)),
+                None => (keys.copied_in, None),
+            }),
+        }
+    }
+}

@@ -1,0 +1,42 @@
+//! The findings about clients other than workloads. The audit that produces them is in the tools
+//! crate, because the playground does not need it.
+
+use std::collections::BTreeSet;
+
+use sim_engine::network::NodeNo;
+use sim_engine::workload::Cause;
+use sim_store::time::Time;
+
+/// The audited traffic of real clients and of the script's commands.
+#[derive(Debug, Clone, Default)]
+pub struct ClientTraffic {
+    /// The timeline rows for real clients, in chronological order.
+    pub rows: Vec<ClientRow>,
+    /// The totals for real clients, if there were any.
+    pub summary: Option<String>,
+    /// The first lost write of each key, in chronological order.
+    pub losses: Vec<ClientLoss>,
+    /// The keys with acknowledged writes that may or may not have survived.
+    pub undecided: BTreeSet<String>,
+}
+
+/// A series of similar events on the connections of real clients.
+#[derive(Debug, Clone)]
+pub struct ClientRow {
+    pub at: Time,
+    pub until: Time,
+    /// The row's kind, as used in JSON output.
+    pub kind: &'static str,
+    pub text: String,
+}
+
+/// An acknowledged write that was lost.
+#[derive(Debug, Clone)]
+pub struct ClientLoss {
+    pub key: String,
+    /// The name of the command, in uppercase.
+    pub command: String,
+    /// When the write was acknowledged, and by which node.
+    pub acknowledged: (Time, NodeNo),
+    pub cause: Cause,
+}

@@ -1,0 +1,85 @@
+//! The actual roles and slot owners of a simulated cluster.
+
+use sim_engine::network::NodeNo;
+use sim_engine::world::{ProcessStatus, World};
+use sim_node::bus::Bus;
+use sim_store::id::NodeIx;
+use sim_store::slot::owners::Owners;
+use sim_store::slot::{SLOTS, Slot};
+
+/// A snapshot of the masters and their slots.
+#[derive(Debug, Clone)]
+pub struct ShardLayout {
+    /// The masters that have a process and own slots in their own view, by ascending config epoch.
+    pub masters: Vec<NodeNo>,
+    owners: Owners<NodeNo>,
+}
+
+/// Returns the cluster nodes that have a process and have loaded their data.
+fn members(world: &World) -> impl Iterator<Item = (NodeNo, &Bus)> {
+    (0..world.node_count() as u32).map(NodeNo).filter_map(|node| {
+        let server = world.node(node).filter(|server| server.dataset_state().is_serving)?;
+        Some((node, server.cluster().filter(|bus| !bus.table.is_empty())?))
+    })
+}
+
+fn name_of(bus: &Bus) -> NodeIx {
+    bus.table.node(bus.myself)
+}
+
+impl ShardLayout {
+    /// Takes the snapshot. If several masters claim a slot, the highest config epoch wins.
+    #[must_use]
+    pub fn of(world: &World) -> ShardLayout {
+        let mut claimants: Vec<_> = members(world).filter(|(_, bus)| bus.is_master()).collect();
+        claimants.sort_by_key(|(_, bus)| bus.table.peer(bus.myself).config_epoch.0);
+        let mut layout = ShardLayout { masters: Vec::new(), owners: Owners::new() };
+        for (node, bus) in claimants {
+            for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
+                layout.owners.assign(first, last, Some(node));
+                layout.masters.push(node);
+            }
+        }
+        layout.masters.dedup();
+        layout
+    }
+
+    #[must_use]
+    pub fn owner(&self, slot: Slot) -> Option<NodeNo> {
+        self.owners.owner(slot)
+    }
+
+    /// Returns the running replicas of a master.
+    #[must_use]
+    pub fn replicas(world: &World, master: NodeNo) -> Vec<NodeNo> {
+        let name = members(world).find(|(node, _)| *node == master).map(|(_, bus)| name_of(bus));
+        let follows =
+            |bus: &Bus| bus.my_master().is_some_and(|it| Some(bus.table.node(it)) == name);
+        members(world).filter(|(_, bus)| follows(bus)).map(|(node, _)| node).collect()
+    }
+
+    /// Returns true if every slot has a responsive master, and all responsive nodes report
+    /// `cluster_state:ok` and name that master as the owner.
+    #[must_use]
+    pub fn is_healthy(&self, world: &World) -> bool {
+        let is_responsive =
+            |node| matches!(world.status(node), ProcessStatus::Running | ProcessStatus::Blocked);
+        // A spare node that has not joined knows only itself.
+        let nodes = members(world).filter(|&(node, bus)| is_responsive(node) && bus.size > 0);
+        let nodes: Vec<_> = nodes.collect();
+        let runs = self.owners.runs();
+        let covered: usize = runs.iter().map(|run| run.first.up_to(run.last).len()).sum();
+        let is_agreed = |first: Slot, last: Slot, owner: NodeNo| {
+            let Some((_, own)) = nodes.iter().find(|(node, _)| *node == owner) else {
+                return false;
+            };
+            nodes.iter().all(|(_, bus)| {
+                let named = |slot| bus.slots.owner(slot).map(|it| bus.table.node(it));
+                [first, last].map(named) == [Some(name_of(own)); 2]
+            })
+        };
+        covered == usize::from(SLOTS)
+            && nodes.iter().all(|(_, bus)| bus.state_ok)
+            && runs.iter().all(|run| is_agreed(run.first, run.last, run.owner))
+    }
+}

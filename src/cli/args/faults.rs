@@ -1,0 +1,93 @@
+//! Arguments of `sim serve --faults`.
+
+use std::path::PathBuf;
+
+use clap::ValueEnum;
+
+use crate::cli::args::tradeoff::duration;
+use sim_store::time::Span;
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Verdict options")]
+pub(in crate::cli) struct FaultArgs {
+    /// Run COMMAND once for each of these faults and once without a fault, each time on its own
+    /// cluster, and report how it coped.
+    #[arg(
+        long,
+        value_enum,
+        value_name = "LIST",
+        value_delimiter = ',',
+        requires = "command",
+        conflicts_with_all = ["control", "speed", "real", "save", "tls_ca"]
+    )]
+    pub(in crate::cli) faults: Vec<FaultName>,
+
+    /// How long COMMAND may take to start its traffic, and to exit after the cluster has recovered.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = timeout, requires = "faults")]
+    pub(in crate::cli) timeout: Span,
+
+    /// The number of parallel runs [default: all].
+    #[arg(long, short, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024), requires = "faults")]
+    pub(in crate::cli) jobs: Option<u16>,
+
+    /// Keep the output and the session of each run in this directory [default: a temporary one,
+    /// unless all runs pass].
+    #[arg(long, value_name = "DIRECTORY", requires = "faults")]
+    pub(in crate::cli) keep: Option<PathBuf>,
+
+    /// The output format.
+    #[arg(long, value_enum, default_value_t = FaultFormat::Text, requires = "faults")]
+    pub(in crate::cli) format: FaultFormat,
+
+    /// Makes this process the child that runs one fault.
+    #[arg(long, value_enum, hide = true, requires_all = ["faults", "run_directory"])]
+    pub(in crate::cli) run_fault: Option<FaultName>,
+
+    /// The directory in which the child leaves its results.
+    #[arg(long, hide = true, requires = "run_fault")]
+    pub(in crate::cli) run_directory: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(in crate::cli) enum FaultName {
+    /// Every fault.
+    All,
+    /// No fault. This run is always included.
+    Baseline,
+    /// A master is killed.
+    Kill,
+    /// A master freezes for good.
+    Freeze,
+    /// A master freezes, and resumes after it has been replaced.
+    FreezeResume,
+    /// A master's machine loses power.
+    PowerOff,
+    /// A master is cut off from the other nodes until it has been replaced.
+    Partition,
+    /// A master hands its slots over to its replica.
+    Failover,
+    /// The busiest slots move to another master.
+    Reshard,
+    /// All nodes restart, one at a time.
+    RollingRestart,
+    /// A master restarts at another address.
+    NewAddress,
+    /// A master's replies arrive 6 s late.
+    SlowReplies,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(in crate::cli) enum FaultFormat {
+    /// A table.
+    #[value(alias = "table")]
+    Text,
+    /// JSON Lines, with an object for each fault.
+    Json,
+    /// JUnit XML, with a test case for each fault.
+    Junit,
+}
+
+fn timeout(text: &str) -> Result<Span, String> {
+    let is_long_enough = |span: &Span| *span >= Span::secs(1);
+    Some(duration(text)?).filter(is_long_enough).ok_or_else(|| "expected at least 1s".to_owned())
+}

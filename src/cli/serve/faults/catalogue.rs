@@ -1,0 +1,204 @@
+//! The faults of `sim serve --faults`, each as a list of actions.
+
+use std::net::SocketAddr;
+
+use crate::cli::args::FaultName;
+use crate::live::free_port;
+use sim_engine::network::NodeNo;
+use sim_engine::world::{ProcessStatus, World};
+use sim_node::clients::command::pauses_writes;
+use sim_runner::runner::session::LiveSession;
+use sim_store::resp::{Args, args};
+use sim_store::slot::Slot;
+use sim_store::time::Span;
+use sim_tools::traffic::ShardLayout;
+
+/// How long a replaced master stays frozen or isolated. Clients get this long to find its successor.
+const REPLACED_FOR: Span = Span::secs(2);
+/// The pause after each stage of a reshard or a rolling restart.
+const STAGE: Span = Span::millis(500);
+/// The delay of slow replies. It exceeds the usual client timeout of 5 s.
+const REPLY_DELAY: Span = Span::secs(6);
+/// The period whose replies are delayed.
+const SLOW_FOR: Span = Span::secs(3);
+/// The maximum number of slots that a reshard moves.
+const MOVED_SLOTS_MAX: usize = 64;
+
+/// The master that a fault hits.
+#[derive(Debug, Clone)]
+pub(super) struct FaultTarget {
+    pub(super) master: NodeNo,
+    /// The slot that the clients use most.
+    pub(super) slot: Slot,
+    /// The master's slots that the clients use, busiest first.
+    pub(super) slots: Vec<Slot>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum FaultAction {
+    /// Runs a step. It must not take virtual time, because time has to follow the wall clock.
+    Step(String),
+    /// Sends commands to a node, as an administrator would.
+    Send(NodeNo, Vec<Args>),
+    /// Sends MIGRATE for the keys in these slots until the first node has none left.
+    Migrate(NodeNo, NodeNo, Vec<Slot>),
+    /// Sends CLUSTER FAILOVER to a replica, again after each timeout, until it is a master.
+    Promote(NodeNo),
+    Sleep(Span),
+    Await(FaultGoal),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum FaultGoal {
+    /// Another master has taken the slot from this node.
+    Replaced(NodeNo, Slot),
+    Unpaused(NodeNo),
+    Stopped(NodeNo),
+    RunningAt(NodeNo, SocketAddr),
+    /// The node is a replica, and its link to the master is up.
+    Synced(NodeNo),
+    Healthy,
+}
+
+impl FaultGoal {
+    pub(super) fn is_reached(self, world: &World) -> bool {
+        match self {
+            FaultGoal::Replaced(node, slot) => {
+                ShardLayout::of(world).owner(slot).is_some_and(|owner| owner != node)
+            }
+            FaultGoal::Unpaused(node) => !world.node(node).is_some_and(pauses_writes),
+            FaultGoal::Stopped(node) => world.status(node) == ProcessStatus::Down,
+            FaultGoal::RunningAt(node, address) => {
+                world.status(node) == ProcessStatus::Running && world.address(node) == address
+            }
+            FaultGoal::Synced(node) => {
+                world.node(node).is_some_and(|server| server.replication.upstream.is_connected())
+            }
+            FaultGoal::Healthy => ShardLayout::of(world).is_healthy(world),
+        }
+    }
+
+    /// Describes the failure to reach the goal.
+    pub(super) const fn failure(self) -> &'static str {
+        match self {
+            FaultGoal::Replaced(..) => "no other master took over the slots",
+            FaultGoal::Unpaused(_) => "the old master did not end its write pause",
+            FaultGoal::Stopped(_) => "a node did not shut down",
+            FaultGoal::RunningAt(..) => "a node did not start",
+            FaultGoal::Synced(_) => "a replica did not sync",
+            FaultGoal::Healthy => "the cluster did not recover",
+        }
+    }
+}
+
+/// Returns the actions of a fault, or the reason why it does not apply to this cluster.
+pub(super) fn actions(
+    fault: FaultName,
+    target: &FaultTarget,
+    session: &LiveSession<'_>,
+) -> Result<Vec<FaultAction>, &'static str> {
+    use FaultAction::{Await, Promote, Sleep, Step};
+    let (world, master) = (session.world(), target.master);
+    let name = session.plan().name(master);
+    let replica = ShardLayout::replicas(world, master).first().copied();
+    let replica = replica.ok_or("the master has no replica");
+    let replaced = |step: &str| {
+        let takeover = Await(FaultGoal::Replaced(master, target.slot));
+        replica.map(|_| vec![Step(format!("{step} {name}")), takeover])
+    };
+    let returning = |step: &str, end: String| {
+        replaced(step).map(|actions| [actions, vec![Sleep(REPLACED_FOR), Step(end)]].concat())
+    };
+    let mut actions = match fault {
+        FaultName::All | FaultName::Baseline => return Ok(Vec::new()),
+        FaultName::Kill => replaced("kill")?,
+        FaultName::Freeze => replaced("pause")?,
+        FaultName::FreezeResume => returning("pause", format!("resume {name}"))?,
+        FaultName::PowerOff => replaced("power-off")?,
+        FaultName::Partition => returning("isolate", "heal".to_owned())?,
+        // Older releases hold the old master's clients for 10 s, although the failover is over.
+        FaultName::Failover => vec![
+            Await(FaultGoal::Synced(replica?)),
+            Promote(replica?),
+            Await(FaultGoal::Unpaused(master)),
+        ],
+        FaultName::Reshard => reshard(target, world)?,
+        FaultName::RollingRestart => rolling_restart(master, session),
+        FaultName::NewAddress => {
+            let port = free_port(1).map_err(|_| "no port is free")?;
+            let address = SocketAddr::new(world.address(master).ip(), port);
+            let step = Step(format!("after 1ms restart {name} at {address}"));
+            vec![step, Await(FaultGoal::RunningAt(master, address))]
+        }
+        FaultName::SlowReplies => {
+            let (delay, period) = (REPLY_DELAY.as_millis(), SLOW_FOR.as_millis());
+            let step = format!("delay {name} -> clients {delay}ms for {period}ms");
+            vec![Step(step), Sleep(SLOW_FOR + REPLY_DELAY)]
+        }
+    };
+    actions.push(Await(FaultGoal::Healthy));
+    Ok(actions)
+}
+
+/// Moves the slots as redis-cli does. Unlike redis-cli, it can choose the slots, and it leaves them
+/// open long enough for clients to get ASK.
+fn reshard(target: &FaultTarget, world: &World) -> Result<Vec<FaultAction>, &'static str> {
+    let source = target.master;
+    let masters = ShardLayout::of(world).masters;
+    let others: Vec<NodeNo> = masters.into_iter().filter(|&node| node != source).collect();
+    let &destination = others.first().ok_or("the cluster has only one master")?;
+    let slots: Vec<Slot> = target.slots.iter().copied().take(MOVED_SLOTS_MAX).collect();
+    let set_slots = |node: NodeNo, state: &str, about: NodeNo| {
+        let bus = world.node(about).and_then(|server| server.cluster());
+        let id = bus.map(|bus| bus.id_of(world.ids(), bus.myself).to_string()).unwrap_or_default();
+        let command =
+            |slot: &Slot| args(["CLUSTER", "SETSLOT", &slot.number().to_string(), state, &id]);
+        FaultAction::Send(node, slots.iter().map(command).collect())
+    };
+    Ok(vec![
+        set_slots(destination, "IMPORTING", source),
+        FaultAction::Sleep(STAGE),
+        set_slots(source, "MIGRATING", destination),
+        FaultAction::Sleep(STAGE),
+        FaultAction::Migrate(source, destination, slots.clone()),
+        FaultAction::Sleep(STAGE + STAGE),
+        set_slots(destination, "NODE", destination),
+        FaultAction::Await(FaultGoal::Replaced(source, target.slot)),
+        set_slots(source, "NODE", destination),
+        FaultAction::Sleep(STAGE),
+    ])
+}
+
+/// Restarts every node, one shard at a time. A master first hands its slots over to a replica.
+fn rolling_restart(first: NodeNo, session: &LiveSession<'_>) -> Vec<FaultAction> {
+    use FaultAction::{Await, Promote, Sleep, Step};
+    let world = session.world();
+    let restart = |node: NodeNo, ready: FaultGoal| {
+        let name = session.plan().name(node);
+        [
+            Step(format!("after 1ms stop {name}")),
+            Await(FaultGoal::Stopped(node)),
+            Sleep(STAGE),
+            Step(format!("after 1ms start {name}")),
+            Await(FaultGoal::RunningAt(node, world.address(node))),
+            Await(ready),
+            Await(FaultGoal::Healthy),
+        ]
+    };
+    let mut masters = ShardLayout::of(world).masters;
+    masters.sort_by_key(|&master| master != first);
+    let mut actions = Vec::new();
+    for master in masters {
+        let replicas = ShardLayout::replicas(world, master);
+        actions.extend(replicas.iter().flat_map(|&node| restart(node, FaultGoal::Synced(node))));
+        let Some(&heir) = replicas.first() else {
+            actions.extend(restart(master, FaultGoal::Healthy));
+            continue;
+        };
+        // A replica that has just started needs a moment to connect to the voters.
+        actions.extend([Sleep(STAGE + STAGE), Promote(heir)]);
+        actions.extend([Await(FaultGoal::Synced(master)), Await(FaultGoal::Healthy), Sleep(STAGE)]);
+        actions.extend(restart(master, FaultGoal::Synced(master)));
+    }
+    actions
+}

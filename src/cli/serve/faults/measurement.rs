@@ -1,0 +1,102 @@
+//! The facts of one run, which its process passes to the parent in a file.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::cli::args::FaultName;
+use sim_store::time::Span;
+use sim_tools::traffic::{LostWrite, WriteFindings};
+
+/// No client can learn of a failover at once, so writes to the old master within this period are
+/// not held against it.
+const DISCOVERY: Span = Span::secs(1);
+/// A client that waits longer than this for a reply has no timeout that a failover would trigger.
+const USUAL_TIMEOUT: Span = Span::secs(6);
+
+/// How far the run had come when the command ended.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum FaultStage {
+    #[default]
+    NoConnection,
+    /// The command connected, but no command with a key succeeded.
+    NoKeys,
+    BeforeFault,
+    DuringFault,
+    /// The cluster had recovered.
+    Recovered,
+    /// The fault could not run its course, for this reason.
+    Obstructed(String),
+}
+
+/// A serialisable [`ClientRecovery`](sim_tools::traffic::ClientRecovery).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum MeasuredRecovery {
+    After(u64),
+    Failing,
+    Silent,
+}
+
+/// The counts of writes. The field names are part of the JSON output.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct MeasuredWrites {
+    pub(super) acknowledged: u64,
+    /// Lost writes that were acknowledged with no sign of a failover.
+    pub(super) lost_by_any_client: u64,
+    /// Lost writes that an unresponsive master executed after it had been replaced.
+    pub(super) lost_by_this_client: u64,
+    /// The part of `lost_by_this_client` that a timeout and a fresh slot map would have avoided.
+    pub(super) lost_avoidably: u64,
+    pub(super) lost_unknown: u64,
+    pub(super) applied_twice: u64,
+    pub(super) applied_twice_unknown: u64,
+    /// The command and key of the first write in `applied_twice`.
+    pub(super) first_applied_twice: Option<String>,
+}
+
+impl MeasuredWrites {
+    pub(super) fn of(findings: &WriteFindings, fault: FaultName) -> MeasuredWrites {
+        // An isolated master replies as usual, so nothing tells a client that it has been replaced.
+        let depends_on_client = |lost: &LostWrite| {
+            lost.sent_after_replacement.is_some() && fault != FaultName::Partition
+        };
+        let count = |fits: &dyn Fn(&LostWrite) -> bool| {
+            findings.lost.iter().filter(|lost| lost.is_real && fits(lost)).count() as u64
+        };
+        let is_avoidable = |lost: &LostWrite| {
+            depends_on_client(lost)
+                && (lost.sent_after_replacement > Some(DISCOVERY) || lost.waited > USUAL_TIMEOUT)
+        };
+        MeasuredWrites {
+            acknowledged: findings.acknowledged,
+            lost_by_any_client: count(&|lost| !depends_on_client(lost)),
+            lost_by_this_client: count(&depends_on_client),
+            lost_avoidably: count(&is_avoidable),
+            lost_unknown: findings.undecided,
+            applied_twice: findings.twice,
+            applied_twice_unknown: findings.maybe_twice,
+            first_applied_twice: findings.first_twice.clone(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct FaultMeasurement {
+    pub(super) stage: FaultStage,
+    /// True if the command did not exit by itself.
+    pub(super) was_stopped: bool,
+    /// The number and name of the master that the fault hit.
+    pub(super) victim: Option<(u32, String)>,
+    pub(super) writes: MeasuredWrites,
+    /// The time from the fault to the cluster's recovery.
+    pub(super) fault_us: Option<u64>,
+    /// The time from the cluster's recovery to the end of the command.
+    pub(super) watched_us: u64,
+    pub(super) recovery: Option<MeasuredRecovery>,
+    /// The time from the last served command to the end of the run.
+    pub(super) idle_us: u64,
+    /// For each master's number, the time from the fault to the last command that its shard served.
+    pub(super) last_served_us: BTreeMap<u32, u64>,
+    /// The features that the command used and the simulator lacks.
+    pub(super) unmodelled: Vec<String>,
+}

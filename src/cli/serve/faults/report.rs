@@ -1,0 +1,182 @@
+//! Prints the verdicts as a table, as JSON Lines or as JUnit XML.
+
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde::Serialize;
+
+use crate::cli::args::FaultName;
+use crate::cli::serve::faults::measurement::MeasuredWrites;
+use crate::cli::serve::faults::verdict::{FaultGrade, FaultVerdict, JudgedRecovery};
+use crate::cli::terminal::width;
+use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
+use sim_runner::report::json::VERSION;
+use sim_runner::report::write_json_line;
+use sim_scenario::visible::Visible;
+use sim_store::time::Span;
+
+const HEADINGS: [[&str; 8]; 2] = [
+    ["", "", "", "writes", "lost by", "lost by", "applied", "recovered"],
+    ["fault", "verdict", "exit", "acked", "any client", "this client", "twice", "after"],
+];
+
+#[derive(Debug)]
+pub(super) struct FaultReport<'a> {
+    pub(super) verdicts: &'a [FaultVerdict<'a>],
+    /// The directory with the files of the runs that were kept.
+    pub(super) kept: Option<&'a Path>,
+    pub(super) elapsed: Duration,
+}
+
+#[derive(Serialize)]
+struct FaultRecord<'a> {
+    v: u32,
+    #[serde(rename = "type")]
+    kind: &'static str,
+    fault: String,
+    verdict: &'static str,
+    findings: Vec<&'a str>,
+    node: Option<&'a str>,
+    exit_code: Option<i32>,
+    #[serde(flatten)]
+    writes: &'a MeasuredWrites,
+    cluster_recovery_us: Option<u64>,
+    client_recovery_us: Option<u64>,
+    not_recovered_after_us: Option<u64>,
+    not_modelled: &'a [String],
+    output: Option<String>,
+    session: Option<String>,
+}
+
+fn seconds(span: Span) -> String {
+    let tenths = (span.as_millis() + 50) / 100;
+    format!("{}.{} s", tenths / 10, tenths % 10)
+}
+
+/// Formats a count that may be too low.
+fn at_least(certain: u64, uncertain: u64) -> String {
+    match (certain, uncertain) {
+        (_, 0) => certain.to_string(),
+        (0, _) => "unknown".to_owned(),
+        _ => format!("{certain}+"),
+    }
+}
+
+fn cells(verdict: &FaultVerdict<'_>) -> [String; 8] {
+    let (run, writes) = (verdict.run, &verdict.run.measured.writes);
+    [
+        run.fault.name(),
+        verdict.grade().word().to_owned(),
+        run.exit_code.map_or("stopped".to_owned(), |code| code.to_string()),
+        writes.acknowledged.to_string(),
+        at_least(writes.lost_by_any_client, writes.lost_unknown),
+        at_least(writes.lost_by_this_client, writes.lost_unknown),
+        at_least(writes.applied_twice, writes.applied_twice_unknown),
+        match verdict.recovery {
+            _ if run.fault == FaultName::Baseline => "-".to_owned(),
+            JudgedRecovery::After(span) => seconds(span),
+            JudgedRecovery::NotWithin(span) => format!(">{}", seconds(span)),
+            JudgedRecovery::Unknown => "unknown".to_owned(),
+        },
+    ]
+}
+
+fn findings<'v>(verdict: &'v FaultVerdict<'_>) -> Vec<&'v str> {
+    verdict.findings.iter().map(|(_, text)| text.as_str()).collect()
+}
+
+impl FaultReport<'_> {
+    /// Returns the path of a run's file, if it was kept.
+    fn file(&self, verdict: &FaultVerdict<'_>, extension: &str) -> Option<PathBuf> {
+        Some(verdict.run.fault.file(self.kept?, extension)).filter(|path| path.exists())
+    }
+
+    pub(super) fn table(&self, out: &mut dyn Write) -> io::Result<()> {
+        let headings = HEADINGS.into_iter().map(|row| row.map(str::to_owned));
+        let rows: Vec<[String; 8]> = headings.chain(self.verdicts.iter().map(cells)).collect();
+        for row in &rows {
+            let pad = |(column, cell): (usize, &String)| {
+                let width = rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
+                if column < 2 { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
+            };
+            writeln!(out, "{}", row.iter().enumerate().map(pad).collect::<Vec<_>>().join("  "))?;
+        }
+        let mut notes = String::new();
+        for verdict in self.verdicts.iter().filter(|verdict| !verdict.findings.is_empty()) {
+            let text = format!("{}.", Visible(&findings(verdict).join("; ")));
+            notes += &width().hanging(&format!("{}: ", verdict.run.fault.name()), &text);
+        }
+        if !notes.is_empty() {
+            write!(out, "\n{notes}")?;
+        }
+        if let Some(kept) = self.kept {
+            writeln!(
+                out,
+                "\nOutput (FAULT.log) and sessions (FAULT.toml) are in {}",
+                kept.display()
+            )?;
+        }
+        let notable = self.verdicts.iter().filter(|verdict| !verdict.findings.is_empty());
+        let worst = notable.rev().max_by_key(|verdict| verdict.grade());
+        match worst.and_then(|verdict| self.file(verdict, "toml")) {
+            Some(session) => writeln!(out, "  sim timeline {}", session.display()),
+            None => Ok(()),
+        }
+    }
+
+    pub(super) fn json(&self, out: &mut dyn Write) -> io::Result<()> {
+        for verdict in self.verdicts {
+            let (run, measured) = (verdict.run, &verdict.run.measured);
+            let file = |extension| self.file(verdict, extension).map(|it| it.display().to_string());
+            let (client_recovery_us, not_recovered_after_us) = match verdict.recovery {
+                JudgedRecovery::After(span) => (Some(span.as_micros()), None),
+                JudgedRecovery::NotWithin(span) => (None, Some(span.as_micros())),
+                JudgedRecovery::Unknown => (None, None),
+            };
+            let has_fault = run.fault != FaultName::Baseline;
+            let record = FaultRecord {
+                v: VERSION,
+                kind: "fault",
+                fault: run.fault.name(),
+                verdict: verdict.grade().word(),
+                findings: findings(verdict),
+                node: measured.victim.as_ref().filter(|_| has_fault).map(|(_, name)| name.as_str()),
+                exit_code: run.exit_code,
+                writes: &measured.writes,
+                cluster_recovery_us: measured.fault_us.filter(|_| has_fault),
+                client_recovery_us,
+                not_recovered_after_us,
+                not_modelled: &measured.unmodelled,
+                output: file("log"),
+                session: file("toml"),
+            };
+            write_json_line(out, &record)?;
+        }
+        Ok(())
+    }
+
+    /// Writes a test case for each fault. An unknown verdict is an error, because CI systems show a
+    /// skipped test as a success.
+    pub(super) fn junit(&self, out: &mut dyn Write) -> io::Result<()> {
+        let case = |verdict: &FaultVerdict<'_>| {
+            let mut details = String::new();
+            for (column, cell) in cells(verdict).iter().enumerate().skip(2) {
+                let heading = format!("{} {}", HEADINGS[0][column], HEADINGS[1][column]);
+                details += &format!("{}: {cell}\n", heading.trim_start());
+            }
+            for file in ["log", "toml"].iter().filter_map(|kind| self.file(verdict, kind)) {
+                details += &format!("{}\n", file.display());
+            }
+            let summary = findings(verdict).join("; ");
+            let outcome = match verdict.grade() {
+                FaultGrade::Pass => JunitOutcome::Passed(Some(details + &summary)),
+                FaultGrade::Unknown => JunitOutcome::Error { summary, details },
+                FaultGrade::Fail => JunitOutcome::Failure { summary, details },
+            };
+            JunitCase { name: verdict.run.fault.name(), elapsed: verdict.run.elapsed, outcome }
+        };
+        let cases: Vec<JunitCase> = self.verdicts.iter().map(case).collect();
+        junit::write_suite("sim serve --faults", &cases, self.elapsed, out)
+    }
+}

@@ -1,0 +1,286 @@
+//! Tests of the audit of real clients' traffic, and of its output in `timeline` and `why`.
+
+use std::cell::RefCell;
+use std::net::SocketAddr;
+use std::process::Command;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use sim_engine::network::NodeNo;
+use sim_engine::stage::external::ClientAction;
+use sim_engine::workload::Cause;
+use sim_runner::runner::session::LiveSession;
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::plan::Plan;
+use sim_store::resp::args;
+use sim_store::time::Span;
+use sim_tools::traffic::{ClientRecovery, FaultWindow, ShardLayout, TrafficAudit, WriteFindings};
+
+use crate::common;
+
+fn load(text: &str) -> Result<Plan, Box<Rejected>> {
+    sim_scenario::load("session", text.as_bytes(), &[])
+}
+
+/// A session with an audit. The key `a` belongs to 7002, whose replica is 7005, and `b` to 7000.
+struct Audited {
+    session: LiveSession<'static>,
+    audit: Rc<RefCell<TrafficAudit>>,
+}
+
+impl Audited {
+    fn new(config: &str) -> Audited {
+        let header = common::three_masters(1_000, config);
+        let text = format!("{header}[script]\nsteps = ['wait until cluster ok']");
+        let file = sim_scenario::parse("session", text.as_bytes(), &[]).unwrap();
+        let mut session = LiveSession::begin(&file, &load).unwrap();
+        let audit = Rc::new(RefCell::new(TrafficAudit::joining(session.world())));
+        session.observe(Box::new(Rc::clone(&audit)));
+        Audited { session, audit }
+    }
+
+    #[track_caller]
+    fn steps(&mut self, lines: &[&str]) {
+        for line in lines {
+            self.session.step(line).unwrap();
+        }
+    }
+
+    fn connect(&mut self, port: u16) -> u32 {
+        let client = self.session.new_client();
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
+        self.session.act(client, ClientAction::Connect(address, None));
+        client
+    }
+
+    /// Sends each command and lets 20 ms pass.
+    fn send(&mut self, client: u32, commands: &[&str]) {
+        for command in commands {
+            self.session.act(client, ClientAction::Send(Arc::new(args(command.split(' ')))));
+            self.session.pass(self.session.now() + Span::millis(20));
+        }
+    }
+
+    fn call(&mut self, port: u16, commands: &[&str]) {
+        let client = self.connect(port);
+        self.send(client, commands);
+    }
+
+    /// Sends commands to 7002, and closes the connection before their replies arrive.
+    fn call_in_vain(&mut self, commands: &[&str]) {
+        let client = self.connect(7002);
+        self.send(client, &["PING"]);
+        self.steps(&["cut 7002 -> clients"]);
+        self.send(client, commands);
+        self.session.act(client, ClientAction::Close);
+        self.steps(&["wait 200ms", "heal", "wait 1s"]);
+    }
+
+    fn fail_over(&mut self, fault: &str) {
+        self.steps(&[fault, "wait until 7005 is master within 30s"]);
+    }
+
+    fn writes(&self) -> WriteFindings {
+        self.audit.borrow().writes(self.session.world())
+    }
+
+    /// Runs `sim COMMAND FILE WORDS` on the saved session, and returns all output on one line.
+    fn analyse(&self, command: &str, words: &[&str]) -> String {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, self.session.scenario(true).unwrap()).unwrap();
+        let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let output = sim.arg(command).arg(file.path()).args(words).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        text.split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+}
+
+#[track_caller]
+fn assert_contains(text: &str, parts: &[&str]) {
+    parts.iter().for_each(|part| assert!(text.contains(part), "{part}: {text}"));
+}
+
+#[test]
+fn only_unreplicated_writes_are_lost_in_a_failover() {
+    let mut run = Audited::new("");
+    run.call(7002, &["SET {a}1 kept", "GET a"]);
+    run.steps(&["hold REPLICATION 7002 -> 7005"]);
+    run.call(
+        7002,
+        &["SET a paid", "DEL {a}none", "MULTI", "INCR {a}2", "INCR {a}3", "EXEC", "GET b"],
+    );
+    run.steps(&["power-off 7002"]);
+    assert_eq!(run.writes().undecided, 3, "the slot has no master yet");
+    assert_contains(&run.analyse("why", &["lost a"]), &["it is unknown whether a write to `a`"]);
+    run.steps(&["wait until 7005 is master within 30s"]);
+
+    let writes = run.writes();
+    assert_eq!((writes.acknowledged, writes.undecided), (3, 0));
+    let lost: Vec<_> = writes.lost.iter().map(|lost| (lost.command, lost.key.as_str())).collect();
+    assert_eq!(lost, [("set", "a"), ("exec", "{a}2")]);
+    assert!(matches!(writes.lost[0].cause, Cause::Failover { heir: NodeNo(5), .. }));
+    assert_eq!(writes.lost[0].sent_after_replacement, None);
+
+    let answer = "The write SET a, acknowledged by 7002, is lost, because 7005 was promoted";
+    assert_contains(&run.analyse("why", &["why was a lost?"]), &[answer, "loses power"]);
+    assert_contains(&run.analyse("why", &["why was {a}2 lost?"]), &["The write EXEC {a}2"]);
+    assert_contains(&run.analyse("why", &["why was {a}1 lost?"]), &["no write to `{a}1` was lost"]);
+    assert_contains(&run.analyse("why", &[]), &["\"lost a\""]);
+    let rows = [
+        "clients open 2 connections to 7002",
+        "clients get 1 MOVED redirection from 7002",
+        "clients will lose 2 writes acknowledged by 7002",
+    ];
+    assert_contains(&run.analyse("timeline", &["--format", "json"]), &rows);
+    let totals = "2 connections, 9 commands, 0 unanswered; 3 writes acknowledged, 2 lost.";
+    assert_contains(&run.analyse("timeline", &[]), &[totals]);
+}
+
+#[test]
+fn writes_to_a_replaced_master_are_told_apart_by_when_they_were_sent() {
+    let mut run = Audited::new("");
+    let [early, late, careful, impatient] = [7002; 4].map(|port| run.connect(port));
+    run.send(early, &["PING"]);
+    run.steps(&["pause 7002", "isolate 7002"]);
+    run.send(early, &["SET {a}early 1"]);
+    run.steps(&["wait until 7005 is master within 30s", "wait 2s"]);
+    run.send(late, &["SET {a}late 1"]);
+    run.send(careful, &["SET {a}careful 1", "WAIT 1 50"]);
+    run.send(impatient, &["SET {a}impatient 1"]);
+    run.session.act(impatient, ClientAction::Close);
+    run.steps(&["resume 7002", "wait 1s", "heal", "wait until 7002 is replica of 7005 within 30s"]);
+
+    let lost = run.writes().lost;
+    assert!(lost.iter().all(|lost| matches!(lost.cause, Cause::Merge { .. })), "{lost:?}");
+    let lost: Vec<_> = lost.iter().map(|it| (&*it.key, it.sent_after_replacement)).collect();
+    let [("{a}early", Some(Span::ZERO)), ("{a}late", Some(delay))] = lost[..] else {
+        panic!("{lost:?}");
+    };
+    assert_eq!(delay.as_millis(), 2_000);
+}
+
+#[test]
+fn a_restart_loses_what_was_not_on_disk() {
+    let cases: [(&str, &[&str], (usize, u64)); 6] = [
+        ("save = ''", &["kill 7002"], (2, 0)),
+        ("", &["stop 7002"], (0, 0)),
+        ("appendonly = true", &["kill 7002"], (0, 0)),
+        ("appendonly = true", &["power-off 7002"], (0, 2)),
+        ("save = '3600 1'", &["kill 7002"], (1, 0)),
+        ("save = '3600 1'", &["stop 7002", "start 7002", "stop 7002"], (0, 0)),
+    ];
+    for (config, steps, expected) in cases {
+        let mut run = Audited::new(config);
+        run.steps(&["kill 7005"]);
+        let save = if config.contains("3600") { "SAVE" } else { "PING" };
+        run.call(7002, &["SET a 1", save, "SET {a}2 2"]);
+        run.steps(steps);
+        run.steps(&["start 7002"]);
+        let writes = run.writes();
+        assert_eq!((writes.lost.len(), writes.undecided), expected, "{config} {steps:?}");
+        assert!(writes.lost.iter().all(|lost| lost.cause == Cause::Restart(NodeNo(2))));
+        let keys = run.session.world().node(NodeNo(2)).unwrap().keys.len();
+        assert!(writes.undecided > 0 || keys == 2 - writes.lost.len(), "{config} {steps:?}");
+    }
+}
+
+#[test]
+fn a_retry_counts_only_if_the_traffic_shows_it() {
+    let unique = ["RPUSH a 1", "RPUSH a 2", "RPUSH a 3"];
+    let transaction = ["MULTI", "SET a 1", "RPUSH {a}log x", "EXEC"];
+    let cases: [(&[&str], &[&str], &[&str], (u64, u64)); 7] = [
+        (&unique, &["RPUSH a 4"], &["RPUSH a 4"], (1, 0)),
+        (&unique, &["RPUSH a 4"], &["RPUSH a 5"], (0, 0)),
+        (
+            &["RPUSH a 1", "RPUSH a 1", "RPUSH a 2", "RPUSH a 3"],
+            &["RPUSH a 4"],
+            &["RPUSH a 4"],
+            (0, 1),
+        ),
+        (&[], &["INCR a"], &["INCR a", "INCR a"], (0, 1)),
+        (&[], &["SET a 1"], &["SET a 1"], (0, 0)),
+        (&[], &transaction, &transaction, (0, 1)),
+        (&unique, &["GET a"], &["GET a"], (0, 0)),
+    ];
+    for (before, unanswered, after, expected) in cases {
+        let mut run = Audited::new("");
+        run.call(7002, before);
+        run.call_in_vain(unanswered);
+        run.call(7002, after);
+        let writes = run.writes();
+        assert_eq!((writes.twice, writes.maybe_twice), expected, "{unanswered:?} {after:?}");
+    }
+}
+
+#[test]
+fn retrying_a_write_that_was_lost_is_not_a_duplicate() {
+    let mut run = Audited::new("");
+    run.call(7002, &["RPUSH a 1", "RPUSH a 2", "RPUSH a 3"]);
+    run.steps(&["cut 7002 -> 7005"]);
+    let client = run.connect(7002);
+    run.send(client, &["PING"]);
+    run.steps(&["cut 7002 -> clients"]);
+    run.send(client, &["RPUSH a 4"]);
+    run.fail_over("power-off 7002");
+    run.call(7005, &["RPUSH a 4"]);
+    let writes = run.writes();
+    assert_eq!((writes.acknowledged, writes.lost.len()), (4, 0));
+    assert_eq!((writes.twice, writes.maybe_twice), (0, 0));
+}
+
+#[test]
+fn pushes_and_blocked_commands_do_not_shift_the_replies() {
+    let mut run = Audited::new("");
+    let [subscriber, consumer] = [7002; 2].map(|port| run.connect(port));
+    run.send(subscriber, &["HELLO 3", "SUBSCRIBE x y"]);
+    run.send(consumer, &["BLPOP {a}jobs 0", "GET a"]);
+    run.steps(&["hold REPLICATION 7002 -> 7005"]);
+    run.call(7002, &["PUBLISH x 1", "RPUSH {a}jobs 1", "CLIENT REPLY OFF", "SET a 0"]);
+    run.send(subscriber, &["GET b", "SET a 1"]);
+    run.fail_over("power-off 7002");
+    let writes = run.writes();
+    assert_eq!(
+        writes.lost.iter().map(|it| it.command).collect::<Vec<_>>(),
+        ["blpop", "rpush", "set"]
+    );
+    assert_eq!(writes.undecided, 1, "the write without a reply");
+}
+
+#[test]
+fn recovery_is_the_first_success_on_the_new_master() {
+    let mut run = Audited::new("");
+    let stuck = run.connect(7002);
+    run.send(stuck, &["SET a 1"]);
+    let (shards, began) = (ShardLayout::of(run.session.world()), run.session.now());
+    run.fail_over("pause 7002");
+    run.steps(&["wait 100ms"]);
+    let (world, recovered) = (run.session.world(), run.session.now());
+    assert!(ShardLayout::of(world).is_healthy(world));
+    let recovery = |run: &Audited| {
+        let (victim, ended) = (NodeNo(2), run.session.now());
+        run.audit.borrow().recovery(&FaultWindow {
+            shards: &shards,
+            victim,
+            began,
+            recovered,
+            ended,
+        })
+    };
+    run.call(7000, &["SET b 1"]);
+    assert_eq!(recovery(&run), ClientRecovery::Silent);
+    run.send(stuck, &["SET a 2"]);
+    run.steps(&["wait 3s"]);
+    assert_eq!(recovery(&run), ClientRecovery::Failing);
+    run.call(7005, &["SET a 3"]);
+    let ClientRecovery::After(span) = recovery(&run) else { panic!("{:?}", recovery(&run)) };
+    assert_eq!(span.as_millis() / 100, 30);
+}
+
+#[test]
+fn why_examines_the_writes_of_the_script() {
+    let mut run = Audited::new("");
+    run.steps(&["hold REPLICATION 7002 -> 7005", "set a paid"]);
+    run.fail_over("power-off 7002");
+    assert_contains(&run.analyse("why", &["lost a"]), &["The write SET a", "7005 was promoted"]);
+    assert!(!run.analyse("timeline", &[]).contains("Real clients"));
+}
