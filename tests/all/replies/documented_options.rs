@@ -1,5 +1,5 @@
-//! Invokes every command and option in the COMMAND DOCS of the real servers. Each invocation must get
-//! a reply of the same class as from the real server, or be counted as not modelled.
+//! Invokes every command and option in the COMMAND DOCS of the real servers. Each invocation must
+//! get a reply of the same class as from the real server, or be counted as not modelled.
 //!
 //! `tests/data/options/record.py` makes the recording and documents its format.
 

@@ -93,8 +93,9 @@ impl CommandError {
         CommandError::coded(format_args!("ERR {text}"))
     }
 
-    /// Returns the error for a command, option or setting that the real server has and the simulator
-    /// does not. `feature` names it without the client's keys or values, such as `debug restart`.
+    /// Returns the error for a command, option or setting that the real server has and the
+    /// simulator does not. `feature` names it without the client's keys or values, such as `debug
+    /// restart`.
     ///
     /// A handler must return this as `Err`, so that the request is counted.
     pub fn not_modelled(feature: &str) -> CommandError {
@@ -105,7 +106,8 @@ impl CommandError {
         CommandError(ErrorText::NotModelled(Box::new((text, feature))))
     }
 
-    /// Returns the name of the feature if this error comes from [`not_modelled`](Self::not_modelled).
+    /// Returns the name of the feature if this error comes from
+    /// [`not_modelled`](Self::not_modelled).
     pub fn unmodelled_feature(&self) -> Option<&str> {
         match &self.0 {
             ErrorText::NotModelled(parts) => Some(&parts.1),

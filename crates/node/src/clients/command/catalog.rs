@@ -21,8 +21,8 @@ use sim_store::text::glob;
 /// from the command table.
 const IS_RECORDED: Since = Since::redis(7, 0);
 
-/// Returns the recorded properties of a command, or of the subcommand in `args`. Later releases have
-/// changed some flags and categories, and give each subcommand its own.
+/// Returns the recorded properties of a command, or of the subcommand in `args`. Later releases
+/// have changed some flags and categories, and give each subcommand its own.
 pub(super) fn recorded(release: Release, spec: &Spec, args: &[Vec<u8>]) -> Option<RecordedCommand> {
     let name = IS_RECORDED.is_in(release).then(|| spec.full_name(args, release))?;
     RecordedCommand::find(release, name)

@@ -256,7 +256,8 @@ impl Spec {
         group.since.is_in(release).then_some(name)
     }
 
-    /// Returns the name that errors and statistics use. Since Redis 7.0, it includes the subcommand.
+    /// Returns the name that errors and statistics use. Since Redis 7.0, it includes the
+    /// subcommand.
     #[inline]
     pub(crate) fn full_name(&self, args: &[Vec<u8>], release: Release) -> &'static str {
         match !self.subcommands.is_empty() && SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
