@@ -529,7 +529,7 @@ fn unsupported_command_is_reported_before_the_run() {
     assert!(refused("redis-7.2", wait).contains("`waitaof` is not modelled"));
     assert!(refused("6.2.3", call).contains("Redis 6.2.3 does not support the command `fcall`"));
     assert!(
-        refused("valkey-9.1", "send on 7000 delifeq k v").contains("`delifeq` is not modelled")
+        refused("valkey-9.1", "send on 7000 waitaof 0 0 0").contains("`waitaof` is not modelled")
     );
 }
 
