@@ -220,7 +220,13 @@ impl ScriptRun {
             _ => None,
         };
         let is_coded = text.is_some();
-        let text = text.unwrap_or_else(|| error.to_string().unwrap_or_default());
+        let text = text.unwrap_or_else(|| match error {
+            // Real addresses vary between runs.
+            Value::Function(_) | Value::Thread(_) | Value::UserData(_) => {
+                format!("{}: 0x7f0000000000", error.type_name())
+            }
+            _ => error.to_string().unwrap_or_default(),
+        });
         ScriptError { text, is_coded }
     }
 }

@@ -392,6 +392,7 @@ fn scripts_cannot_observe_the_host() {
     assert_eq!(parts[0], Reply::bulk("table: 0x7f0000000040"));
     assert_eq!((parts[1] == parts[0], parts[2] == parts[0]), (false, true));
     assert_eq!(eval(text), Reply::Array(parts));
+    assert_error("error(type)", "function: 0x7f0000000000 ");
     for name in ["io", "os.time", "dofile", "loadfile", "require", "debug", "package"] {
         assert!(eval(&format!("return {name}()")).error().is_some(), "{name}");
     }
