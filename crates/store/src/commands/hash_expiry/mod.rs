@@ -15,8 +15,8 @@ use parse::{Existence, FieldTtl, SetOptions};
 
 /// Valkey treats a deadline in the past as an expiry, while Redis treats it as a deletion.
 const PAST_DEADLINE_EXPIRES_FIELDS: Since = Since::VALKEY;
-/// In Redis, HGETEX and HGETDEL do not count a missing key as a miss.
-const READS_FOR_WRITING: Since = Since::REDIS;
+/// In Valkey, HGETEX counts a missing key as a miss.
+const HGETEX_IS_A_READ: Since = Since::VALKEY;
 /// Redis checks the type of the key before it parses the arguments.
 const CHECKS_TYPE_FIRST: Since = Since::REDIS;
 /// The number of milliseconds to add before truncating a time to seconds. Redis rounds up, while
@@ -152,7 +152,8 @@ pub fn hpersist(db: &mut Db<'_>) -> CommandResult {
 /// Replies with the values of `fields`. If they are about to be deleted, a repeated field has a
 /// value only the first time.
 fn values(db: &mut Db<'_>, fields: &[Vec<u8>], deletes: bool) -> CommandResult {
-    if READS_FOR_WRITING.is_in(db.release) && !db.exists(db.key(1)) {
+    let is_read = db.name == "hgetex" && HGETEX_IS_A_READ.is_in(db.release);
+    if !is_read && !db.exists(db.key(1)) {
         return Ok(Reply::Array(vec![Reply::Nil; fields.len()]));
     }
     let mut reply = hash::values(db, fields)?;
@@ -199,11 +200,15 @@ pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
     if !allows(of_key, hash.is_some()) || !names.clone().all(|name| allows(of_fields, has(name))) {
         return Ok(Reply::Int(0));
     }
+    let is_new = !names.clone().any(has);
     let kept = |name| hash.as_ref()?.deadline(name).filter(|_| lifetime == FieldTtl::Keep);
     let kept: Vec<Option<Millis>> = names.clone().map(|name| kept(name.as_slice())).collect();
+    let is_over = is_over(db, lifetime);
+    if is_over && is_new && PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release) {
+        return report_unstored(db);
+    }
     hash::put(db, key, pairs)?;
     db.notify_fields("hset", &key, names.clone());
-    let is_over = is_over(db, lifetime);
     if let Some(hash) = hash::write(db, key)?.filter(|_| !is_over) {
         let deadlines = names.clone().zip(kept);
         deadlines.for_each(|(name, kept)| hash.set_deadline(name, kept.or(lifetime.deadline())));
@@ -219,6 +224,23 @@ pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
         let (at, count) = (deadline.0.to_string(), names.len().to_string());
         let words = [b"HSETEX", key.bytes, b"PXAT", at.as_bytes(), b"FIELDS", count.as_bytes()];
         db.propagate_instead(args(words).iter().chain(pairs));
+    }
+    Ok(Reply::Int(1))
+}
+
+/// Reports new fields that Valkey does not store because their deadline has passed. The key does
+/// not count as modified.
+fn report_unstored(db: &mut Db<'_>) -> CommandResult {
+    let key = db.key(1);
+    let is_missing = !db.exists(key);
+    if is_missing {
+        db.created(&key);
+    }
+    db.notify(EventClass::HASH, "hset", &key);
+    db.notify(EventClass::HASH, "hexpire", &key);
+    db.notify(EventClass::EXPIRED, "hexpired", &key);
+    if is_missing {
+        db.notify(EventClass::GENERIC, "del", &key);
     }
     Ok(Reply::Int(1))
 }

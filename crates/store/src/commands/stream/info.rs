@@ -15,8 +15,8 @@ const REPORTS_LAG: Since = Since::redis(7, 0);
 const REPORTS_ACTIVE_TIME: Since = Since::redis(7, 2);
 const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
 const REPORTS_NACKED: Since = Since::redis(8, 8);
-/// Since Redis 8.4, `radix-tree-nodes` does not count the root.
-const OMITS_ROOT_NODE: Since = Since::redis(8, 4);
+/// Since Redis 8.4, `radix-tree-nodes` does not count the leaves.
+const OMITS_LEAVES: Since = Since::redis(8, 4);
 
 type InfoFields = Vec<(&'static str, Reply)>;
 
@@ -120,8 +120,7 @@ fn tree_nodes(stream: &Stream, release: Release) -> usize {
         usize::from(parts > from) + 1 + branches
     }
     let ids: Vec<[u8; 16]> = stream.nodes().map(|(node, _)| node.master.id.bytes()).collect();
-    let is_new = OMITS_ROOT_NODE.is_in(release);
-    below(&ids, 0) - usize::from(is_new && !ids.is_empty())
+    below(&ids, 0) - if OMITS_LEAVES.is_in(release) { ids.len() } else { 0 }
 }
 
 fn of_group(

@@ -8,15 +8,13 @@ use crate::keys::stream_group::StreamGroup;
 use crate::rules::Since;
 use crate::rules::version::Release;
 
-/// Since Redis 8.0, a deletion also counts if it precedes the first entry or the entry being read.
+/// A deletion also counts if it precedes the first entry or the entry being read.
 const DETECTS_EARLIER_DELETIONS: Since = Since::redis(8, 0).and_valkey(8, 1);
 /// Since Redis 7.4, if a group has not read the first entry yet, its lag is the length of the
 /// stream.
 const UNREAD_LAG_IS_LENGTH: Since = Since::redis(7, 4);
 /// The counter is estimated anew if trimming has removed entries that the group had not read.
 const DETECTS_TRIMMING: Since = Since::redis(8, 0).and_valkey(8, 1);
-/// Valkey applies the same rule to the lag.
-const LAG_DETECTS_TRIMMING: Since = Since::valkey(8, 1);
 
 /// The release for the methods that do not take one.
 const REFERENCE: Release = Release::Redis(8, 2, 3);
@@ -85,13 +83,12 @@ impl Stream {
     /// Returns the lag that `release` reports. It is negative if ENTRIESREAD was set too high.
     pub(crate) fn lag_in(&self, group: &StreamGroup, release: Release) -> Option<i64> {
         let is_at_start = group.last_id.max(self.last_deleted) < self.first_id();
-        let has_skipped = group.last_id < self.first_id() && LAG_DETECTS_TRIMMING.is_in(release);
         let read = match group.read {
             _ if self.added == 0 => return Some(0),
             _ if (is_at_start || self.is_empty()) && UNREAD_LAG_IS_LENGTH.is_in(release) => {
                 return Some(self.len() as i64);
             }
-            Some(read) if !has_skipped && !self.has_tombstone_from(group.last_id, release) => read,
+            Some(read) if !self.has_tombstone_from(group.last_id, release) => read,
             _ => self.entries_added_up_to(group.last_id, release)?,
         };
         Some(self.added.wrapping_sub(read) as i64)
