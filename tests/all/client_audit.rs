@@ -188,7 +188,8 @@ fn a_restart_loses_what_was_not_on_disk() {
 fn a_retry_counts_only_if_the_traffic_shows_it() {
     let unique = ["RPUSH a 1", "RPUSH a 2", "RPUSH a 3"];
     let transaction = ["MULTI", "SET a 1", "RPUSH {a}log x", "EXEC"];
-    let cases: [(&[&str], &[&str], &[&str], (u64, u64)); 7] = [
+    type Commands<'a> = &'a [&'a str];
+    let cases: [(Commands, Commands, Commands, (u64, u64)); 7] = [
         (&unique, &["RPUSH a 4"], &["RPUSH a 4"], (1, 0)),
         (&unique, &["RPUSH a 4"], &["RPUSH a 5"], (0, 0)),
         (

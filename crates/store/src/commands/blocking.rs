@@ -44,7 +44,7 @@ pub struct StreamReadRequest {
     /// For each stream, the ID after which to read.
     pub after: Vec<StreamId>,
     /// The positions of the streams whose ID is `+`.
-    pub(super) latest: Vec<usize>,
+    pub(super) latest: Box<[usize]>,
     /// The maximum number of entries per stream.
     pub count: usize,
     /// MAXCOUNT: the maximum number of entries in total.
