@@ -69,6 +69,9 @@ const SCRIPTS: [&str; 3] = [
     "redis.setresp(3) return redis.pcall(unpack(ARGV))",
 ];
 
+/// The commands that the last script does not call, because Lua would reorder their RESP3 maps.
+const MAP_COMMANDS: [&str; 4] = ["LCS", "XINFO", "XREAD", "XREADGROUP"];
+
 pub struct CommandGenerator {
     rng: SmallStream,
     words: Vec<(&'static str, &'static str)>,
@@ -104,7 +107,8 @@ impl CommandGenerator {
             _ if template.may_block || roll < 4 => self.transaction(template),
             4..9 => {
                 let (words, undefined) = self.command(template);
-                let script = SCRIPTS[self.below(SCRIPTS.len())];
+                let returns_map = MAP_COMMANDS.contains(&template.name());
+                let script = SCRIPTS[self.below(SCRIPTS.len() - usize::from(returns_map))];
                 vec![([args(["EVAL", script, "1", "{t}"]), words].concat(), undefined)]
             }
             // Active expiry is off, so the next command that accesses the key has to expire it.

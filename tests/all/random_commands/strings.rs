@@ -55,8 +55,7 @@ pub const TABLE: CommandTable = CommandTable {
         command(2, "SETRANGE $string $index $value"),
         command(2, "GETRANGE $string $index $index"),
         command(1, "SUBSTR $string $index $index"),
-        // A script returns the entries of a map in any order.
-        command(2, "LCS $string $string [LEN] [IDX] [MINMATCHLEN $count] [WITHMATCHLEN]").ignoring(Order(2)),
+        command(2, "LCS $string $string [LEN] [IDX] [MINMATCHLEN $count] [WITHMATCHLEN]"),
         command(1, "INCR $number"),
         command(1, "DECR $number"),
         command(1, "INCRBY $number $integer"),

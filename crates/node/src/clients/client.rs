@@ -376,6 +376,24 @@ impl Clients {
         }
     }
 
+    /// Like [`Clients::touch`], for the deletion of an expired key. This is no modification for a
+    /// client that started to watch the key after it had expired.
+    pub(crate) fn touch_expired(&mut self, key: &[u8]) {
+        let is_spared = |link: &LinkId| {
+            let client = self.by_link.get(link);
+            client.is_some_and(|it| !it.touched && it.watched_expired.iter().any(|own| own == key))
+        };
+        let watchers = self.watchers.get(key).into_iter().flatten();
+        let spared: Vec<LinkId> = watchers.copied().filter(is_spared).collect();
+        self.touch(key);
+        for link in spared {
+            if let Some(client) = self.by_link.get_mut(&link) {
+                client.touched = false;
+                client.watched_expired.retain(|own| own != key);
+            }
+        }
+    }
+
     fn touch_watched_or_blocked(&mut self, key: &[u8]) {
         self.signal_ready(key);
         let Some(watchers) = self.watchers.get(key) else { return };

@@ -98,7 +98,7 @@ struct BitRange {
 }
 
 impl BitRange {
-    /// Parses `[start [end [BYTE|BIT]]]`. BITPOS checks the unit before the end, and BITCOUNT after.
+    /// Parses `[start [end [BYTE|BIT]]]`. Where the end is optional, the unit is checked before it.
     fn parse(
         words: &[Vec<u8>],
         release: Release,
@@ -148,7 +148,7 @@ pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
     let (key, words, release) = (db.key(1), &db.args[2..], db.release);
     let range = || match words.len() {
         1 if !BITCOUNT_END_IS_OPTIONAL.is_in(release) => Err(CommandError::SYNTAX),
-        _ => BitRange::parse(words, release, false),
+        _ => BitRange::parse(words, release, BITCOUNT_END_IS_OPTIONAL.is_in(release)),
     };
     if CHECKS_RANGE_FIRST.is_in(release) {
         range()?;

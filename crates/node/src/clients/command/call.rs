@@ -177,7 +177,7 @@ impl Node {
     /// Deletes an expired key and propagates the deletion.
     pub(crate) fn expire(&mut self, ctx: &mut Ctx<'_>, key: &[u8]) {
         self.keys.remove(key);
-        self.clients.touch(key);
+        self.clients.touch_expired(key);
         self.server.stats.expired += 1;
         self.notify(ctx, EventClass::EXPIRED, "expired", key);
         self.propagate(ctx, args([b"DEL", key]));

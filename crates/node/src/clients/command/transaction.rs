@@ -20,6 +20,8 @@ use sim_store::rules::version::Release;
 /// Since Redis 7.0, a watched key counts as modified once it expires, even before it is deleted. A
 /// key that had expired before WATCH does not.
 const WATCH_SEES_EXPIRY: Since = Since::redis(7, 0);
+/// Since Redis 7.0, commands are not queued once a watched key has been modified.
+const SKIPS_DOOMED_COMMANDS: Since = Since::redis(7, 0);
 const REFUSAL_NAMES_COMMAND: Since = Since::valkey(9, 0);
 
 /// The progress of an EXEC, kept so that it can resume after a MIGRATE.
@@ -121,7 +123,8 @@ pub(crate) fn redirected(
 
 /// Queues a command, unless the transaction has already been aborted.
 pub(super) fn enqueue(node: &mut Node, client: LinkId, args: &Arc<Args>) {
-    let state = node.clients.get_mut(client);
+    let skips = SKIPS_DOOMED_COMMANDS.is_in(node.config.version.release());
+    let state = node.clients.get_mut(client).filter(|state| !(skips && state.touched));
     if let Some(transaction) = state.and_then(|state| state.transaction.as_mut())
         && !transaction.aborted
     {
@@ -167,8 +170,7 @@ pub(crate) fn watch(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::fixed("ERR WATCH inside MULTI is not allowed"));
     }
     for key in &call.args[1..] {
-        let is_expired =
-            WATCH_SEES_EXPIRY.is_in(call.release()) && call.node.expire_if_needed(call.ctx, key);
+        let is_expired = WATCH_SEES_EXPIRY.is_in(call.release()) && is_expired(call, key);
         call.node.clients.watch(call.client, key, is_expired);
     }
     Ok(Reply::ok())
@@ -179,6 +181,12 @@ pub(crate) fn unwatch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
+/// Returns true if a key is past its deadline. WATCH and EXEC do not delete such a key.
+fn is_expired(call: &CommandCall<'_, '_>, key: &[u8]) -> bool {
+    let deadline = call.node.keys.get(key).and_then(|entry| entry.expires);
+    deadline.is_some_and(|deadline| deadline < call.now())
+}
+
 /// Returns true if a key has expired since the client started to watch it.
 fn has_expired_watch(call: &mut CommandCall<'_, '_>) -> bool {
     let state = state(call.node, call.client, call.ctx);
@@ -186,7 +194,7 @@ fn has_expired_watch(call: &mut CommandCall<'_, '_>) -> bool {
     let live: Vec<_> = watched.filter(|(key, _)| !state.watched_expired.contains(key)).collect();
     live.iter().any(|(key, database)| {
         let selected = call.node.select_database(*database);
-        let has_expired = call.node.expire_if_needed(call.ctx, key);
+        let has_expired = is_expired(call, key);
         call.node.select_database(selected);
         has_expired
     })

@@ -219,7 +219,11 @@ pub fn hsetex(db: &mut Db<'_>) -> CommandResult {
         db.notify_fields("hexpire", &key, names.clone());
     }
     if is_over {
-        set_lifetime(db, &names.cloned().collect::<Vec<_>>(), lifetime, ExpireOptions::default())?;
+        if let Some(hash) = hash::write(db, key)? {
+            names.clone().for_each(|name| _ = hash.remove(name));
+        }
+        let have_expired = PAST_DEADLINE_EXPIRES_FIELDS.is_in(db.release);
+        report_deletion(db, &names.collect::<Vec<_>>(), have_expired);
     } else {
         let (at, count) = (deadline.0.to_string(), names.len().to_string());
         let words = [b"HSETEX", key.bytes, b"PXAT", at.as_bytes(), b"FIELDS", count.as_bytes()];

@@ -122,11 +122,11 @@ fn around_fields<'a>(db: &Db<'a>, first: usize) -> Parsed<(ArgSlice<'a>, ArgSlic
 /// Parses options and the FIELDS block in any order.
 ///
 /// `option` parses one option and returns the number of arguments consumed. `each` is the number of
-/// arguments per field. `wrong` is the error for an invalid count.
+/// arguments per field. `wrong` is the error for an invalid count, and `cut_off` for a missing one.
 fn parse_any_order<'a>(
     words: ArgSlice<'a>,
     each: usize,
-    wrong: &CommandError,
+    (wrong, cut_off): (&CommandError, CommandError),
     mut option: impl FnMut(ArgSlice<'a>) -> Parsed<usize>,
 ) -> Parsed<Option<ArgSlice<'a>>> {
     let (mut fields, mut at) = (None, 0);
@@ -138,8 +138,9 @@ fn parse_any_order<'a>(
         if fields.is_some() {
             return Err(REPEATED);
         }
-        let [count, names @ ..] = &words[at + 1..] else { return Err(TOO_SHORT) };
-        if names.is_empty() {
+        let [count, names @ ..] = &words[at + 1..] else { return Err(cut_off) };
+        // Only HEXPIRE and its variants check for a first field before they parse the count.
+        if names.is_empty() && cut_off == TOO_SHORT {
             return Err(TOO_SHORT);
         }
         let count = integer(count).ok().filter(|count| (1..=i32::MAX.into()).contains(count));
@@ -181,7 +182,7 @@ pub(super) fn expire<'a>(
         return Ok((deadline, ExpireOptions::parse(&words[..options])?, fields));
     }
     let mut conditions = Vec::new();
-    let fields = parse_any_order(words, 1, &NO_COUNT, |words| {
+    let fields = parse_any_order(words, 1, (&NO_COUNT, TOO_SHORT), |words| {
         if !is_condition(&words[0]) {
             return Err(unknown(&words[0]));
         }
@@ -256,7 +257,14 @@ fn valkey_options<'a>(db: &mut Db<'a>, sets: bool) -> Parsed<(SetOptions, ArgSli
     let lifetime = match time {
         Some((unit, word)) => match deadline(db, unit, word) {
             Ok(at) => FieldTtl::Until(at),
-            Err(error) if sets => return hash::write(db, db.key(1)).and(Err(error)),
+            Err(error) if sets => {
+                let exists = hash::write(db, db.key(1))?.is_some();
+                if of_key.is_none_or(|wanted| exists == (wanted == Existence::All)) {
+                    return Err(error);
+                }
+                // NX or XX fails first, so the time is never used.
+                FieldTtl::Persist
+            }
             Err(error) => return hash::read(db, db.key(1)).and(Err(error)),
         },
         None if sets == ttl_option.is_some() => FieldTtl::Keep,
@@ -274,9 +282,12 @@ pub(super) fn get<'a>(db: &mut Db<'a>) -> Parsed<(FieldTtl, ArgSlice<'a>)> {
         return valkey_options(db, false).map(|(options, fields)| (options.lifetime, fields));
     }
     let fields = if OPTIONS_IN_ANY_ORDER.is_in(db.release) {
-        let fields = parse_any_order(&db.args[2..], 1, &NO_COUNT, |words| {
-            lifetime(db, words, same, &mut found)?.ok_or_else(|| unknown(&words[0]))
-        })?;
+        let fields = parse_any_order(
+            &db.args[2..],
+            1,
+            (&NO_COUNT, CommandError::arity(db.name)),
+            |words| lifetime(db, words, same, &mut found)?.ok_or_else(|| unknown(&words[0])),
+        )?;
         fields.ok_or(MISSING)?
     } else {
         let words = &db.args[2..];
@@ -309,7 +320,8 @@ pub(super) fn set<'a>(db: &mut Db<'a>) -> Parsed<(SetOptions, ArgSlice<'a>)> {
         }
     };
     let pairs = if OPTIONS_IN_ANY_ORDER.is_in(db.release) {
-        parse_any_order(&db.args[2..], 2, &NO_COUNT, option)?.ok_or(MISSING)?
+        parse_any_order(&db.args[2..], 2, (&NO_COUNT, CommandError::arity(db.name)), option)?
+            .ok_or(MISSING)?
     } else {
         let mut words = &db.args[2..];
         while words.first().is_some_and(|word| !is_keyword(word, "fields")) {
