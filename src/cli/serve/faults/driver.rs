@@ -256,15 +256,17 @@ fn migrate(session: &mut LiveSession<'_>, from: NodeNo, to: NodeNo, slots: &[Slo
     let Some(source) = session.world().node(from) else { return true };
     let address = session.world().address(to);
     let (ip, port) = (address.ip().to_string(), address.port().to_string());
-    let mut opening = args(["MIGRATE", &ip, &port, "", "0", "5000"]);
-    opening.extend(password(session, to).iter().flat_map(|password| args(["AUTH", password])));
-    opening.push(b"KEYS".to_vec());
-    let command = |&slot: &Slot| {
-        let keys = source.keys.keys_in_slot(slot).take(MIGRATE_BATCH).map(<[u8]>::to_vec);
-        let command: Args = opening.iter().cloned().chain(keys).collect();
-        (command.len() > opening.len()).then_some(command)
-    };
-    let commands: Vec<Args> = slots.iter().filter_map(command).collect();
+    let login = password(session, to).map_or_else(Vec::new, |password| args(["AUTH", &password]));
+    let mut commands = Vec::new();
+    for (number, keys) in source.keys.databases() {
+        let database = number.to_string();
+        let opening = [args(["MIGRATE", &ip, &port, "", &database, "5000"]), login.clone()].concat();
+        for &slot in slots.iter().filter(|&&slot| keys.count_in_slot(slot) > 0) {
+            let batch = args(keys.keys_in_slot(slot).take(MIGRATE_BATCH));
+            commands.push(args(["SELECT", &database]));
+            commands.push([opening.clone(), args(["KEYS"]), batch].concat());
+        }
+    }
     let has_keys = !commands.is_empty();
     if has_keys {
         send(session, from, commands);
