@@ -131,7 +131,8 @@ fn a_retrying_client_recovers_from_every_fault() {
 #[test]
 #[ignore = "takes 15 s of wall-clock time; run with `--ignored verdicts::`"]
 fn a_client_that_exits_or_hangs_fails() {
-    let (code, records) = verdicts("--faults kill,failover", &[&pusher(), "50", "fragile"]);
+    let (code, records) =
+        verdicts("--faults kill,failover --as redis-8.10", &[&pusher(), "50", "fragile"]);
     assert_eq!(code, 1);
     assert_verdict(&records[0], "pass", "");
     assert_verdict(&records[1], "fail", "exited with 7");

@@ -260,7 +260,8 @@ fn migrate(session: &mut LiveSession<'_>, from: NodeNo, to: NodeNo, slots: &[Slo
     let mut commands = Vec::new();
     for (number, keys) in source.keys.databases() {
         let database = number.to_string();
-        let opening = [args(["MIGRATE", &ip, &port, "", &database, "5000"]), login.clone()].concat();
+        let opening =
+            [args(["MIGRATE", &ip, &port, "", &database, "5000"]), login.clone()].concat();
         for &slot in slots.iter().filter(|&&slot| keys.count_in_slot(slot) > 0) {
             let batch = args(keys.keys_in_slot(slot).take(MIGRATE_BATCH));
             commands.push(args(["SELECT", &database]));
