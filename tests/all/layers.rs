@@ -11,7 +11,7 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
     (
         "crates/store/src",
         &[
-            &["time"],
+            &["connection_map", "time"],
             &["rng"],
             &["id", "slot", "resp"],
             &["resp3"],
