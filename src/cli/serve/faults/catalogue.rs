@@ -14,7 +14,7 @@ use sim_store::time::Span;
 use sim_tools::traffic::ShardLayout;
 
 /// How long a replaced master stays frozen or isolated. Clients get this long to find its successor.
-const REPLACED_FOR: Span = Span::secs(2);
+const REPLACED_FOR: Span = Span::millis(1_500);
 /// The pause after each stage of a reshard or a rolling restart.
 const STAGE: Span = Span::millis(500);
 /// The delay of slow replies. It exceeds the usual client timeout of 5 s.
