@@ -16,6 +16,8 @@ const REJECTS_SMALLEST_INTEGER: Since = Since::redis(7, 2);
 /// Some releases pass the index of LSET through a 32-bit integer.
 const TRUNCATES_LSET_INDEX: ByRelease<bool> =
     ByRelease(false, &[(Since::redis(7, 2), true), (Since::redis(8, 10), false)]);
+/// An LTRIM that removes nothing is still reported, but does not count as a change for WATCH.
+const SKIPS_UNCHANGED_TRIM: Since = Since::valkey(8, 1);
 const ZERO_RANK_HINT: ByRelease<&str> = ByRelease(
     ", ...",
     &[(Since::redis(7, 0), " ... or use negative to start from the end of the list")],
@@ -221,7 +223,11 @@ pub fn ltrim(db: &mut Db<'_>) -> CommandResult {
     let range = resolve_range(start, end, list.len());
     let removed = list.len() - range.len();
     list.trim(range);
-    changed(db, key, "ltrim", removed);
+    if removed == 0 && SKIPS_UNCHANGED_TRIM.is_in(db.release) {
+        db.notify(EventClass::LIST, "ltrim", &key);
+    } else {
+        changed(db, key, "ltrim", removed);
+    }
     Ok(Reply::ok())
 }
 

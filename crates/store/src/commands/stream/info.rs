@@ -12,6 +12,7 @@ use crate::time::Millis;
 
 /// Since Redis 7.0, XINFO shows the counters that are used to compute a consumer group's lag.
 const REPORTS_LAG: Since = Since::redis(7, 0);
+const CHECKS_SUBCOMMAND_FIRST: Since = Since::redis(7, 0);
 const REPORTS_ACTIVE_TIME: Since = Since::redis(7, 2);
 const REPORTS_IDEMPOTENCY: Since = Since::redis(8, 6);
 const REPORTS_NACKED: Since = Since::redis(8, 8);
@@ -35,6 +36,9 @@ pub fn xinfo(db: &mut Db<'_>) -> CommandResult {
         && !(words == 4 && db.is(1, "consumers"))
         && !(words > 3 && db.is(1, "stream"))
     {
+        if words > 2 && !CHECKS_SUBCOMMAND_FIRST.is_in(release) {
+            read(db, db.key(2))?.ok_or(CommandError::NO_SUCH_KEY)?;
+        }
         return Err(db.server.unknown_subcommand());
     }
     let (key, name) = (db.key(2), db.args.get(3));
