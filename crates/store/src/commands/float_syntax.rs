@@ -15,6 +15,8 @@ const LEADING_SPACE: u8 = 2;
 const EMPTY: u8 = 4;
 /// A number that overflows to infinity or underflows to 0.
 const OUT_OF_RANGE: u8 = 8;
+/// A number followed by a NUL byte, after which anything is ignored.
+const C_STRING: u8 = 16;
 const STRTOD: u8 = HEXADECIMAL | LEADING_SPACE | EMPTY;
 
 const NUMBERS: ByRelease<u8> = ByRelease(HEXADECIMAL, &[(Since::valkey(9, 1), 0)]);
@@ -23,11 +25,11 @@ const BOUNDS: ByRelease<u8> = ByRelease(
     &[(Since::redis(8, 0), EMPTY), (Since::redis(8, 10), STRTOD), (Since::valkey(9, 1), EMPTY)],
 );
 const SORT_WEIGHTS: ByRelease<u8> = ByRelease(
-    STRTOD,
+    STRTOD | C_STRING,
     &[
-        (Since::redis(8, 0), EMPTY | OUT_OF_RANGE),
+        (Since::redis(8, 0), EMPTY | OUT_OF_RANGE | C_STRING),
         (Since::redis(8, 10), HEXADECIMAL),
-        (Since::valkey(9, 1), 0),
+        (Since::valkey(9, 1), C_STRING),
     ],
 );
 
@@ -49,6 +51,8 @@ impl FloatSyntax {
 
     pub(super) fn parse(self, text: &[u8]) -> Option<f64> {
         let allows = |spelling: u8| self.0 & spelling != 0;
+        let end = text.iter().position(|&byte| byte == 0).filter(|_| allows(C_STRING));
+        let text = &text[..end.unwrap_or(text.len())];
         if text.is_empty() {
             return allows(EMPTY).then_some(0.0);
         }
@@ -59,5 +63,26 @@ impl FloatSyntax {
             let is_valid = |number: &f64| number.is_finite() || allows(OUT_OF_RANGE);
             float::parse_hexadecimal(text).filter(|number| allows(HEXADECIMAL) && is_valid(number))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rules::version::Version;
+
+    #[test]
+    fn sort_weights_end_at_a_nul_byte_except_in_redis_8_10() {
+        for (version, expected) in [
+            ("redis-7.0", [Some(0.0), Some(2.0)]),
+            ("redis-8.2", [Some(0.0), Some(2.0)]),
+            ("redis-8.10", [None, None]),
+            ("valkey-8.1", [Some(0.0), Some(2.0)]),
+            ("valkey-9.1", [None, Some(2.0)]),
+        ] {
+            let syntax =
+                FloatSyntax::sort_weight(Version::resolve(version).unwrap().version.release());
+            assert_eq!([syntax.parse(b"\0a"), syntax.parse(b"2\0a")], expected, "{version}");
+        }
     }
 }
