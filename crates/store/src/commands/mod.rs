@@ -34,7 +34,7 @@ macro_rules! accessors {
             key: Key<'_>,
         ) -> Result<&'d mut $type, CommandError> {
             if !db.exists(key) {
-                db.keys_mut().insert(key, Value::$variant(<$type>::default()));
+                db.keys_mut().insert(key, Value::$variant(Default::default()));
                 db.created(&key);
             }
             write(db, key)?.ok_or(CommandError::WRONG_TYPE)

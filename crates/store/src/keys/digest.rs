@@ -132,7 +132,7 @@ mod tests {
         stream.add(StreamId { ms: 1, seq: 1 }, words(&["f", "v", "g", "17"]));
         stream.add(StreamId { ms: 5, seq: 3 }, words(&["f", "w"]));
         let mut keys = Keyspace::default();
-        keys.insert(b"s", Value::Stream(stream));
+        keys.insert(b"s", Value::Stream(Box::new(stream)));
         assert_eq!(of_keys(&keys).to_string(), "bbda0baa2bb46b72866a74656464998807377374");
         let alone = of_entry(keys.get(b"s")).to_string();
         assert_eq!(alone, "6d4bf1d14c03f81257b394c36e3b5277e65e71e0");

@@ -126,27 +126,9 @@ pub struct StreamNode {
     bytes: usize,
 }
 
-/// A stream. Its state is boxed to keep [`Value`](crate::keys::value::Value) small.
+/// A stream with its counters and consumer groups.
 #[derive(Debug, Clone, Default)]
-pub struct Stream(Box<StreamState>);
-
-impl std::ops::Deref for Stream {
-    type Target = StreamState;
-
-    fn deref(&self) -> &StreamState {
-        &self.0
-    }
-}
-
-impl std::ops::DerefMut for Stream {
-    fn deref_mut(&mut self) -> &mut StreamState {
-        &mut self.0
-    }
-}
-
-/// The entries, counters and consumer groups of a [`Stream`].
-#[derive(Debug, Clone, Default)]
-pub struct StreamState {
+pub struct Stream {
     /// The entries, oldest first.
     items: VecDeque<StreamEntry>,
     nodes: VecDeque<StreamNode>,

@@ -34,7 +34,8 @@ pub enum Value {
     Set(Set),
     SortedSet(SortedSet),
     Hash(Hash),
-    Stream(Stream),
+    /// Boxed to keep the other values small.
+    Stream(Box<Stream>),
 }
 
 // Every key pays for the largest variant, so the collections keep their contents behind a pointer.

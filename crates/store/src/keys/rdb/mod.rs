@@ -246,7 +246,7 @@ mod tests {
                 if stream.last_id.ms % 2 == 0 {
                     add_group(&mut stream);
                 }
-                Value::Stream(stream)
+                Value::Stream(Box::new(stream))
             }),
         ]
     }
@@ -286,7 +286,8 @@ mod tests {
         let mut stream = Stream::default();
         stream.add(StreamId { ms: 1, seq: 2 }, vec![b"field".to_vec(), b"value".to_vec()]);
         add_group(&mut stream);
-        let Ok(Value::Stream(read)) = restore(&dump(&Value::Stream(stream.clone()))) else {
+        let Ok(Value::Stream(read)) = restore(&dump(&Value::Stream(Box::new(stream.clone()))))
+        else {
             panic!("expected a stream");
         };
         let (before, after) = (&stream.groups[&b"group"[..]], &read.groups[&b"group"[..]]);

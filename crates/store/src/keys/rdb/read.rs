@@ -84,7 +84,7 @@ pub(super) fn value(reader: &mut RdbReader<'_>, kind: u8, version: u16) -> Optio
         | kind::STREAM_LISTPACKS_2
         | kind::STREAM_LISTPACKS_3
         | kind::STREAM_LISTPACKS_4
-        | kind::STREAM_LISTPACKS_5 => stream::read(reader, kind).map(Value::Stream),
+        | kind::STREAM_LISTPACKS_5 => stream::read(reader, kind).map(Box::new).map(Value::Stream),
         _ => None,
     }
 }
