@@ -95,8 +95,8 @@ impl RowFormatter<'_> {
             RowContent::Waits { node, delay, rank } => {
                 let why = match rank {
                     0 => String::new(),
-                    1 => " (1 replica has more data)".to_owned(),
-                    _ => format!(" ({rank} replicas have more data)"),
+                    1 => " (1 replica goes first)".to_owned(),
+                    _ => format!(" ({rank} replicas go first)"),
                 };
                 let delay = millis(*delay);
                 format!("{} schedules an election in {delay}, rank {rank}{why}", self.name(*node))
