@@ -167,3 +167,51 @@ fn unmodelled_requests_are_listed_on_exit() {
 ";
     assert!(rest.contains(expected), "{rest}");
 }
+
+#[test]
+fn waitaof_counts_the_nodes_that_have_fsynced() {
+    for version in ["redis-7.2", "redis-8.10", "valkey-9.1"] {
+        let served = cluster(version);
+        let [mut master, mut replica] = [0, 3].map(|node| Client::connect(served.port + node));
+        for (command, expected) in [
+            ("WAITAOF 2 0 0", "ERR value is out of range, value must between 0 and 1"),
+            ("WAITAOF 0 x 0", "ERR value is out of range, must be positive"),
+            ("WAITAOF 0 0 -1", "ERR timeout is negative"),
+            (
+                "WAITAOF 1 0 0",
+                "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.",
+            ),
+            ("SET b 1", "OK"),
+            ("WAITAOF 0 1 3000", "0 0"),
+        ] {
+            assert_eq!(ask(&mut master, command), expected, "{version}: {command}");
+        }
+        assert!(ask(&mut replica, "WAITAOF 0 0 0").contains("cannot be used with replica"));
+        for node in [&mut master, &mut replica] {
+            ask(node, "CONFIG SET appendonly yes");
+        }
+        ask(&mut master, "BLPOP {b}none 2");
+        for (policy, expected) in [("always", "1 1"), ("everysec", "1 1"), ("no", "0 0")] {
+            for node in [&mut master, &mut replica] {
+                ask(node, &format!("CONFIG SET appendfsync {policy}"));
+            }
+            ask(&mut master, "INCR b");
+            ask(&mut master, "INCR b");
+            assert_eq!(ask(&mut master, "WAITAOF 1 1 3000"), expected, "{version}: {policy}");
+        }
+    }
+}
+
+#[test]
+fn latency_histogram_counts_the_calls_of_the_named_commands() {
+    let served = cluster("valkey-9.1");
+    let mut client = Client::connect(served.port);
+    for command in ["SET b 1", "SET b 2", "GET b", "CONFIG GET timeout"] {
+        ask(&mut client, command);
+    }
+    assert_eq!(ask(&mut client, "LATENCY HISTOGRAM nothing del"), "");
+    assert_eq!(
+        ask(&mut client, "LATENCY HISTOGRAM SET set config"),
+        "set calls 2 histogram_usec 1 2 config|get calls 1 histogram_usec 1 1"
+    );
+}

@@ -525,11 +525,11 @@ fn unsupported_command_is_reported_before_the_run() {
     );
     let refused = |version, step| of(version, step).unwrap_err().render();
     assert_eq!(of("redis-7.0", shards).unwrap().notes, [""; 0], "Redis 7.0 has CLUSTER SHARDS");
-    let wait = "redis-cli -p 7001 waitaof 0 1 0";
-    assert!(refused("redis-7.2", wait).contains("`waitaof` is not modelled"));
+    let vector = "redis-cli -p 7001 vcard k";
+    assert!(refused("redis-8.2", vector).contains("`vcard` is not modelled"));
     assert!(refused("6.2.3", call).contains("Redis 6.2.3 does not support the command `fcall`"));
     assert!(
-        refused("valkey-9.1", "send on 7000 waitaof 0 0 0").contains("`waitaof` is not modelled")
+        refused("redis-8.10", "send on 7000 hotkeys get").contains("`hotkeys` is not modelled")
     );
 }
 

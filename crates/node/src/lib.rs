@@ -133,6 +133,11 @@ impl Node {
             self.slot_migration_step(ctx);
             command::before_sleep(self, ctx);
             self.flush_append_only_file(ctx);
+            if self.config.appendonly && self.has_aof_waiter() {
+                // The fsync may have ended a WAITAOF. Redis then runs its event loop again.
+                command::before_sleep(self, ctx);
+                self.flush_append_only_file(ctx);
+            }
         }
         self.count_output(ctx, sent_before);
         if !ctx.out.frames {

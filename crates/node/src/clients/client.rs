@@ -199,6 +199,8 @@ pub enum Block {
         /// The number of acknowledgements required.
         replicas: i64,
     },
+    /// WAITAOF is waiting for fsyncs on replicas and, if the flag is true, on this node.
+    WaitAof(Acknowledgements, bool),
     /// CLUSTER SETSLOT is waiting for replica acknowledgements before it executes.
     SetSlot(Acknowledgements, Arc<Args>),
     /// SHUTDOWN is waiting for replicas.
@@ -243,6 +245,7 @@ impl Block {
             Block::Stream(reading) => &reading.keys,
             Block::Paused(_)
             | Block::Wait { .. }
+            | Block::WaitAof(..)
             | Block::SetSlot(..)
             | Block::Shutdown
             | Block::Script => &[],

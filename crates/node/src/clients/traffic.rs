@@ -108,8 +108,8 @@ impl Node {
 /// Returns true if a replication message counts towards the traffic statistics. A replica does not
 /// count handshake messages.
 fn counts(link: LinkId, message: &ReplMessage) -> bool {
-    use ReplMessage::{Ack, Command, DumpPart};
-    !link.is_opener() || matches!(message, Ack(_) | Command(_) | DumpPart(..))
+    use ReplMessage::{Ack, AckAndFsync, Command, DumpPart};
+    !link.is_opener() || matches!(message, Ack(_) | AckAndFsync(..) | Command(_) | DumpPart(..))
 }
 
 /// Returns the exact size of a reply in RESP2.

@@ -37,10 +37,23 @@ impl Node {
         match (self.config.appendonly, self.keys.has_journal()) {
             (false, false) => {}
             (false, true) => self.keys.end_journal(),
-            (true, false) => self.mark_synced(ctx.now),
+            (true, false) => {
+                self.mark_synced(ctx.now);
+                self.server.storage.fsynced_offset = self.replication.history.offset;
+            }
             (true, true) if self.keys.is_changed() => self.sync_if_due(ctx),
             (true, true) => {}
         }
+    }
+
+    /// Returns the replication offset up to which the append-only file is synced, for WAITAOF.
+    pub(crate) fn fsynced_offset(&self) -> Option<u64> {
+        // Without unsynced writes, the file also covers the pings in the stream since the fsync.
+        let is_current = !self.keys.is_changed() && self.config.append_fsync != AppendFsync::No;
+        (self.config.appendonly && self.keys.has_journal()).then_some(match is_current {
+            true => self.replication.history.offset,
+            false => self.server.storage.fsynced_offset,
+        })
     }
 
     fn sync_if_due(&mut self, ctx: &mut Ctx<'_>) {
@@ -58,6 +71,9 @@ impl Node {
         }
         if syncs.is_written_back(now) || (wants_sync && self.process.disk_syncs) {
             self.mark_synced(now);
+        }
+        if wants_sync {
+            self.server.storage.fsynced_offset = self.replication.history.offset;
         }
     }
 

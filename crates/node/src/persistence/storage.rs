@@ -59,6 +59,8 @@ pub struct Storage {
     /// True if the RDB file was written for a full resync.
     pub(crate) is_file_for_replicas: bool,
     pub(super) syncs: AofSyncState,
+    /// The replication offset at the last fsync, even if the disk ignored it.
+    pub(super) fsynced_offset: u64,
     pub(crate) append_only_size: append_only::AofSize,
     pub(crate) save_at_exit: bool,
     /// The `avg_ttl` for `INFO` as of the last cron run, in milliseconds.

@@ -105,7 +105,9 @@ impl Node {
             Input::Tick | Input::LinkUp(_) | Input::LinkLost(..) | Input::Accepted(_) => {}
             Input::Packet(_, packet) if is_heartbeat(packet.kind) => {}
             Input::Command(_, args) if is_simple_key_command(args) => quiet.needs_recheck = true,
-            Input::ReplMessage(_, ReplMessage::Ack(_)) => quiet.needs_recheck = true,
+            Input::ReplMessage(_, ReplMessage::Ack(_) | ReplMessage::AckAndFsync(..)) => {
+                quiet.needs_recheck = true
+            }
             Input::ReplMessage(_, ReplMessage::Command(StreamCommand::Write(write)))
                 if is_simple_key_command(write.args()) =>
             {

@@ -50,6 +50,8 @@ pub struct Replica {
     pub stage: ReplicaStage,
     /// The highest offset that the replica has acknowledged.
     pub acknowledged: u64,
+    /// The offset that the replica has fsynced to its append-only file.
+    pub(crate) fsynced: u64,
     /// The Unix time of the last acknowledgement, in seconds.
     pub ack_time: i64,
     /// Stream commands buffered until the replica has received the RDB.
@@ -116,6 +118,7 @@ impl Replica {
             is_client: false,
             stage: ReplicaStage::WaitSave,
             acknowledged: 0,
+            fsynced: 0,
             ack_time: unix_now,
             held_back: Vec::new(),
             sending: None,
@@ -206,8 +209,13 @@ impl Node {
         if loading {
             return self.send_replica_error(ctx, link, LOADING);
         }
-        let needs_auth =
-            !matches!(message, ReplMessage::Login(..) | ReplMessage::Ack(_) | ReplMessage::Newline);
+        let needs_auth = !matches!(
+            message,
+            ReplMessage::Login(..)
+                | ReplMessage::Ack(_)
+                | ReplMessage::AckAndFsync(..)
+                | ReplMessage::Newline
+        );
         if needs_auth && !self.is_link_authenticated(link) {
             return self.send_replica_error(ctx, link, NOT_AUTHENTICATED);
         }
@@ -250,6 +258,12 @@ impl Node {
             }
             ReplMessage::Psync(known) => return self.handle_psync(ctx, link, known),
             ReplMessage::Ack(offset) => return self.replica_acknowledged(ctx, link, offset),
+            ReplMessage::AckAndFsync(offset, fsynced) => {
+                if let Some(replica) = self.replication.replica_mut(link) {
+                    replica.fsynced = replica.fsynced.max(fsynced);
+                }
+                return self.replica_acknowledged(ctx, link, offset);
+            }
             ReplMessage::Newline => return self.record_ack(link, 0),
             _ => return,
         };

@@ -13,6 +13,10 @@ use crate::effect::{Ctx, Effect, LinkId};
 use crate::replication::upstream::Upstream;
 use crate::wire::replication::{ReplMessage, StreamCommand};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
+use sim_store::rules::Since;
+
+/// A replica with an append-only file reports its fsynced offset, for WAITAOF.
+const REPORTS_FSYNCS: Since = Since::redis(7, 2);
 
 /// Commands received from the master that have not been executed yet.
 #[derive(Debug, Clone, Default)]
@@ -176,7 +180,13 @@ impl Node {
     /// Sends `REPLCONF ACK` with the current offset to the master.
     pub(crate) fn acknowledge(&self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
-        ctx.out.effects.push(Effect::ReplSend(link, ReplMessage::Ack(known.offset)));
+        let message = match self.fsynced_offset() {
+            Some(fsynced) if REPORTS_FSYNCS.is_in(self.config.version.release()) => {
+                ReplMessage::AckAndFsync(known.offset, fsynced)
+            }
+            _ => ReplMessage::Ack(known.offset),
+        };
+        ctx.out.effects.push(Effect::ReplSend(link, message));
     }
 }
 

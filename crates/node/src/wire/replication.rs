@@ -40,6 +40,8 @@ pub enum ReplMessage {
     Psync(Option<Position>),
     /// The replica's `REPLCONF ACK`, with its offset.
     Ack(u64),
+    /// `REPLCONF ACK` from a replica with an append-only file, with the fsynced offset (`FACK`).
+    AckAndFsync(u64, u64),
     /// A keepalive newline from either side, which does not count towards the offset.
     Newline,
     /// A status reply from the master, such as `+PONG` or `+OK`.
@@ -134,7 +136,8 @@ impl ReplMessage {
             | ReplMessage::Capabilities
             | ReplMessage::CapabilitiesFor(_)
             | ReplMessage::CapabilitiesAndVersion(..)
-            | ReplMessage::Ack(_) => Some("replconf"),
+            | ReplMessage::Ack(_)
+            | ReplMessage::AckAndFsync(..) => Some("replconf"),
             ReplMessage::Psync(_) => Some("psync"),
             _ => None,
         }
@@ -167,6 +170,10 @@ impl ReplMessage {
             }
             ReplMessage::Ack(offset) => {
                 command_bytes(["REPLCONF".len(), "ACK".len(), digits(*offset)])
+            }
+            ReplMessage::AckAndFsync(offset, fsynced) => {
+                let (offset, fsynced) = (digits(*offset), digits(*fsynced));
+                command_bytes(["REPLCONF".len(), "ACK".len(), offset, "FACK".len(), fsynced])
             }
             ReplMessage::Newline => 1,
             ReplMessage::Fine(text) | ReplMessage::Refused(text) => line_bytes(text.len()),
@@ -307,6 +314,7 @@ mod tests {
             (ReplMessage::Psync(None), "PSYNC ? -1".to_owned()),
             (ReplMessage::Psync(Some(known)), format!("PSYNC {id} 100")),
             (ReplMessage::Ack(0), "REPLCONF ACK 0".to_owned()),
+            (ReplMessage::AckAndFsync(10, 9), "REPLCONF ACK 10 FACK 9".to_owned()),
         ] {
             assert_eq!(message.wire_bytes(), length_of(&words), "{words}");
         }

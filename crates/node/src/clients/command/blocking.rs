@@ -123,6 +123,7 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
         Block::Stream(reading) => Ok(stream::serve(&mut call.db(), key, reading)),
         Block::Paused(_)
         | Block::Wait { .. }
+        | Block::WaitAof(..)
         | Block::SetSlot(..)
         | Block::Shutdown
         | Block::Script => return,

@@ -285,6 +285,7 @@ fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let reply = match &client.block {
         _ if error => Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned()),
         Some(Block::List(_) | Block::SortedSet(_) | Block::Stream(_)) => Reply::NilArray,
+        Some(Block::WaitAof(awaited, is_local)) => call.node.aof_wait_reply(awaited, *is_local),
         Some(Block::SetSlot(..)) => CommandError::NO_REPLICAS.into(),
         _ => Reply::Int(0),
     };

@@ -128,6 +128,7 @@ pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
         _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("latest", 2) | ("history", 3) => Ok(Reply::Array(Vec::new())),
+        ("histogram", _) => Ok(histograms(call)),
         ("reset", _) => Ok(Reply::Int(0)),
         ("graph", 3) => {
             let event = text(call.arg(2));
@@ -136,6 +137,23 @@ pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("doctor", 2) => Ok(Reply::verbatim(doctor(call.release()))),
         _ => Err(call.unknown_subcommand()),
     }
+}
+
+/// Implements LATENCY HISTOGRAM. Commands take no virtual time, so all calls are in the first bucket.
+fn histograms(call: &CommandCall<'_, '_>) -> Reply {
+    let wanted: Vec<String> = call.args[2..].iter().map(|name| keyword(name)).collect();
+    let is_wanted = |name: &str| {
+        let container = name.split_once('|').map_or(name, |(container, _)| container);
+        wanted.is_empty() || wanted.iter().any(|it| it == name || it == container)
+    };
+    let called = call.node.server.stats.of_commands().filter(|(_, stats)| stats.calls > 0);
+    let histograms = called.filter(|(name, _)| is_wanted(name)).flat_map(|(name, stats)| {
+        let calls = Reply::Int(stats.calls as i64);
+        let buckets = Reply::Map(vec![Reply::Int(1), calls.clone()]);
+        let fields = vec![Reply::bulk("calls"), calls, Reply::bulk("histogram_usec"), buckets];
+        [Reply::bulk(name), Reply::Map(fields)]
+    });
+    Reply::Map(histograms.collect())
 }
 
 fn doctor(release: Release) -> String {

@@ -46,6 +46,7 @@ mod tracking;
 pub(crate) mod transaction;
 mod unknown;
 mod wait;
+mod wait_aof;
 
 pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER};
 pub(crate) use blocking::redirect_clients as redirect_blocked_clients;

@@ -16,7 +16,7 @@ use crate::clients::command::spec::{Spec, V6_2, command, modelled, name_only, no
 use crate::clients::command::{
     acl, cluster, config, connection, databases, debug, diagnostics, flush, function, migrate,
     module, monitor, publish, replicate, script, server, shard_channels, shutdown, slowlog,
-    standalone, transaction, wait,
+    standalone, transaction, wait, wait_aof,
 };
 use sim_store::commands::Direction::{Forward, Reverse};
 use sim_store::commands::geo::GeoForm;
@@ -424,7 +424,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
             modelled(V6_2, &[
                 "latency|doctor", "latency|graph", "latency|help", "latency|history", "latency|latest", "latency|reset",
             ]),
-            not_modelled(V7_0, &["latency|histogram"]),
+            modelled(V7_0, &["latency|histogram"]),
         ]),
     command("lolwut", V6_2, -1, READONLY | FAST, [0, 0, 0], &[], Answer(diagnostics::lolwut)),
     command("memory", V6_2, -2, READONLY | RANDOM | MOVABLEKEYS, [0, 0, 0], &[], Answer(diagnostics::memory)).with_keys(MemoryUsage)
@@ -454,7 +454,8 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("sync", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Control(replicate::sync)),
     command("time", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &[], Answer(server::time)),
     command("wait", V6_2, 3, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait::wait)),
-    name_only("waitaof", V7_2), name_only("hotkeys", V8_6), name_only("backup", V8_10),
+    command("waitaof", V7_2, 4, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait_aof::wait_aof)),
+    name_only("hotkeys", V8_6), name_only("backup", V8_10),
     command("commandlog", VALKEY_8_1, -2, ADMIN | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(slowlog::commandlog))
         .with_queries(&["get", "len"])
         .with_subcommands(&[

@@ -142,7 +142,7 @@ mod tests {
             format!("{begins} 'frob', with args beginning with: ")
         );
         assert_eq!(error_for("frob", REDIS_8), format!("{begins} 'frob'"));
-        assert_eq!(error_for("WAITAOF 1 0 0", REDIS_8), "ERR 'waitaof' is not modelled here");
+        assert_eq!(error_for("VCARD k", REDIS_8), "ERR 'vcard' is not modelled here");
         assert!(error_for("WAITAOF 1 0 0", OLD).starts_with("ERR unknown command `WAITAOF`"));
     }
 

@@ -56,6 +56,9 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
                 acknowledged = node.acknowledged_by(offset);
                 acknowledged >= replicas || until.is_some_and(|until| until < now)
             }
+            Some(Block::WaitAof(awaited, is_local)) => {
+                node.ends_aof_wait(awaited, *is_local) || awaited.until.is_some_and(|it| it < now)
+            }
             Some(
                 Block::List(ListPop { until, .. })
                 | Block::SortedSet(SortedSetPop { until, .. })
@@ -70,6 +73,10 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
         match node.clients.unblock(link) {
             Some(Block::Paused(args)) => process(node, link, &args, ctx),
             Some(Block::Wait { .. }) => end_wait(node, link, Reply::Int(acknowledged), ctx),
+            Some(Block::WaitAof(awaited, is_local)) => {
+                let reply = node.aof_wait_reply(&awaited, is_local);
+                end_wait(node, link, reply, ctx);
+            }
             Some(Block::SetSlot(awaited, args)) if acknowledged >= awaited.replicas => {
                 state(node, link, ctx).is_acknowledged = true;
                 process(node, link, &args, ctx);

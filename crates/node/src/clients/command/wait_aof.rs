@@ -1,0 +1,64 @@
+//! WAITAOF, which waits until a client's writes have been fsynced on this node and its replicas.
+
+use crate::Node;
+use crate::clients::client::{Acknowledgements, Block};
+use crate::clients::command::{CommandCall, CommandError, CommandOutcome, ControlResult};
+use sim_store::commands::blocking::deadline_in_millis;
+use sim_store::resp3::Reply;
+
+const NO_AOF: CommandError = CommandError::fixed(
+    "ERR WAITAOF cannot be used when numlocal is set but appendonly is disabled.",
+);
+
+/// Implements `WAITAOF numlocal numreplicas timeout`.
+pub(super) fn wait_aof(call: &mut CommandCall<'_, '_>) -> ControlResult {
+    let is_local = match call.integer(1)? {
+        count @ (0 | 1) => count == 1,
+        _ => return Err(CommandError::err("value is out of range, value must between 0 and 1")),
+    };
+    let replicas = call.integer(2).ok().filter(|&count| count >= 0);
+    let replicas = replicas.ok_or(CommandError::NOT_POSITIVE)?;
+    let until = deadline_in_millis(call.arg(3), call.now())?;
+    if call.node.replication.master.is_some() {
+        return Err(CommandError::fixed(
+            "ERR WAITAOF cannot be used with replica instances. Please also note that writes to \
+             replicas are just local and are not propagated.",
+        ));
+    }
+    let offset = call.node.clients.get(call.client).map_or(0, |client| client.written);
+    let awaited = Acknowledgements { until, offset, replicas };
+    if call.node.ends_aof_wait(&awaited, is_local) || call.in_exec {
+        return Ok(CommandOutcome::Reply(call.node.aof_wait_reply(&awaited, is_local)));
+    }
+    call.node.replication.acks_wanted = true;
+    Ok(CommandOutcome::Blocked(Block::WaitAof(awaited, is_local)))
+}
+
+impl Node {
+    /// Returns whether this node has fsynced `offset`, and the number of replicas that have.
+    fn fsynced_by(&self, offset: u64) -> (bool, i64) {
+        let replicas = self.replication.online().filter(|replica| replica.fsynced >= offset);
+        (self.fsynced_offset().is_some_and(|own| own >= offset), replicas.count() as i64)
+    }
+
+    /// Returns true if a WAITAOF is satisfied, or fails because the AOF is off.
+    pub(super) fn ends_aof_wait(&self, awaited: &Acknowledgements, is_local: bool) -> bool {
+        let (is_fsynced, replicas) = self.fsynced_by(awaited.offset);
+        is_local && !self.config.appendonly
+            || (is_fsynced || !is_local) && replicas >= awaited.replicas
+    }
+
+    pub(super) fn aof_wait_reply(&self, awaited: &Acknowledgements, is_local: bool) -> Reply {
+        if is_local && !self.config.appendonly {
+            return NO_AOF.into();
+        }
+        let (is_fsynced, replicas) = self.fsynced_by(awaited.offset);
+        Reply::Array(vec![Reply::Int(is_fsynced.into()), Reply::Int(replicas)])
+    }
+
+    /// Returns true if a client is blocked in WAITAOF.
+    pub(crate) fn has_aof_waiter(&self) -> bool {
+        let mut clients = self.clients.waiting.iter().filter_map(|&link| self.clients.get(link));
+        clients.any(|client| matches!(client.block, Some(Block::WaitAof(..))))
+    }
+}
