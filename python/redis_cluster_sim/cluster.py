@@ -96,7 +96,7 @@ class Cluster:
                 self._process.wait()
             self._errors.seek(0)
             lines = self._errors.read().decode(errors="replace").splitlines()
-        return "\n".join(line for line in lines if not line.startswith("ready: "))
+        return "\n".join(line for line in lines if not line.startswith(("ready: ", "TLS: ")))
 
     def __enter__(self):
         return self

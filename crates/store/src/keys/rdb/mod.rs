@@ -291,7 +291,12 @@ mod tests {
             panic!("expected a stream");
         };
         let (before, after) = (&stream.groups[&b"group"[..]], &read.groups[&b"group"[..]]);
-        assert_eq!(before.pending, after.pending);
+        // The order of deliveries within a millisecond is not saved.
+        let saved = |group: &StreamGroup| -> Vec<_> {
+            let items = group.pending.iter();
+            items.map(|(id, it)| (*id, it.consumer.clone(), it.delivered, it.deliveries)).collect()
+        };
+        assert_eq!(saved(before), saved(after));
         assert!(before.consumers.keys().eq(after.consumers.keys()));
         assert_eq!(after.consumers[&b"idle"[..]].seen, Millis(5));
     }
