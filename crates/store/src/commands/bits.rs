@@ -154,10 +154,13 @@ pub fn bitcount(db: &mut Db<'_>) -> CommandResult {
         range()?;
     }
     let Some(bytes) = read(db, key)? else { return Ok(Reply::Int(0)) };
-    let range = range()?;
-    if range.start < 0 && range.end.is_some_and(|end| end < range.start) {
+    // Redis 7.0 returns early for a reversed range, before it has checked the unit.
+    let has_unit = words.len() == 3 && HAS_RANGE_UNITS.is_in(release);
+    let bounds = if has_unit { BitRange::parse(&words[..2], release, false)? } else { range()? };
+    if bounds.start < 0 && bounds.end.is_some_and(|end| end < bounds.start) {
         return Ok(Reply::Int(0));
     }
+    let range = range()?;
     Ok(Reply::Int(ones(bytes, range.bit_offsets(bytes.len())).into()))
 }
 

@@ -1,7 +1,7 @@
 //! The Lua interpreter for scripts and functions.
 //!
 //! Every call gives the result that it would give in a new interpreter, so no state leaks between
-//! calls. [`reuse`] avoids the cost of building one. Scripts have no access to clocks, files or
+//! calls. `reuse` avoids the cost of building one. Scripts have no access to clocks, files or
 //! memory addresses, which keeps them deterministic.
 
 mod bits;
