@@ -112,7 +112,8 @@ impl CommandGenerator {
                 vec![([args(["EVAL", script, "1", "{t}"]), words].concat(), undefined)]
             }
             // Active expiry is off, so the next command that accesses the key has to expire it.
-            9 => vec![self.fixed("PEXPIRE $any 1"), self.fixed("DEBUG SLEEP 0.003")],
+            // Before Redis 7.2, a TTL of 1 ms can pass within PEXPIRE, which then deletes the key.
+            9 => vec![self.fixed("PEXPIRE $any 5"), self.fixed("DEBUG SLEEP 0.007")],
             _ => vec![self.command(template)],
         }
     }
