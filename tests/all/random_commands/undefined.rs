@@ -16,7 +16,7 @@ pub enum Undefined {
     Pick,
     /// Like `Pick`, for SPOP. The members are added back afterwards.
     Removal,
-    /// Positive integers, which depend on the clock and have this many units per second.
+    /// Non-negative integers, which depend on the clock and have this many units per second.
     Clock(i64),
 }
 
@@ -43,7 +43,7 @@ impl Undefined {
             }
             (Undefined::Clock(unit), Scalar(':', _), Scalar(':', _)) => {
                 let [one, other] = [one, other].map(|it| it.text().parse::<i64>().unwrap());
-                one > 0 && other > 0 && (one - other).abs() <= TOLERANCE_SECONDS * unit
+                one >= 0 && other >= 0 && (one - other).abs() <= TOLERANCE_SECONDS * unit
             }
             _ => false,
         }
@@ -76,6 +76,7 @@ fn defined_differences_are_not_tolerated() {
         (Undefined::Pick, '-', "ERR", "WRONGTYPE", false),
         (Undefined::Clock(1), ':', "1000", "999", true),
         (Undefined::Clock(1), ':', "1000", "2000", false),
+        (Undefined::Clock(1_000), ':', "0", "1", true),
         (Undefined::Clock(1), ':', "-1", "-2", false),
     ] {
         let found = rule.replies_match(&list(kind, one), &list(kind, other));
