@@ -1,11 +1,14 @@
 //! `sim serve`: serves a virtual cluster to real clients over TCP.
 
+mod faults;
 mod imported;
 mod origin;
 mod supervisor;
+mod tls;
 
-use std::io;
+use std::io::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
+use std::ops::ControlFlow;
 use std::process::Command;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
@@ -15,6 +18,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::ScenarioFiles;
 use crate::cli::load;
 use crate::cli::output::{OutputFile, OutputKind};
+use crate::cli::serve::faults::FaultRun;
 use crate::cli::serve::imported::ImportedFiles;
 use crate::cli::serve::origin::ScenarioOrigin;
 use crate::cli::serve::supervisor::Supervisor;
@@ -43,7 +47,10 @@ impl<E: Into<CliError>> From<E> for ServeError {
     }
 }
 
-pub(super) fn run(args: &ServeArgs, err: &mut dyn io::Write) -> CliResult {
+pub(super) fn run(args: &ServeArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
+    if !args.verdict.faults.is_empty() && args.verdict.run_fault.is_none() {
+        return faults::run(args, out, err);
+    }
     let origin = ScenarioOrigin::read(args)?;
     let mut tries = 0;
     loop {
@@ -67,7 +74,7 @@ fn serve(
     let (name, imported) = (load::name(path), ImportedFiles::new(ScenarioFiles::of(path)));
     let reload = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &imported);
     let file = scenario(args, origin, &reload)?;
-    let begin = || LiveSession::begin(&file, &reload);
+    let begin = || LiveSession::begin(&origin.dated(&file), &reload);
     let session = begin().map_err(|rejected| origin.error(&rejected))?;
     imported.close();
     if args.speed != ServeSpeed::Real && session.plan().nodes.iter().any(|node| node.real) {
@@ -75,8 +82,9 @@ fn serve(
             "`--speed` cannot be used with real servers, which run on the wall clock".to_owned();
         return Err(CliError::usage(message, "remove `--speed`").into());
     }
-    let virtual_nodes = session.plan().nodes.iter().filter(|node| !node.real);
-    let nodes: Vec<SocketAddr> = virtual_nodes.map(|node| node.address).collect();
+    let plan = session.plan();
+    let virtual_nodes = plan.roster.all().filter(|node| !plan.nodes[node.index()].real);
+    let nodes: Vec<SocketAddr> = virtual_nodes.map(|node| session.address(node)).collect();
     if nodes.is_empty() {
         let message = "the scenario has only real servers and no virtual nodes".to_owned();
         return Err(CliError::usage(message, "add a `[cluster]` or `[[node]]` table").into());
@@ -93,26 +101,41 @@ fn serve(
     };
     let server = LiveCluster::open_at(args.bind, session, &begin, control, speed);
     let mut server = server.map_err(ServeError::Bind)?;
+    server.on_note(|note| drop(writeln!(io::stderr(), "note: {note}")));
+    let authority = args.tls.then(|| tls::enable(args, &mut server)).transpose()?;
     let (first, last) = (nodes[0], nodes[nodes.len() - 1]);
     let first = SocketAddr::new(args.bind.unwrap_or(first.ip()), first.port());
+    let mut fault = FaultRun::start(&args.verdict);
     let command = args.command.split_first().map(|(program, words)| {
         let mut command = Command::new(program);
         command.args(words).env("SIM_PORT", control.port().to_string());
         // A listener on the wildcard address is also reachable through loopback.
         let ip = if first.ip().is_unspecified() { local } else { first.ip() };
-        command.env("REDIS_URL", format!("redis://{}", SocketAddr::new(ip, first.port())));
+        let scheme = if args.tls { "rediss" } else { "redis" };
+        command.envs(authority.as_ref().map(|file| ("SIM_TLS_CA", &file.path)));
+        command.env("REDIS_URL", format!("{scheme}://{}", SocketAddr::new(ip, first.port())));
+        fault.iter().for_each(|fault| fault.prepare(&mut command));
         command
     });
     let announce = || {
         // Keep serving even if stderr is closed.
         let _ = writeln!(err, "ready: {first} to {}, control at {}", last.port(), control.port());
+        if let Some(file) = &authority {
+            let _ = writeln!(err, "TLS: clients must trust {}", file.path.display());
+        }
     };
     let supervisor = Supervisor::start(command, announce).map_err(cannot_start)?;
-    let served = server.serve_with(|| supervisor.control());
+    let served = server.serve_driven(
+        || supervisor.control(),
+        |session| fault.as_mut().map_or(ControlFlow::Continue(()), |fault| fault.drive(session)),
+    );
+    let _ = write!(err, "{}", server.unmodelled());
     // The server is dropped after the recording is saved. This closes the ports even if the command
     // is still running.
-    let (saved, exit_code) =
-        supervisor.finish(move || recording.map_or(Ok(()), |file| save(&file, server.session())));
+    let (saved, exit_code) = supervisor.finish(move || match fault {
+        Some(fault) => fault.finish(&mut server),
+        None => recording.map_or(Ok(()), |file| save(&file, server.session())),
+    });
     served.map_err(server_error)?;
     saved?;
     match exit_code {
@@ -148,6 +171,25 @@ fn scenario(
         true => Ok(file),
         false => Err(origin.error(&Rejected { source: plan.source, diagnostics })),
     }
+}
+
+/// Checks the scenario, and returns true if its cluster cannot be moved to free ports.
+fn has_fixed_ports(args: &ServeArgs, origin: &ScenarioOrigin) -> CliResult<bool> {
+    /// A first port that a scenario is unlikely to name.
+    const ELSEWHERE: u16 = 21_357;
+    let path = args.file.as_deref().unwrap_or_else(|| "session".as_ref());
+    let (name, files) = (load::name(path), ScenarioFiles::of(path));
+    let read = |text: &str| sim_scenario::load_from(&name, text.as_bytes(), &[], &files);
+    let file = scenario(args, origin, &read)?;
+    if file.node.iter().any(|node| node.value.real.as_ref().is_some_and(|real| real.value)) {
+        let message = "`--faults` cannot be used with real servers";
+        return Err(CliError::usage(message, "remove the nodes that have `real = true`"));
+    }
+    let can_move = || {
+        let moved = origin.at_port(ELSEWHERE);
+        file.node.is_empty() && moved.is_ok_and(|file| LiveSession::check(&file, &read).is_ok())
+    };
+    Ok(args.port.is_some_and(|port| port != 0) || !can_move())
 }
 
 fn cannot_start(error: RealError) -> CliError {

@@ -1,11 +1,15 @@
 //! Buffering and flow control for the connection of a real client.
 
 use std::io::{ErrorKind, Read as _, Write as _};
+use std::net::SocketAddr;
+use std::time::Duration;
 
-use mio::net::TcpStream;
+use socket2::SockRef;
 
-use sim_engine::codec::{ProtocolError, Requests, write_frame};
-use sim_store::resp::Args;
+use crate::live::silence;
+use crate::live::stream::ClientStream;
+use sim_engine::codec::{ProtocolError, Requests, write_frame, write_reply};
+use sim_store::resp::{Args, Reply};
 use sim_store::resp3::Frame;
 
 /// The server stops reading from a client that has more than this many bytes of unsent replies.
@@ -19,7 +23,9 @@ const COMMANDS_TURN: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct RealConnection {
-    pub(super) stream: TcpStream,
+    pub(super) stream: ClientStream,
+    /// The address of the node, or `None` on the control port.
+    pub(super) node: Option<SocketAddr>,
     requests: Requests,
     out: Vec<u8>,
     written: usize,
@@ -37,12 +43,17 @@ pub(super) struct RealConnection {
     pub(super) has_hung_up: bool,
     /// Whether the connection is already queued for flushing.
     pub(super) is_touched: bool,
+    /// Whether the socket drops incoming segments.
+    is_silent: bool,
+    /// Whether to close the connection at once, with RST.
+    is_aborted: bool,
 }
 
 impl RealConnection {
-    pub(super) fn new(stream: TcpStream) -> RealConnection {
+    pub(super) fn new(stream: ClientStream, node: Option<SocketAddr>) -> RealConnection {
         RealConnection {
             stream,
+            node,
             requests: Requests::default(),
             out: Vec::new(),
             written: 0,
@@ -53,7 +64,23 @@ impl RealConnection {
             has_backlog: false,
             has_hung_up: false,
             is_touched: false,
+            is_silent: false,
+            is_aborted: false,
         }
+    }
+
+    /// Starts or stops dropping the client's segments, if the system supports that.
+    pub(super) fn set_silent(&mut self, is_silent: bool) {
+        if std::mem::replace(&mut self.is_silent, is_silent) != is_silent {
+            let _ = silence::set(&self.stream.socket, is_silent);
+        }
+    }
+
+    /// Makes the next flush close the connection with RST.
+    pub(super) fn abort(&mut self) {
+        // If this fails, the client gets a FIN instead.
+        let _ = SockRef::from(&self.stream.socket).set_linger(Some(Duration::ZERO));
+        self.is_aborted = true;
     }
 
     /// Reads all available commands into `commands`. Returns a protocol error if the remaining
@@ -106,6 +133,12 @@ impl RealConnection {
         write_frame(frame, &mut self.out);
     }
 
+    /// Queues the RESP2 reply to a command.
+    pub(super) fn take_resp2_reply(&mut self, reply: &Reply) {
+        self.pending = self.pending.saturating_sub(1);
+        write_reply(reply, &mut self.out);
+    }
+
     /// Returns true if the output buffer is small enough to accept more commands.
     pub(super) fn has_room(&self) -> bool {
         self.out.len() - self.written <= OUTPUT_MAX
@@ -114,6 +147,9 @@ impl RealConnection {
     /// Flushes as much output as the socket accepts. Returns false if the connection should be
     /// closed.
     pub(super) fn write(&mut self) -> bool {
+        if self.is_aborted {
+            return false;
+        }
         while self.written < self.out.len() {
             match self.stream.write(&self.out[self.written..]) {
                 Ok(0) => return false,
@@ -125,6 +161,14 @@ impl RealConnection {
         }
         self.out.clear();
         self.written = 0;
-        !(self.close_after_flush || self.has_ended && self.pending == 0 && !self.has_backlog)
+        if let Err(error) = self.stream.flush() {
+            return error.kind() == ErrorKind::WouldBlock;
+        }
+        let is_done =
+            self.close_after_flush || self.has_ended && self.pending == 0 && !self.has_backlog;
+        if is_done {
+            self.stream.finish();
+        }
+        !is_done
     }
 }

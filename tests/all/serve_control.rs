@@ -8,28 +8,35 @@ use std::process::Command;
 
 use redis_cluster_sim::resp::Reply;
 use redis_cluster_sim::runner::record::Ending;
-use redis_cluster_sim::scenario;
 
-use crate::common;
-use crate::support::served::{Client, Served, serve, wait_until};
+use crate::support::served::{Client, assert_error, assert_replays, pong, serve, wait_until};
 
-fn pong() -> Reply {
-    Reply::Status("PONG".to_owned())
+#[test]
+fn a_blocked_client_that_hangs_up_consumes_nothing() {
+    let served = serve(&[]);
+    let (mut gone, mut producer) = (Client::connect(served.port), Client::connect(served.port));
+    let mut await_blocked = |count: u32| {
+        let line = format!("blocked_clients:{count}");
+        wait_until(&line, || producer.call(&["INFO", "clients"]).text().unwrap().contains(&line));
+    };
+    gone.send(&["BLPOP", "b", "0"]);
+    await_blocked(1);
+    drop(gone);
+    await_blocked(0);
+    producer.call(&["RPUSH", "b", "job"]);
+    assert_eq!(producer.call(&["LLEN", "b"]), Reply::Int(1));
 }
 
-#[track_caller]
-fn assert_error(reply: &Reply, start: &str) {
-    assert!(reply.error().is_some_and(|error| error.starts_with(start)), "{reply:?}");
-}
-
-/// Asserts that replaying the session so far reproduces the live fingerprint. The server must be
-/// running with `--speed step`.
-#[track_caller]
-fn assert_replays(served: &mut Served, ending: Ending) {
-    let text = served.sim("scenario").text().unwrap().to_owned();
-    let summary = common::try_run(&scenario::load("session", text.as_bytes(), &[]).unwrap()).1;
-    assert_eq!(summary.ending, ending, "{text}");
-    assert_eq!(served.sim("fingerprint"), Reply::bulk(format!("{:016x}", summary.fingerprint)));
+#[test]
+#[cfg(target_os = "linux")]
+fn a_client_that_only_stops_sending_gets_late_replies() {
+    let mut served = serve(&[]);
+    let mut client = Client::connect(served.port);
+    assert_eq!(client.call(&["PING"]), pong());
+    served.sim(&format!("pause {} for 400ms", served.port));
+    client.send(&["PING"]);
+    client.stream.shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(client.receive(), pong());
 }
 
 #[test]

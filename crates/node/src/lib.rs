@@ -44,8 +44,8 @@ use std::mem::ManuallyDrop;
 pub use self::slot_migration::Milestone;
 use crate::bus::Bus;
 use crate::clients::client::Clients;
+use crate::clients::command;
 use crate::clients::command::ShutdownState;
-use crate::clients::{command, info};
 use crate::config::{Config, Mode};
 use crate::effect::{Ctx, Effect, Input, Notice};
 use crate::persistence::loading::Loading;
@@ -133,6 +133,11 @@ impl Node {
             self.slot_migration_step(ctx);
             command::before_sleep(self, ctx);
             self.flush_append_only_file(ctx);
+            if self.config.appendonly && self.has_aof_waiter() {
+                // The fsync may have ended a WAITAOF. Redis then runs its event loop again.
+                command::before_sleep(self, ctx);
+                self.flush_append_only_file(ctx);
+            }
         }
         self.count_output(ctx, sent_before);
         if !ctx.out.frames {
@@ -263,10 +268,13 @@ impl Node {
             let text = format_args!("DB 0: {keys} keys ({expiring} volatile) in {slots} slots HT.");
             self.log(ctx, Level::Verbose, text);
         }
+        if !self.logs(ctx, Level::Debug) {
+            return;
+        }
         let (clients, replicas) = (self.connected_clients(), self.replication.replicas.len());
         let text = format_args!(
             "{clients} clients connected ({replicas} replicas), {} bytes in use",
-            info::USED_MEMORY
+            self.used_memory()
         );
         self.log(ctx, Level::Debug, text);
     }

@@ -6,17 +6,19 @@
 //! Events on a connection with a [`ClientOwner`] are routed to that owner. Other connections queue
 //! their events for [`World::client_take`].
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 pub use crate::network::ClientNo;
 
 use crate::network::message::{Kind, Message};
-use crate::network::{Dial, Probe, Site};
+use crate::network::{Dial, NodeNo, Probe, Site, TcpReach};
 use crate::world::fingerprint::{EventTag, ExternalTag};
+use crate::world::traffic::TrafficRecord;
 use crate::world::{BudgetSpent, Program, RecordPayload, World};
 use sim_node::effect::LinkId;
+use sim_store::connection_map::ConnectionMap;
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::{Args, Reply};
 use sim_store::resp3::Frame;
@@ -72,7 +74,7 @@ pub struct ClientNotification {
 /// The clients that have an open connection or unread events.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OpenClients {
-    present: BTreeMap<ClientNo, OpenClient>,
+    present: ConnectionMap<ClientNo, OpenClient>,
     /// The total number of clients created.
     opened: u32,
     /// The undelivered events of connections that have a `ClientOwner`.
@@ -164,7 +166,14 @@ impl<P: Program> World<P> {
         self.clients.opened += 1;
         self.begin_client_act(ExternalTag::ClientConnect, client);
         if self.observers.wants.commands {
-            self.record(RecordPayload::ClientDials { client, to: SocketAddr::new(ip, port) });
+            let to = SocketAddr::new(ip, port);
+            self.record(RecordPayload::ClientDials { client, to });
+            let owner = match sink {
+                ClientEventSink::Owner(owner) => Some(owner),
+                ClientEventSink::Mailbox(_) => None,
+            };
+            let node = (0..self.node_count() as u32).map(NodeNo).find(|&it| self.address(it) == to);
+            self.record(RecordPayload::Traffic(TrafficRecord::Opened { client, owner, node }));
         }
         let link = self.out.new_link();
         self.clients.present.insert(client, OpenClient { link: Some(link), port: None, sink });
@@ -182,6 +191,12 @@ impl<P: Program> World<P> {
 
     pub(super) fn port_of(&self, client: ClientNo) -> Option<u16> {
         self.clients.present.get(&client)?.port
+    }
+
+    /// Returns the site that a client's open connection leads to.
+    pub(crate) fn client_peer(&self, client: ClientNo) -> Option<Site> {
+        let link = self.clients.present.get(&client)?.link?;
+        self.network.connection(link).end(link.other()).site()
     }
 
     /// Sends a command. It is silently dropped if the connection is closed.
@@ -234,6 +249,12 @@ impl<P: Program> World<P> {
         link.map_or(Probe::Answered, |link| self.network.probe(self.now, link))
     }
 
+    /// Returns what happens to the segments that a client sends, or `None` if its connection is
+    /// closed.
+    pub(crate) fn client_reach(&self, client: ClientNo) -> Option<TcpReach> {
+        Some(self.network.reach(self.now, self.clients.present.get(&client)?.link?))
+    }
+
     /// Pops a client's next event. Returns `None` if the client has a `ClientOwner`.
     pub fn client_take(&mut self, client: ClientNo) -> Option<ClientEvent> {
         let (during, event) = self.clients.update(client, |state| match &mut state.sink {
@@ -248,6 +269,10 @@ impl<P: Program> World<P> {
     #[inline]
     pub fn take_notification(&mut self) -> Option<(ClientOwner, ClientNotification)> {
         self.clients.notifications.pop_front()
+    }
+
+    pub(crate) fn has_notifications(&self) -> bool {
+        !self.clients.notifications.is_empty()
     }
 
     /// Removes and returns the next event of a redis-cli client, leaving other events queued.
@@ -279,6 +304,7 @@ impl<P: Program> World<P> {
     pub fn client_close(&mut self, client: ClientNo) {
         self.begin_client_act(ExternalTag::ClientClose, client);
         if let Some(link) = self.clients.update(client, |state| state.link.take()) {
+            self.record_close(client);
             self.close(link);
         }
     }
@@ -287,6 +313,7 @@ impl<P: Program> World<P> {
     pub fn client_abort(&mut self, client: ClientNo) {
         self.begin_client_act(ExternalTag::ClientClose, client);
         if let Some(link) = self.clients.update(client, |state| state.link.take()) {
+            self.record_close(client);
             self.vanish(link);
         }
     }

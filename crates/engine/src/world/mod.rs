@@ -40,6 +40,7 @@ mod settled;
 pub mod setup;
 pub mod stats;
 mod storage;
+pub mod traffic;
 pub mod view;
 
 #[cfg(test)]
@@ -321,6 +322,12 @@ impl<P: Program> World<P> {
         self.fingerprint.value()
     }
 
+    /// Returns the unmodelled features that clients have requested from any node.
+    #[must_use]
+    pub fn unmodelled(&self) -> &sim_node::effect::UnmodelledRequests {
+        &self.out.unmodelled
+    }
+
     /// Registers an observer for all subsequent events.
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
         self.out.audience += u32::from(observer.wants().beliefs);
@@ -328,6 +335,7 @@ impl<P: Program> World<P> {
         self.out.log_level = self.observers.wants.log;
         self.out.notices = self.observers.wants.notices;
         self.out.beliefs = self.observers.wants.beliefs;
+        self.out.writes = self.observers.wants.commands;
     }
 
     /// Returns the time of the next event.

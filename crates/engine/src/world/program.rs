@@ -7,7 +7,9 @@ use std::sync::Arc;
 use sim_node::Node;
 use sim_node::config::Config;
 use sim_node::effect::{Ctx, Input, LinkEnd, LinkId};
+use sim_node::process::dataset::DatasetState;
 use sim_node::process::{Boot, Death};
+use sim_node::table::PeerIx;
 use sim_store::keys::dump::Dump;
 use sim_store::keys::footprint::MemoryTally;
 use sim_store::keys::keyspace::Keyspace;
@@ -45,6 +47,9 @@ pub trait Program: Sized {
     /// Initialises the process as a replica that is already in sync and has loaded the given dump.
     fn settle_upstream(&mut self, _link: LinkId, _sent: &Arc<Dump>, _ctx: &mut Ctx<'_>) {}
 
+    /// Sets the replication offsets that the process knows for the members of its cluster.
+    fn settle_offsets(&mut self, _offsets: &[(PeerIx, u64)]) {}
+
     /// Replaces the process's random streams.
     fn reseed(&mut self, _stream: &dyn Fn(Purpose) -> Stream) {}
 
@@ -63,6 +68,11 @@ pub trait Program: Sized {
 
     /// Returns the keys that a disk snapshot taken now would contain.
     fn keys_on_disk(&self) -> Option<Keyspace> {
+        None
+    }
+
+    /// Describes the origin of the process's data, for observers.
+    fn dataset_state(&self) -> Option<DatasetState> {
         None
     }
 
@@ -107,6 +117,10 @@ impl Program for Node {
         Node::settle_upstream(self, ctx, link, sent);
     }
 
+    fn settle_offsets(&mut self, offsets: &[(PeerIx, u64)]) {
+        Node::settle_offsets(self, offsets);
+    }
+
     fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {
         Node::reseed(self, stream);
     }
@@ -125,6 +139,10 @@ impl Program for Node {
 
     fn keys_on_disk(&self) -> Option<Keyspace> {
         Node::keys_on_disk(self)
+    }
+
+    fn dataset_state(&self) -> Option<DatasetState> {
+        Some(Node::dataset_state(self))
     }
 
     fn count_memory(&mut self) -> MemoryTally {

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use crate::clients::command::migrate::PendingMigrate;
-use crate::clients::command::{AclUsers, DEFAULT_USER, ScriptCache};
+use crate::clients::command::{AclUsers, DEFAULT_USER, MemoryLimit, ScriptCache};
 use crate::clients::pubsub::{self, Subscriptions};
 use crate::clients::slot_traffic::SlotTraffics;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
 use sim_store::commands::blocking::{KeyWait, ListPop, SortedSetPop, StreamReadRequest};
+use sim_store::connection_map::ConnectionMap;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp::Args;
 use sim_store::rules::version::Release;
@@ -23,9 +24,11 @@ const INTERNAL_CLIENTS: ByRelease<u64> =
 /// All clients of a node, plus the state they share.
 #[derive(Debug, Clone, Default)]
 pub struct Clients {
-    by_link: BTreeMap<LinkId, Client>,
+    by_link: ConnectionMap<LinkId, Client>,
     /// The client whose command was executed most recently.
     pub(crate) current: Option<LinkId>,
+    /// The database that [`Clients::touch`] and [`Clients::watch`] refer to.
+    pub(crate) selected_database: u32,
     /// The number of client IDs allocated, including those of replicas, masters and internal
     /// clients.
     last_id: u64,
@@ -50,6 +53,8 @@ pub struct Clients {
     /// The invalidation table for client-side caching.
     pub(crate) tracked: TrackedKeys,
     pub(crate) scripts: ScriptCache,
+    /// The sizes of the keys, while `maxmemory` is enforced.
+    pub(crate) memory_limit: Option<Box<MemoryLimit>>,
     /// Blocked clients, in the order they blocked.
     pub(crate) waiting: Vec<LinkId>,
     /// The clients blocked on each key, in the order they blocked.
@@ -116,6 +121,8 @@ pub struct Client {
     pub last_seen: i64,
     /// The replication offset after the client's last command.
     pub written: u64,
+    /// Set by SELECT.
+    pub(crate) database: u32,
     /// Set by ASKING, and valid for the next command only (§11.11).
     pub asking: bool,
     /// Set by READONLY (§11.7).
@@ -126,6 +133,10 @@ pub struct Client {
     /// True if the client is in MONITOR mode.
     pub(crate) monitors: bool,
     pub watched: Vec<Vec<u8>>,
+    /// The watched keys that had already expired when they were watched.
+    pub(crate) watched_expired: Vec<Vec<u8>>,
+    /// The database of each watched key.
+    pub(crate) watched_in: Vec<u32>,
     /// True if a watched key has been modified, which makes EXEC fail.
     pub touched: bool,
     /// The reason the client is blocked, if it is.
@@ -188,6 +199,8 @@ pub enum Block {
         /// The number of acknowledgements required.
         replicas: i64,
     },
+    /// WAITAOF is waiting for fsyncs on replicas and, if the flag is true, on this node.
+    WaitAof(Acknowledgements, bool),
     /// CLUSTER SETSLOT is waiting for replica acknowledgements before it executes.
     SetSlot(Acknowledgements, Arc<Args>),
     /// SHUTDOWN is waiting for replicas.
@@ -232,6 +245,7 @@ impl Block {
             Block::Stream(reading) => &reading.keys,
             Block::Paused(_)
             | Block::Wait { .. }
+            | Block::WaitAof(..)
             | Block::SetSlot(..)
             | Block::Shutdown
             | Block::Script => &[],
@@ -274,7 +288,7 @@ impl Clients {
     /// Returns the state of a client, creating it for a new connection.
     pub(crate) fn get_or_insert(&mut self, link: LinkId, now: i64) -> &mut Client {
         let (ids_given, acl) = (&mut self.last_id, &self.acl);
-        self.by_link.entry(link).or_insert_with(|| {
+        self.by_link.get_or_insert_with(link, || {
             let registration = Registration::next(ids_given, now);
             let user = acl.is_open().then(|| DEFAULT_USER.to_vec());
             Client { registration, user, last_seen: now, ..Client::default() }
@@ -321,12 +335,14 @@ impl Clients {
         }
     }
 
-    pub(crate) fn watch(&mut self, link: LinkId, key: &[u8]) {
+    pub(crate) fn watch(&mut self, link: LinkId, key: &[u8], is_expired: bool) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
-        if client.watched.iter().any(|watched| watched == key) {
+        if client.watches(self.selected_database, key) {
             return;
         }
         client.watched.push(key.to_vec());
+        client.watched_expired.extend(is_expired.then(|| key.to_vec()));
+        client.watched_in.push(self.selected_database);
         self.watchers.entry(key.to_vec()).or_default().push(link);
     }
 
@@ -334,6 +350,8 @@ impl Clients {
     pub(crate) fn unwatch(&mut self, link: LinkId) {
         let Some(client) = self.by_link.get_mut(&link) else { return };
         client.touched = false;
+        client.watched_expired.clear();
+        client.watched_in.clear();
         for key in std::mem::take(&mut client.watched) {
             pubsub::remove(&mut self.watchers, &key, link);
         }
@@ -346,21 +364,52 @@ impl Clients {
         if self.tracked.is_used() {
             self.tracked.note(key);
         }
+        if let Some(limit) = &mut self.memory_limit {
+            limit.note(self.selected_database, key);
+        }
         if !self.blocked.is_empty() || !self.watchers.is_empty() {
             self.touch_watched_or_blocked(key);
         }
     }
 
-    fn touch_watched_or_blocked(&mut self, key: &[u8]) {
+    /// Schedules the clients that are blocked on the key to be served.
+    pub(crate) fn signal_ready(&mut self, key: &[u8]) {
         if self.blocked.contains_key(key) && !self.ready.iter().any(|ready| ready == key) {
             self.ready.push(key.to_vec());
         }
+    }
+
+    /// Like [`Clients::touch`], for the deletion of an expired key. This is no modification for a
+    /// client that started to watch the key after it had expired.
+    pub(crate) fn touch_expired(&mut self, key: &[u8]) {
+        let is_spared = |link: &LinkId| {
+            let client = self.by_link.get(link);
+            client.is_some_and(|it| !it.touched && it.watched_expired.iter().any(|own| own == key))
+        };
+        let watchers = self.watchers.get(key).into_iter().flatten();
+        let spared: Vec<LinkId> = watchers.copied().filter(is_spared).collect();
+        self.touch(key);
+        for link in spared {
+            if let Some(client) = self.by_link.get_mut(&link) {
+                client.touched = false;
+                client.watched_expired.retain(|own| own != key);
+            }
+        }
+    }
+
+    fn touch_watched_or_blocked(&mut self, key: &[u8]) {
+        self.signal_ready(key);
         let Some(watchers) = self.watchers.get(key) else { return };
         for link in watchers {
             if let Some(client) = self.by_link.get_mut(link) {
-                client.touched = true;
+                client.touched = client.touched || client.watches(self.selected_database, key);
             }
         }
+    }
+
+    /// Schedules all clients that are blocked on keys to be served.
+    pub(crate) fn signal_all_ready(&mut self) {
+        self.ready = self.blocked.keys().cloned().collect();
     }
 
     pub(crate) fn block(&mut self, link: LinkId, block: Block) {
@@ -439,6 +488,10 @@ impl Client {
             is_subscriber: self.is_subscribed() && !self.speaks_resp3,
             in_transaction: self.transaction.is_some(),
         }
+    }
+
+    fn watches(&self, database: u32, key: &[u8]) -> bool {
+        self.watched.iter().zip(&self.watched_in).any(|(own, of)| own == key && *of == database)
     }
 
     /// Returns true if the client has any subscription.

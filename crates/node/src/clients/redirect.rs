@@ -12,12 +12,23 @@ use crate::clients::command::{
 use crate::clients::endpoint::EndpointKind;
 use crate::effect::{Ctx, LinkId};
 use crate::table::PeerIx;
+use sim_store::commands::error::database;
 use sim_store::keys::keyspace::Key;
 use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
 
+/// Before Redis 7.0, checking whether a key of an open slot is present counts as a read: it expires
+/// the key, and reports a hit or a miss.
+const CHECK_HAS_NO_EFFECTS: Since = Since::redis(7, 0);
+
 /// The releases that queue a command in a transaction even if its keys have left a migrating slot.
 const CHECKS_KEYS_ONLY_AT_EXEC: Since = Since::valkey(9, 0);
+/// The releases that route an EXEC like a shard channel command if its transaction contains one.
+const EXEC_KNOWS_CHANNELS: Since = Since::redis(7, 2);
+/// The releases that route SUNSUBSCRIBE like a read of keys, so that a replica redirects it.
+const UNSUBSCRIBE_READS_KEYS: Since = Since::redis_only(8, 2);
+/// The releases that accept SUNSUBSCRIBE for any channel on any node.
+const UNSUBSCRIBE_IS_LOCAL: Since = Since::redis_only(8, 10);
 
 /// The reason this node cannot serve a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,6 +55,8 @@ pub enum Redirect {
 struct KeySummary<'a> {
     /// True if the client has sent READONLY.
     readonly: bool,
+    /// True if a command takes shard channels in place of keys.
+    has_channels: bool,
     first: &'a [u8],
     /// The first key's slot and the node that owns that slot.
     target: Option<(Slot, PeerIx)>,
@@ -97,9 +110,18 @@ pub(crate) fn check(
     let mut keys = KeySummary { readonly: flags.readonly, ..KeySummary::default() };
     if spec.name == "exec" {
         queue = transaction::queue(node, client);
-        for (queued, args) in &queue {
-            collect_keys(node, queued, args, &mut keys, ctx)?;
-        }
+        let selected = node.keys.selected();
+        let collected = queue.iter().try_for_each(|(queued, args)| {
+            if queued.name == "select"
+                && let Ok(number) = database(&args[1]).and_then(|it| node.check_database(it))
+            {
+                node.select_database(number);
+            }
+            collect_keys(node, queued, args, &mut keys, ctx)
+        });
+        node.select_database(selected);
+        collected?;
+        keys.has_channels &= EXEC_KNOWS_CHANNELS.is_in(node.config.version.release());
     } else {
         collect_keys(node, spec, args, &mut keys, ctx)?;
         let is_queued = || node.clients.get(client).is_some_and(|it| it.transaction.is_some());
@@ -147,6 +169,15 @@ fn collect_keys<'a>(
     keys: &mut KeySummary<'a>,
     ctx: &mut Ctx<'_>,
 ) -> Result<(), Redirect> {
+    let mut is_channel = is_about_shard_channels(spec);
+    if is_channel && spec.name == "sunsubscribe" {
+        let release = node.config.version.release();
+        if UNSUBSCRIBE_IS_LOCAL.is_in(release) {
+            return Ok(());
+        }
+        is_channel = !UNSUBSCRIBE_READS_KEYS.is_in(release);
+    }
+    keys.has_channels |= is_channel;
     for at in spec.key_positions(args) {
         let key = Key::from(&args[at]);
         let slot = key.slot;
@@ -169,13 +200,34 @@ fn collect_keys<'a>(
             // Repeating the first key does not count as a multi-key request.
             Some(_) => keys.multiple |= keys.first != key.bytes,
         }
-        if (keys.migrating.is_some() || keys.importing) && !is_about_shard_channels(spec) {
-            let is_here = node.look_up(ctx, key).is_some();
+        if (keys.migrating.is_some() || keys.importing) && !is_channel {
+            if crosses_databases(node, spec, args) {
+                return Err(Redirect::TryAgain);
+            }
+            let is_here = match CHECK_HAS_NO_EFFECTS.is_in(node.config.version.release()) {
+                true => node.keys.get(key).is_some_and(|entry| {
+                    entry.expires.is_none_or(|deadline| ctx.now.millis() <= deadline)
+                }),
+                false => node.look_up(ctx, key).is_some(),
+            };
             keys.missing |= !is_here;
             keys.present |= is_here;
         }
     }
     Ok(())
+}
+
+/// Returns true for a MOVE or COPY into another database. In an open slot, the node cannot tell
+/// whether the destination key exists, because it may have been migrated.
+fn crosses_databases(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
+    let crosses = match (spec.name, args) {
+        ("move", _) => true,
+        ("copy", [_, _, _, option, number, ..]) if option.eq_ignore_ascii_case(b"db") => {
+            database(number).ok().map(i64::from) != Some(node.keys.selected().into())
+        }
+        _ => false,
+    };
+    crosses && !node.config.forbids_select()
 }
 
 /// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8). The closures
@@ -188,7 +240,7 @@ fn decide(
     (slot, owner): (Slot, PeerIx),
     (writes, transaction_writes): (impl Fn() -> bool, impl Fn() -> bool),
 ) -> Result<(), Redirect> {
-    let is_channel = is_about_shard_channels(spec);
+    let is_channel = keys.has_channels;
     let setting = || node.config.get("cluster-allow-pubsubshard-when-down");
     if !node.bus.state_ok && is_channel {
         if setting().as_deref() == Some("no") {

@@ -105,7 +105,9 @@ impl Node {
             Input::Tick | Input::LinkUp(_) | Input::LinkLost(..) | Input::Accepted(_) => {}
             Input::Packet(_, packet) if is_heartbeat(packet.kind) => {}
             Input::Command(_, args) if is_simple_key_command(args) => quiet.needs_recheck = true,
-            Input::ReplMessage(_, ReplMessage::Ack(_)) => quiet.needs_recheck = true,
+            Input::ReplMessage(_, ReplMessage::Ack(_) | ReplMessage::AckAndFsync(..)) => {
+                quiet.needs_recheck = true
+            }
             Input::ReplMessage(_, ReplMessage::Command(StreamCommand::Write(write)))
                 if is_simple_key_command(write.args()) =>
             {
@@ -150,6 +152,7 @@ impl Node {
     fn is_idle(&mut self) -> bool {
         !self.bus.manual_failover.in_progress()
             && self.clients.is_idle()
+            && (self.config.idle_timeout == 0 || self.clients.is_empty())
             && self.slot_migration.is_idle()
             && self.is_storage_idle()
             && (self.bus.is_master() || self.is_idle_replica())

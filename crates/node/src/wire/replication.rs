@@ -40,6 +40,8 @@ pub enum ReplMessage {
     Psync(Option<Position>),
     /// The replica's `REPLCONF ACK`, with its offset.
     Ack(u64),
+    /// `REPLCONF ACK` from a replica with an append-only file, with the fsynced offset (`FACK`).
+    AckAndFsync(u64, u64),
     /// A keepalive newline from either side, which does not count towards the offset.
     Newline,
     /// A status reply from the master, such as `+PONG` or `+OK`.
@@ -80,6 +82,8 @@ pub struct Write {
     args: Arc<Args>,
     wire_bytes: u64,
     slot: Option<Slot>,
+    /// The database that the preceding `SELECT` of the stream has selected.
+    database: u32,
 }
 
 impl Write {
@@ -88,7 +92,18 @@ impl Write {
     pub fn new(args: impl Into<Arc<Args>>, slot: Option<Slot>) -> Write {
         let args = args.into();
         let wire_bytes = command_bytes(args.iter().map(Vec::len));
-        Write { args, wire_bytes, slot }
+        Write { args, wire_bytes, slot, database: 0 }
+    }
+
+    /// Makes the write apply to a database other than 0.
+    #[must_use]
+    pub fn in_database(self, database: u32) -> Write {
+        Write { database, ..self }
+    }
+
+    #[must_use]
+    pub fn database(&self) -> u32 {
+        self.database
     }
 
     #[must_use]
@@ -121,7 +136,8 @@ impl ReplMessage {
             | ReplMessage::Capabilities
             | ReplMessage::CapabilitiesFor(_)
             | ReplMessage::CapabilitiesAndVersion(..)
-            | ReplMessage::Ack(_) => Some("replconf"),
+            | ReplMessage::Ack(_)
+            | ReplMessage::AckAndFsync(..) => Some("replconf"),
             ReplMessage::Psync(_) => Some("psync"),
             _ => None,
         }
@@ -155,6 +171,10 @@ impl ReplMessage {
             ReplMessage::Ack(offset) => {
                 command_bytes(["REPLCONF".len(), "ACK".len(), digits(*offset)])
             }
+            ReplMessage::AckAndFsync(offset, fsynced) => {
+                let (offset, fsynced) = (digits(*offset), digits(*fsynced));
+                command_bytes(["REPLCONF".len(), "ACK".len(), offset, "FACK".len(), fsynced])
+            }
             ReplMessage::Newline => 1,
             ReplMessage::Fine(text) | ReplMessage::Refused(text) => line_bytes(text.len()),
             ReplMessage::FullResync(at) => {
@@ -175,6 +195,14 @@ impl StreamCommand {
     #[must_use]
     pub fn write(args: impl Into<Arc<Args>>) -> StreamCommand {
         StreamCommand::Write(Write::new(args, None))
+    }
+
+    /// Creates the `SELECT` for a database.
+    pub(crate) fn select(database: u32) -> StreamCommand {
+        match database {
+            0 => StreamCommand::Select,
+            _ => StreamCommand::write(vec![b"SELECT".to_vec(), database.to_string().into_bytes()]),
+        }
     }
 
     /// Returns true if this is the command `word` without arguments.
@@ -286,6 +314,7 @@ mod tests {
             (ReplMessage::Psync(None), "PSYNC ? -1".to_owned()),
             (ReplMessage::Psync(Some(known)), format!("PSYNC {id} 100")),
             (ReplMessage::Ack(0), "REPLCONF ACK 0".to_owned()),
+            (ReplMessage::AckAndFsync(10, 9), "REPLCONF ACK 10 FACK 9".to_owned()),
         ] {
             assert_eq!(message.wire_bytes(), length_of(&words), "{words}");
         }

@@ -3,33 +3,42 @@
 //! The caller advances time between steps, and external clients can connect. A session can be
 //! exported as a scenario that replays it exactly.
 
+mod action_log;
+mod log_files;
+mod network;
+mod references;
 mod step;
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::rc::Rc;
 
-pub use step::{DEFAULT_WAIT, FinishedStep, RunningStep};
+pub use step::{DEFAULT_WAIT, FinishedStep, ParsedStep, RunningStep};
 
 use crate::runner::record::{Silence, Sink};
+use crate::runner::session::action_log::ActionLog;
+use crate::runner::session::log_files::LogFiles;
 use crate::runner::{Halt, Options, Runner, Suspended};
-use sim_engine::network::{NodeNo, Site};
+use sim_engine::network::NodeNo;
 use sim_engine::stage::Stage;
 use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
 use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
-use sim_engine::world::{ClientEvent, ProcessStatus};
+use sim_engine::world::{ClientEvent, Observer, ProcessStatus, World};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
-use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder, recording};
-use sim_scenario::step::{Command, ProcessAction, Step};
+use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
+use sim_scenario::step::{CliRunMode, Command, ProcessAction, Step};
+use sim_scenario::template::BoundValue;
 use sim_store::id::NodeId;
+use sim_store::resp::Args;
 use sim_store::time::{Span, Time};
 
 /// The maximum length of a session, which equals the maximum time limit of a scenario.
 const MAX_DURATION: Span = Span::secs(8_760 * 3_600);
 /// The time limit of a scenario that does not set one.
 const DEFAULT_LIMIT: Span = Span::secs(3_600);
-/// The maximum size of the recording of external clients. A larger recording is discarded.
-const RECORDED_BYTES_MAX: usize = 64 << 20;
 
 /// Loads a scenario from its text, including the files that it references.
 type Load<'a> = &'a dyn Fn(&str) -> Result<Plan, Box<Rejected>>;
@@ -55,8 +64,11 @@ pub struct LiveSession<'a> {
     done: Vec<DoneStep>,
     /// The number of the next step, which seeds its random choices.
     number: u64,
-    /// The recorded actions of external clients. `None` once the recording has grown too large.
-    recording: Option<String>,
+    /// The recorded actions of external clients.
+    recording: ActionLog,
+    log_files: Rc<RefCell<LogFiles>>,
+    /// A copy of the script's variables, which remains available while a step owns the run.
+    names: BTreeMap<String, BoundValue>,
     next_client: u32,
     /// The time and source of the most recent action.
     acted: Option<(Time, Actor)>,
@@ -136,6 +148,8 @@ impl<'a> LiveSession<'a> {
         let options = Options { without_logs: true, ..Options::default() };
         let mut silence = Silence;
         let mut runner = Runner::new(&plan, &options, &mut silence);
+        let log_files = Rc::new(RefCell::new(LogFiles::default()));
+        runner.stage.world.observe(Box::new(Rc::clone(&log_files)));
         let outcome = runner.start_and_run_script().and_then(|()| {
             runner.script.horizon = Time::ZERO + MAX_DURATION;
             match plan.recording.last() {
@@ -148,6 +162,7 @@ impl<'a> LiveSession<'a> {
             Err(Halt::TimeUp) => Some(runner.script.limit_reached(&plan)),
             _ => None,
         };
+        let names = runner.script.names.clone();
         let run = Some(runner.suspend());
         if let Some(why) = rejected {
             return Err(Box::new(Rejected { source: plan.source, diagnostics: vec![why] }));
@@ -170,7 +185,9 @@ impl<'a> LiveSession<'a> {
             is_cut_short: false,
             done: Vec::new(),
             number,
-            recording: Some(String::new()),
+            recording: ActionLog::default(),
+            log_files,
+            names,
             next_client,
             acted: None,
         })
@@ -195,6 +212,16 @@ impl<'a> LiveSession<'a> {
     }
 
     #[must_use]
+    pub fn world(&self) -> &World {
+        &self.stage().world
+    }
+
+    /// Registers an observer for the rest of the session.
+    pub fn observe(&mut self, observer: Box<dyn Observer>) {
+        self.stage_mut().world.observe(observer);
+    }
+
+    #[must_use]
     pub fn now(&self) -> Time {
         self.stage().now()
     }
@@ -213,16 +240,6 @@ impl<'a> LiveSession<'a> {
     #[must_use]
     pub fn has_power(&self, node: NodeNo) -> bool {
         self.stage().world.has_power(node)
-    }
-
-    /// Returns true if a node's machine is powered on and is not partitioned from the clients.
-    #[must_use]
-    pub fn is_reachable(&self, node: NodeNo) -> bool {
-        let world = &self.stage().world;
-        let is_cut = |from, to| world.graph().between(from, to).cut;
-        let is_cut_off =
-            is_cut(Site::Clients, Site::Node(node)) || is_cut(Site::Node(node), Site::Clients);
-        world.has_power(node) && !is_cut_off
     }
 
     fn with_runner<T>(&mut self, sink: &mut dyn Sink, act: impl FnOnce(&mut Runner<'_>) -> T) -> T {
@@ -321,6 +338,12 @@ impl<'a> LiveSession<'a> {
         self.act_from_outside(ExternalAction::Client(client, act));
     }
 
+    /// Prepares for commands that a client is about to send. This only affects speed.
+    pub fn prefetch(&self, client: u32, commands: &[Args]) {
+        let stage = self.stage();
+        stage.external.prefetch(&stage.world, client, commands);
+    }
+
     /// Applies a real server's action on one of its bus links.
     pub fn act_as_server(&mut self, link: RemoteLink, act: RemoteAction) {
         self.switch_actor(Actor::Client);
@@ -340,14 +363,7 @@ impl<'a> LiveSession<'a> {
 
     fn act_from_outside(&mut self, act: ExternalAction) {
         let at = if self.is_in_step() { self.now() + Span(1) } else { self.now() };
-        if let Some(recording) = &mut self.recording {
-            let has_room = recording.len() + act.bytes() <= RECORDED_BYTES_MAX;
-            if has_room {
-                recording::write_line(at, &act, recording);
-            } else {
-                self.recording = None;
-            }
-        }
+        self.recording.push(at, &act);
         match &mut self.run {
             // No event budget is set, so this cannot fail.
             Some(run) => drop(run.stage.apply_external(act)),
@@ -368,7 +384,10 @@ impl<'a> LiveSession<'a> {
     /// # Errors
     /// Returns an error if the text is not a valid condition.
     pub fn condition(&self, text: &str) -> Result<SessionCondition, StepError> {
-        let plan = self.plan_of(&format!("expect {text}"))?;
+        let mut plan = self.plan_of(&self.with_node_names(&format!("expect {text}"))?)?;
+        if let Some(step) = plan.steps.pop() {
+            plan.steps.push(self.with_variables(&plan, step)?);
+        }
         match plan.steps.last().map(|step| &step.step) {
             Some(Step::Expect(_) | Step::ExpectReply(_)) => Ok(SessionCondition(plan)),
             _ => Err(StepError::invalid("not a valid condition")),
@@ -447,7 +466,7 @@ impl<'a> LiveSession<'a> {
         }
         if with_clients {
             let before = self.base.recording.as_ref().map_or("", |text| text.value.as_str());
-            let recording = format!("{before}{}", self.recording.as_ref()?);
+            let recording = format!("{before}{}", self.recording.text()?);
             file.recording = (!recording.is_empty()).then(|| Located::new(recording));
         }
         Some(file)
@@ -457,6 +476,12 @@ impl<'a> LiveSession<'a> {
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.stage().world.fingerprint()
+    }
+
+    /// Returns the unmodelled features that clients have requested in this session.
+    #[must_use]
+    pub fn unmodelled(&self) -> &sim_node::effect::UnmodelledRequests {
+        self.stage().world.unmodelled()
     }
 }
 
@@ -470,13 +495,16 @@ fn seconds(time: Time) -> String {
 }
 
 /// Returns true if later steps may depend on this one. That is the case if it defines a variable or
-/// an address, or starts a node, a listener or a workload.
+/// an address, or starts a node, a listener, a workload or a background redis-cli.
 fn is_context(step: &Step) -> bool {
     use ProcessAction::{Restart, Start};
     step.moves().next().is_some()
+        || matches!(step, Step::Command(Command::RedisCli(it)) if it.manner == CliRunMode::Background)
         || matches!(
             step,
             Step::Let(..)
+                | Step::WaitForTool(_)
+                | Step::Pods(_)
                 | Step::Process(Start | Restart, _)
                 | Step::Command(Command::Server(_))
                 | Step::Listen(_)

@@ -41,8 +41,10 @@ pub(super) const CREDENTIALS: [&str; 5] =
     ["masterauth", "masteruser", "primaryauth", "primaryuser", "requirepass"];
 
 /// Values of supported directives that are only valid in later versions.
-const LATER_VALUES: [(&str, &str); 3] = [
+const LATER_VALUES: [(&str, &str); 5] = [
     ("loglevel", "nothing"),
+    ("maxmemory-policy", "allkeys-lrm"),
+    ("maxmemory-policy", "volatile-lrm"),
     ("repl-diskless-load", "flush-before-load"),
     ("repl-diskless-load", "flushdb"),
 ];
@@ -89,7 +91,9 @@ pub(super) fn is_of_later_version(directive: &Directive, value: &str) -> bool {
         .any(|(name, later)| *name == directive.name && later.eq_ignore_ascii_case(value));
     let is_number = || value.trim_start_matches('-').bytes().all(|byte| byte.is_ascii_digit());
     let may_grow = match directive.kind {
-        SettingKind::Choice(_) | SettingKind::Events => true,
+        SettingKind::Choice(_) => true,
+        // Later releases keep adding event classes.
+        SettingKind::Events => return is_word,
         SettingKind::No => value.eq_ignore_ascii_case("yes"),
         SettingKind::Integer(..) => is_number(),
         _ => false,

@@ -1,14 +1,23 @@
 //! The context in which a data-type command runs.
 
+use crate::commands::EventClass;
 use crate::commands::error::{self, CommandError, CommandResult};
 use crate::keys::footprint::{ELEMENT_BYTES, Footprint};
 use crate::keys::keyspace::{Key, Keyspace, StoredValue, Value};
+use crate::keys::stream::StreamSettings;
 use crate::resp::{Args, args};
 use crate::resp3::Reply;
 use crate::rng::Stream;
+use crate::rules::Since;
 use crate::rules::version::Release;
 use crate::slot::{Slot, SlotSet};
 use crate::time::Millis;
+
+pub(super) const QUOTES_COMMAND_NAME: Since = Since::redis(7, 0);
+/// Before Redis 7.0, the sources of a command that stores its result count no hits or misses.
+const SOURCES_ARE_READS: Since = Since::redis(7, 0);
+/// Valkey reports `expired` instead of `del` when a command sets a deadline in the past.
+const PAST_DEADLINE_EXPIRES: Since = Since::valkey(8, 1);
 
 /// The services that a command needs from the server that executes it.
 pub trait DbHost {
@@ -20,8 +29,16 @@ pub trait DbHost {
     fn look_up(&mut self, key: Key<'_>) -> Option<&StoredValue>;
     /// Returns true if the key has expired. On a master, this also deletes the key.
     fn expire_if_needed(&mut self, key: Key<'_>) -> bool;
+    /// Returns a database index, or an error if the server has no such database.
+    fn check_database(&self, number: i32) -> Result<u32, CommandError>;
+    /// Selects a database, and returns the number of the previous one.
+    fn select(&mut self, number: u32) -> u32;
     /// Returns the slots that are hidden from KEYS, SCAN, RANDOMKEY and DBSIZE.
     fn hidden_slots(&self) -> SlotSet;
+    /// Returns true if `slot` is one of the [hidden slots](DbHost::hidden_slots).
+    fn is_hidden(&self, slot: Slot) -> bool {
+        self.hidden_slots().contains(slot)
+    }
     /// Returns true if DBSIZE currently includes the keys in hidden slots after all.
     fn counts_hidden_keys(&self) -> bool {
         false
@@ -30,6 +47,12 @@ pub trait DbHost {
     /// Notifies the clients that are watching, tracking or blocked on the key, and adds `changes`
     /// to the dirty counter. A command that makes no changes is not propagated.
     fn touch(&mut self, key: &[u8], changes: usize);
+    /// Adds `changes` to the dirty counter without notifying any client.
+    fn count_changes(&mut self, changes: usize);
+    /// Notifies only the clients that are blocked on the key.
+    fn signal_ready(&mut self, key: &[u8]);
+    /// Publishes a keyspace notification. `fields` are the hash fields that the event affected.
+    fn notify(&mut self, class: EventClass, event: &str, key: &[u8], fields: &[&[u8]]);
 
     /// Propagates a command immediately.
     fn propagate(&mut self, command: Args);
@@ -48,11 +71,17 @@ pub trait DbHost {
     /// Crashes the server as a failed `serverAssert` would.
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str);
 
+    /// Returns the `stream-*` directives.
+    fn stream_settings(&self) -> StreamSettings;
+    /// Returns true if a script has issued the command.
+    fn is_in_script(&self) -> bool;
+    /// Returns true if the client uses RESP3.
+    fn speaks_resp3(&self) -> bool;
     /// Returns true if the server is a replica.
     fn is_replica(&self) -> bool;
     /// Returns true if the command comes from the replication stream.
     fn is_from_master(&self) -> bool;
-    /// Returns true if a command may only access keys in one slot of database 0.
+    /// Returns true if a command may only access keys in one slot.
     fn is_sharded(&self) -> bool;
     /// Returns true if the command may block. Blocking is not allowed in transactions or scripts.
     fn may_block(&self) -> bool;
@@ -78,6 +107,8 @@ pub struct Db<'a> {
     pub now: Millis,
     /// The release whose behaviour is modelled.
     pub release: Release,
+    /// The enabled keyspace notifications.
+    pub events: EventClass,
 }
 
 impl<'a> Db<'a> {
@@ -94,11 +125,20 @@ impl<'a> Db<'a> {
 
     /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
     pub(super) fn is(&self, at: usize, keyword: &str) -> bool {
-        self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
+        error::is_keyword(&self.args[at], keyword)
     }
 
     pub(super) fn integer(&self, at: usize) -> Result<i64, CommandError> {
         error::integer(self.arg(at))
+    }
+
+    /// Returns the error for a TTL that is out of range.
+    pub(super) fn invalid_expire_time(&self) -> CommandError {
+        let name = self.name;
+        CommandError::err(match QUOTES_COMMAND_NAME.is_in(self.release) {
+            true => format!("invalid expire time in '{name}' command"),
+            false => format!("invalid expire time in {name}"),
+        })
     }
 
     pub(super) fn keys(&self) -> &Keyspace {
@@ -118,6 +158,15 @@ impl<'a> Db<'a> {
         self.server.look_up(key.into()).map(|entry| &entry.value)
     }
 
+    /// Returns the value of an input key of a command that `stores` its result or replies with it.
+    pub(super) fn source(&mut self, key: Key<'_>, stores: bool) -> Option<&Value> {
+        if stores && !SOURCES_ARE_READS.is_in(self.release) {
+            self.expire_if_needed(key);
+            return self.keys().get(key).map(|entry| &entry.value);
+        }
+        self.read(key)
+    }
+
     /// Returns the value of a key for writing.
     pub(super) fn write<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut Value> {
         let key = key.into();
@@ -131,14 +180,45 @@ impl<'a> Db<'a> {
     }
 
     /// Sets a key and clears its TTL. Fails if the value does not fit in the memory budget.
-    pub fn put<'k>(&mut self, key: impl Into<Key<'k>>, value: Value) -> Result<(), CommandError> {
+    pub(super) fn put<'k>(
+        &mut self,
+        key: impl Into<Key<'k>>,
+        value: Value,
+    ) -> Result<(), CommandError> {
         let key = key.into();
         self.server.reserve(value.footprint())?;
+        self.prepare_to_set(key, value.type_name());
         let keys = self.keys_mut();
         keys.insert(key, value);
         persist(keys, key);
         self.touched(&key);
         Ok(())
+    }
+
+    /// Expires a key that is about to be set to a value of type `new`, and reports its creation or
+    /// replacement.
+    fn prepare_to_set(&mut self, key: Key<'_>, new: &str) {
+        self.expire_if_needed(key);
+        if self.events.any(EventClass::REPLACEMENTS) {
+            match self.type_at(key) {
+                None => self.created(&key),
+                old => self.overwritten(&key, old, new),
+            }
+        }
+    }
+
+    /// Deletes a key and recreates it with `entry`, as RENAME, COPY and RESTORE do. `events` are
+    /// the generic events to report, with their keys.
+    pub fn recreate(&mut self, key: Key<'_>, entry: StoredValue, events: &[(&str, &[u8])]) {
+        let (old, new) = (self.type_at(key), entry.value.type_name());
+        self.keys_mut().remove(key);
+        self.keys_mut().insert_entry(&key, entry);
+        self.created(&key);
+        self.touched(&key);
+        for (event, key) in events {
+            self.notify(EventClass::GENERIC, event, key);
+        }
+        self.overwritten(&key, old, new);
     }
 
     /// Stores `value`, which has `len` elements, and replies with `len`. If the value is empty,
@@ -147,25 +227,86 @@ impl<'a> Db<'a> {
         if len == 0 {
             self.delete(key);
         } else {
+            let class = match value {
+                Value::List(_) => EventClass::LIST,
+                Value::Set(_) => EventClass::SET,
+                _ => EventClass::SORTED_SET,
+            };
+            let event = match self.name {
+                "sort" => "sortstore",
+                "georadius" | "georadiusbymember" => "georadiusstore",
+                name => name,
+            };
             self.put(key, value)?;
+            self.notify(class, event, &key);
         }
         Ok(Reply::Int(len as i64))
     }
 
-    /// Sets a key to a string value and clears its TTL.
+    /// Sets a key to a string value, clears its TTL and reports a `set` event.
     pub(super) fn put_string<'k>(&mut self, key: impl Into<Key<'k>>, string: &[u8]) {
-        let (key, keys) = (key.into(), self.keys_mut());
+        let key = key.into();
+        self.replace_string(key, string);
+        self.notify(EventClass::STRING, "set", &key);
+    }
+
+    /// Sets a key to a string value and clears its TTL.
+    #[inline]
+    pub(super) fn replace_string(&mut self, key: Key<'_>, string: &[u8]) {
+        if self.events.any(EventClass::REPLACEMENTS) || self.keys().expiring() > 0 {
+            self.prepare_to_set(key, "string");
+        }
+        let keys = self.keys_mut();
         keys.insert_string(key, string);
         persist(keys, key);
         self.touched(&key);
     }
 
-    /// Deletes a key, and returns true if it existed.
+    /// Stores the modified value of a string, which may be new, and keeps its TTL.
+    pub(super) fn update_string(&mut self, key: Key<'_>, string: &[u8]) {
+        if self.events.any(EventClass::REPLACEMENTS) && self.type_at(key).is_none() {
+            self.created(&key);
+        }
+        self.keys_mut().insert_string(key, string);
+    }
+
+    /// Returns the time at which a key expires.
+    pub(super) fn deadline_of(&self, key: Key<'_>) -> Option<Millis> {
+        self.keys().get(key).and_then(|entry| entry.expires)
+    }
+
+    /// Sets the TTL of a key and reports an `expire` event.
+    pub(super) fn expire_at(&mut self, key: Key<'_>, deadline: Millis) {
+        self.keys_mut().set_expiry(key, Some(deadline));
+        self.notify(EventClass::GENERIC, "expire", &key);
+    }
+
+    /// Returns true if a key with this deadline has to be deleted at once. A replica waits for its
+    /// master instead.
+    pub fn has_passed(&self, deadline: Millis) -> bool {
+        deadline <= self.now && !self.server.is_replica()
+    }
+
+    /// Deletes a key because the command gave it a deadline in the past.
+    pub(super) fn expire_now(&mut self, key: Key<'_>) {
+        if self.keys_mut().remove(key).is_none() {
+            return;
+        }
+        match PAST_DEADLINE_EXPIRES.is_in(self.release) {
+            true => self.notify(EventClass::EXPIRED, "expired", &key),
+            false => self.notify(EventClass::GENERIC, "del", &key),
+        }
+        self.touched(&key);
+        self.propagate_instead([b"DEL", key.bytes]);
+    }
+
+    /// Deletes a key and reports a `del` event. Returns true if the key existed.
     pub fn delete<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
         let key = key.into();
         let deleted = self.keys_mut().remove(key).is_some();
         if deleted {
             self.touched(&key);
+            self.notify(EventClass::GENERIC, "del", &key);
         }
         deleted
     }
@@ -182,15 +323,24 @@ impl<'a> Db<'a> {
         }
     }
 
-    /// Records modifications of a set or sorted set, and deletes the key if it is now empty.
-    pub(super) fn set_changed(&mut self, key: Key<'_>, changes: usize) {
+    /// Records a single modification of a key and reports it as `event`.
+    #[inline]
+    pub(super) fn modified(&mut self, key: &[u8], class: EventClass, event: &str) {
+        self.touched(key);
+        self.notify(class, event, key);
+    }
+
+    /// Records `changes` modifications of a collection and reports them as `event`. Deletes the key
+    /// if it is now empty. Does nothing if `changes` is zero.
+    pub(super) fn edited(&mut self, key: Key<'_>, class: EventClass, event: &str, changes: usize) {
         if changes > 0 {
+            self.notify(class, event, &key);
             self.remove_if_empty(key);
             self.server.touch(&key, changes);
         }
     }
 
-    /// Deletes the key if it holds an empty list, set or sorted set.
+    /// Deletes the key if it holds an empty list, set or sorted set, and reports a `del` event.
     pub(super) fn remove_if_empty(&mut self, key: Key<'_>) {
         let is_empty = match self.keys().get(key).map(|entry| &entry.value) {
             Some(Value::List(list)) => list.is_empty(),
@@ -200,6 +350,7 @@ impl<'a> Db<'a> {
         };
         if is_empty {
             self.keys_mut().remove(key);
+            self.notify(EventClass::GENERIC, "del", &key);
         }
     }
 

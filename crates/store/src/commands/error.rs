@@ -12,8 +12,24 @@ pub const NOT_AUTHENTICATED: &str = "NOAUTH Authentication required.";
 pub const BAD_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 
 /// An error reply, starting with its code.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CommandError(Cow<'static, str>);
+#[derive(Debug, Clone)]
+pub struct CommandError(ErrorText);
+
+#[derive(Debug, Clone)]
+enum ErrorText {
+    Fixed(&'static str),
+    Owned(String),
+    /// The message, and the name of the feature that is not modelled. Boxed to keep results small.
+    NotModelled(Box<(String, String)>),
+}
+
+impl PartialEq for CommandError {
+    fn eq(&self, other: &CommandError) -> bool {
+        self.as_str() == other.as_str()
+    }
+}
+
+impl Eq for CommandError {}
 
 /// The result of a command that replies immediately.
 pub type CommandResult = Result<Reply, CommandError>;
@@ -27,6 +43,11 @@ impl CommandError {
     /// An argument is not a 32-bit integer.
     pub const NOT_AN_INT: CommandError = CommandError::fixed(
         "ERR value is out of range, value must between -2147483648 and 2147483647",
+    );
+    /// An argument that may be negated is the smallest 64-bit integer.
+    pub const NOT_NEGATABLE: CommandError = CommandError::fixed(
+        "ERR value is out of range, value must between -9223372036854775807 and \
+         9223372036854775807",
     );
     /// An argument is not a floating-point number.
     pub const NOT_A_FLOAT: CommandError = CommandError::fixed("ERR value is not a valid float");
@@ -50,14 +71,11 @@ impl CommandError {
     /// The user name or the password is wrong.
     pub const BAD_PASSWORD: CommandError = CommandError::fixed(BAD_PASSWORD);
     pub const NOT_AUTHENTICATED: CommandError = CommandError::fixed(NOT_AUTHENTICATED);
-    /// Only database 0 is modelled.
-    pub const OTHER_DATABASE: CommandError =
-        CommandError::fixed("ERR databases other than 0 are not modelled here");
     pub const NO_SUCH_DATABASE: CommandError = CommandError::fixed("ERR DB index is out of range");
 
     /// Creates an error from a constant message that includes the error code.
     pub const fn fixed(text: &'static str) -> CommandError {
-        CommandError(Cow::Borrowed(text))
+        CommandError(ErrorText::Fixed(text))
     }
 
     /// Creates an error from a message that includes the error code. Line breaks are replaced with
@@ -67,7 +85,7 @@ impl CommandError {
         if text.bytes().any(|byte| matches!(byte, b'\r' | b'\n')) {
             text = text.replace(['\r', '\n'], " ");
         }
-        CommandError(Cow::Owned(text))
+        CommandError(ErrorText::Owned(text))
     }
 
     /// Creates an error with the code `ERR`.
@@ -75,9 +93,26 @@ impl CommandError {
         CommandError::coded(format_args!("ERR {text}"))
     }
 
-    /// Returns the error for a Redis command that the simulator does not implement.
-    pub fn not_modelled(command: &str) -> CommandError {
-        CommandError::err(format_args!("'{command}' is not modelled here"))
+    /// Returns the error for a command, option or setting that the real server has and the
+    /// simulator does not. `feature` names it without the client's keys or values, such as `debug
+    /// restart`.
+    ///
+    /// A handler must return this as `Err`, so that the request is counted.
+    pub fn not_modelled(feature: &str) -> CommandError {
+        const NAME_MAX: usize = 100;
+        let printable = |character: char| if character.is_control() { ' ' } else { character };
+        let feature: String = feature.chars().take(NAME_MAX).map(printable).collect();
+        let text = format!("ERR '{feature}' is not modelled here");
+        CommandError(ErrorText::NotModelled(Box::new((text, feature))))
+    }
+
+    /// Returns the name of the feature if this error comes from
+    /// [`not_modelled`](Self::not_modelled).
+    pub fn unmodelled_feature(&self) -> Option<&str> {
+        match &self.0 {
+            ErrorText::NotModelled(parts) => Some(&parts.1),
+            ErrorText::Fixed(_) | ErrorText::Owned(_) => None,
+        }
     }
 
     /// Returns the error for a wrong number of arguments.
@@ -96,13 +131,20 @@ impl CommandError {
 
     /// Returns the text, including the code.
     pub fn as_str(&self) -> &str {
-        &self.0
+        match &self.0 {
+            ErrorText::Fixed(text) => text,
+            ErrorText::Owned(text) => text,
+            ErrorText::NotModelled(parts) => &parts.0,
+        }
     }
 }
 
 impl From<CommandError> for Reply {
     fn from(error: CommandError) -> Reply {
-        Reply::Error(error.0.into_owned())
+        Reply::Error(match error.0 {
+            ErrorText::Owned(text) => text,
+            _ => error.as_str().to_owned(),
+        })
     }
 }
 
@@ -111,22 +153,23 @@ pub fn text(argument: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(argument)
 }
 
+/// Returns true if an argument is `keyword`, ignoring case. Redis compares keywords as C strings,
+/// so it ignores everything from the first zero byte on. valkey-cli 9.1 depends on this.
+#[inline]
+pub fn is_keyword(argument: &[u8], keyword: &str) -> bool {
+    argument.split_at_checked(keyword.len()).is_some_and(|(word, rest)| {
+        matches!(rest, [] | [0, ..]) && word.eq_ignore_ascii_case(keyword.as_bytes())
+    })
+}
+
+/// Converts an argument to a lowercase keyword for matching. See [`is_keyword`].
+pub fn keyword(argument: &[u8]) -> String {
+    text(argument.split(|&byte| byte == 0).next().unwrap_or_default()).to_ascii_lowercase()
+}
+
 /// Parses a database index.
 pub fn database(argument: &[u8]) -> Result<i32, CommandError> {
     i32::try_from(integer(argument)?).map_err(|_| CommandError::NOT_AN_INT)
-}
-
-/// The valid database indices with the default `databases` setting.
-const DATABASES: std::ops::Range<i32> = 0..16;
-
-/// Validates a database index and returns true if it is 0. In the simulator, only database 0 can
-/// hold keys.
-pub fn is_first_database(number: i32) -> Result<bool, CommandError> {
-    match number {
-        0 => Ok(true),
-        number if DATABASES.contains(&number) => Ok(false),
-        _ => Err(CommandError::NO_SUCH_DATABASE),
-    }
 }
 
 /// Parses a `numkeys` argument.
@@ -140,6 +183,12 @@ pub(super) fn counted(argument: &[u8]) -> Result<usize, CommandError> {
 pub fn count(argument: &[u8]) -> Result<usize, CommandError> {
     let number = number::parse(argument).and_then(|number| usize::try_from(number).ok());
     number.ok_or(CommandError::NOT_POSITIVE)
+}
+
+/// Parses the COUNT of a command that pops or moves several elements.
+pub(super) fn positive_count(argument: &[u8]) -> Result<usize, CommandError> {
+    let invalid = CommandError::fixed("ERR count should be greater than 0");
+    count(argument).ok().filter(|&count| count > 0).ok_or(invalid)
 }
 
 /// Parses an integer (§9.0.5).

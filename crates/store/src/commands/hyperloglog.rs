@@ -1,8 +1,9 @@
 //! HyperLogLog commands: PFADD, PFCOUNT and PFMERGE.
 
 use crate::commands::string::{read, write};
-use crate::commands::{CommandError, CommandResult, Db};
+use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::hyperloglog::{BadHyperLogLog, HyperLogLog};
+use crate::keys::keyspace::Value;
 use crate::resp3::Reply;
 
 fn parse(bytes: &[u8]) -> Result<HyperLogLog, CommandError> {
@@ -26,9 +27,10 @@ pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
     let changes = raised + usize::from(is_new);
     if changes > 0 {
         all.invalidate_cache();
-        db.keys_mut().insert_string(key, &all.write());
+        db.update_string(key, &all.write());
         db.keys_mut().make_raw(key);
         db.server.touch(&key, changes);
+        db.notify(EventClass::STRING, "pfadd", &key);
     }
     Ok(Reply::Int(i64::from(changes > 0)))
 }
@@ -37,7 +39,12 @@ pub fn pfadd(db: &mut Db<'_>) -> CommandResult {
 pub fn pfcount(db: &mut Db<'_>) -> CommandResult {
     let mut all = Vec::new();
     for key in &db.args[1..] {
-        all.extend(read(db, key.into())?.map(|bytes| parse(bytes)).transpose()?);
+        // With a single key, PFCOUNT stores the cardinality in it.
+        match db.source(key.into(), db.args.len() == 2) {
+            None => {}
+            Some(Value::String(bytes)) => all.push(parse(bytes)?),
+            Some(_) => return Err(CommandError::WRONG_TYPE),
+        }
     }
     if db.args.len() > 2 {
         let mut sum = HyperLogLog::default();
@@ -81,8 +88,8 @@ pub fn pfmerge(db: &mut Db<'_>) -> CommandResult {
     all.iter().for_each(|one| greatest.merge(one));
     sum.merge(&greatest);
     sum.invalidate_cache();
-    db.keys_mut().insert_string(key, &sum.write());
+    db.update_string(key, &sum.write());
     db.keys_mut().make_raw(key);
-    db.touched(&key);
+    db.modified(&key, EventClass::STRING, "pfadd");
     Ok(Reply::ok())
 }

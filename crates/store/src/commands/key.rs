@@ -1,9 +1,9 @@
 //! Commands that work on keys of any type, such as DEL, RENAME and EXPIRE.
 
 use crate::commands::error::{self, CommandResult, text};
-use crate::commands::{CommandError, Db, TimeUnit};
+use crate::commands::{CommandError, Db, EventClass, TimeUnit};
 use crate::keys::footprint::Footprint;
-use crate::keys::keyspace::{StoredValue, Value};
+use crate::keys::keyspace::{CLUSTER_HAS_DATABASES, StoredValue, Value};
 use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::slot::Slot;
@@ -11,7 +11,7 @@ use crate::text::glob;
 use crate::time::Millis;
 
 /// Since Redis 7.0, replicas receive a Unix time instead of a relative TTL.
-pub(super) const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);
+pub const PROPAGATES_ABSOLUTE_TTL: Since = Since::redis(7, 0);
 
 /// Implements DEL and UNLINK, which are indistinguishable to clients.
 pub fn del(db: &mut Db<'_>) -> CommandResult {
@@ -44,29 +44,41 @@ pub fn keys(db: &mut Db<'_>) -> CommandResult {
 }
 
 pub fn randomkey(db: &mut Db<'_>) -> CommandResult {
-    /// The maximum number of random picks before giving up on finding an unexpired key.
+    /// The number of picks after which a server that may not delete expired keys returns one.
     const MAX_ATTEMPTS: u32 = 100;
-    let hidden = db.server.hidden_slots();
-    let is_visible = |key: &[u8]| hidden.is_empty() || !hidden.contains(Slot::of_key(key));
-    for _ in 0..MAX_ATTEMPTS {
-        let Ok(len) = u32::try_from(count_visible(db)) else { break };
-        if len == 0 {
-            return Ok(Reply::Nil);
+    let mut attempts = 0;
+    while let Some(key) = random_visible_key(db) {
+        if !db.expire_if_needed(&key) {
+            return Ok(Reply::Bulk(key));
         }
-        let drawn = db.server.rng().below(len) as usize;
-        let key = {
-            let mut seen = db.keys().iter().filter(|(key, _)| is_visible(key));
-            seen.nth(drawn).map(|(key, _)| key.to_vec())
-        };
-        let Some(key) = key else {
-            break;
-        };
-        let expired = db.expire_if_needed(&key);
-        if !expired || db.keys().get(&key).is_some() {
+        attempts += u32::from(db.keys().get(&key).is_some());
+        if attempts == MAX_ATTEMPTS {
             return Ok(Reply::Bulk(key));
         }
     }
     Ok(Reply::Nil)
+}
+
+fn random_visible_key(db: &mut Db<'_>) -> Option<Vec<u8>> {
+    let draw = |db: &mut Db<'_>, len: usize| {
+        let len = u32::try_from(len).ok().filter(|&len| len > 0)?;
+        Some(db.server.rng().below(len) as usize)
+    };
+    let at = draw(db, db.keys().len())?;
+    let key = db.keys().key_at(at)?;
+    if !db.server.is_hidden(Slot::of_key(key)) {
+        return Some(key.to_vec());
+    }
+    // Hidden keys are rare, so only now is it worth visiting every slot.
+    let mut at = draw(db, count_visible(db))?;
+    let (keys, hidden) = (db.keys(), db.server.hidden_slots());
+    for slot in keys.slots().filter(|&slot| !hidden.contains(slot)) {
+        match at.checked_sub(keys.count_in_slot(slot)) {
+            Some(rest) => at = rest,
+            None => return keys.key_in_slot(slot, at).map(Vec::from),
+        }
+    }
+    None
 }
 
 pub fn dbsize(db: &mut Db<'_>) -> CommandResult {
@@ -132,27 +144,22 @@ impl ExpireOptions {
 
 /// Implements `EXPIRE|PEXPIRE|EXPIREAT|PEXPIREAT key time [NX|XX|GT|LT]`.
 pub fn expire(db: &mut Db<'_>, unit: TimeUnit) -> CommandResult {
-    let key = db.arg(1);
-    let time = db.integer(2)?;
+    let key = db.key(1);
     let options = ExpireOptions::parse(&db.args[3..])?;
-    let Some(deadline) = unit.deadline(time, db.now) else {
-        return Err(CommandError::err(format_args!("invalid expire time in {}", db.name)));
-    };
+    let deadline = unit.deadline(db.integer(2)?, db.now).ok_or_else(|| db.invalid_expire_time())?;
     if !db.exists(key) {
         return Ok(Reply::Int(0));
     }
-    let before = db.keys().get(key).and_then(|entry| entry.expires);
-    if !options.allow(before, deadline) {
+    if !options.allow(db.deadline_of(key), deadline) {
         return Ok(Reply::Int(0));
     }
-    if deadline <= db.now && !db.server.is_replica() {
-        db.delete(key);
-        db.propagate_instead([b"DEL", key]);
+    if db.has_passed(deadline) {
+        db.expire_now(key);
     } else {
-        db.keys_mut().set_expiry(key, Some(deadline));
-        db.touched(key);
+        db.expire_at(key, deadline);
+        db.touched(&key);
         if PROPAGATES_ABSOLUTE_TTL.is_in(db.release) {
-            db.propagate_instead([b"PEXPIREAT", key, deadline.to_string().as_bytes()]);
+            db.propagate_instead([b"PEXPIREAT", key.bytes, deadline.to_string().as_bytes()]);
         }
     }
     Ok(Reply::Int(1))
@@ -181,7 +188,7 @@ pub fn persist(db: &mut Db<'_>) -> CommandResult {
     let key = db.arg(1);
     let persisted = db.exists(key) && db.keys_mut().set_expiry(key, None).is_some();
     if persisted {
-        db.touched(key);
+        db.modified(key, EventClass::GENERIC, "persist");
     }
     Ok(Reply::Int(i64::from(persisted)))
 }
@@ -209,56 +216,57 @@ fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
     if !db.exists(from) {
         return Err(CommandError::NO_SUCH_KEY);
     }
-    if from == to || (!overwrite && db.exists(to)) {
+    if from == to || (db.exists(to) && !overwrite) {
         return Ok(false);
     }
-    db.keys_mut().remove(to);
     if let Some(entry) = db.keys_mut().remove(from) {
-        db.keys_mut().insert_entry(to, entry);
+        db.touch(from);
+        db.recreate(to.into(), entry, &[("rename_from", from), ("rename_to", to)]);
     }
-    db.touch(from);
-    db.touched(to);
     Ok(true)
 }
 
-/// Implements `COPY source destination [DB 0] [REPLACE]`.
+/// Implements `COPY source destination [DB number] [REPLACE]`.
 pub fn copy(db: &mut Db<'_>) -> CommandResult {
     let (from, to) = (db.arg(1), db.arg(2));
     let mut replace = false;
-    let mut is_other_db = false;
+    let source = db.keys().selected();
+    let mut target = source;
     let mut at = 3;
     while at < db.args.len() {
         if db.is(at, "replace") {
             replace = true;
         } else if db.is(at, "db") && at + 1 < db.args.len() {
             at += 1;
-            let database = error::database(db.arg(at))?;
-            is_other_db = !error::is_first_database(database)?;
+            target = db.server.check_database(error::database(db.arg(at))?)?;
         } else {
             return Err(CommandError::SYNTAX);
         }
         at += 1;
     }
-    if is_other_db && !db.server.is_sharded() {
-        return Err(CommandError::OTHER_DATABASE);
-    }
-    if is_other_db {
+    if target != 0 && db.server.is_sharded() && !CLUSTER_HAS_DATABASES.is_in(db.release) {
         return Err(CommandError::fixed(
             "ERR Copying to another database is not allowed in cluster mode",
         ));
     }
-    if from == to {
+    if from == to && source == target {
         return Err(CommandError::SAME_OBJECT);
     }
-    if !db.exists(from) || (db.exists(to) && !replace) {
+    if db.source(from.into(), true).is_none() {
+        return Ok(Reply::Int(0));
+    }
+    db.server.select(target);
+    let is_taken = db.exists(to) && !replace;
+    db.server.select(source);
+    if is_taken {
         return Ok(Reply::Int(0));
     }
     db.server.reserve(db.keys().get(from).map_or(0, Footprint::footprint))?;
-    db.keys_mut().remove(to);
     if let Some(entry) = db.keys().get(from).cloned() {
-        db.keys_mut().insert_entry(to, entry);
+        db.server.select(target);
+        db.recreate(to.into(), entry, &[("copy_to", to)]);
+        db.server.select(source);
     }
-    db.touched(to);
     Ok(Reply::Int(1))
 }
 

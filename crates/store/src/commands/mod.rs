@@ -34,7 +34,8 @@ macro_rules! accessors {
             key: Key<'_>,
         ) -> Result<&'d mut $type, CommandError> {
             if !db.exists(key) {
-                db.keys_mut().insert(key, Value::$variant(<$type>::default()));
+                db.keys_mut().insert(key, Value::$variant(Default::default()));
+                db.created(&key);
             }
             write(db, key)?.ok_or(CommandError::WRONG_TYPE)
         }
@@ -44,9 +45,12 @@ macro_rules! accessors {
 pub mod bitfield;
 pub mod bits;
 pub mod blocking;
+pub mod cluster_scan;
 mod db;
 pub mod error;
+mod events;
 pub mod float_increment;
+mod float_syntax;
 pub mod geo;
 pub mod hash;
 pub mod hash_expiry;
@@ -54,10 +58,12 @@ pub mod hyperloglog;
 pub mod key;
 pub mod lcs;
 pub mod list;
+pub mod list_move;
 pub mod list_pop;
 mod random_member;
 pub mod scan;
 pub mod set;
+pub mod set_count;
 pub mod sort;
 pub mod sorted_set;
 pub mod stream;
@@ -66,6 +72,7 @@ mod time_unit;
 
 pub use db::{Db, DbHost};
 pub use error::{CommandError, CommandResult};
+pub use events::EventClass;
 pub use time_unit::TimeUnit;
 
 /// The iteration order over a sorted set or a stream.

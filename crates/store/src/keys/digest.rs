@@ -84,16 +84,14 @@ pub fn of_entry(entry: Option<&StoredValue>) -> Digest {
 #[must_use]
 pub fn of_keys(keys: &Keyspace) -> Digest {
     let mut all = Digest::default();
-    if keys.is_empty() {
-        return all;
-    }
-    // Redis mixes in the database number first.
-    all.mix(&0_u32.to_be_bytes());
-    for (key, entry) in keys.iter() {
-        let mut one = Digest::default();
-        one.mix(key);
-        one.add_entry(entry);
-        all.xor(&one.0);
+    for (number, keys) in keys.databases().filter(|(_, keys)| !keys.is_empty()) {
+        all.mix(&number.to_be_bytes());
+        for (key, entry) in keys.iter() {
+            let mut one = Digest::default();
+            one.mix(key);
+            one.add_entry(entry);
+            all.xor(&one.0);
+        }
     }
     all
 }
@@ -134,7 +132,7 @@ mod tests {
         stream.add(StreamId { ms: 1, seq: 1 }, words(&["f", "v", "g", "17"]));
         stream.add(StreamId { ms: 5, seq: 3 }, words(&["f", "w"]));
         let mut keys = Keyspace::default();
-        keys.insert(b"s", Value::Stream(stream));
+        keys.insert(b"s", Value::Stream(Box::new(stream)));
         assert_eq!(of_keys(&keys).to_string(), "bbda0baa2bb46b72866a74656464998807377374");
         let alone = of_entry(keys.get(b"s")).to_string();
         assert_eq!(alone, "6d4bf1d14c03f81257b394c36e3b5277e65e71e0");

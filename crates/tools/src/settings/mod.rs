@@ -47,8 +47,13 @@ pub fn convert(text: &str) -> Result<Option<Converted>, SettingsError> {
 }
 
 /// Directives that describe one node rather than the cluster.
-const PER_NODE: [&str; 4] =
-    ["port", "cluster-enabled", "cluster-replica-no-failover", "cluster-slave-no-failover"];
+const PER_NODE: [&str; 5] = [
+    "availability-zone",
+    "port",
+    "cluster-enabled",
+    "cluster-replica-no-failover",
+    "cluster-slave-no-failover",
+];
 
 /// Returns the modelled directives in `config` that differ from the defaults of its version.
 #[must_use]
@@ -58,7 +63,14 @@ pub fn non_default(config: &Config) -> Directives {
         Some(directive) => directive.is_modelled() && directive.name == name,
         None => config::later(name).is_some_and(|it| it.support == config::Support::Modelled),
     };
-    let changed = config.matching(b"*").into_iter().filter(|(name, value)| {
+    // In later versions, the pattern `*` does not match the two delays.
+    let mut all = config.matching(b"*");
+    for name in ["rdb-key-save-delay", "key-load-delay"] {
+        if all.iter().all(|(listed, _)| *listed != name) {
+            all.extend(config.matching(name.as_bytes()));
+        }
+    }
+    let changed = all.into_iter().filter(|(name, value)| {
         is_modelled(name) && !PER_NODE.contains(name) && defaults.get(name).as_ref() != Some(value)
     });
     Directives(changed.map(|(name, value)| Directive::new(name, value)).collect())

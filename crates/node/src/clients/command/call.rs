@@ -6,6 +6,8 @@ use crate::clients::command::error::{self, CommandError};
 use crate::clients::command::spec::Spec;
 use crate::clients::command::{help, lookup, unknown};
 use crate::effect::{Ctx, LinkId};
+use sim_store::commands::EventClass;
+use sim_store::commands::hash_expiry;
 use sim_store::keys::keyspace::{Key, StoredValue, Value};
 use sim_store::resp::{Args, args};
 use sim_store::resp3::Reply;
@@ -41,7 +43,7 @@ impl<'a> CommandCall<'a, '_> {
 
     /// Returns true if the argument at index `at` equals `keyword`, ignoring case.
     pub(crate) fn is(&self, at: usize, keyword: &str) -> bool {
-        self.args[at].eq_ignore_ascii_case(keyword.as_bytes())
+        error::is_keyword(&self.args[at], keyword)
     }
 
     /// Parses an integer argument.
@@ -94,6 +96,22 @@ impl Node {
     ) -> Option<&StoredValue> {
         let key = key.into();
         let expired = self.expire_if_needed(ctx, key);
+        self.look_up_live(ctx, key, expired)
+    }
+
+    /// Returns a key unless it has `expired`, and records a keyspace hit or miss.
+    #[inline]
+    pub(super) fn look_up_live(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        key: Key<'_>,
+        expired: bool,
+    ) -> Option<&StoredValue> {
+        if self.config.keyspace_events.any(EventClass::KEY_MISS)
+            && (expired || self.keys.get(key).is_none())
+        {
+            self.notify(ctx, EventClass::KEY_MISS, "keymiss", &key);
+        }
         let found = if expired { None } else { self.keys.get(key) };
         let stats = &mut self.server.stats;
         match found {
@@ -135,11 +153,16 @@ impl Node {
             return;
         }
         while let Some((key, fields)) = self.keys.take_expired_fields(now) {
+            if !fields.is_empty() {
+                let fields: Vec<&[u8]> = fields.iter().map(Vec::as_slice).collect();
+                let class = hash_expiry::expiry_class(self.config.version.release());
+                self.notify_fields(ctx, class, "hexpired", &key, &fields);
+            }
             if let Some(Value::Hash(hash)) = self.keys.value_mut(&key) {
-                hash.fields.retain(|field, _| !fields.contains(field));
-                fields.iter().for_each(|field| hash.set_deadline(field, None));
+                fields.iter().for_each(|field| _ = hash.remove(field));
                 if hash.fields.is_empty() {
                     self.keys.remove(&key);
+                    self.notify(ctx, EventClass::GENERIC, "del", &key);
                 }
             }
             self.keys.note_field_deadline(&key);
@@ -154,8 +177,9 @@ impl Node {
     /// Deletes an expired key and propagates the deletion.
     pub(crate) fn expire(&mut self, ctx: &mut Ctx<'_>, key: &[u8]) {
         self.keys.remove(key);
-        self.clients.touch(key);
+        self.clients.touch_expired(key);
         self.server.stats.expired += 1;
+        self.notify(ctx, EventClass::EXPIRED, "expired", key);
         self.propagate(ctx, args([b"DEL", key]));
     }
 }

@@ -1,15 +1,17 @@
 //! Connection commands, such as PING, HELLO, CLIENT and ASKING.
 
 use crate::clients::client::{Block, Client, ReplyMode};
-use crate::clients::command::error::{self, CommandResult, integer, text};
+use crate::clients::command::error::{CommandResult, integer, is_keyword, keyword, text};
 use crate::clients::command::{
-    CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, state, tracking,
-    transaction, wait,
+    CommandCall, CommandError, CommandOutcome, ControlResult, acl, client_list, module, state,
+    tracking, transaction, wait,
 };
-use crate::clients::info::{BUILTIN_MODULE, BuiltinModule};
 use sim_store::resp3::Reply;
-use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
+
+const UNPAUSE_RESETS_DEADLINE: Since = Since::redis(7, 0);
+/// Valkey ignores all optional arguments of CLIENT PAUSE and UNBLOCK if there are too many.
+const IGNORES_EXTRA_ARGUMENTS: Since = Since::valkey(8, 1);
 
 /// Implements `PING [message]`.
 pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
@@ -29,18 +31,6 @@ pub(super) fn ping(call: &mut CommandCall<'_, '_>) -> CommandResult {
 /// Implements `ECHO message`.
 pub(super) fn echo(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::bulk(call.arg(1)))
-}
-
-/// Implements SELECT. Cluster mode only allows database 0 (§11.15).
-pub(super) fn select(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let number = error::database(call.arg(1))?;
-    if call.node.in_cluster_mode() && number != 0 {
-        return Err(CommandError::fixed("ERR SELECT is not allowed in cluster mode"));
-    }
-    match error::is_first_database(number)? {
-        true => Ok(Reply::ok()),
-        false => Err(CommandError::OTHER_DATABASE),
-    }
 }
 
 /// The HELLO error for an unauthenticated client. Redis 7.2 added `<proto>` to the text.
@@ -104,23 +94,11 @@ pub(super) fn hello(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("id", Reply::Int(id as i64)),
         ("mode", Reply::bulk(call.node.config.mode.as_str())),
         ("role", Reply::bulk(role)),
-        ("modules", Reply::Array(modules(call.release()))),
+        ("modules", module::list(call.release())),
     ];
-    Ok(Reply::map(fields))
-}
-
-/// Returns the built-in modules that HELLO lists.
-fn modules(release: Release) -> Vec<Reply> {
-    let Some(BuiltinModule { name, path, .. }) = BUILTIN_MODULE.get(release) else {
-        return Vec::new();
-    };
-    let fields = [
-        ("name", Reply::bulk(name)),
-        ("ver", Reply::Int(1)),
-        ("path", Reply::bulk(path)),
-        ("args", Reply::Array(Vec::new())),
-    ];
-    vec![Reply::map(fields)]
+    let zone = call.node.config.kept.get("availability-zone").filter(|zone| !zone.is_empty());
+    let zone = zone.map(|zone| ("availability_zone", Reply::bulk(zone)));
+    Ok(Reply::map(fields.into_iter().chain(zone)))
 }
 
 pub(super) fn reset(call: &mut CommandCall<'_, '_>) -> ControlResult {
@@ -161,7 +139,7 @@ pub(super) fn readwrite(call: &mut CommandCall<'_, '_>) -> CommandResult {
 }
 
 pub(super) fn client(call: &mut CommandCall<'_, '_>) -> ControlResult {
-    let subcommand = text(call.arg(1)).to_ascii_lowercase();
+    let subcommand = keyword(call.arg(1));
     match (subcommand.as_str(), call.args.len()) {
         ("reply", 3) => reply(call),
         ("kill", _) => client_list::kill(call),
@@ -194,15 +172,22 @@ fn client_answer(call: &mut CommandCall<'_, '_>, subcommand: &str) -> CommandRes
         ("capa", 3..) => Ok(capabilities(call)),
         ("info", 2) => Ok(Reply::verbatim(client_list::own_line(call))),
         ("list", _) => client_list::list(call),
-        ("pause", 3 | 4) => wait::pause(call),
+        ("pause" | "unblock", 5..) if !IGNORES_EXTRA_ARGUMENTS.is_in(call.release()) => {
+            Err(call.subcommand_syntax_error())
+        }
+        ("pause", 3..) => wait::pause(call),
+        ("unpause", 2) if UNPAUSE_RESETS_DEADLINE.is_in(call.release()) => {
+            call.node.clients.end_pause();
+            Ok(Reply::ok())
+        }
         ("unpause", 2) => {
             call.node.clients.pause = None;
             Ok(Reply::ok())
         }
-        ("unblock", 3 | 4) => unblock(call),
+        ("unblock", 3..) => unblock(call),
         ("getredir", 2) => Ok(tracking::redirection(call)),
         ("tracking", 3..) => tracking::tracking(call),
-        ("caching", 3) => tracking::caching(call),
+        ("caching", 3..) => tracking::caching(call),
         ("trackinginfo", 2) => Ok(tracking::info(call)),
         _ => Err(call.unknown_subcommand()),
     }
@@ -278,10 +263,10 @@ fn reply(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `CLIENT UNBLOCK id [TIMEOUT|ERROR]`.
 fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let error = match call.args.get(3) {
+    let error = match call.args.get(3).filter(|_| call.args.len() == 4) {
         None => false,
-        Some(how) if how.eq_ignore_ascii_case(b"timeout") => false,
-        Some(how) if how.eq_ignore_ascii_case(b"error") => true,
+        Some(how) if is_keyword(how, "timeout") => false,
+        Some(how) if is_keyword(how, "error") => true,
         Some(_) => {
             return Err(CommandError::fixed(
                 "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR",
@@ -300,6 +285,7 @@ fn unblock(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let reply = match &client.block {
         _ if error => Reply::Error("UNBLOCKED client unblocked via CLIENT UNBLOCK".to_owned()),
         Some(Block::List(_) | Block::SortedSet(_) | Block::Stream(_)) => Reply::NilArray,
+        Some(Block::WaitAof(awaited, is_local)) => call.node.aof_wait_reply(awaited, *is_local),
         Some(Block::SetSlot(..)) => CommandError::NO_REPLICAS.into(),
         _ => Reply::Int(0),
     };

@@ -2,18 +2,20 @@
 
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::end::Bug;
-use sim_store::commands::{Db, DbHost};
+use sim_store::commands::{Db, DbHost, EventClass};
 use sim_store::keys::keyspace::{Key, Keyspace, StoredValue};
+use sim_store::keys::stream::StreamSettings;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
 use sim_store::rng::Stream;
-use sim_store::slot::SlotSet;
+use sim_store::slot::{Slot, SlotSet};
 
 impl CommandCall<'_, '_> {
     #[inline]
     pub(super) fn db(&mut self) -> Db<'_> {
         let (now, release) = (self.now(), self.release());
-        Db { name: self.spec.name, args: self.args, slot: self.slot, now, release, server: self }
+        let (name, events) = (self.spec.name, self.node.config.keyspace_events);
+        Db { name, args: self.args, slot: self.slot, now, release, events, server: self }
     }
 }
 
@@ -27,6 +29,10 @@ impl DbHost for CommandCall<'_, '_> {
     }
 
     fn look_up(&mut self, key: Key<'_>) -> Option<&StoredValue> {
+        // Only the master decides when a key expires, so its commands see every key.
+        if self.node.replication.master.is_some() && CommandCall::is_from_master(self) {
+            return self.node.look_up_live(self.ctx, key, false);
+        }
         self.node.look_up(self.ctx, key)
     }
 
@@ -34,8 +40,20 @@ impl DbHost for CommandCall<'_, '_> {
         self.node.expire_if_needed(self.ctx, key)
     }
 
+    fn check_database(&self, number: i32) -> Result<u32, CommandError> {
+        self.node.check_database(number)
+    }
+
+    fn select(&mut self, number: u32) -> u32 {
+        self.node.select_database(number)
+    }
+
     fn hidden_slots(&self) -> SlotSet {
         self.node.hidden_slots()
+    }
+
+    fn is_hidden(&self, slot: Slot) -> bool {
+        self.node.is_hidden(slot)
     }
 
     fn counts_hidden_keys(&self) -> bool {
@@ -45,6 +63,18 @@ impl DbHost for CommandCall<'_, '_> {
     fn touch(&mut self, key: &[u8], changes: usize) {
         self.node.clients.touch(key);
         self.add_dirty(changes);
+    }
+
+    fn notify(&mut self, class: EventClass, event: &str, key: &[u8], fields: &[&[u8]]) {
+        self.node.notify_fields(self.ctx, class, event, key, fields);
+    }
+
+    fn count_changes(&mut self, changes: usize) {
+        self.add_dirty(changes);
+    }
+
+    fn signal_ready(&mut self, key: &[u8]) {
+        self.node.clients.signal_ready(key);
     }
 
     fn propagate(&mut self, command: Args) {
@@ -73,6 +103,26 @@ impl DbHost for CommandCall<'_, '_> {
 
     fn fail_assertion(&mut self, condition: &'static str, location: &'static str) {
         self.node.crash(self.ctx, Bug::Assertion(condition, location));
+    }
+
+    fn stream_settings(&self) -> StreamSettings {
+        let number = |name: &str| self.node.config.kept.get(name)?.parse::<u64>().ok();
+        let size = |name: &str| number(name).map(|it| usize::try_from(it).unwrap_or(usize::MAX));
+        let default = StreamSettings::default();
+        StreamSettings {
+            node_entries: size("stream-node-max-entries").unwrap_or(default.node_entries),
+            node_bytes: size("stream-node-max-bytes").unwrap_or(default.node_bytes),
+            idmp_duration: number("stream-idmp-duration").unwrap_or(default.idmp_duration),
+            idmp_max_size: number("stream-idmp-maxsize").unwrap_or(default.idmp_max_size),
+        }
+    }
+
+    fn is_in_script(&self) -> bool {
+        self.node.clients.scripts.is_running
+    }
+
+    fn speaks_resp3(&self) -> bool {
+        self.node.clients.get(self.client).is_some_and(|client| client.speaks_resp3)
     }
 
     fn is_replica(&self) -> bool {

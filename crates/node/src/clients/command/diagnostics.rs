@@ -1,9 +1,9 @@
 //! MEMORY, LATENCY and LOLWUT. Memory use and latency spikes are not modelled, so most replies are
 //! constant.
 
-use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError};
-use crate::clients::info;
+use sim_store::keys::allocated;
 use sim_store::keys::keyspace::Value;
 use sim_store::keys::rdb;
 use sim_store::resp3::Reply;
@@ -21,7 +21,7 @@ const DOCTOR_TEXT: ByRelease<(&str, &str)> = ByRelease(
 );
 
 pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.arg(1)).to_ascii_lowercase();
+    let subcommand = keyword(call.arg(1));
     match (subcommand.as_str(), call.args.len()) {
         ("help", 2) => Ok(call.help()),
         ("usage", 3..) => usage(call),
@@ -37,35 +37,36 @@ pub(super) fn memory(call: &mut CommandCall<'_, '_>) -> CommandResult {
     }
 }
 
-/// Implements MEMORY STATS. Only the key count is real; the other fields are placeholders.
+/// Implements MEMORY STATS. The totals are estimates, and the other sizes are placeholders.
 fn statistics(call: &CommandCall<'_, '_>) -> Reply {
-    let (used, keys) = (info::USED_MEMORY as i64, call.node.keys.len() as i64);
+    let (used, keys) = (call.node.used_memory() as i64, call.node.keys.total_len() as i64);
+    let dataset = call.node.dataset_memory() as i64;
     let number = Reply::Int;
     let ratio = |text: &str| Reply::Double(text.to_owned());
-    let database = vec![
-        Reply::bulk("overhead.hashtable.main"),
-        number(keys * 72),
-        Reply::bulk("overhead.hashtable.expires"),
-        number(call.node.keys.expiring() as i64 * 32),
-    ];
+    let mut databases = Vec::new();
+    for (index, keys) in call.node.keys.databases().filter(|(_, keys)| !keys.is_empty()) {
+        let overheads = [
+            ("overhead.hashtable.main", number(keys.len() as i64 * 72)),
+            ("overhead.hashtable.expires", number(keys.expiring() as i64 * 32)),
+        ];
+        databases.push((format!("db.{index}"), Reply::map(overheads)));
+    }
     let mut fields = vec![
         ("peak.allocated", number(used)),
         ("total.allocated", number(used)),
-        ("startup.allocated", number(used)),
+        ("startup.allocated", number(used - dataset)),
         ("replication.backlog", number(0)),
         ("clients.slaves", number(0)),
         ("clients.normal", number(0)),
         ("aof.buffer", number(0)),
         ("lua.caches", number(0)),
     ];
-    if keys > 0 {
-        fields.push(("db.0", Reply::Map(database)));
-    }
+    fields.extend(databases.iter().map(|(name, overheads)| (name.as_str(), overheads.clone())));
     fields.extend([
-        ("overhead.total", number(used)),
+        ("overhead.total", number(used - dataset)),
         ("keys.count", number(keys)),
-        ("keys.bytes-per-key", number(0)),
-        ("dataset.bytes", number(0)),
+        ("keys.bytes-per-key", number(dataset / keys.max(1))),
+        ("dataset.bytes", number(dataset)),
         ("dataset.percentage", ratio("0")),
         ("peak.percentage", ratio("100")),
         ("allocator.allocated", number(used)),
@@ -104,15 +105,30 @@ fn usage(call: &mut CommandCall<'_, '_>) -> CommandResult {
 pub(super) fn memory_of(key: &[u8], value: &Value) -> usize {
     /// The per-key overhead, on top of the key name and the DUMP payload.
     const OVERHEAD: usize = 49;
-    OVERHEAD + key.len() + rdb::dump(value).len()
+    /// Like a real server, a larger collection is estimated from a sample of its elements.
+    const MEASURED_MAX: usize = 512;
+    let len = match value {
+        Value::String(_) => 0,
+        Value::List(list) => list.len(),
+        Value::Set(set) => set.len(),
+        Value::SortedSet(set) => set.len(),
+        Value::Hash(hash) => hash.fields.len(),
+        Value::Stream(stream) => stream.len(),
+    };
+    let bytes = match len {
+        ..=MEASURED_MAX => rdb::dump(value).len(),
+        _ => allocated::value_bytes(value) as usize,
+    };
+    OVERHEAD + key.len() + bytes
 }
 
 pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    let subcommand = text(call.arg(1)).to_ascii_lowercase();
+    let subcommand = keyword(call.arg(1));
     match (subcommand.as_str(), call.args.len()) {
         _ if call.is_from_later_release() => Err(call.unknown_subcommand()),
         ("help", 2) => Ok(call.help()),
         ("latest", 2) | ("history", 3) => Ok(Reply::Array(Vec::new())),
+        ("histogram", _) => Ok(histograms(call)),
         ("reset", _) => Ok(Reply::Int(0)),
         ("graph", 3) => {
             let event = text(call.arg(2));
@@ -121,6 +137,23 @@ pub(super) fn latency(call: &mut CommandCall<'_, '_>) -> CommandResult {
         ("doctor", 2) => Ok(Reply::verbatim(doctor(call.release()))),
         _ => Err(call.unknown_subcommand()),
     }
+}
+
+/// Implements LATENCY HISTOGRAM. Commands take no virtual time, so all calls are in the first bucket.
+fn histograms(call: &CommandCall<'_, '_>) -> Reply {
+    let wanted: Vec<String> = call.args[2..].iter().map(|name| keyword(name)).collect();
+    let is_wanted = |name: &str| {
+        let container = name.split_once('|').map_or(name, |(container, _)| container);
+        wanted.is_empty() || wanted.iter().any(|it| it == name || it == container)
+    };
+    let called = call.node.server.stats.of_commands().filter(|(_, stats)| stats.calls > 0);
+    let histograms = called.filter(|(name, _)| is_wanted(name)).flat_map(|(name, stats)| {
+        let calls = Reply::Int(stats.calls as i64);
+        let buckets = Reply::Map(vec![Reply::Int(1), calls.clone()]);
+        let fields = vec![Reply::bulk("calls"), calls, Reply::bulk("histogram_usec"), buckets];
+        [Reply::bulk(name), Reply::Map(fields)]
+    });
+    Reply::Map(histograms.collect())
 }
 
 fn doctor(release: Release) -> String {
@@ -133,6 +166,9 @@ fn doctor(release: Release) -> String {
 
 /// Implements LOLWUT, without the artwork.
 pub(super) fn lolwut(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    if call.args.len() >= 3 && call.is(1, "version") {
+        call.integer(2)?;
+    }
     let version = call.node.config.version;
     Ok(Reply::verbatim(format!("{} ver. {version}\n", version.product())))
 }

@@ -21,12 +21,9 @@ impl From<MemoryExceeded> for CommandError {
 fn copies(spec: &Spec, args: &[Vec<u8>]) -> u64 {
     match spec.name {
         "get" | "getdel" | "getex" | "getset" | "mget" | "lcs" | "stralgo" | "hgetall"
-        | "hkeys" | "hvals" | "smembers" | "spop" | "srandmember" | "sscan" | "zrangestore"
-        | "geosearchstore" => 1,
-        "dump" | "migrate" | "zdiff" | "zdiffstore" | "zinter" | "zintercard" | "zinterstore"
-        | "zunion" | "zunionstore" => 2,
-        "bitop" | "sdiff" | "sdiffstore" | "sinter" | "sintercard" | "sinterstore" | "sort"
-        | "sort_ro" | "sunion" | "sunionstore" => 3,
+        | "hkeys" | "hvals" | "smembers" | "geosearchstore" | "digest" | "lmovem" | "blmovem" => 1,
+        "dump" | "migrate" => 2,
+        "bitop" | "sort" | "sdiffcard" | "sunioncard" | "sort_ro" => 3,
         // The same stream may be listed repeatedly, which multiplies the reply size.
         "xread" | "xreadgroup" => u64::from(spec.key_positions(args).len() > 1),
         _ => 0,
@@ -58,7 +55,6 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
     let values = || values_bytes(node, spec, args, u64::from(u32::MAX));
     match spec.name {
         "keys" => node.keys.len() as u64 * ELEMENT_BYTES * MERGE_FACTOR,
-        "randomkey" | "scan" => node.keys.len() as u64 * ELEMENT_BYTES / 4,
         "pfcount" | "pfmerge" => REGISTERS * (args.len() as u64 - 1),
         "bitcount" | "bitpos" => {
             let bound = |at: usize| sim_store::text::number::parse(args.get(at)?);
@@ -67,15 +63,12 @@ pub(super) fn scanned_bytes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> u64 {
                 bound(first).zip(bound(first + 1)).filter(|(from, to)| (*from < 0) == (*to < 0));
             values().min(range.map_or(u64::MAX, |(from, to)| from.abs_diff(to))) * MERGE_FACTOR
         }
-        "linsert"
-        | "lpos"
-        | "lrem"
-        | "georadius"
+        "georadius"
         | "georadius_ro"
         | "georadiusbymember"
         | "georadiusbymember_ro"
         | "geosearch" => values(),
-        "xread" | "xreadgroup" | "zrangestore" => 0,
+        "xread" | "xreadgroup" => 0,
         _ => match copies(spec, args) {
             0 => 0,
             1 => values(),

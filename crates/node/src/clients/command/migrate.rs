@@ -6,7 +6,11 @@ use crate::clients::command::outcome::{CommandOutcome, conclude};
 use crate::clients::command::transaction::{self, Execution};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, known, wait};
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
+use sim_store::commands::EventClass;
+use sim_store::commands::key::PROPAGATES_ABSOLUTE_TTL;
 use sim_store::id::Endpoint;
+use sim_store::keys::footprint::Footprint;
+use sim_store::keys::keyspace::StoredValue;
 use sim_store::keys::rdb::{self, RestoreError};
 use sim_store::resp::{self, Args, args};
 use sim_store::resp3::Reply;
@@ -79,12 +83,23 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
     })?;
     let base = if options.absolute { Millis(0) } else { call.now() };
     let deadline = (ttl != 0).then(|| base + Millis(ttl));
-    if deadline.is_some_and(|deadline| deadline <= call.now()) {
+    if deadline.is_some_and(|deadline| call.db().has_passed(deadline)) {
         call.db().delete(key);
+        call.db().propagate_instead([b"DEL", key]);
         return Ok(Reply::ok());
     }
-    call.db().put(key, value)?;
-    call.node.keys.set_expiry(key, deadline);
+    call.reserve(value.footprint())?;
+    let entry = StoredValue { value, expires: deadline, raw: false };
+    call.db().recreate(key.into(), entry, &[("restore", key)]);
+    if let Some(deadline) = deadline
+        && !options.absolute
+        && PROPAGATES_ABSOLUTE_TTL.is_in(call.release())
+    {
+        let mut words = call.args.to_vec();
+        words[2] = deadline.to_string().into_bytes();
+        words.push(b"ABSTTL".to_vec());
+        call.rewritten.push(words);
+    }
     Ok(Reply::ok())
 }
 
@@ -94,6 +109,8 @@ pub(crate) struct PendingMigrate {
     client: LinkId,
     /// The payload to resend if the first connection fails before any key is acknowledged.
     retry: Option<MigratePayload>,
+    /// The database that the keys are in.
+    database: u32,
     /// The keys that were sent, in order.
     keys: Vec<Vec<u8>>,
     /// The number of replies (AUTH, SELECT) that precede the per-key replies.
@@ -188,6 +205,7 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
     Ok(CommandOutcome::Migrating(Box::new(PendingMigrate {
         client: call.client,
         retry: Some(sending),
+        database: call.node.keys.selected(),
         keys: present,
         preamble,
         copy: options.copy,
@@ -225,7 +243,8 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         node.clients.pending_migrate = Some(awaited);
         return;
     }
-    let PendingMigrate { client, keys, preamble, copy, execution, .. } = *awaited;
+    let PendingMigrate { client, database, keys, preamble, copy, execution, .. } = *awaited;
+    node.select_database(database);
     let release = node.config.version.release();
     let settled = apply_restore_replies(node, ctx, &keys, preamble, copy, &replies);
     let reply = match (settled, error.map(|error| failure(error, release))) {
@@ -241,6 +260,7 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         Some(execution) => transaction::resume(node, client, execution, reply, ctx),
         None => CommandOutcome::Reply(reply),
     };
+    node.select_database(0);
     conclude(node, client, outcome, false, ctx);
     wait::process_pending(node, client, ctx);
 }
@@ -277,6 +297,7 @@ fn apply_restore_replies(
             None if !copy => {
                 node.keys.remove(key);
                 node.clients.touch(key);
+                node.notify(ctx, EventClass::GENERIC, "del", key);
                 node.server.storage.dirty += 1;
                 deleted.push(key.clone());
             }

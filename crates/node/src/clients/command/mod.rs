@@ -8,10 +8,13 @@ mod acl;
 mod blocking;
 mod call;
 mod catalog;
+mod client_filter;
 mod client_line;
 pub(crate) mod client_list;
 mod cluster;
+mod config;
 mod connection;
+mod databases;
 mod db;
 mod debug;
 mod diagnostics;
@@ -19,9 +22,12 @@ mod flush;
 mod function;
 mod help;
 mod lookup;
+mod maxmemory;
 mod memory_demand;
 pub(crate) mod migrate;
+mod module;
 mod monitor;
+mod observed;
 mod outcome;
 pub(crate) mod propagate;
 mod publish;
@@ -40,15 +46,18 @@ mod tracking;
 pub(crate) mod transaction;
 mod unknown;
 mod wait;
+mod wait_aof;
 
 pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER};
 pub(crate) use blocking::redirect_clients as redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
 pub(crate) use error::{BAD_PASSWORD, CommandError, NOT_AUTHENTICATED};
-pub(crate) use lookup::{baseline, known};
 pub use lookup::{is_later_and_not_modelled, is_modelled, is_query, later, names, spec_of};
+pub(crate) use lookup::{known, sorted};
+pub(crate) use maxmemory::MemoryLimit;
 pub use migrate::call_done;
+pub use observed::{name_and_key, pauses_writes};
 pub(crate) use outcome::{CommandOutcome, ControlResult};
 pub(crate) use script::{ScriptCache, declares_writes as script_declares_writes};
 pub(crate) use shard_channels::is_shard_channel_command as is_about_shard_channels;
@@ -64,7 +73,7 @@ use crate::clients::command::spec::Action;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
-use sim_store::commands::error;
+use sim_store::commands::{EventClass, error};
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
@@ -110,9 +119,14 @@ pub fn client_disconnected(node: &mut Node, client: LinkId, ctx: &mut Ctx<'_>) {
 /// Executes a command for a client that is not blocked and sends the reply. Then serves any clients
 /// that the command unblocked.
 fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>) {
+    let start = ctx.out.effects.len();
     let outcome = dispatch(node, client, args, ctx);
+    node.select_database(0);
     let asking = args[0].eq_ignore_ascii_case(b"asking");
     outcome::conclude(node, client, outcome, asking, ctx);
+    if node.config.keyspace_events != EventClass::default() {
+        node.postpone_own_events(ctx, client, start);
+    }
     blocking::serve(node, ctx);
 }
 
@@ -136,8 +150,12 @@ fn dispatch(
     }
     let Some(spec) = spec else {
         let error = unknown::command(args, release);
+        ctx.out.unmodelled.note(&error);
         return reject(node, client, None, error);
     };
+    if unknown::has_unknown_subcommand(spec, args, release) {
+        return reject(node, client, None, unknown::subcommand(args, release));
+    }
     let mut flags = ClientFlags::default();
     if let Some(state) = node.clients.get_mut(client) {
         let lists_subcommand = spec.flags.any(CommandFlags::LISTS_SUBCOMMAND)
@@ -145,12 +163,14 @@ fn dispatch(
         let subcommand = lists_subcommand.then(|| spec.subcommand(args, release)).flatten();
         state.registration.last_command = subcommand.unwrap_or(spec.name);
         flags = state.flags();
+        let database = state.database;
+        node.select_database(database);
     }
     let slot = match check(node, client, flags, spec, args, ctx) {
         Ok(slot) => slot,
         Err(rejection) => {
             if matches!(rejection, CommandOutcome::Reply(_)) {
-                node.server.stats.of_command(spec).rejected += 1;
+                node.server.stats.of_call(spec, args, release).rejected += 1;
             }
             return rejection;
         }
@@ -183,19 +203,20 @@ fn check(
     ctx: &mut Ctx<'_>,
 ) -> Result<Option<Slot>, CommandOutcome> {
     let release = node.config.version.release();
-    if !spec.accepts_argc(args.len()) && !spec.takes_options(release, args.len()) {
-        return Err(reject(node, client, Some(spec), CommandError::arity(spec.name)));
+    if let Err(error) = unknown::check_arity(spec, args, release) {
+        return Err(reject(node, client, Some(spec), error));
     }
     if let Err(error) = acl::check(node, client, spec, args, ctx) {
         return Err(reject(node, client, Some(spec), error));
     }
     if flags.in_transaction
-        && let Some(error) = shutdown::refusal_in_transaction(spec, release)
+        && let Some(error) = transaction::refusal(spec, args, release)
     {
         return Err(reject(node, client, Some(spec), error));
     }
     if matches!(spec.action, Action::NotModelled) {
         let error = CommandError::not_modelled(spec.name);
+        ctx.out.unmodelled.note(&error);
         return Err(reject(node, client, Some(spec), error));
     }
     let mut slot = None;
@@ -204,6 +225,11 @@ fn check(
             let error = CommandError::coded(redirect.text(node, ctx));
             transaction::redirected(node, client, spec, error)
         })?;
+    }
+    if node.config.maxmemory != 0
+        && let Err(error) = maxmemory::check(node, client, flags, spec, args)
+    {
+        return Err(reject(node, client, Some(spec), error));
     }
     let traits = transaction::traits(node, client, spec);
     if let Err(error) = check_role(node, client, flags, spec, args, traits) {
@@ -248,7 +274,7 @@ fn check_role(
         return Err(CommandError::err(format_args!(
             "Can't execute '{}': only ({kinds})SUBSCRIBE / ({kinds})UNSUBSCRIBE / PING / QUIT / RESET \
              are allowed in this context",
-            spec.name
+            spec.full_name(args, config.version.release())
         )));
     }
     let link_is_down = is_replica && !node.replication.upstream.is_connected();
@@ -288,6 +314,7 @@ fn call(
     if script::is_script_command(spec) {
         monitor::feed(node, source, spec, args, ctx);
     }
+    let database = node.keys.selected();
     let outer = node.clients.tracked.writer.replace(client);
     let mut call =
         CommandCall { node, ctx, client, args, spec, slot, in_exec, rewritten: Vec::new() };
@@ -304,14 +331,19 @@ fn call(
         // `check` has already rejected these commands.
         Action::NotModelled | Action::NameOnly => Ok(CommandOutcome::Replies(Vec::new())),
     });
-    let mut outcome = result.unwrap_or_else(CommandOutcome::from);
+    let mut outcome = result.unwrap_or_else(|error| {
+        call.ctx.out.unmodelled.note(&error);
+        error.into()
+    });
     call.check_reply(&mut outcome);
     let instead = call.rewritten;
     node.clients.tracked.writer = outer;
     if node.clients.tracked.is_used() && spec.flags.any(CommandFlags::READONLY) {
         node.clients.note_reads(client, spec.key_positions(args).map(|at| &args[at]));
     }
-    if !script::is_script_command(spec) {
+    if script::is_script_command(spec) {
+        node.select_database(database);
+    } else {
         monitor::feed(node, source, spec, args, ctx);
     }
     // EXEC and scripts propagate each of their commands individually.
@@ -319,8 +351,11 @@ fn call(
     if node.server.storage.dirty > dirty && !already_propagated {
         propagate::changed(node, ctx, slot, args, instead);
     }
+    if ctx.out.writes && node.server.storage.dirty > dirty {
+        observed::note_write(node, client, ctx);
+    }
     let failed = matches!(&outcome, CommandOutcome::Reply(reply) if reply.error().is_some());
-    node.server.stats.count_call(spec, failed);
+    node.server.stats.count_call(spec, args, node.config.version.release(), failed);
     let took = slowlog::slept(&ctx.out.effects[done..]);
     slowlog::record(node, client, spec, args, took, ctx);
     let written = node.replication.history.offset;
@@ -360,8 +395,12 @@ pub fn shutdown(node: &mut Node, ctx: &mut Ctx<'_>) {
 #[inline]
 pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
     let now = ctx.now.millis();
+    if node.config.idle_timeout != 0 {
+        node.close_idle_clients(ctx);
+    }
     blocking::redirect(node, ctx);
     node.active_expire(ctx);
+    blocking::serve_group_readers(node, ctx);
     node.storage_cron(ctx);
     node.clients.is_paused(now);
 }

@@ -3,7 +3,7 @@
 use crate::Node;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, Spec, client_address, state,
+    CommandCall, CommandError, CommandFlags, Spec, catalog, client_address, state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::resp3::Reply;
@@ -36,7 +36,9 @@ pub(super) fn feed(
     args: &[Vec<u8>],
     ctx: &mut Ctx<'_>,
 ) {
-    if !node.clients.monitors.is_empty() && !spec.flags.any(CommandFlags::ADMIN) {
+    if !node.clients.monitors.is_empty()
+        && !catalog::has_flag(node.config.version.release(), spec, args, CommandFlags::ADMIN)
+    {
         feed_all(node, source, spec, args, ctx);
     }
 }
@@ -47,7 +49,9 @@ fn feed_all(node: &Node, source: MonitorSource, spec: &Spec, args: &[Vec<u8>], c
         MonitorSource::Client(link) => client_address(node, link),
         MonitorSource::Script => "lua".to_owned(),
     };
-    let mut line = format!("{}.{:06} [0 {source}]", micros / 1_000_000, micros % 1_000_000);
+    let database = node.keys.selected();
+    let mut line =
+        format!("{}.{:06} [{database} {source}]", micros / 1_000_000, micros % 1_000_000);
     for (at, word) in args.iter().enumerate() {
         line.push(' ');
         match at > 0 && spec.name == "auth" {

@@ -1,7 +1,7 @@
 //! EVAL, EVALSHA and SCRIPT.
 //!
-//! A node only stores script sources. The interpreter is recreated for each call because nodes must
-//! be cloneable. Builds without the `scripts` feature have no interpreter.
+//! A node only stores script sources, because nodes must be cloneable and an interpreter is not.
+//! Builds without the `scripts` feature have no interpreter.
 
 mod busy;
 #[cfg(feature = "scripts")]
@@ -11,7 +11,7 @@ mod library;
 mod missing;
 mod shebang;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 pub(super) use busy::{kill, refusal, running};
@@ -34,6 +34,7 @@ use sim_store::resp3::Reply;
 use sim_store::rules::version::Release;
 use sim_store::rules::{ByRelease, Since};
 
+const DEBUG_TAKES_ENGINE: Since = Since::valkey(9, 1);
 const NO_SCRIPT: ByRelease<&str> = ByRelease(
     "NOSCRIPT No matching script. Please use EVAL.",
     &[(Since::VALKEY, "NOSCRIPT No matching script.")],
@@ -41,12 +42,21 @@ const NO_SCRIPT: ByRelease<&str> = ByRelease(
 const EXISTS_NEEDS_A_DIGEST: Since = Since::redis(7, 0);
 /// Since Redis 7.0, SCRIPT LOAD and SCRIPT FLUSH are not replicated.
 const SCRIPT_CACHE_IS_LOCAL: Since = Since::redis(7, 0);
+/// Only the 500 most recently used scripts that EVAL has added stay in the cache.
+const EVICTS_EVAL_SCRIPTS: Since = Since::redis(7, 4).and_valkey(8, 0);
+const EVAL_SCRIPTS_MAX: usize = 500;
+/// In Valkey, SCRIPT LOAD also protects a script that EVAL has already added.
+const LOAD_PREVENTS_EVICTION: Since = Since::valkey(8, 1);
 
 /// The script cache and the scripting state of a node.
 #[derive(Debug, Clone)]
 pub(crate) struct ScriptCache {
     /// Script sources, keyed by SHA1 digest.
     texts: BTreeMap<String, Arc<[u8]>>,
+    /// The digests of the scripts that can be evicted, least recently used first.
+    evictable: VecDeque<String>,
+    /// The number of scripts evicted so far.
+    pub(crate) evicted: u64,
     /// The state of the `math.random` generator.
     #[cfg(feature = "scripts")]
     random: u64,
@@ -61,6 +71,23 @@ pub(crate) struct ScriptCache {
 impl ScriptCache {
     pub(crate) fn count(&self) -> usize {
         self.texts.len()
+    }
+
+    /// Makes a new script evictable, and evicts the least recently used one if there are too many.
+    fn track(&mut self, digest: &str) {
+        self.evictable.push_back(digest.to_owned());
+        if self.evictable.len() > EVAL_SCRIPTS_MAX
+            && let Some(oldest) = self.evictable.pop_front()
+        {
+            self.texts.remove(&oldest);
+            self.evicted += 1;
+        }
+    }
+
+    /// Removes a script from the eviction order, and returns its digest if it was there.
+    fn untrack(&mut self, digest: &str) -> Option<String> {
+        let at = self.evictable.iter().rposition(|other| other == digest)?;
+        self.evictable.remove(at)
     }
 
     /// Returns true if a busy script is blocking the event loop, which prevents the cron from
@@ -82,6 +109,8 @@ impl Default for ScriptCache {
     fn default() -> ScriptCache {
         ScriptCache {
             texts: BTreeMap::new(),
+            evictable: VecDeque::new(),
+            evicted: 0,
             // The default `rand48` seed.
             #[cfg(feature = "scripts")]
             random: 0x1234_ABCD_330E,
@@ -138,6 +167,11 @@ fn run_eval(
     if is_new {
         compile(call, &text)?;
         call.node.clients.scripts.texts.insert(digest.clone(), Arc::clone(&text));
+        if EVICTS_EVAL_SCRIPTS.is_in(call.release()) {
+            call.node.clients.scripts.track(&digest);
+        }
+    } else if let Some(digest) = call.node.clients.scripts.untrack(&digest) {
+        call.node.clients.scripts.evictable.push_back(digest);
     }
     flags.no_writes |= call.spec.name.ends_with("_ro");
     run(call, &ScriptRequest { text, digest, is_function: false, flags, keys })
@@ -146,7 +180,17 @@ fn run_eval(
 /// Returns true if the command runs a script whose declared flags allow writes. Such a command is
 /// redirected like any other write (`getCommandFlags`).
 pub(crate) fn declares_writes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
-    let Some(argument) = args.get(1) else { return false };
+    declared_flags(node, spec, args).is_some_and(|flags| !flags.no_writes)
+}
+
+/// Returns true if the command runs a script whose declared flags prevent it from starting when
+/// `maxmemory` is exceeded.
+pub(super) fn declares_allocations(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
+    declared_flags(node, spec, args).is_some_and(|flags| !flags.no_writes && !flags.allows_oom)
+}
+
+fn declared_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> Option<shebang::ScriptFlags> {
+    let argument = args.get(1)?;
     let of_text = |text: &[u8]| shebang::read(text, node.config.version.release()).ok();
     let name = || String::from_utf8_lossy(argument);
     let flags = match spec.name.trim_end_matches("_ro") {
@@ -158,7 +202,7 @@ pub(crate) fn declares_writes(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> boo
         "fcall" => node.keys.libraries.find(&name()).map(|(_, it)| shebang::of_function(it)),
         _ => None,
     };
-    flags.is_some_and(|flags| flags.are_declared && !flags.no_writes)
+    flags.filter(|flags| flags.are_declared)
 }
 
 fn unknown(release: Release) -> CommandError {
@@ -190,9 +234,12 @@ pub(super) fn script(call: &mut CommandCall<'_, '_>) -> CommandResult {
             let script = call.node.clients.scripts.texts.get(&digest);
             script.map(Reply::bulk).ok_or_else(|| unknown(call.release()))
         }
+        ("debug", 4) if DEBUG_TAKES_ENGINE.is_in(call.release()) => {
+            Err(CommandError::not_modelled("script debug"))
+        }
         ("debug", 3) if call.is(2, "no") => Ok(Reply::ok()),
         ("debug", 3) if call.is(2, "yes") || call.is(2, "sync") => {
-            Err(CommandError::err("'script debug' is not modelled here"))
+            Err(CommandError::not_modelled("script debug"))
         }
         ("debug", 3) => Err(CommandError::err("Use SCRIPT DEBUG YES/SYNC/NO")),
         _ => Err(call.unknown_subcommand()),
@@ -205,6 +252,9 @@ fn load(call: &mut CommandCall<'_, '_>) -> CommandResult {
     compile(call, text)?;
     let digest = of_script(text);
     call.node.clients.scripts.texts.insert(digest.clone(), text.into());
+    if LOAD_PREVENTS_EVICTION.is_in(call.release()) {
+        call.node.clients.scripts.untrack(&digest);
+    }
     replicate_cache_change(call);
     Ok(Reply::bulk(digest))
 }
@@ -220,6 +270,7 @@ fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::err("SCRIPT FLUSH only support SYNC|ASYNC option"));
     }
     call.node.clients.scripts.texts.clear();
+    call.node.clients.scripts.evictable.clear();
     replicate_cache_change(call);
     Ok(Reply::ok())
 }

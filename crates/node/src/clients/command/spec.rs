@@ -6,11 +6,11 @@ use std::ops::Range;
 use crate::clients::command::ControlResult;
 use crate::clients::command::call::CommandCall;
 use crate::clients::command::error::CommandResult;
+use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use sim_store::commands::Db;
 use sim_store::commands::blocking::BlockingResult;
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
-use sim_store::text::number;
 
 /// The oldest modelled release.
 pub(super) const V6_2: Since = Since::redis(6, 2);
@@ -87,6 +87,8 @@ pub(super) enum KeySearch {
     Fixed,
     /// The keys follow the `numkeys` argument at this index.
     Counted(usize),
+    /// Keys are laid out as `numkeys key value [key value …]`.
+    CountedPairs,
     /// Keys are laid out as `destination numkeys key [key …]`.
     DestinationAndCounted,
     /// An optional destination key follows one of these keywords. The search starts at the given
@@ -254,6 +256,16 @@ impl Spec {
         group.since.is_in(release).then_some(name)
     }
 
+    /// Returns the name that errors and statistics use. Since Redis 7.0, it includes the
+    /// subcommand.
+    #[inline]
+    pub(crate) fn full_name(&self, args: &[Vec<u8>], release: Release) -> &'static str {
+        match !self.subcommands.is_empty() && SUBCOMMANDS_ARE_COMMANDS.is_in(release) {
+            true => self.subcommand(args, release).unwrap_or(self.name),
+            false => self.name,
+        }
+    }
+
     /// Looks up a subcommand by name, ignoring case and regardless of release.
     pub(super) fn find_subcommand(
         &self,
@@ -268,11 +280,17 @@ impl Spec {
         self.keys.first != 0 || self.flags.any(CommandFlags::MOVABLEKEYS)
     }
 
+    /// Returns true if the argument that routes the command is a cursor instead of a key.
+    pub(crate) fn is_routed_by_cursor(&self) -> bool {
+        self.name == "clusterscan"
+    }
+
     /// Returns the indices of the keys in `args`.
     #[inline]
     pub(crate) fn key_positions(&self, args: &[Vec<u8>]) -> Positions {
         if self.keys.first == 0 {
-            return every(1, self.movable_keys(args));
+            let step = if matches!(self.key_search, KeySearch::CountedPairs) { 2 } else { 1 };
+            return every(step, self.movable_keys(args));
         }
         let last = match usize::try_from(self.keys.last) {
             Ok(last) => last,
@@ -298,6 +316,10 @@ impl Spec {
     fn movable_keys(&self, args: &[Vec<u8>]) -> Range<usize> {
         match self.key_search {
             KeySearch::Counted(at) => counted_keys(args, at),
+            KeySearch::CountedPairs => {
+                let end = 2 + 2 * counted_keys(args, 1).len();
+                if end <= args.len() { 2..end } else { NONE }
+            }
             KeySearch::Migrate => migrate_keys(args),
             KeySearch::Streams => xread_keys(args),
             KeySearch::MemoryUsage if args.len() > 2 && args[1].eq_ignore_ascii_case(b"usage") => {
@@ -313,8 +335,15 @@ impl Spec {
 
 /// Returns the keys that follow the `numkeys` argument at `at`.
 fn counted_keys(args: &[Vec<u8>], at: usize) -> Range<usize> {
-    let count = args.get(at).and_then(|count| number::parse(count));
-    let end = count.and_then(|count| usize::try_from(count).ok()?.checked_add(at + 1));
+    // Redis uses `atoi` here, so it also finds keys for a count that the command will reject.
+    let count = args.get(at).and_then(|count| {
+        let count = count.trim_ascii_start();
+        let digits = count.strip_prefix(b"+").unwrap_or(count).iter();
+        digits.take_while(|byte| byte.is_ascii_digit()).try_fold(0_usize, |sum, digit| {
+            sum.checked_mul(10)?.checked_add(usize::from(digit - b'0'))
+        })
+    });
+    let end = count.and_then(|count| count.checked_add(at + 1));
     end.filter(|&end| end <= args.len()).map_or(NONE, |end| at + 1..end)
 }
 
@@ -331,7 +360,12 @@ fn xread_keys(args: &[Vec<u8>]) -> Range<usize> {
     let mut at = 1;
     while at < args.len() {
         at += match () {
-            () if is(at, "block") || is(at, "count") => 2,
+            () if ["block", "count", "maxcount", "maxsize", "claim"]
+                .iter()
+                .any(|it| is(at, it)) =>
+            {
+                2
+            }
             () if is(at, "group") => 3,
             () if is(at, "noack") => 1,
             () => break,

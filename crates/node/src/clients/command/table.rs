@@ -8,13 +8,15 @@ use crate::clients::command::spec::Action::{
     Answer, Blocking, Control, Data, InCluster, NotModelled,
 };
 use crate::clients::command::spec::KeySearch::{
-    Counted, Destination, DestinationAndCounted, MemoryUsage, Migrate, Stralgo, Streams,
+    Counted, CountedPairs, Destination, DestinationAndCounted, MemoryUsage, Migrate, Stralgo,
+    Streams,
 };
 use crate::clients::command::spec::bits::*;
 use crate::clients::command::spec::{Spec, V6_2, command, modelled, name_only, not_modelled};
 use crate::clients::command::{
-    acl, cluster, connection, debug, diagnostics, flush, function, migrate, monitor, publish,
-    replicate, script, server, shard_channels, shutdown, slowlog, standalone, transaction, wait,
+    acl, cluster, config, connection, databases, debug, diagnostics, flush, function, migrate,
+    module, monitor, publish, replicate, script, server, shard_channels, shutdown, slowlog,
+    standalone, transaction, wait, wait_aof,
 };
 use sim_store::commands::Direction::{Forward, Reverse};
 use sim_store::commands::geo::GeoForm;
@@ -24,7 +26,7 @@ use sim_store::commands::sorted_set::RangeKind::{Members, Ranks, Scores};
 use sim_store::commands::sorted_set::ScoreEnd::{Highest, Lowest};
 use sim_store::commands::{
     TimeUnit, bitfield, bits, float_increment, geo, hash, hash_expiry, hyperloglog, key, lcs, list,
-    list_pop, scan, set, sort, sorted_set, stream, string,
+    list_move, list_pop, scan, set, set_count, sort, sorted_set, stream, string,
 };
 use sim_store::rules::Since;
 
@@ -68,8 +70,11 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("stralgo", V6_2, -2, READONLY | MOVABLEKEYS, [0, 0, 0], &["string"], Data(lcs::stralgo)).with_keys(Stralgo),
     command("strlen", V6_2, 2, READONLY | FAST, [1, 1, 1], &["string"], Data(string::strlen)),
     command("substr", V6_2, 4, READONLY, [1, 1, 1], &["string"], Data(string::getrange)),
-    name_only("delex", V8_4), name_only("digest", V8_4), name_only("msetex", V8_4.and_valkey(9, 1)),
-    name_only("increx", V8_8), name_only("delifeq", VALKEY_9_0),
+    command("delex", V8_4, -2, WRITE | FAST, [1, 1, 1], &["string"], Data(string::delex)),
+    command("delifeq", VALKEY_9_0, 3, WRITE | FAST, [1, 1, 1], &["string"], Data(string::delifeq)),
+    command("digest", V8_4, 2, READONLY | FAST, [1, 1, 1], &["string"], Data(string::digest)),
+    command("increx", V8_8, -2, WRITE | DENYOOM | FAST, [1, 1, 1], &["string"], Data(string::increx)),
+    command("msetex", V8_4.and_valkey(9, 1), -4, WRITE | DENYOOM | MOVABLEKEYS, [0, 0, 0], &["string"], Data(string::msetex)).with_keys(CountedPairs),
 
     // Bitmaps
     command("bitcount", V6_2, -2, READONLY, [1, 1, 1], &["bitmap"], Data(bits::bitcount)),
@@ -141,7 +146,8 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("rpoplpush", V6_2, 3, WRITE | DENYOOM, [1, 2, 1], &["list"], Data(|db| list::move_element(db, Tail, Head))),
     command("rpush", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], Data(|db| list::push(db, Tail))),
     command("rpushx", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["list"], Data(|db| list::push_existing(db, Tail))),
-    name_only("blmovem", V8_10), name_only("lmovem", V8_10),
+    command("blmovem", V8_10, -6, WRITE | DENYOOM, [1, 2, 1], &["list", "blocking"], Blocking(list_move::blmovem)),
+    command("lmovem", V8_10, -5, WRITE | DENYOOM, [1, 2, 1], &["list"], Data(list_move::lmovem)),
 
     // Sets
     command("sadd", V6_2, -3, WRITE | DENYOOM | FAST, [1, 1, 1], &["set"], Data(set::sadd)),
@@ -161,7 +167,8 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("sscan", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["set"], Data(scan::sscan)),
     command("sunion", V6_2, -2, READONLY | SORT_FOR_SCRIPT, [1, -1, 1], &["set"], Data(|db| set::combine_and_reply(db, Union))),
     command("sunionstore", V6_2, -3, WRITE | DENYOOM, [1, -1, 1], &["set"], Data(|db| set::combine_and_store(db, Union))),
-    name_only("sdiffcard", V8_10), name_only("sunioncard", V8_10),
+    command("sdiffcard", V8_10, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(|db| set_count::count(db, Difference))).with_keys(Counted(1)),
+    command("sunioncard", V8_10, -3, READONLY | MOVABLEKEYS, [0, 0, 0], &["set"], Data(|db| set_count::count(db, Union))).with_keys(Counted(1)),
 
     // Sorted sets
     command("bzmpop", V7_0, -5, WRITE | NOSCRIPT | MOVABLEKEYS, [0, 0, 0], &["sortedset", "blocking"], Blocking(sorted_set::bzmpop)).with_keys(Counted(2)),
@@ -231,12 +238,15 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("xpending", V6_2, -3, READONLY | RANDOM, [1, 1, 1], &["stream"], Data(stream::xpending)),
     command("xrange", V6_2, -4, READONLY, [1, 1, 1], &["stream"], Data(|db| stream::range(db, Forward))),
     command("xread", V6_2, -4, READONLY | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], Blocking(stream::xread)).with_keys(Streams),
-    command("xreadgroup", V6_2, -7, WRITE | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], Blocking(stream::xreadgroup)).with_keys(Streams),
+    command("xreadgroup", V6_2, -7, WRITE | MOVABLEKEYS, [0, 0, 0], &["stream", "blocking"], Blocking(stream::xread)).with_keys(Streams),
     command("xrevrange", V6_2, -4, READONLY, [1, 1, 1], &["stream"], Data(|db| stream::range(db, Reverse))),
     command("xsetid", V6_2, 3, WRITE | DENYOOM | FAST, [1, 1, 1], &["stream"], Data(stream::xsetid)).with_options(V7_0),
     command("xtrim", V6_2, -4, WRITE | RANDOM, [1, 1, 1], &["stream"], Data(stream::xtrim)),
-    name_only("xackdel", V8_2), name_only("xdelex", V8_2), name_only("xcfgset", V8_6), name_only("xidmprecord", V8_6),
-    name_only("xnack", V8_8),
+    command("xackdel", V8_2, -6, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xackdel)),
+    command("xdelex", V8_2, -5, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xdelex)),
+    command("xcfgset", V8_6, -2, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xcfgset)),
+    command("xidmprecord", V8_6, 5, WRITE | DENYOOM | FAST, [1, 1, 1], &["stream"], Data(stream::xidmprecord)),
+    command("xnack", V8_8, -7, WRITE | FAST, [1, 1, 1], &["stream"], Data(stream::xnack)),
 
     // Arrays
     name_only("arcount", V8_8), name_only("ardel", V8_8), name_only("ardelrange", V8_8), name_only("arget", V8_8),
@@ -261,7 +271,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("expiretime", V7_0, 2, READONLY | FAST, [1, 1, 1], &["keyspace"], Data(|db| key::ttl(db, TimeUnit::EXAT))),
     command("keys", V6_2, 2, READONLY | SORT_FOR_SCRIPT, [0, 0, 0], &["keyspace", "dangerous"], Data(key::keys)),
     command("migrate", V6_2, -6, WRITE | RANDOM | MOVABLEKEYS, [0, 0, 0], &["keyspace", "dangerous"], Control(migrate::migrate)).with_keys(Migrate),
-    command("move", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Answer(standalone::move_key)),
+    command("move", V6_2, 3, WRITE | FAST, [1, 1, 1], &["keyspace"], Answer(databases::move_key)),
     command("object", V6_2, -2, READONLY | RANDOM | LISTS_SUBCOMMAND, [2, 2, 1], &["keyspace"], Data(key::object))
         .with_subcommands(&[
             modelled(V6_2, &["object|encoding", "object|freq", "object|help", "object|idletime", "object|refcount"]),
@@ -303,7 +313,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("hello", V6_2, -1, NOSCRIPT | LOADING | STALE | FAST | NO_AUTH | QUERY, [0, 0, 0], &["connection"], Answer(connection::hello)),
     command("ping", V6_2, -1, STALE | FAST | QUERY, [0, 0, 0], &["connection"], Answer(connection::ping)),
     command("reset", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["connection"], Control(connection::reset)),
-    command("select", V6_2, 2, LOADING | STALE | FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(connection::select)),
+    command("select", V6_2, 2, LOADING | STALE | FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(databases::select)),
 
     // Transactions
     command("discard", V6_2, 1, NOSCRIPT | LOADING | STALE | FAST, [0, 0, 0], &["transaction"], Answer(transaction::discard_command)),
@@ -374,9 +384,10 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
                 "cluster|migrateslots",
             ]),
         ]),
+    command("clusterscan", VALKEY_9_1, -2, READONLY | RANDOM, [1, 1, 1], &["keyspace"], InCluster(cluster::clusterscan)),
     command("readonly", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], InCluster(connection::readonly)),
     command("readwrite", V6_2, 1, FAST | QUERY, [0, 0, 0], &["keyspace"], Answer(connection::readwrite)),
-    name_only("trimslots", V8_4), name_only("clusterscan", VALKEY_9_1),
+    name_only("trimslots", V8_4),
 
     // Server
     command("acl", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Answer(acl::acl))
@@ -385,7 +396,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
                 "acl|cat", "acl|deluser", "acl|genpass", "acl|getuser", "acl|help", "acl|list", "acl|load", "acl|log",
                 "acl|save", "acl|setuser", "acl|users", "acl|whoami",
             ]),
-            not_modelled(V7_0, &["acl|dryrun"]),
+            modelled(V7_0, &["acl|dryrun"]),
         ]),
     command("bgrewriteaof", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::bgrewriteaof)),
     command("bgsave", V6_2, -1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(server::bgsave)),
@@ -394,7 +405,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
             modelled(V6_2, &["command|count", "command|getkeys", "command|help", "command|info"]),
             modelled(V7_0, &["command|docs", "command|getkeysandflags", "command|list"]),
         ]),
-    command("config", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(server::config))
+    command("config", V6_2, -2, ADMIN | NOSCRIPT | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(config::config))
         .with_queries(&["get", "help"])
         .with_subcommands(&[
             modelled(V6_2, &["config|get", "config|help", "config|resetstat", "config|rewrite", "config|set"]),
@@ -413,7 +424,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
             modelled(V6_2, &[
                 "latency|doctor", "latency|graph", "latency|help", "latency|history", "latency|latest", "latency|reset",
             ]),
-            not_modelled(V7_0, &["latency|histogram"]),
+            modelled(V7_0, &["latency|histogram"]),
         ]),
     command("lolwut", V6_2, -1, READONLY | FAST, [0, 0, 0], &[], Answer(diagnostics::lolwut)),
     command("memory", V6_2, -2, READONLY | RANDOM | MOVABLEKEYS, [0, 0, 0], &[], Answer(diagnostics::memory)).with_keys(MemoryUsage)
@@ -422,7 +433,7 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
                 "memory|doctor", "memory|help", "memory|malloc-stats", "memory|purge", "memory|stats", "memory|usage",
             ]),
         ]),
-    command("module", V6_2, -2, ADMIN | NOSCRIPT, [0, 0, 0], &[], NotModelled)
+    command("module", V6_2, -2, ADMIN | NOSCRIPT, [0, 0, 0], &[], Answer(module::module))
         .with_subcommands(&[
             modelled(V6_2, &["module|help", "module|list", "module|load", "module|unload"]),
             not_modelled(V7_0, &["module|loadex"]),
@@ -439,12 +450,18 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
     command("slowlog", V6_2, -2, ADMIN | RANDOM | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(slowlog::slowlog))
         .with_queries(&["get", "help", "len"])
         .with_subcommands(&[modelled(V6_2, &["slowlog|get", "slowlog|help", "slowlog|len", "slowlog|reset"])]),
-    command("swapdb", V6_2, 3, WRITE | FAST, [0, 0, 0], &["keyspace", "dangerous"], Answer(standalone::swapdb)),
+    command("swapdb", V6_2, 3, WRITE | FAST, [0, 0, 0], &["keyspace", "dangerous"], Answer(databases::swapdb)),
     command("sync", V6_2, 1, ADMIN | NOSCRIPT, [0, 0, 0], &[], Control(replicate::sync)),
     command("time", V6_2, 1, RANDOM | LOADING | STALE | FAST | QUERY, [0, 0, 0], &[], Answer(server::time)),
     command("wait", V6_2, 3, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait::wait)),
-    name_only("waitaof", V7_2), name_only("hotkeys", V8_6), name_only("backup", V8_10),
-    name_only("commandlog", VALKEY_8_1),
+    command("waitaof", V7_2, 4, NOSCRIPT | QUERY, [0, 0, 0], &["keyspace"], Control(wait_aof::wait_aof)),
+    name_only("hotkeys", V8_6), name_only("backup", V8_10),
+    command("commandlog", VALKEY_8_1, -2, ADMIN | LOADING | STALE | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(slowlog::commandlog))
+        .with_queries(&["get", "len"])
+        .with_subcommands(&[
+            modelled(VALKEY_8_1, &["commandlog|get", "commandlog|len", "commandlog|reset"]),
+            not_modelled(VALKEY_8_1, &["commandlog|help"]),
+        ]),
 ]);
 
 const fn numbered<const COUNT: usize>(mut specs: [Spec; COUNT]) -> [Spec; COUNT] {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::clients::command::error::{CommandResult, text};
+use crate::clients::command::error::{CommandResult, keyword, text};
 use crate::clients::command::{CommandCall, CommandError, state};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
 use sim_store::resp3::Reply;
@@ -35,7 +35,7 @@ fn read(call: &CommandCall<'_, '_>) -> Result<ClientTracking, CommandError> {
     let mut at = 3;
     while at < call.args.len() {
         let has_more = at + 1 < call.args.len();
-        match text(call.arg(at)).to_ascii_lowercase().as_str() {
+        match keyword(call.arg(at)).as_str() {
             "redirect" if has_more => {
                 let id = call.integer(at + 1)?;
                 let exists =
@@ -64,6 +64,7 @@ fn read(call: &CommandCall<'_, '_>) -> Result<ClientTracking, CommandError> {
         return Err(CommandError::SYNTAX);
     }
     let wrong = match () {
+        () if call.is(2, "off") => return Ok(options),
         () if !is_broadcast && !prefixes.is_empty() => {
             "PREFIX option requires BCAST mode to be enabled"
         }
@@ -119,7 +120,8 @@ fn check(
              with a different mode.",
         ));
     }
-    if options.reads != before.reads {
+    if options.reads != before.reads && ![options.reads, before.reads].contains(&TrackedReads::All)
+    {
         return Err(CommandError::err(
             "You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then re-enabling it \
              with a different mode.",

@@ -7,13 +7,22 @@ use crate::Node;
 use crate::clients::client::Transaction;
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, call, catalog,
-    lookup, propagate, state,
+    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl, call,
+    catalog, lookup, propagate, state,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+use sim_store::rules::version::Release;
+
+/// Since Redis 7.0, a watched key counts as modified once it expires, even before it is deleted. A
+/// key that had expired before WATCH does not.
+const WATCH_SEES_EXPIRY: Since = Since::redis(7, 0);
+/// Since Redis 7.0, commands are not queued once a watched key has been modified.
+const SKIPS_DOOMED_COMMANDS: Since = Since::redis(7, 0);
+const REFUSAL_NAMES_COMMAND: Since = Since::valkey(9, 0);
 
 /// The progress of an EXEC, kept so that it can resume after a MIGRATE.
 #[derive(Debug, Clone)]
@@ -25,6 +34,18 @@ pub(crate) struct Execution {
 /// Returns true if the command is executed immediately instead of being queued by MULTI.
 pub(crate) fn runs_at_once(spec: &Spec) -> bool {
     matches!(spec.name, "exec" | "discard" | "multi" | "watch" | "reset")
+}
+
+/// Returns the error for a command that `release` does not allow in a transaction.
+pub(super) fn refusal(spec: &Spec, args: &[Vec<u8>], release: Release) -> Option<CommandError> {
+    let is_refused = catalog::recorded(release, spec, args)?.has_flag("no_multi");
+    is_refused.then(|| match REFUSAL_NAMES_COMMAND.is_in(release) {
+        true => CommandError::err(format_args!(
+            "Command '{}' not allowed inside a transaction",
+            spec.full_name(args, release)
+        )),
+        false => CommandError::fixed("ERR Command not allowed inside a transaction"),
+    })
 }
 
 /// Returns the command's flags. For EXEC, these include the flags of all queued commands.
@@ -102,7 +123,8 @@ pub(crate) fn redirected(
 
 /// Queues a command, unless the transaction has already been aborted.
 pub(super) fn enqueue(node: &mut Node, client: LinkId, args: &Arc<Args>) {
-    let state = node.clients.get_mut(client);
+    let skips = SKIPS_DOOMED_COMMANDS.is_in(node.config.version.release());
+    let state = node.clients.get_mut(client).filter(|state| !(skips && state.touched));
     if let Some(transaction) = state.and_then(|state| state.transaction.as_mut())
         && !transaction.aborted
     {
@@ -148,7 +170,8 @@ pub(crate) fn watch(call: &mut CommandCall<'_, '_>) -> CommandResult {
         return Err(CommandError::fixed("ERR WATCH inside MULTI is not allowed"));
     }
     for key in &call.args[1..] {
-        call.node.clients.watch(call.client, key);
+        let is_expired = WATCH_SEES_EXPIRY.is_in(call.release()) && is_expired(call, key);
+        call.node.clients.watch(call.client, key, is_expired);
     }
     Ok(Reply::ok())
 }
@@ -158,9 +181,29 @@ pub(crate) fn unwatch(call: &mut CommandCall<'_, '_>) -> CommandResult {
     Ok(Reply::ok())
 }
 
-pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
+/// Returns true if a key is past its deadline. WATCH and EXEC do not delete such a key.
+fn is_expired(call: &CommandCall<'_, '_>, key: &[u8]) -> bool {
+    let deadline = call.node.keys.get(key).and_then(|entry| entry.expires);
+    deadline.is_some_and(|deadline| deadline < call.now())
+}
+
+/// Returns true if a key has expired since the client started to watch it.
+fn has_expired_watch(call: &mut CommandCall<'_, '_>) -> bool {
     let state = state(call.node, call.client, call.ctx);
-    let touched = state.touched;
+    let watched = state.watched.iter().cloned().zip(state.watched_in.iter().copied());
+    let live: Vec<_> = watched.filter(|(key, _)| !state.watched_expired.contains(key)).collect();
+    live.iter().any(|(key, database)| {
+        let selected = call.node.select_database(*database);
+        let has_expired = is_expired(call, key);
+        call.node.select_database(selected);
+        has_expired
+    })
+}
+
+pub(crate) fn exec(call: &mut CommandCall<'_, '_>) -> ControlResult {
+    let has_expired = WATCH_SEES_EXPIRY.is_in(call.release()) && has_expired_watch(call);
+    let state = state(call.node, call.client, call.ctx);
+    let touched = state.touched || has_expired;
     let Some(transaction) = state.transaction.take() else {
         return Err(CommandError::fixed("ERR EXEC without MULTI"));
     };
@@ -186,8 +229,14 @@ fn run(
 ) -> CommandOutcome {
     propagate::begin(node);
     while let Some(args) = execution.remaining.pop_front() {
+        let database = node.clients.get(client).map_or(0, |state| state.database);
+        node.select_database(database);
         // The lookup already succeeded when the command was queued.
         let Some(spec) = lookup::find(&args[0]) else { continue };
+        if let Err(error) = acl::check_in_exec(node, client, spec, &args, ctx) {
+            execution.push(node, ctx, error.into());
+            continue;
+        }
         match call(node, client, spec, &args, None, true, ctx) {
             CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
                 execution.push(node, ctx, reply)

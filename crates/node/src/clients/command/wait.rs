@@ -2,6 +2,7 @@
 
 use crate::Node;
 use crate::clients::client::{Acknowledgements, Block, Pause};
+use crate::clients::command::error::is_keyword;
 use crate::clients::command::outcome::{CommandOutcome, conclude};
 use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, ControlResult, process, state,
@@ -55,6 +56,9 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
                 acknowledged = node.acknowledged_by(offset);
                 acknowledged >= replicas || until.is_some_and(|until| until < now)
             }
+            Some(Block::WaitAof(awaited, is_local)) => {
+                node.ends_aof_wait(awaited, *is_local) || awaited.until.is_some_and(|it| it < now)
+            }
             Some(
                 Block::List(ListPop { until, .. })
                 | Block::SortedSet(SortedSetPop { until, .. })
@@ -65,9 +69,14 @@ pub(crate) fn unblock_ready(node: &mut Node, ctx: &mut Ctx<'_>) {
             node.clients.waiting.push(link);
             continue;
         }
+        state(node, link, ctx).last_seen = ctx.now.secs();
         match node.clients.unblock(link) {
             Some(Block::Paused(args)) => process(node, link, &args, ctx),
             Some(Block::Wait { .. }) => end_wait(node, link, Reply::Int(acknowledged), ctx),
+            Some(Block::WaitAof(awaited, is_local)) => {
+                let reply = node.aof_wait_reply(&awaited, is_local);
+                end_wait(node, link, reply, ctx);
+            }
             Some(Block::SetSlot(awaited, args)) if acknowledged >= awaited.replicas => {
                 state(node, link, ctx).is_acknowledged = true;
                 process(node, link, &args, ctx);
@@ -121,10 +130,10 @@ pub(crate) fn wait(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements `CLIENT PAUSE timeout [WRITE|ALL]`.
 pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandError> {
-    let kind = match call.args.get(3) {
+    let kind = match call.args.get(3).filter(|_| call.args.len() == 4) {
         None => Pause::All,
-        Some(mode) if mode.eq_ignore_ascii_case(b"all") => Pause::All,
-        Some(mode) if mode.eq_ignore_ascii_case(b"write") => Pause::Writes,
+        Some(mode) if is_keyword(mode, "all") => Pause::All,
+        Some(mode) if is_keyword(mode, "write") => Pause::Writes,
         Some(_) => return Err(CommandError::fixed("ERR CLIENT PAUSE mode must be WRITE or ALL")),
     };
     let until = deadline_in_millis(call.arg(2), call.now())?.unwrap_or(Millis::NEVER);

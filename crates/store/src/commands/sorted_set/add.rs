@@ -2,11 +2,11 @@
 
 use std::cmp::Ordering;
 
-use crate::commands::sorted_set::{write, write_or_create};
-use crate::commands::{CommandError, CommandResult, Db};
+use crate::commands::float_syntax::FloatSyntax;
+use crate::commands::sorted_set::{stored_score, write, write_or_create};
+use crate::commands::{CommandError, CommandResult, Db, EventClass};
 use crate::keys::sorted_set::format_score;
 use crate::resp3::Reply;
-use crate::text::float;
 
 #[derive(Debug, Clone, Copy, Default)]
 struct ZaddOptions {
@@ -25,8 +25,8 @@ struct ZaddOptions {
 
 impl ZaddOptions {
     /// Parses the options and returns them with the index of the first score.
-    fn parse(db: &Db<'_>) -> Result<(ZaddOptions, usize), CommandError> {
-        let mut options = ZaddOptions::default();
+    fn parse(db: &Db<'_>, increments: bool) -> Result<(ZaddOptions, usize), CommandError> {
+        let mut options = ZaddOptions { increments, ..ZaddOptions::default() };
         let (mut greater, mut less) = (false, false);
         let mut at = 2;
         while at < db.args.len() {
@@ -82,9 +82,10 @@ impl ZaddOptions {
 }
 
 fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
-    let key = db.key(1);
+    let (key, release) = (db.key(1), db.release);
+    let syntax = FloatSyntax::number(release);
     let pairs = db.args[first..].chunks_exact(2);
-    let pairs = pairs.map(|pair| Some((float::parse(&pair[0])?, &pair[1])));
+    let pairs = pairs.map(|pair| Some((syntax.parse(&pair[0])?, &pair[1])));
     let pairs: Vec<(f64, &Vec<u8>)> =
         pairs.collect::<Option<_>>().ok_or(CommandError::NOT_A_FLOAT)?;
     if options.present && write(db, key)?.is_none() {
@@ -96,15 +97,15 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
         let before = set.score(member);
         last = options.score(before, given)?;
         let Some(score) = last else { continue };
-        set.insert(member, score);
+        set.insert(member, stored_score(set, score, release));
         match before {
             None => added += 1,
             Some(before) => updated += usize::from(before != score),
         }
     }
-    db.set_changed(key, added + updated);
+    let event = if options.increments { "zincr" } else { "zadd" };
+    db.edited(key, EventClass::SORTED_SET, event, added + updated);
     if options.increments {
-        let release = db.release;
         return Ok(last.map_or(Reply::Nil, |score| Reply::Double(format_score(score, release))));
     }
     Ok(Reply::Int((added + if options.counts_changed { updated } else { 0 }) as i64))
@@ -112,11 +113,13 @@ fn add(db: &mut Db<'_>, options: ZaddOptions, first: usize) -> CommandResult {
 
 /// Implements `ZADD key [NX|XX] [GT|LT] [CH] [INCR] score member [score member …]`.
 pub fn zadd(db: &mut Db<'_>) -> CommandResult {
-    let (options, first) = ZaddOptions::parse(db)?;
+    let (options, first) = ZaddOptions::parse(db, false)?;
     add(db, options, first)
 }
 
 /// Implements `ZINCRBY key increment member`.
 pub fn zincrby(db: &mut Db<'_>) -> CommandResult {
-    add(db, ZaddOptions { increments: true, ..ZaddOptions::default() }, 2)
+    // Redis shares the parser with ZADD, so an increment such as `nx` is taken for an option.
+    let (options, first) = ZaddOptions::parse(db, true)?;
+    add(db, options, first)
 }

@@ -1,11 +1,14 @@
 //! The keys of a node, grouped by slot.
 //!
-//! Keys are ordered by slot and then by their bytes, which matches the output of CLUSTER
-//! GETKEYSINSLOT in Redis. The simulator uses the same order for KEYS and SCAN, whereas Redis
-//! returns those keys in hash table order.
+//! Keys are listed by slot and then by their bytes, which matches the output of CLUSTER
+//! GETKEYSINSLOT in Redis 6.2. The simulator uses the same order for KEYS, whereas Redis returns
+//! those keys in hash table order.
 
+mod databases;
 mod journal;
 mod key;
+mod listing;
+mod prefetch;
 mod slot_keys;
 mod slot_table;
 
@@ -13,6 +16,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::keys::footprint::{self, Footprint, MemoryTally};
+use crate::keys::keyspace::databases::OtherDatabases;
 use crate::keys::keyspace::journal::Journal;
 use crate::keys::keyspace::slot_keys::SlotKeys;
 use crate::keys::keyspace::slot_table::SlotKeyTable;
@@ -24,7 +28,9 @@ use crate::rules::version::Release;
 use crate::slot::{Slot, SlotSet};
 use crate::time::Millis;
 
+pub use crate::keys::keyspace::databases::CLUSTER_HAS_DATABASES;
 pub use crate::keys::keyspace::key::Key;
+pub use crate::keys::keyspace::listing::KeyCursor;
 pub use crate::keys::value::Value;
 
 /// A key's value and expiry time.
@@ -51,7 +57,8 @@ impl StoredValue {
     }
 }
 
-/// The keys of database 0, which is the only database in cluster mode.
+/// A dataset. Unless stated otherwise, its methods apply to the [selected](Keyspace::select)
+/// database.
 #[derive(Debug, Clone, Default)]
 pub struct Keyspace {
     table: SlotKeyTable,
@@ -62,6 +69,7 @@ pub struct Keyspace {
     field_deadlines: BTreeSet<(Millis, Vec<u8>)>,
     /// The sum of all key deadlines, for computing the average TTL.
     deadline_sum: i128,
+    others: OtherDatabases,
     /// The snapshot's save time, in Unix seconds.
     pub saved_at: Option<i64>,
     /// The format of the snapshot, or of the base of the append-only file. An append-only file that
@@ -89,8 +97,11 @@ impl PartialEq for Keyspace {
     fn eq(&self, other: &Keyspace) -> bool {
         (self.saved_at, self.position) == (other.saved_at, other.position)
             && self.libraries == other.libraries
-            && self.len == other.len
-            && self.iter().eq(other.iter())
+            && self.total_len() == other.total_len()
+            && self.databases().all(|(number, keys)| {
+                let theirs = other.database(number).into_iter().flat_map(Keyspace::unordered);
+                keys.unordered().eq(theirs)
+            })
     }
 }
 
@@ -118,7 +129,7 @@ impl Keyspace {
     pub fn entry_mut<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<&mut StoredValue> {
         let key = key.into();
         let has_journal = self.has_journal();
-        let keys = self.table.entry_mut(key.slot)?.as_mut()?;
+        let keys = self.table.slot_mut(key.slot)?;
         // Check that the key exists first, to avoid cloning a shared slot unnecessarily.
         if has_journal || Arc::strong_count(keys) > 1 {
             let before = keys.get(&key)?;
@@ -146,18 +157,17 @@ impl Keyspace {
         let key = key.into();
         self.record_in_journal(key);
         if let Value::Hash(hash) = &value
-            && let Some(first) = hash.expiring_fields().map(|(_, deadline)| deadline).min()
+            && let Some(first) = hash.first_deadline()
         {
             self.field_deadlines.insert((first, key.to_vec()));
         }
-        let keys = self.table.slot_or_new(key.slot);
-        match keys.get_mut(&key) {
+        match self.table.slot_mut(key.slot).and_then(|keys| Arc::make_mut(keys).get_mut(&key)) {
             Some(entry) => {
                 entry.value = value;
                 entry.raw = false;
             }
             None => {
-                keys.insert(&key, StoredValue { value, expires: None, raw: false });
+                self.table.insert(key.slot, &key, StoredValue { value, expires: None, raw: false });
                 self.len += 1;
             }
         }
@@ -196,7 +206,8 @@ impl Keyspace {
     #[must_use]
     pub fn loaded(&self) -> Keyspace {
         let mut keys = self.replayed();
-        let is_raw = |keys: &&mut Arc<SlotKeys>| keys.iter().any(|(_, entry)| entry.raw);
+        keys.others.parked.iter_mut().for_each(|(_, other)| *other = other.loaded());
+        let is_raw = |keys: &&mut Arc<SlotKeys>| keys.unordered().any(|(_, entry)| entry.raw);
         for keys in keys.table.occupied_mut().filter(is_raw) {
             Arc::make_mut(keys).values_mut().for_each(|entry| entry.raw = false);
         }
@@ -207,21 +218,23 @@ impl Keyspace {
     /// encodings.
     #[must_use]
     pub fn replayed(&self) -> Keyspace {
-        Keyspace {
+        let mut keys = Keyspace {
             saved_at: None,
             format: None,
             is_multi_part: false,
             aof_offset: 0,
             position: None,
             ..self.clone()
-        }
+        };
+        keys.select(0);
+        keys
     }
 
     /// Returns a copy that contains only the keys in `slots`.
     #[must_use]
     pub fn only(&self, slots: &SlotSet) -> Keyspace {
         let mut copy = self.replayed();
-        let others = self.slots().filter(|slot| !slots.contains(*slot));
+        let others = self.occupied_slots().into_iter().filter(|slot| !slots.contains(*slot));
         others.for_each(|slot| {
             copy.delete_slot(slot);
         });
@@ -230,21 +243,17 @@ impl Keyspace {
 
     /// Loads `count` keys from a snapshot, starting at index `from`.
     pub fn load_part(&mut self, copy: &Keyspace, from: usize, count: usize) {
-        for (key, entry) in copy.iter().skip(from).take(count) {
+        for (database, key, entry) in copy.entries_from(from).take(count) {
+            self.select(database);
             self.insert(key, entry.value.clone());
             self.set_expiry(key, entry.expires);
         }
+        self.select(0);
     }
 
     pub fn remove<'k>(&mut self, key: impl Into<Key<'k>>) -> Option<StoredValue> {
         let key = key.into();
-        self.table.slot(key.slot)?.get(&key)?;
-        let cell = self.table.entry_mut(key.slot)?;
-        let keys = Arc::make_mut(cell.as_mut()?);
-        let entry = keys.remove(&key)?;
-        if keys.len() == 0 {
-            *cell = None;
-        }
+        let entry = self.table.remove(key.slot, &key)?;
         self.journal.record(&key, Some(&entry));
         self.len -= 1;
         if let Some(deadline) = entry.expires {
@@ -274,32 +283,23 @@ impl Keyspace {
         before
     }
 
-    /// Deletes all keys but keeps the function libraries. Returns the number of keys deleted.
-    pub fn clear(&mut self) -> usize {
+    /// Deletes the keys of the selected database, and returns how many there were.
+    pub fn clear_selected(&mut self) -> usize {
         let before = self.len;
         let mut journal = std::mem::take(&mut self.journal);
-        self.iter().for_each(|(key, entry)| journal.record(key, Some(entry)));
-        let (copied_in, flushes) = (self.copied_in, self.flushes + 1);
+        self.unordered().for_each(|(key, entry)| journal.record(key, Some(entry)));
+        let (copied_in, flushes) = (self.copied_in, self.flushes + u32::from(self.selected() == 0));
         let libraries = std::mem::take(&mut self.libraries);
-        *self = Keyspace { journal, copied_in, flushes, libraries, ..Keyspace::default() };
+        let others = std::mem::take(&mut self.others);
+        *self = Keyspace { others, journal, copied_in, flushes, libraries, ..Keyspace::default() };
         before
-    }
-
-    /// Iterates over all keys in slot order.
-    pub fn iter(&self) -> impl Iterator<Item = (&[u8], &StoredValue)> {
-        self.table.occupied().flat_map(|(_, keys)| keys.iter())
-    }
-
-    /// Iterates over the non-empty slots in ascending order.
-    pub fn slots(&self) -> impl Iterator<Item = Slot> {
-        self.table.occupied().map(|(slot, _)| slot)
     }
 
     /// Adds a hash to the field expiry index. Call this after setting a field's TTL.
     pub fn note_field_deadline<'k>(&mut self, key: impl Into<Key<'k>>) {
         let key = key.into();
         let Some(StoredValue { value: Value::Hash(hash), .. }) = self.get(key) else { return };
-        if let Some(first) = hash.expiring_fields().map(|(_, deadline)| deadline).min() {
+        if let Some(first) = hash.first_deadline() {
             self.field_deadlines.insert((first, key.to_vec()));
         }
     }
@@ -319,7 +319,7 @@ impl Keyspace {
         let (_, key) = self.field_deadlines.pop_first()?;
         let fields = match self.get(&key).map(|entry| &entry.value) {
             Some(Value::Hash(hash)) => {
-                let expired = hash.expiring_fields().filter(|(_, deadline)| *deadline < now);
+                let expired = hash.expiring_fields().take_while(|(_, deadline)| *deadline < now);
                 expired.map(|(field, _)| field.to_vec()).collect()
             }
             _ => Vec::new(),
@@ -361,40 +361,38 @@ impl Keyspace {
         i64::try_from(mean).ok().map(Millis)
     }
 
-    /// Iterates over the keys of a slot in byte order (§9.14).
-    pub fn keys_in_slot(&self, slot: Slot) -> impl Iterator<Item = &[u8]> {
-        self.table.slot(slot).into_iter().flat_map(SlotKeys::iter).map(|(key, _)| key)
-    }
-
     /// Returns the number of keys in a slot (§9.13).
     #[must_use]
     pub fn count_in_slot(&self, slot: Slot) -> usize {
         self.table.slot(slot).map_or(0, SlotKeys::len)
     }
 
-    /// Deletes all keys in a slot and returns the number of keys deleted (§5.8.6).
+    /// Deletes a slot's keys from all databases, and returns how many there were (§5.8.6).
     pub fn delete_slot(&mut self, slot: Slot) -> usize {
-        let Some(keys) = self.table.entry_mut(slot).and_then(Option::take) else { return 0 };
+        let others = self.others.parked.iter_mut().map(|(_, keys)| keys.delete_slot(slot));
+        let deleted: usize = others.sum();
+        let Some(keys) = self.table.take_slot(slot) else { return deleted };
         self.len -= keys.len();
-        for (key, entry) in keys.iter() {
+        for (key, entry) in keys.unordered() {
             self.journal.record(key, Some(entry));
             if let Some(deadline) = entry.expires {
                 self.drop_deadline(deadline, key.to_vec());
             }
         }
-        keys.len()
+        deleted + keys.len()
     }
 }
 
 impl Footprint for Keyspace {
     fn tally(&self, tally: &mut MemoryTally) {
-        for (key, entry) in self.iter() {
+        for (key, entry) in self.unordered() {
             key.tally(tally);
             entry.tally(tally);
         }
         tally.all(self.deadlines.iter().chain(&self.field_deadlines).map(|(_, key)| key));
         tally.all(self.libraries.0.values().map(|library| &library.code));
         self.journal.tally(tally);
+        self.others.parked.iter().for_each(|(_, keys)| keys.tally(tally));
     }
 }
 
@@ -470,6 +468,9 @@ mod tests {
             prop_assert_eq!(keys.mean_deadline(), sum.checked_div(expiring as i64).map(Millis));
             let counted: usize = keys.slots().map(|slot| keys.count_in_slot(slot)).sum();
             prop_assert_eq!(counted, model.len());
+            let indexed: BTreeSet<&[u8]> = (0..=counted).filter_map(|at| keys.key_at(at)).collect();
+            prop_assert!(indexed.into_iter().eq(model.keys()));
+            prop_assert!(keys.iter_from(counted / 2).eq(keys.iter().skip(counted / 2)));
         }
     }
 

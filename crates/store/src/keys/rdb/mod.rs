@@ -246,7 +246,7 @@ mod tests {
                 if stream.last_id.ms % 2 == 0 {
                     add_group(&mut stream);
                 }
-                Value::Stream(stream)
+                Value::Stream(Box::new(stream))
             }),
         ]
     }
@@ -258,8 +258,7 @@ mod tests {
             group.touch_consumer(consumer, Millis(5));
         }
         for item in stream.iter() {
-            let pending =
-                PendingItem { consumer: b"busy".to_vec(), delivered: Millis(7), deliveries: 70 };
+            let pending = PendingItem::new(b"busy", Millis(7), 70);
             group.deliver(item.id, pending);
         }
         stream.groups.insert(b"group".to_vec(), group);
@@ -274,7 +273,7 @@ mod tests {
             hash.insert(word, b"value");
         }
         set.remove(&[b'x'; 100]);
-        hash.fields.shift_remove(&[b'x'; 100][..]);
+        hash.remove(&[b'x'; 100]);
         for (value, encoding) in [(Value::Set(set), "intset"), (Value::Hash(hash), "ziplist")] {
             assert_eq!(value.encoding(), "hashtable");
             let read = restore(&dump(&value)).map(|value| value.encoding());
@@ -287,11 +286,17 @@ mod tests {
         let mut stream = Stream::default();
         stream.add(StreamId { ms: 1, seq: 2 }, vec![b"field".to_vec(), b"value".to_vec()]);
         add_group(&mut stream);
-        let Ok(Value::Stream(read)) = restore(&dump(&Value::Stream(stream.clone()))) else {
+        let Ok(Value::Stream(read)) = restore(&dump(&Value::Stream(Box::new(stream.clone()))))
+        else {
             panic!("expected a stream");
         };
         let (before, after) = (&stream.groups[&b"group"[..]], &read.groups[&b"group"[..]]);
-        assert_eq!(before.pending, after.pending);
+        // The order of deliveries within a millisecond is not saved.
+        let saved = |group: &StreamGroup| -> Vec<_> {
+            let items = group.pending.iter();
+            items.map(|(id, it)| (*id, it.consumer.clone(), it.delivered, it.deliveries)).collect()
+        };
+        assert_eq!(saved(before), saved(after));
         assert!(before.consumers.keys().eq(after.consumers.keys()));
         assert_eq!(after.consumers[&b"idle"[..]].seen, Millis(5));
     }

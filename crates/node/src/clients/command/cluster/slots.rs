@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
+use sim_store::commands::cluster_scan;
 use sim_store::resp3::Reply;
 use sim_store::rules::{Rule, Since};
 use sim_store::slot::Slot;
@@ -24,7 +25,7 @@ pub(super) fn parse(argument: &[u8]) -> Result<Slot, CommandError> {
 
 /// Implements `CLUSTER FLUSHSLOTS` (§9.7).
 pub(super) fn flush(call: &mut CommandCall<'_, '_>) -> CommandResult {
-    if !call.node.keys.is_empty() {
+    if call.node.keys.total_len() > 0 {
         return Err(CommandError::fixed("ERR DB must be empty to perform CLUSTER FLUSHSLOTS."));
     }
     call.node.bus.flush_slots();
@@ -41,11 +42,19 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if !call.node.bus.is_master() && call.node.config.replica_read_only {
         return Err(CommandError::fixed("READONLY You can't write against a read only replica."));
     }
-    let keys: Vec<Vec<u8>> = call.node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
-    for key in keys {
-        call.db().delete(&key);
-        call.db().propagate_instead([b"DEL".as_slice(), &key]);
+    let selected = call.node.keys.selected();
+    for number in call.node.keys.databases().map(|(number, _)| number).collect::<Vec<_>>() {
+        call.node.select_database(number);
+        let keys: Vec<Vec<u8>> = call.node.keys.keys_in_slot(slot).map(<[u8]>::to_vec).collect();
+        for key in keys {
+            call.db().delete(&key);
+            match number == selected {
+                true => call.db().propagate_instead([b"DEL".as_slice(), &key]),
+                false => call.node.propagate(call.ctx, vec![b"DEL".to_vec(), key]),
+            }
+        }
     }
+    call.node.select_database(selected);
     Ok(Reply::ok())
 }
 
@@ -153,6 +162,13 @@ pub(super) fn get_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let count = if call.node.hides_unowned_slot(slot) { 0 } else { count };
     let keys = call.node.keys.keys_in_slot(slot).take(count);
     Ok(Reply::Array(keys.map(Reply::bulk).collect()))
+}
+
+/// Implements `CLUSTERSCAN cursor [option …]`, which scans up to the next change of slot owner.
+pub(crate) fn clusterscan(call: &mut CommandCall<'_, '_>) -> CommandResult {
+    let slot = Slot::of_key(call.arg(1));
+    let range = call.node.bus.slots.parts((slot, Slot::LAST)).next();
+    cluster_scan::clusterscan(&mut call.db(), range.map_or(slot, |((_, last), _)| last))
 }
 
 /// Parses the first and the last slot of a range.

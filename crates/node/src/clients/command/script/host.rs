@@ -9,7 +9,7 @@ use crate::Node;
 use crate::clients::command::spec::Action;
 use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl, call,
-    lookup, memory_demand, propagate, unknown,
+    lookup, maxmemory, memory_demand, propagate, unknown,
 };
 use crate::clients::redirect::{self, Redirect};
 use crate::effect::{Ctx, LinkId};
@@ -56,6 +56,8 @@ const NOT_ALLOWED: ByRelease<&str> = ByRelease(
         (Since::valkey(9, 0), "This Valkey command is not allowed from script"),
     ],
 );
+const ACL_CHECK_API: ByRelease<&str> = ByRelease("redis", &[(Since::VALKEY, "server")]);
+const ACL_CHECK_CHECKS_ARITY: Since = Since::redis(8, 10);
 const SLOT_ERRORS_OMIT_SUBJECT: Since = Since::valkey(9, 0);
 
 const READ_ONLY: &str = "-READONLY You can't write against a read only replica.";
@@ -160,19 +162,26 @@ struct NodeHost<'a, 'c> {
     /// The number of refused allocations when the script started.
     refusals: u64,
     processed_bytes: u64,
+    /// True once the script has called a write command.
+    has_written: bool,
 }
 
 impl ScriptHost for NodeHost<'_, '_> {
     fn call(&mut self, command: Args) -> Result<Reply, String> {
         let release = self.node.config.version.release();
         let Some(spec) = self.find(&command)? else {
-            return Ok(unknown::command(&command, release).into());
+            let error = unknown::command(&command, release);
+            self.ctx.out.unmodelled.note(&error);
+            return Ok(error.into());
         };
         if matches!(spec.action, Action::NotModelled) || spec.name == "migrate" {
-            return Ok(CommandError::not_modelled(spec.name).into());
+            let error = CommandError::not_modelled(spec.name);
+            self.ctx.out.unmodelled.note(&error);
+            return Ok(error.into());
         }
         self.check(spec)?;
         acl::check_in_script(self.node, self.client, spec, &command)?;
+        self.check_memory(spec)?;
         let slot = self.check_slot(spec, &command)?;
         let args = Arc::new(command);
         let scanned = memory_demand::scanned_bytes(self.node, spec, &args);
@@ -209,11 +218,21 @@ impl ScriptHost for NodeHost<'_, '_> {
     }
 
     fn allows(&self, command: &Args) -> Result<bool, String> {
-        match self.find(command) {
-            Ok(Some(spec)) => {
-                Ok(acl::check_in_script(self.node, self.client, spec, command).is_ok())
+        let release = self.node.config.version.release();
+        let api = ACL_CHECK_API.get(release);
+        let spec = lookup::find_in(&command[0], release)
+            .ok_or_else(|| format!("Invalid command passed to {api}.acl_check_cmd()"))?;
+        match spec.accepts_argc(command.len()) {
+            true => Ok(acl::check_in_script(self.node, self.client, spec, command).is_ok()),
+            false if ACL_CHECK_CHECKS_ARITY.is_in(release) => {
+                Err(format!("Wrong number of args for {api}.acl_check_cmd()"))
             }
-            _ => Err("ERR Invalid command passed to redis.acl_check_cmd()".to_owned()),
+            // The ACL check relies on the arity, so the missing arguments count as empty.
+            false => {
+                let mut padded = command.clone();
+                padded.resize(command.len().max(spec.arity.unsigned_abs() as usize), Vec::new());
+                Ok(acl::check_in_script(self.node, self.client, spec, &padded).is_ok())
+            }
         }
     }
 
@@ -235,7 +254,16 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         slot: Option<Slot>,
     ) -> NodeHost<'a, 'c> {
         let refusals = ctx.out.memory.refusals();
-        NodeHost { node, ctx, client, request, slot, refusals, processed_bytes: 0 }
+        NodeHost {
+            node,
+            ctx,
+            client,
+            request,
+            slot,
+            refusals,
+            processed_bytes: 0,
+            has_written: false,
+        }
     }
 
     /// Releases the Lua heap. Fails if the script has exceeded the memory budget.
@@ -257,7 +285,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             }
             return Err(UNKNOWN_COMMAND.get(release).to_owned());
         };
-        if !spec.accepts_argc(command.len()) {
+        if unknown::check_arity(spec, command, release).is_err() {
             return Err(WRONG_ARITY.get(release).to_owned());
         }
         Ok(Some(spec))
@@ -282,6 +310,16 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             _ => return Ok(()),
         };
         Err(refusal.to_owned())
+    }
+
+    /// Enforces `maxmemory`. A script that has started to write may finish, to stay atomic.
+    fn check_memory(&mut self, spec: &Spec) -> Result<(), String> {
+        let is_exempt = self.has_written || self.request.flags.allows_oom;
+        if spec.flags.any(CommandFlags::DENYOOM) && !is_exempt && self.node.was_out_of_memory() {
+            return Err(maxmemory::OUT_OF_MEMORY.to_owned());
+        }
+        self.has_written |= spec.flags.any(CommandFlags::WRITE);
+        Ok(())
     }
 
     /// Checks that this node serves the command's keys, and returns their slot (§11.14).
