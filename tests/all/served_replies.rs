@@ -215,3 +215,55 @@ fn latency_histogram_counts_the_calls_of_the_named_commands() {
         "set calls 2 histogram_usec 1 2 config|get calls 1 histogram_usec 1 1"
     );
 }
+
+#[test]
+fn a_read_that_expires_its_key_is_still_tracked() {
+    let mut served = cluster("redis-8.10");
+    let [mut reader, mut cache] = [(); 2].map(|()| Client::connect(served.port));
+    let tracking = format!("CLIENT TRACKING on REDIRECT {}", ask(&mut cache, "CLIENT ID"));
+    ask(&mut cache, "SUBSCRIBE __redis__:invalidate");
+    for command in [&tracking, "DEBUG SET-ACTIVE-EXPIRE 0", "SET b 1 EX 1"] {
+        assert_eq!(ask(&mut reader, command), "OK");
+    }
+    served.sim("wait 2s");
+    assert_eq!(ask(&mut reader, "GET b"), "nil");
+    assert!(ask(&mut reader, "INFO stats").contains("tracking_total_keys:1\r"));
+    assert_eq!(ask(&mut cache, "PING"), "pong ");
+    ask(&mut reader, "SET b 2");
+    assert_eq!(ask(&mut cache, "PING"), "message __redis__:invalidate b");
+}
+
+#[test]
+fn flushing_a_key_that_expired_before_watch_does_not_abort() {
+    let mut served = cluster("redis-8.10");
+    let mut client = Client::connect(served.port);
+    ask(&mut client, "DEBUG SET-ACTIVE-EXPIRE 0");
+    ask(&mut client, "SET b 1 EX 1");
+    served.sim("wait 2s");
+    let replies = ["WATCH b", "FLUSHDB", "MULTI", "PING", "EXEC"].map(|it| ask(&mut client, it));
+    assert_eq!(replies, ["OK", "OK", "OK", "QUEUED", "PONG"]);
+}
+
+#[test]
+fn acl_denials_are_counted_and_logged_with_their_context() {
+    let served = cluster("redis-8.10");
+    let mut client = Client::connect(served.port);
+    ask(&mut client, "ACL SETUSER default -get");
+    for command in ["GET b", "MULTI", "GET b", "DISCARD", "EVAL redis.call('get','b') 0"] {
+        ask(&mut client, command);
+    }
+    let log = ask(&mut client, "ACL LOG");
+    let contexts = log.split(" context ").skip(1).filter_map(|rest| rest.split(' ').next());
+    assert_eq!(contexts.collect::<Vec<_>>(), ["lua", "multi", "toplevel"]);
+    assert!(ask(&mut client, "INFO stats").contains("acl_access_denied_cmd:3\r"));
+}
+
+#[test]
+fn access_statistics_of_keys_are_refused() {
+    let served = cluster("redis-8.10");
+    let mut client = Client::connect(served.port);
+    ask(&mut client, "SET b 1");
+    assert_eq!(ask(&mut client, "OBJECT IDLETIME b"), "ERR 'object idletime' is not modelled here");
+    assert_eq!(ask(&mut client, "CONFIG SET maxmemory-policy allkeys-lfu"), "OK");
+    assert_eq!(ask(&mut client, "OBJECT FREQ b"), "ERR 'object freq' is not modelled here");
+}

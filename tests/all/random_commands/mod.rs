@@ -1,5 +1,5 @@
 //! Sends the same random commands to `sim serve` and to real servers, and compares the replies, the
-//! keyspace notifications and the resulting data.
+//! keyspace notifications, the cache invalidations and the resulting data.
 //!
 //! `REAL_SERVERS` lists the servers, separated by colons. `RANDOM_SEED` and `RANDOM_COMMANDS`
 //! override the seed and the number of commands for each server and protocol.
@@ -107,6 +107,10 @@ fn difference(
             return describe(command, one, other);
         }
     }
+    let first = queued.first().copied().unwrap_or(&batch[0]);
+    if real.invalidations != simulated.invalidations {
+        return describe(first, &real.invalidations, &simulated.invalidations);
+    }
     if !batch.iter().all(|(_, undefined)| undefined.orders_events()) {
         real.events.sort_unstable();
         simulated.events.sort_unstable();
@@ -120,7 +124,7 @@ fn difference(
         let events = result.events[same..].iter().take(6);
         events.map(|event| event.items()[2..].to_vec()).collect::<Vec<_>>()
     });
-    describe(queued.first().copied().unwrap_or(&batch[0]), &real, &simulated)
+    describe(first, &real, &simulated)
 }
 
 /// The outcome of comparing one real server with its model.

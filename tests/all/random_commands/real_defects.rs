@@ -8,6 +8,7 @@ use super::generate::RandomCommand;
 /// Returns true if the real server for the model `version` mishandles a command of the batch.
 pub fn affect(batch: &[RandomCommand], version: &str, real: &mut WireClient) -> bool {
     let is_watched = batch[0].0[0] == b"WATCH";
+    let has_msetex = batch.iter().any(|(words, _)| words[0].eq_ignore_ascii_case(b"MSETEX"));
     batch.iter().any(|(words, _)| {
         let is_script = words[0] == b"EVAL";
         let command = if is_script { &words[4..] } else { &words[..] };
@@ -20,21 +21,23 @@ pub fn affect(batch: &[RandomCommand], version: &str, real: &mut WireClient) -> 
             // The model is 6.2.3, and these commands were changed in later patch releases.
             // Redis 6.2.14 can also crash when a script calls a command that is rewritten.
             "6.2.3" => {
-                is_one_of("SINTER SINTERSTORE")
+                is_one_of("SINTER SINTERSTORE SMOVE")
                     || is_one_of("LPOP RPOP") && command.len() > 2
                     || is_one_of("SRANDMEMBER") && has("-9223372036854775808")
                     || is_watched
                     || is_script
             }
-            // SET with GET sends two replies if a digest has the wrong length.
+            // SET with GET sends two replies if a digest has the wrong length. In a script, MSETEX
+            // does not check the slots of its keys.
             "redis-8.10" => {
                 let is_invalid =
                     |pair: &[Vec<u8>]| is(&pair[0], "IFDEQ IFDNE") && pair[1].len() != 16;
                 is_one_of("SET") && has("GET") && command.windows(2).any(is_invalid)
+                    || is_script && is_one_of("MSETEX") && leaves_the_slot(command, real)
             }
             // MSETEX does not check the slots of its keys. After a cross-slot call in a script,
             // every later call of every script fails.
-            "valkey-9.1" => (is_script || is_one_of("MSETEX")) && leaves_the_slot(command, real),
+            "valkey-9.1" => (is_script || has_msetex) && leaves_the_slot(command, real),
             _ => false,
         }
     })

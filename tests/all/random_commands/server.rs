@@ -14,21 +14,26 @@ pub struct ObservedServer {
     subscriber: WireClient,
 }
 
-/// The replies to a batch, and the keyspace notifications that it caused.
+/// The replies to a batch, and the notifications and cache invalidations that it caused.
 #[derive(Debug)]
 pub struct BatchResult {
     pub replies: Vec<WireValue>,
     pub events: Vec<WireValue>,
+    /// The invalidated keys, sorted.
+    pub invalidations: Vec<WireValue>,
 }
 
 impl ObservedServer {
-    /// Connects, and enables every notification that the server has.
+    /// Connects, and enables tracking and every notification that the server has.
     pub fn connect(port: u16, protocol: u8) -> ObservedServer {
         let [mut client, mut subscriber] = [(); 2].map(|()| WireClient::connect(port, protocol));
         let mut flags = ["AKEmnocSTIV", "AKEmnoc", "AKEmn", "AKEm"].into_iter();
         let mut set = |flags| client.call(&format!("CONFIG SET notify-keyspace-events {flags}"));
         assert!(flags.any(|flags| !set(flags).is_error()));
         assert_eq!(client.call("DEBUG SET-ACTIVE-EXPIRE 0").text(), "OK");
+        let tracking =
+            format!("CLIENT TRACKING on REDIRECT {}", subscriber.call("CLIENT ID").text());
+        assert_eq!(client.call(&tracking).text(), "OK");
         subscriber.call("PSUBSCRIBE __*");
         ObservedServer { client, subscriber }
     }
@@ -41,16 +46,23 @@ impl ObservedServer {
     pub fn run(&mut self, batches: &[Vec<RandomCommand>]) -> Vec<BatchResult> {
         let commands = |batch: &Vec<RandomCommand>| {
             let words = batch.iter().map(|(words, _)| words.clone());
-            words.chain([args(["PUBLISH", END, ""])]).collect::<Vec<_>>()
+            // In Redis 6.2 and 7.0, SORT fails if an earlier command has left ERANGE in `errno`.
+            // Parsing a valid score clears it.
+            let clear_errno = args(["ZADD", END, "XX", "1", ""]);
+            words.chain([clear_errno, args(["PUBLISH", END, ""])]).collect::<Vec<_>>()
         };
         let commands: Vec<Args> = batches.iter().flat_map(commands).collect();
         let mut replies = self.client.pipeline(&commands).into_iter();
         let result = |batch: &Vec<RandomCommand>| {
             let own = replies.by_ref().take(batch.len()).collect();
-            assert_eq!(replies.next().unwrap().text(), "1");
+            assert_eq!(replies.nth(1).unwrap().text(), "1");
             let messages = std::iter::repeat_with(|| self.subscriber.receive().expect("a message"));
-            let events = messages.take_while(|message| message.items()[2].text() != END).collect();
-            BatchResult { replies: own, events }
+            let is_event = |message: &WireValue| message.items()[0].text() == "pmessage";
+            let (events, mut invalidations): (Vec<_>, Vec<_>) = messages
+                .take_while(|message| !is_event(message) || message.items()[2].text() != END)
+                .partition(is_event);
+            invalidations.sort_unstable();
+            BatchResult { replies: own, events, invalidations }
         };
         let results: Vec<BatchResult> = batches.iter().map(result).collect();
         if let Some([(words, Undefined::Removal)]) = batches.last().map(Vec::as_slice) {

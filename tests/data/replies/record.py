@@ -145,7 +145,7 @@ def record(binary, path):
     folder = tempfile.mkdtemp()
     plain = "#! plain" in lines
     mode = "no" if plain else "yes"
-    config = [f"port {PORT}", f"cluster-enabled {mode}", f"dir {folder}", "cluster-node-timeout 3000"]
+    config = ["bind 127.0.0.1", f"port {PORT}", f"cluster-enabled {mode}", f"dir {folder}", "cluster-node-timeout 3000"]
     config += [line[3:] for line in lines if line.startswith("#! cluster-databases")]
     open(folder + "/redis.conf", "w").write("\n".join(config) + "\n")
     server = subprocess.Popen([binary, folder + "/redis.conf"], stdout=subprocess.DEVNULL)

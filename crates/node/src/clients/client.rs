@@ -141,6 +141,10 @@ pub struct Client {
     pub touched: bool,
     /// The reason the client is blocked, if it is.
     pub block: Option<Block>,
+    /// True if the current command or transaction has disconnected its own client.
+    pub(crate) closes_after_reply: bool,
+    /// The last command that blocked. Since Redis 7.2, it is checked again when its key is ready.
+    pub(crate) blocked_command: Option<Arc<Args>>,
     /// True once replicas have acknowledged the command that the client was blocked on.
     pub(crate) is_acknowledged: bool,
     /// The size of the blocked command in bytes, for per-slot statistics.
@@ -361,14 +365,20 @@ impl Clients {
     /// watch the key, and marks the key as ready for blocked clients.
     #[inline]
     pub(crate) fn touch(&mut self, key: &[u8]) {
+        self.signal_change(key, false);
+    }
+
+    #[inline]
+    fn signal_change(&mut self, key: &[u8], is_expiry: bool) {
         if self.tracked.is_used() {
-            self.tracked.note(key);
+            self.invalidate_key(key, is_expiry);
         }
         if let Some(limit) = &mut self.memory_limit {
             limit.note(self.selected_database, key);
         }
         if !self.blocked.is_empty() || !self.watchers.is_empty() {
-            self.touch_watched_or_blocked(key);
+            self.signal_ready(key);
+            self.touch_watchers(key, is_expiry);
         }
     }
 
@@ -379,30 +389,21 @@ impl Clients {
         }
     }
 
-    /// Like [`Clients::touch`], for the deletion of an expired key. This is no modification for a
-    /// client that started to watch the key after it had expired.
+    /// Like [`Clients::touch`], for the deletion of an expired key.
     pub(crate) fn touch_expired(&mut self, key: &[u8]) {
-        let is_spared = |link: &LinkId| {
-            let client = self.by_link.get(link);
-            client.is_some_and(|it| !it.touched && it.watched_expired.iter().any(|own| own == key))
-        };
-        let watchers = self.watchers.get(key).into_iter().flatten();
-        let spared: Vec<LinkId> = watchers.copied().filter(is_spared).collect();
-        self.touch(key);
-        for link in spared {
-            if let Some(client) = self.by_link.get_mut(&link) {
-                client.touched = false;
-                client.watched_expired.retain(|own| own != key);
-            }
-        }
+        self.signal_change(key, true);
     }
 
-    fn touch_watched_or_blocked(&mut self, key: &[u8]) {
-        self.signal_ready(key);
-        let Some(watchers) = self.watchers.get(key) else { return };
-        for link in watchers {
-            if let Some(client) = self.by_link.get_mut(link) {
-                client.touched = client.touched || client.watches(self.selected_database, key);
+    /// Aborts the transactions that watch a key. Its removal is not a modification for a client that
+    /// started to watch the key after it had expired.
+    pub(crate) fn touch_watchers(&mut self, key: &[u8], is_removal: bool) {
+        for link in self.watchers.get(key).into_iter().flatten() {
+            let Some(client) = self.by_link.get_mut(link) else { continue };
+            if client.watches(self.selected_database, key) {
+                match client.watched_expired.iter().position(|own| own == key) {
+                    Some(at) if is_removal => _ = client.watched_expired.swap_remove(at),
+                    _ => client.touched = true,
+                }
             }
         }
     }
@@ -441,6 +442,10 @@ impl Clients {
     /// Returns true if any client is blocked on a key.
     pub(crate) fn any_blocked_on_keys(&self) -> bool {
         !self.blocked.is_empty()
+    }
+
+    pub(crate) fn blocking_key_count(&self) -> usize {
+        self.blocked.len()
     }
 
     pub(crate) fn watched_keys(&self) -> Vec<Vec<u8>> {

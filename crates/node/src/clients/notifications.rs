@@ -4,13 +4,8 @@
 //! master. Unlike PUBLISH messages, notifications are never forwarded on the cluster bus.
 
 use crate::Node;
-use crate::effect::{Ctx, Effect, LinkId};
+use crate::effect::Ctx;
 use sim_store::commands::EventClass;
-use sim_store::resp3::{Frame, Reply};
-use sim_store::rules::Since;
-
-/// Since Redis 7.2, a client receives the notifications for its own command after the reply.
-const REPLY_PRECEDES_OWN_EVENTS: Since = Since::redis(7, 2);
 
 impl Node {
     /// Publishes a keyspace notification if its class is enabled.
@@ -69,23 +64,6 @@ impl Node {
             );
         }
         publish(EventClass::SUBKEYSPACE_EVENT, "subkeyspaceevent", &[event, b"|", key], &[&list]);
-    }
-
-    /// Moves the messages that `client` has been sent since effect number `start` behind the reply
-    /// to its command.
-    pub(crate) fn postpone_own_events(&self, ctx: &mut Ctx<'_>, client: LinkId, start: usize) {
-        if !REPLY_PRECEDES_OWN_EVENTS.is_in(self.config.version.release()) {
-            return;
-        }
-        let is_own_message = |effect: &mut Effect| match effect {
-            Effect::Frame(link, Frame { reply: Reply::Push(parts), .. }) if *link == client => {
-                matches!(parts.first(), Some(Reply::Bulk(kind)) if kind.ends_with(b"message"))
-            }
-            _ => false,
-        };
-        let effects = &mut ctx.out.effects;
-        let own: Vec<Effect> = effects.extract_if(start.., is_own_message).collect();
-        effects.extend(own);
     }
 }
 

@@ -1,8 +1,14 @@
 //! Sends replies and out-of-band messages to clients, each in its client's protocol.
 
+use crate::Node;
 use crate::clients::client::Clients;
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::resp3::{Frame, Reply};
+use sim_store::rules::Since;
+
+/// Since Redis 7.2, a subscriber receives the messages that its own command, transaction or script
+/// has published after the reply.
+const REPLY_PRECEDES_OWN_MESSAGES: Since = Since::redis(7, 2);
 
 impl Clients {
     /// Sends an out-of-band message.
@@ -14,5 +20,24 @@ impl Clients {
     pub(crate) fn send(&self, ctx: &mut Ctx<'_>, link: LinkId, reply: Reply, ends_command: bool) {
         let is_resp3 = self.get(link).is_some_and(|client| client.speaks_resp3);
         ctx.out.effects.push(Effect::Frame(link, Frame { reply, is_resp3, ends_command }));
+    }
+}
+
+impl Node {
+    /// Moves the messages that `client` has been sent since effect number `start` behind the reply
+    /// to its command.
+    pub(crate) fn postpone_own_messages(&self, ctx: &mut Ctx<'_>, client: LinkId, start: usize) {
+        if !REPLY_PRECEDES_OWN_MESSAGES.is_in(self.config.version.release()) {
+            return;
+        }
+        let is_own_message = |effect: &mut Effect| match effect {
+            Effect::Frame(link, Frame { reply: Reply::Push(parts), .. }) if *link == client => {
+                matches!(parts.first(), Some(Reply::Bulk(kind)) if kind.ends_with(b"message"))
+            }
+            _ => false,
+        };
+        let effects = &mut ctx.out.effects;
+        let own: Vec<Effect> = effects.extract_if(start.., is_own_message).collect();
+        effects.extend(own);
     }
 }

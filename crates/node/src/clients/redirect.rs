@@ -23,6 +23,8 @@ const CHECK_HAS_NO_EFFECTS: Since = Since::redis(7, 0);
 
 /// The releases that queue a command in a transaction even if its keys have left a migrating slot.
 const CHECKS_KEYS_ONLY_AT_EXEC: Since = Since::valkey(9, 0);
+/// The releases that drop the queue of an aborted transaction, so its EXEC is never redirected.
+const ABORT_PRECEDES_ROUTING: Since = Since::valkey(8, 0);
 /// The releases that route an EXEC like a shard channel command if its transaction contains one.
 const EXEC_KNOWS_CHANNELS: Since = Since::redis(7, 2);
 /// The releases that route SUNSUBSCRIBE like a read of keys, so that a replica redirects it.
@@ -109,6 +111,11 @@ pub(crate) fn check(
     let mut queue = Vec::new();
     let mut keys = KeySummary { readonly: flags.readonly, ..KeySummary::default() };
     if spec.name == "exec" {
+        if ABORT_PRECEDES_ROUTING.is_in(node.config.version.release())
+            && transaction::is_aborted(node, client)
+        {
+            return Ok(None);
+        }
         queue = transaction::queue(node, client);
         let selected = node.keys.selected();
         let collected = queue.iter().try_for_each(|(queued, args)| {
@@ -178,7 +185,7 @@ fn collect_keys<'a>(
         is_channel = !UNSUBSCRIBE_READS_KEYS.is_in(release);
     }
     keys.has_channels |= is_channel;
-    for at in spec.key_positions(args) {
+    for at in spec.key_positions_in(args, node.config.version.release()) {
         let key = Key::from(&args[at]);
         let slot = key.slot;
         match keys.target {

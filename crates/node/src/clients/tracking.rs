@@ -4,9 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Node;
 use crate::clients::client::{Client, Clients};
+use crate::clients::command::may_read_key;
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+
+/// The releases that omit the keys that a BCAST client's user cannot read.
+const BCAST_CHECKS_ACL: Since = Since::redis_only(8, 10);
 
 /// The OPTIN/OPTOUT mode, which selects the reads to track.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -36,6 +41,13 @@ pub(crate) struct ClientTracking {
     pub(crate) caching: bool,
 }
 
+impl ClientTracking {
+    /// Returns true if the client on `link` should be notified of a change made by `writer`.
+    fn wants(&self, link: LinkId, writer: Option<LinkId>) -> bool {
+        !(self.no_loop && writer == Some(link))
+    }
+}
+
 /// The invalidation table, and the changes that have not been sent to clients yet.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TrackedKeys {
@@ -44,28 +56,56 @@ pub(crate) struct TrackedKeys {
     readers: BTreeMap<Vec<u8>, BTreeSet<LinkId>>,
     /// The client whose command is currently executing.
     pub(crate) writer: Option<LinkId>,
+    /// The invalidations to send after the current command.
+    pending: Vec<(LinkId, Reply)>,
+    /// The modified keys and their writers. BCAST clients get them once per event loop iteration.
     changed: Vec<(Vec<u8>, Option<LinkId>)>,
-    /// True if the database was flushed since invalidations were last sent.
-    is_flushed: bool,
 }
 
 impl TrackedKeys {
     pub(crate) fn is_used(&self) -> bool {
-        self.clients > 0
+        self.clients > 0 || !self.readers.is_empty()
     }
 
-    /// Queues an invalidation for a modified key.
-    pub(crate) fn note(&mut self, key: &[u8]) {
-        self.changed.push((key.to_vec(), self.writer));
-    }
-
-    /// Queues an invalidation of all keys after a flush.
-    pub(crate) fn note_flush(&mut self) {
-        self.is_flushed = self.is_used();
+    /// Returns the number of readers of each tracked key.
+    pub(crate) fn reader_counts(&self) -> impl Iterator<Item = usize> {
+        self.readers.values().map(BTreeSet::len)
     }
 }
 
 impl Clients {
+    /// Queues the invalidations for a modified key. Its readers are removed at once, so that a later
+    /// read in the same command, transaction or script is tracked again.
+    pub(crate) fn invalidate_key(&mut self, key: &[u8], is_expiry: bool) {
+        let writer = self.tracked.writer;
+        for link in self.tracked.readers.remove(key).unwrap_or_default() {
+            let tracking = self.get(link).and_then(|client| client.tracking.as_ref());
+            if tracking.is_some_and(|it| it.prefixes.is_none() && it.wants(link, writer)) {
+                self.tracked.pending.push((link, Reply::Array(vec![Reply::bulk(key)])));
+            }
+        }
+        if self.tracked.clients > 0 {
+            self.tracked.changed.push((key.to_vec(), writer.filter(|_| !is_expiry)));
+        }
+    }
+
+    /// Queues an invalidation of all keys after a flush.
+    pub(crate) fn invalidate_all(&mut self) {
+        self.tracked.readers.clear();
+        let messages: Vec<_> = self.tracking().map(|(link, _)| (link, Reply::Nil)).collect();
+        self.tracked.pending.extend(messages);
+    }
+
+    /// Returns the number of distinct BCAST prefixes.
+    pub(crate) fn tracked_prefixes(&self) -> usize {
+        let prefixes = self.tracking().flat_map(|(_, it)| it.prefixes.iter().flatten());
+        prefixes.collect::<BTreeSet<_>>().len()
+    }
+
+    fn tracking(&self) -> impl Iterator<Item = (LinkId, &ClientTracking)> {
+        self.iter().filter_map(|(link, client)| Some((link, client.tracking.as_ref()?)))
+    }
+
     /// Remembers the keys that a tracking client has read.
     pub(crate) fn note_reads<'k>(&mut self, link: LinkId, keys: impl Iterator<Item = &'k Vec<u8>>) {
         let Some(tracking) = self.get(link).and_then(|client| client.tracking.as_ref()) else {
@@ -90,65 +130,47 @@ impl Clients {
 }
 
 impl Node {
-    /// Sends all queued invalidation messages.
-    pub(crate) fn invalidate(&mut self, ctx: &mut Ctx<'_>) {
-        if std::mem::take(&mut self.clients.tracked.is_flushed) {
-            self.clients.tracked.readers.clear();
-            self.clients.tracked.changed.clear();
-            for link in self.tracking_clients() {
-                self.send_invalidation(ctx, link, Reply::Nil);
-            }
-        }
-        if self.clients.tracked.changed.is_empty() {
-            return;
-        }
-        let changed = std::mem::take(&mut self.clients.tracked.changed);
-        for (key, writer) in &changed {
-            for link in self.clients.tracked.readers.remove(key).unwrap_or_default() {
-                if self.wants_invalidation(link, *writer) {
-                    self.send_invalidation(ctx, link, Reply::Array(vec![Reply::bulk(key)]));
-                }
-            }
-        }
-        for link in self.tracking_clients() {
-            self.send_bcast_invalidations(ctx, link, &changed);
-        }
-    }
-
-    fn tracking_clients(&self) -> Vec<LinkId> {
-        let tracks = |(_, client): &(LinkId, &Client)| client.tracking.is_some();
-        self.clients.iter().filter(tracks).map(|(link, _)| link).collect()
-    }
-
-    /// Returns true if the client should be notified of a change made by `writer`.
-    fn wants_invalidation(&self, link: LinkId, writer: Option<LinkId>) -> bool {
-        let tracking = self.clients.get(link).and_then(|client| client.tracking.as_ref());
-        tracking.is_some_and(|tracking| !(tracking.no_loop && writer == Some(link)))
-    }
-
-    /// Sends one invalidation message per prefix to a BCAST client. Each message lists the changed
-    /// keys that match the prefix.
-    fn send_bcast_invalidations(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        link: LinkId,
-        changed: &[(Vec<u8>, Option<LinkId>)],
-    ) {
-        let tracking = self.clients.get(link).and_then(|client| client.tracking.as_ref());
-        let Some(prefixes) = tracking.and_then(|tracking| tracking.prefixes.clone()) else {
-            return;
-        };
-        for prefix in prefixes {
-            let fits = |(key, writer): &&(Vec<u8>, Option<LinkId>)| {
-                key.starts_with(&prefix) && self.wants_invalidation(link, *writer)
-            };
-            let keys: BTreeSet<&Vec<u8>> =
-                changed.iter().filter(fits).map(|(key, _)| key).collect();
-            if !keys.is_empty() {
-                let keys = Reply::Array(keys.into_iter().map(Reply::bulk).collect());
+    /// Sends the queued invalidation messages.
+    #[inline]
+    pub(crate) fn send_invalidations(&mut self, ctx: &mut Ctx<'_>) {
+        if !self.clients.tracked.pending.is_empty() {
+            for (link, keys) in std::mem::take(&mut self.clients.tracked.pending) {
                 self.send_invalidation(ctx, link, keys);
             }
         }
+    }
+
+    /// Like [`Node::send_invalidations`], but includes the messages for BCAST clients.
+    #[inline]
+    pub(crate) fn broadcast_invalidations(&mut self, ctx: &mut Ctx<'_>) {
+        if !self.clients.tracked.changed.is_empty() {
+            self.queue_broadcasts();
+        }
+        self.send_invalidations(ctx);
+    }
+
+    /// Queues one message per prefix of each BCAST client, with the changed keys that match it.
+    fn queue_broadcasts(&mut self) {
+        let changed = std::mem::take(&mut self.clients.tracked.changed);
+        let checks_acl = BCAST_CHECKS_ACL.is_in(self.config.version.release());
+        let mut messages = Vec::new();
+        for (link, tracking) in self.clients.tracking() {
+            for prefix in tracking.prefixes.iter().flatten() {
+                let keys: BTreeSet<&Vec<u8>> = changed
+                    .iter()
+                    .filter(|(key, writer)| {
+                        key.starts_with(prefix) && tracking.wants(link, *writer)
+                    })
+                    .map(|(key, _)| key)
+                    .filter(|key| !checks_acl || may_read_key(self, link, key))
+                    .collect();
+                if !keys.is_empty() {
+                    messages
+                        .push((link, Reply::Array(keys.into_iter().map(Reply::bulk).collect())));
+                }
+            }
+        }
+        self.clients.tracked.pending.extend(messages);
     }
 
     /// Sends an invalidation message to a client or to its redirect target.

@@ -288,7 +288,7 @@ impl Node {
 
     fn signal_flush(&mut self) {
         self.signal_group_readers(|_, _, _| true);
-        self.clients.tracked.note_flush();
+        self.clients.invalidate_all();
         self.clients.memory_limit = None;
     }
 
@@ -300,7 +300,7 @@ impl Node {
     pub(crate) fn touch_watched_keys_of_selected(&mut self) {
         for key in self.clients.watched_keys() {
             if self.keys.get(&key).is_some() {
-                self.clients.touch(&key);
+                self.clients.touch_watchers(&key, true);
             }
         }
     }

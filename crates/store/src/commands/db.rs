@@ -83,6 +83,10 @@ pub trait DbHost {
     fn is_from_master(&self) -> bool;
     /// Returns true if a command may only access keys in one slot.
     fn is_sharded(&self) -> bool;
+    /// Returns true if the client's ACL user may read keys that the command does not name.
+    fn may_read_all_keys(&self) -> bool;
+    /// Returns true if `maxmemory-policy` is an LFU policy.
+    fn has_lfu_policy(&self) -> bool;
     /// Returns true if the command may block. Blocking is not allowed in transactions or scripts.
     fn may_block(&self) -> bool;
 

@@ -148,9 +148,9 @@ impl From<CommandError> for Reply {
     }
 }
 
-/// Converts an argument to text for messages.
+/// Converts an argument to text for messages. Like a C string, it ends at the first zero byte.
 pub fn text(argument: &[u8]) -> Cow<'_, str> {
-    String::from_utf8_lossy(argument)
+    String::from_utf8_lossy(argument.split(|&byte| byte == 0).next().unwrap_or_default())
 }
 
 /// Returns true if an argument is `keyword`, ignoring case. Redis compares keywords as C strings,
@@ -164,7 +164,7 @@ pub fn is_keyword(argument: &[u8], keyword: &str) -> bool {
 
 /// Converts an argument to a lowercase keyword for matching. See [`is_keyword`].
 pub fn keyword(argument: &[u8]) -> String {
-    text(argument.split(|&byte| byte == 0).next().unwrap_or_default()).to_ascii_lowercase()
+    text(argument).to_ascii_lowercase()
 }
 
 /// Parses a database index.

@@ -286,12 +286,13 @@ pub fn object(db: &mut Db<'_>) -> CommandResult {
     let Some(entry) = db.keys().get(key).filter(|_| !expired) else { return Ok(Reply::Nil) };
     match text(db.arg(1)).to_ascii_lowercase().as_str() {
         "encoding" => Ok(Reply::bulk(entry.encoding_in(release))),
+        "freq" if db.server.has_lfu_policy() => Err(CommandError::not_modelled("object freq")),
         "freq" => Err(CommandError::fixed(
             "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please \
              note that when switching between policies at runtime LRU and LFU data will take \
              some time to adjust.",
         )),
-        "idletime" => Ok(Reply::Int(0)),
+        "idletime" => Err(CommandError::not_modelled("object idletime")),
         _ => Ok(Reply::Int(references(entry))),
     }
 }

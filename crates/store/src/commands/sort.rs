@@ -11,6 +11,7 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 use crate::slot::Slot;
 
+const PATTERNS_NEED_ALL_KEYS: Since = Since::redis(7, 0);
 const ALLOWS_SAME_SLOT_PATTERNS: Since = Since::redis(7, 4).and_valkey(7, 2);
 
 #[derive(Debug, Default)]
@@ -56,11 +57,13 @@ impl<'a> SortOptions<'a> {
                 let pattern = db.arg(at + 1);
                 if pattern.contains(&b'*') {
                     check_slot(db, "BY", pattern)?;
+                    check_permission(db, "BY")?;
                 }
                 options.by = Some(pattern);
                 at += 1;
             } else if db.is(at, "get") && left >= 1 {
                 check_slot(db, "GET", db.arg(at + 1))?;
+                check_permission(db, "GET")?;
                 options.get.push(db.arg(at + 1));
                 at += 1;
             } else {
@@ -83,6 +86,16 @@ impl<'a> SortOptions<'a> {
         let count = usize::try_from(count).unwrap_or(usize::MAX);
         start..start.saturating_add(count).min(len)
     }
+}
+
+/// Rejects BY and GET patterns for a user that cannot read every key.
+fn check_permission(db: &Db<'_>, option: &str) -> Result<(), CommandError> {
+    if PATTERNS_NEED_ALL_KEYS.is_in(db.release) && !db.server.may_read_all_keys() {
+        return Err(CommandError::err(format_args!(
+            "{option} option of SORT denied due to insufficient ACL permissions."
+        )));
+    }
+    Ok(())
 }
 
 /// Rejects BY and GET patterns in cluster mode. Later releases allow patterns that always hash to

@@ -6,10 +6,11 @@ mod permissions;
 mod user;
 
 pub(super) use admin::acl;
+pub(crate) use log::DenialReason;
 
 use std::collections::BTreeMap;
 
-use log::{AclLog, DenialReason};
+use log::{AclLog, DeniedRequest};
 use permissions::Forbidden;
 use user::AclUser;
 
@@ -72,6 +73,11 @@ impl AclUsers {
         self.users.get(DEFAULT).is_some_and(|first| first.is_on && first.needs_no_password)
     }
 
+    /// Returns the number of denied requests since startup.
+    pub(crate) fn denials(&self, reason: DenialReason) -> usize {
+        self.log.totals[reason as usize]
+    }
+
     pub(super) fn has(&self, name: &[u8]) -> bool {
         self.users.contains_key(name)
     }
@@ -105,8 +111,36 @@ pub(super) fn check(
     }
     let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
     let error = describe(&denial, &name, spec, args, node.config.version.release());
-    log_denial(node, client, &name, &denial, spec, args, ctx);
+    let is_queued = node.clients.get(client).is_some_and(|it| it.transaction.is_some());
+    let context = if is_queued { "multi" } else { "toplevel" };
+    log_denial(node, client, denied_request(node, context, &name, &denial, spec, args), ctx);
     Err(CommandError::coded(format_args!("NOPERM {error}")))
+}
+
+/// Returns a client's user and its name, or `None` if no permission checks are needed.
+fn restricted_user(node: &Node, client: LinkId) -> Option<(&[u8], &AclUser)> {
+    let acl = Some(&node.clients.acl).filter(|acl| !acl.is_unrestricted)?;
+    let name = node.clients.get(client)?.user.as_deref().unwrap_or(DEFAULT);
+    Some((name, acl.users.get(name)?))
+}
+
+pub(crate) fn may_read_key(node: &Node, client: LinkId, key: &[u8]) -> bool {
+    restricted_user(node, client)
+        .is_none_or(|(_, user)| user.permissions().any(|it| it.allows_key(key, true, false)))
+}
+
+/// Returns true if one selector allows both the current command and reading any key.
+pub(super) fn may_read_all_keys(call: &CommandCall<'_, '_>) -> bool {
+    restricted_user(call.node, call.client).is_none_or(|(_, user)| {
+        user.permissions()
+            .any(|it| it.reads_all_keys() && it.check(call.spec, call.args, call.release()).is_ok())
+    })
+}
+
+/// Returns true if the client may run a command. A denial is not logged.
+#[cfg(feature = "scripts")]
+pub(super) fn allows(node: &Node, client: LinkId, spec: &Spec, args: &[Vec<u8>]) -> bool {
+    denial(node, client, spec, args).is_none()
 }
 
 /// Returns the client's user and the permission that it lacks for a command, if any.
@@ -116,9 +150,8 @@ fn denial(
     spec: &Spec,
     args: &[Vec<u8>],
 ) -> Option<(Vec<u8>, Forbidden)> {
-    let acl = Some(&node.clients.acl).filter(|acl| !acl.is_unrestricted)?;
-    let name = node.clients.get(client)?.user.as_deref().unwrap_or(DEFAULT);
-    let denial = acl.users.get(name)?.check(spec, args, node.config.version.release()).err()?;
+    let (name, user) = restricted_user(node, client)?;
+    let denial = user.check(spec, args, node.config.version.release()).err()?;
     Some((name.to_vec(), denial))
 }
 
@@ -131,7 +164,7 @@ pub(super) fn check_in_exec(
     ctx: &Ctx<'_>,
 ) -> Result<(), CommandError> {
     let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
-    log_denial(node, client, &name, &denial, spec, args, ctx);
+    log_denial(node, client, denied_request(node, "multi", &name, &denial, spec, args), ctx);
     let action = match denial {
         Forbidden::Command => "execute the command or subcommand",
         Forbidden::Key(_) => "touch the specified keys",
@@ -146,13 +179,15 @@ pub(super) fn check_in_exec(
 /// Checks ACL permissions for a command called from a script.
 #[cfg(feature = "scripts")]
 pub(super) fn check_in_script(
-    node: &Node,
+    node: &mut Node,
     client: LinkId,
     spec: &Spec,
     args: &[Vec<u8>],
+    ctx: &Ctx<'_>,
 ) -> Result<(), String> {
     let Some((name, denial)) = denial(node, client, spec, args) else { return Ok(()) };
     let release = node.config.version.release();
+    log_denial(node, client, denied_request(node, "lua", &name, &denial, spec, args), ctx);
     Err(match denial {
         _ if DETAILED_DENIALS.is_in(release) => {
             format!("ACL failure in script: {}", describe(&denial, &name, spec, args, release))
@@ -202,23 +237,26 @@ fn describe(
     }
 }
 
-fn log_denial(
-    node: &mut Node,
-    client: LinkId,
+fn denied_request(
+    node: &Node,
+    context: &'static str,
     user: &[u8],
     denial: &Forbidden,
     spec: &Spec,
     args: &[Vec<u8>],
-    ctx: &Ctx<'_>,
-) {
+) -> DeniedRequest {
     let name = || spec.full_name(args, node.config.version.release()).as_bytes().to_vec();
     let (reason, object) = match denial {
         Forbidden::Command => (DenialReason::Command, name()),
         Forbidden::Key(key) => (DenialReason::Key, key.clone()),
         Forbidden::Channel(channel) => (DenialReason::Channel, channel.clone()),
     };
+    DeniedRequest { reason, context, object, user: user.to_vec() }
+}
+
+fn log_denial(node: &mut Node, client: LinkId, request: DeniedRequest, ctx: &Ctx<'_>) {
     let line = super::client_list::line_of(node, client, ctx.now.secs());
-    node.clients.acl.log.record(reason, &object, user, line, ctx.now.millis());
+    node.clients.acl.log.record(request, line, ctx.now.millis());
 }
 
 /// Authenticates a client, recording a failed attempt in the ACL log.
@@ -228,10 +266,13 @@ pub(super) fn log_in(
     password: &[u8],
 ) -> Result<(), CommandError> {
     if !call.node.clients.acl.authenticate(user, password) {
-        let line = super::client_list::line_of(call.node, call.client, call.ctx.now.secs());
-        let object = text(call.arg(0)).to_uppercase();
-        let log = &mut call.node.clients.acl.log;
-        log.record(DenialReason::Auth, object.as_bytes(), user, line, call.ctx.now.millis());
+        let request = DeniedRequest {
+            reason: DenialReason::Auth,
+            context: if call.in_exec { "multi" } else { "toplevel" },
+            object: call.arg(0).to_ascii_uppercase(),
+            user: user.to_vec(),
+        };
+        log_denial(call.node, call.client, request, call.ctx);
         return Err(CommandError::BAD_PASSWORD);
     }
     state(call.node, call.client, call.ctx).user = Some(user.to_vec());

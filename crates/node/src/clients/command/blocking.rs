@@ -7,13 +7,14 @@
 use crate::Node;
 use crate::clients::client::{Block, Client};
 use crate::clients::command::wait::end_wait;
-use crate::clients::command::{CommandCall, Spec, lookup, propagate};
+use crate::clients::command::{
+    CommandCall, CommandError, CommandFlags, Spec, acl, lookup, propagate, tracking,
+};
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
 use sim_store::commands::blocking::StreamReadRequest;
 use sim_store::commands::{list_pop, sorted_set, stream};
-use sim_store::keys::keyspace::Keyspace;
-use sim_store::resp::args;
+use sim_store::keys::keyspace::{Keyspace, Value};
 use sim_store::resp3::Reply;
 
 /// The minimum number of clients visited per cron tick.
@@ -34,7 +35,10 @@ fn serve_all(node: &mut Node, ctx: &mut Ctx<'_>) {
                 // Keys are ready by name, so this is a no-op for a client in another database.
                 let database = node.clients.get(client).map_or(0, |state| state.database);
                 let selected = node.select_database(database);
+                let outer = node.clients.tracked.writer.replace(client);
                 serve_one(node, client, &key, ctx);
+                node.clients.tracked.writer = outer;
+                node.send_invalidations(ctx);
                 node.select_database(selected);
             }
         }
@@ -77,23 +81,34 @@ impl Node {
     }
 }
 
-/// Returns the redirect for a blocked XREADGROUP that is executed again, for example after its
-/// stream was migrated.
-fn redirect_reader(
+/// Repeats the checks of a blocked command whose key is ready. The user may have lost a permission,
+/// or the key may have been migrated.
+fn check_again(
     node: &mut Node,
     client: LinkId,
     spec: &'static Spec,
-    request: &StreamReadRequest,
     ctx: &mut Ctx<'_>,
-) -> Option<Reply> {
-    let retries = stream::RETRIES_WHOLE_COMMAND.is_in(node.config.version.release());
-    let reader = request.group.as_deref().filter(|_| retries)?;
-    let mut words =
-        args([&b"XREADGROUP"[..], b"GROUP", &reader.group, &reader.consumer, b"STREAMS"]);
-    words.extend(request.keys.iter().cloned().chain(request.keys.iter().map(|_| b">".to_vec())));
-    let flags = node.clients.get(client)?.flags();
-    let redirect = redirect::check(node, client, flags, spec, &words, ctx).err()?;
-    Some(Reply::Error(redirect.text(node, ctx)))
+) -> Result<(), CommandError> {
+    let Some(state) = node.clients.get(client) else { return Ok(()) };
+    let (flags, Some(args)) = (state.flags(), state.blocked_command.clone()) else { return Ok(()) };
+    acl::check(node, client, spec, &args, ctx)?;
+    redirect::check(node, client, flags, spec, &args, ctx)
+        .map_err(|redirect| CommandError::coded(redirect.text(node, ctx)))?;
+    if spec.flags.any(CommandFlags::READONLY) {
+        tracking::note_reads(node, client, spec, &args);
+    }
+    Ok(())
+}
+
+/// Returns true if a key with this value, or its absence, wakes a blocked client.
+fn wakes(block: &Block, value: Option<&Value>) -> bool {
+    matches!(
+        (block, value),
+        (Block::List(_), Some(Value::List(_)))
+            | (Block::SortedSet(_), Some(Value::SortedSet(_)))
+            | (Block::Stream(_), Some(Value::Stream(_)))
+            | (Block::Stream(StreamReadRequest { group: Some(_), .. }), _)
+    )
 }
 
 /// Resumes the command of a blocked client, if `key` now has data for it.
@@ -101,11 +116,11 @@ fn serve_one(node: &mut Node, client: LinkId, key: &[u8], ctx: &mut Ctx<'_>) {
     let Some(state) = node.clients.get(client) else { return };
     let spec = lookup::find(state.registration.last_command.as_bytes());
     let (Some(block), Some(spec)) = (state.block.clone(), spec) else { return };
-    if let Block::Stream(request) = &block
-        && node.keys.get(key).is_none()
-        && let Some(redirect) = redirect_reader(node, client, spec, request, ctx)
+    if stream::RETRIES_WHOLE_COMMAND.is_in(node.config.version.release())
+        && wakes(&block, node.keys.get(key).map(|entry| &entry.value))
+        && let Err(error) = check_again(node, client, spec, ctx)
     {
-        return end_wait(node, client, redirect, ctx);
+        return end_wait(node, client, error.into(), ctx);
     }
     let mut call = CommandCall {
         node,

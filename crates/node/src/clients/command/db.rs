@@ -137,6 +137,14 @@ impl DbHost for CommandCall<'_, '_> {
         self.node.in_cluster_mode()
     }
 
+    fn may_read_all_keys(&self) -> bool {
+        super::acl::may_read_all_keys(self)
+    }
+
+    fn has_lfu_policy(&self) -> bool {
+        self.node.config.get("maxmemory-policy").is_some_and(|policy| policy.ends_with("-lfu"))
+    }
+
     fn may_block(&self) -> bool {
         !self.in_exec
     }

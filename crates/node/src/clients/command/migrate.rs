@@ -20,6 +20,8 @@ use sim_store::time::{Millis, Span};
 
 /// Earlier releases ignore a timeout of the connect, and fail at the first write.
 const REPORTS_CONNECT_TIMEOUT: Since = Since::redis(7, 4).and_valkey(8, 0);
+/// Other releases overwrite an expired key in RESTORE REPLACE without reporting its expiry.
+const REPLACE_EXPIRES_OLD_KEY: Since = Since::redis_only(8, 2);
 
 pub(super) fn dump(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let key = call.arg(1);
@@ -81,6 +83,9 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
         RestoreError::Value => CommandError::fixed("ERR Bad data format"),
     })?;
+    if REPLACE_EXPIRES_OLD_KEY.is_in(call.release()) {
+        call.node.expire_if_needed(call.ctx, key);
+    }
     let base = if options.absolute { Millis(0) } else { call.now() };
     let deadline = (ttl != 0).then(|| base + Millis(ttl));
     if deadline.is_some_and(|deadline| call.db().has_passed(deadline)) {

@@ -48,7 +48,7 @@ mod unknown;
 mod wait;
 mod wait_aof;
 
-pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER};
+pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER, DenialReason, may_read_key};
 pub(crate) use blocking::redirect_clients as redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
@@ -73,7 +73,7 @@ use crate::clients::command::spec::Action;
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
 use crate::clients::redirect;
 use crate::effect::{Ctx, LinkId};
-use sim_store::commands::{EventClass, error};
+use sim_store::commands::error;
 use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
@@ -90,6 +90,9 @@ const SUBSCRIBE_PREFIXES: ByRelease<&str> = ByRelease("P", &[(Since::redis(7, 0)
 pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
 
 const READONLY: &str = "READONLY You can't write against a read only replica.";
+const MASTER_DOWN: CommandError = CommandError::fixed(
+    "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+);
 
 /// Executes a client command, or queues it if the client is blocked. The reply is emitted as an
 /// effect.
@@ -124,8 +127,9 @@ fn process(node: &mut Node, client: LinkId, args: &Arc<Args>, ctx: &mut Ctx<'_>)
     node.select_database(0);
     let asking = args[0].eq_ignore_ascii_case(b"asking");
     outcome::conclude(node, client, outcome, asking, ctx);
-    if node.config.keyspace_events != EventClass::default() {
-        node.postpone_own_events(ctx, client, start);
+    node.send_invalidations(ctx);
+    if ctx.out.effects.len() > start + 1 {
+        node.postpone_own_messages(ctx, client, start);
     }
     blocking::serve(node, ctx);
 }
@@ -184,6 +188,9 @@ fn dispatch(
     } else {
         call(node, client, spec, args, slot, false, ctx)
     };
+    if matches!(outcome, CommandOutcome::Blocked(_)) {
+        state(node, client, ctx).blocked_command = Some(Arc::clone(args));
+    }
     match slot {
         Some(_) if matches!(outcome, CommandOutcome::Blocked(_)) => node.note_waiting(client, args),
         Some(slot) => node.count_slot_input(spec, args, slot),
@@ -238,14 +245,7 @@ fn check(
     if let Some(error) = script::refusal(node, spec, args) {
         return Err(reject(node, client, Some(spec), error));
     }
-    // With `replicas-know-open-slots`, SETSLOT is replicated, so a write pause blocks it (§8.5.3).
-    let is_replicated = || {
-        node.config.version.has(Rule::ReplicasKnowOpenSlots)
-            && spec.subcommand(args, release) == Some("cluster|setslot")
-    };
-    if node.is_paused_for(client, traits)
-        || node.is_paused_for(client, CommandFlags::MAY_REPLICATE) && is_replicated()
-    {
+    if node.clients.effective_pause().is_some() && wait::is_paused(node, client, spec, args) {
         return Err(CommandOutcome::Blocked(Block::Paused(Arc::clone(args))));
     }
     Ok(slot)
@@ -277,20 +277,25 @@ fn check_role(
             spec.full_name(args, config.version.release())
         )));
     }
-    let link_is_down = is_replica && !node.replication.upstream.is_connected();
-    if link_is_down
-        && !config.replica_serve_stale_data
+    if node.refuses_stale_reads()
         && !transaction::all_have(node, client, spec, args, CommandFlags::STALE)
     {
-        return Err(CommandError::fixed(
-            "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
-        ));
+        return Err(MASTER_DOWN);
     }
     if node.is_loading() && !transaction::all_have(node, client, spec, args, CommandFlags::LOADING)
     {
         return Err(CommandError::fixed(LOADING));
     }
     Ok(())
+}
+
+impl Node {
+    /// Returns true if this node is a disconnected replica with `replica-serve-stale-data no`.
+    fn refuses_stale_reads(&self) -> bool {
+        !self.config.replica_serve_stale_data
+            && self.replication.master.is_some()
+            && !self.replication.upstream.is_connected()
+    }
 }
 
 /// Executes a command, then handles propagation, statistics, MONITOR and the slow log.
@@ -339,7 +344,7 @@ fn call(
     let instead = call.rewritten;
     node.clients.tracked.writer = outer;
     if node.clients.tracked.is_used() && spec.flags.any(CommandFlags::READONLY) {
-        node.clients.note_reads(client, spec.key_positions(args).map(|at| &args[at]));
+        tracking::note_reads(node, client, spec, args);
     }
     if script::is_script_command(spec) {
         node.select_database(database);
@@ -417,9 +422,7 @@ pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
             node.before_sleep(ctx);
         }
     }
-    if node.clients.tracked.is_used() {
-        node.invalidate(ctx);
-    }
+    node.broadcast_invalidations(ctx);
     if node.replication.acks_wanted {
         node.ask_for_acks(ctx);
     }

@@ -7,6 +7,10 @@ use crate::clients::command::migrate::PendingMigrate;
 use crate::effect::{Ctx, Effect, LinkId};
 use sim_store::commands::blocking::BlockingOutcome;
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+
+/// Since Redis 7.0, CLIENT REPLY does not suppress the confirmations of subscriptions.
+const PUSHES_IGNORE_REPLY_MODE: Since = Since::redis(7, 0);
 
 /// The result of executing a command.
 pub(crate) enum CommandOutcome {
@@ -48,22 +52,25 @@ pub(super) fn conclude(
     asking: bool,
     ctx: &mut Ctx<'_>,
 ) {
+    let stays_open = node.clients.get(client).is_none_or(|state| !state.closes_after_reply);
     match outcome {
-        CommandOutcome::Reply(reply) => {
+        CommandOutcome::Reply(reply) if stays_open => {
             let wanted = finish(node, client, asking);
             send_reply(node, client, reply, wanted, true, ctx);
         }
         CommandOutcome::Replies(replies) => {
             let wanted = finish(node, client, asking);
+            let forces_pushes = PUSHES_IGNORE_REPLY_MODE.is_in(node.config.version.release());
             // A reply may be accompanied by push messages. If there is no regular reply, the last
             // push message completes the command.
             let reply = replies.iter().position(|reply| !matches!(reply, Reply::Push(_)));
             let last = reply.or(replies.len().checked_sub(1));
             for (at, reply) in replies.into_iter().enumerate() {
+                let wanted = wanted || forces_pushes && matches!(reply, Reply::Push(_));
                 send_reply(node, client, reply, wanted, Some(at) == last, ctx);
             }
         }
-        CommandOutcome::ReplyAndClose(reply) => {
+        CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
             let wanted = finish(node, client, asking);
             send_reply(node, client, reply, wanted, true, ctx);
             node.clients.remove(client);

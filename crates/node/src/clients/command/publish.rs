@@ -3,14 +3,8 @@
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandOutcome, ControlResult, Spec, state};
 use crate::clients::pubsub::{self, Subscribers};
-use crate::effect::Effect;
 use sim_store::resp3::Reply;
-use sim_store::rules::Since;
 use sim_store::text::glob;
-
-/// Since Redis 7.2, a client that publishes to a channel it subscribes to receives the PUBLISH
-/// reply before the message.
-const REPLY_PRECEDES_OWN_MESSAGE: Since = Since::redis(7, 2);
 
 /// Returns true if a RESP2 client may run this command in subscriber mode.
 pub(super) fn is_allowed_in_subscriber_mode(spec: &Spec) -> bool {
@@ -103,37 +97,15 @@ pub(super) fn punsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements PUBLISH. The message is broadcast on the cluster bus or, in standalone mode, sent to
 /// the replicas. The reply only counts local subscribers (§4.7).
-pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> ControlResult {
+pub(super) fn publish(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (channel, message) = (call.arg(1), call.arg(2));
-    let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
         call.node.with_bus(call.ctx, |bus, ctx| bus.broadcast_publish(ctx, channel, message));
     } else {
         call.node.propagate_to_replicas(call.ctx, call.args.to_vec());
     }
-    Ok(published(call, receivers, before))
-}
-
-/// Builds the reply to PUBLISH. Since Redis 7.2, a publisher that subscribes to the channel gets
-/// the message after this reply. `before` is the length of the effect list before the message was
-/// delivered.
-pub(super) fn published(
-    call: &mut CommandCall<'_, '_>,
-    receivers: usize,
-    before: usize,
-) -> CommandOutcome {
-    let mut replies = vec![Reply::Int(receivers as i64)];
-    if REPLY_PRECEDES_OWN_MESSAGE.is_in(call.release()) && !call.in_exec {
-        let (effects, me) = (&mut call.ctx.out.effects, call.client);
-        let own = effects
-            .extract_if(before.., |effect| matches!(effect, Effect::Frame(link, _) if *link == me));
-        replies.extend(own.filter_map(|effect| match effect {
-            Effect::Frame(_, message) => Some(message.reply),
-            _ => None,
-        }));
-    }
-    CommandOutcome::Replies(replies)
+    Ok(Reply::Int(receivers as i64))
 }
 
 /// Implements PUBSUB CHANNELS, NUMSUB, NUMPAT and, since Redis 7.0, SHARDCHANNELS and SHARDNUMSUB.

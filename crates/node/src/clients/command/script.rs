@@ -173,6 +173,11 @@ fn run_eval(
     } else if let Some(digest) = call.node.clients.scripts.untrack(&digest) {
         call.node.clients.scripts.evictable.push_back(digest);
     }
+    if flags.are_declared && !flags.no_writes && call.spec.name.ends_with("_ro") {
+        return Err(CommandError::err(
+            "Can not execute a script with write flag using *_ro command.",
+        ));
+    }
     flags.no_writes |= call.spec.name.ends_with("_ro");
     run(call, &ScriptRequest { text, digest, is_function: false, flags, keys })
 }
@@ -189,7 +194,12 @@ pub(super) fn declares_allocations(node: &Node, spec: &Spec, args: &[Vec<u8>]) -
     declared_flags(node, spec, args).is_some_and(|flags| !flags.no_writes && !flags.allows_oom)
 }
 
-fn declared_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> Option<shebang::ScriptFlags> {
+/// Returns the flags of the script or function that a command runs, if it declares any.
+pub(super) fn declared_flags(
+    node: &Node,
+    spec: &Spec,
+    args: &[Vec<u8>],
+) -> Option<shebang::ScriptFlags> {
     let argument = args.get(1)?;
     let of_text = |text: &[u8]| shebang::read(text, node.config.version.release()).ok();
     let name = || String::from_utf8_lossy(argument);

@@ -141,7 +141,12 @@ pub(super) fn keys_of(release: Release, command: &[Vec<u8>]) -> CommandResult {
     if positions.len() == 0 && !recorded().is_some_and(|it| it.has_flag("no_mandatory_keys")) {
         return Err(CommandError::fixed("ERR Invalid arguments specified for command"));
     }
-    Ok(Reply::Array(positions.map(|at| Reply::bulk(&command[at])).collect()))
+    let mut positions: Vec<usize> = positions.collect();
+    // Key specs list the destination of ZUNIONSTORE first, whereas Redis 6.2 lists it last.
+    if recorded().is_some() {
+        positions.sort_unstable();
+    }
+    Ok(Reply::Array(positions.into_iter().map(|at| Reply::bulk(&command[at])).collect()))
 }
 
 pub(super) fn save(call: &mut CommandCall<'_, '_>) -> CommandResult {

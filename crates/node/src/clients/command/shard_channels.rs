@@ -2,7 +2,8 @@
 //! to slots like keys do.
 
 use crate::Node;
-use crate::clients::command::publish::{confirmed, published};
+use crate::clients::command::error::CommandResult;
+use crate::clients::command::publish::confirmed;
 use crate::clients::command::{
     CommandCall, CommandError, CommandOutcome, ControlResult, Spec, state,
 };
@@ -51,16 +52,15 @@ pub(super) fn sunsubscribe(call: &mut CommandCall<'_, '_>) -> ControlResult {
 
 /// Implements SPUBLISH. The message is sent to the other nodes in the shard or, in standalone mode,
 /// to the replicas. The reply only counts local subscribers.
-pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> ControlResult {
+pub(super) fn spublish(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let (channel, message) = (call.arg(1), call.arg(2));
-    let before = call.ctx.out.effects.len();
     let receivers = call.node.deliver_in_shard(call.ctx, channel, message);
     if call.node.in_cluster_mode() {
         call.node.with_bus(call.ctx, |bus, ctx| bus.publish_in_shard(ctx, channel, message));
     } else {
         call.node.propagate_to_replicas(call.ctx, call.args.to_vec());
     }
-    Ok(published(call, receivers, before))
+    Ok(Reply::Int(receivers as i64))
 }
 
 impl Node {

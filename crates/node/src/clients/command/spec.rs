@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use crate::clients::command::ControlResult;
 use crate::clients::command::call::CommandCall;
-use crate::clients::command::error::CommandResult;
+use crate::clients::command::error::{CommandResult, keyword};
 use crate::clients::command::unknown::SUBCOMMANDS_ARE_COMMANDS;
-use sim_store::commands::Db;
 use sim_store::commands::blocking::BlockingResult;
+use sim_store::commands::{Db, stream};
 use sim_store::rules::Since;
 use sim_store::rules::version::Release;
 
@@ -285,12 +285,18 @@ impl Spec {
         self.name == "clusterscan"
     }
 
-    /// Returns the indices of the keys in `args`.
+    /// Returns the indices of the keys in `args`, accepting the options of every release.
     #[inline]
     pub(crate) fn key_positions(&self, args: &[Vec<u8>]) -> Positions {
+        self.key_positions_in(args, Release::Redis(u8::MAX, 0, 0))
+    }
+
+    /// Returns the indices of the keys that `release` finds in `args`.
+    #[inline]
+    pub(crate) fn key_positions_in(&self, args: &[Vec<u8>], release: Release) -> Positions {
         if self.keys.first == 0 {
             let step = if matches!(self.key_search, KeySearch::CountedPairs) { 2 } else { 1 };
-            return every(step, self.movable_keys(args));
+            return every(step, self.movable_keys(args, release));
         }
         let last = match usize::try_from(self.keys.last) {
             Ok(last) => last,
@@ -313,15 +319,15 @@ impl Spec {
     }
 
     /// Finds the keys of a command whose keys are not at fixed positions.
-    fn movable_keys(&self, args: &[Vec<u8>]) -> Range<usize> {
+    fn movable_keys(&self, args: &[Vec<u8>], release: Release) -> Range<usize> {
         match self.key_search {
             KeySearch::Counted(at) => counted_keys(args, at),
             KeySearch::CountedPairs => {
-                let end = 2 + 2 * counted_keys(args, 1).len();
-                if end <= args.len() { 2..end } else { NONE }
+                let end = 1 + 2 * counted_keys(args, 1).len();
+                if (2..=args.len()).contains(&end) { 2..end } else { NONE }
             }
             KeySearch::Migrate => migrate_keys(args),
-            KeySearch::Streams => xread_keys(args),
+            KeySearch::Streams => stream::read_keys(args, release).unwrap_or(NONE),
             KeySearch::MemoryUsage if args.len() > 2 && args[1].eq_ignore_ascii_case(b"usage") => {
                 2..3
             }
@@ -354,34 +360,16 @@ fn after_keyword(args: &[Vec<u8>], first: usize, keywords: &[&str]) -> Option<us
     (first..args.len().saturating_sub(1)).rev().find(is_keyword).map(|at| at + 1)
 }
 
-/// Finds the keys of XREAD, which are the first half of the arguments after STREAMS.
-fn xread_keys(args: &[Vec<u8>]) -> Range<usize> {
-    let is = |at: usize, word: &str| args[at].eq_ignore_ascii_case(word.as_bytes());
-    let mut at = 1;
-    while at < args.len() {
-        at += match () {
-            () if ["block", "count", "maxcount", "maxsize", "claim"]
-                .iter()
-                .any(|it| is(at, it)) =>
-            {
-                2
-            }
-            () if is(at, "group") => 3,
-            () if is(at, "noack") => 1,
-            () => break,
-        };
-    }
-    if at >= args.len() || !is(at, "streams") || !(args.len() - at - 1).is_multiple_of(2) {
-        return NONE;
-    }
-    at + 1..at + 1 + (args.len() - at - 1) / 2
-}
-
 /// Finds the keys of MIGRATE, which are either the `key` argument or the list after KEYS.
 fn migrate_keys(args: &[Vec<u8>]) -> Range<usize> {
-    let keyword = (6..args.len()).find(|&at| args[at].eq_ignore_ascii_case(b"keys"));
-    match keyword {
-        Some(keyword) if args[3].is_empty() => keyword + 1..args.len(),
-        _ => 3..4,
+    let mut at = 6;
+    while let Some(option) = args.get(at) {
+        at += match keyword(option).as_str() {
+            "keys" if args[3].is_empty() => return at + 1..args.len(),
+            "auth" => 2,
+            "auth2" => 3,
+            _ => 1,
+        };
     }
+    3..4
 }

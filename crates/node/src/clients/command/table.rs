@@ -324,14 +324,14 @@ pub(super) static COMMANDS: [Spec; 306] = numbered([
 
     // Pub/sub
     command("psubscribe", V6_2, -2, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::psubscribe)),
-    command("publish", V6_2, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [0, 0, 0], &[], Control(publish::publish)),
+    command("publish", V6_2, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [0, 0, 0], &[], Answer(publish::publish)),
     command("pubsub", V6_2, -2, PUBSUB | RANDOM | LOADING | STALE | QUERY | LISTS_SUBCOMMAND, [0, 0, 0], &[], Answer(publish::pubsub))
         .with_subcommands(&[
             modelled(V6_2, &["pubsub|channels", "pubsub|help", "pubsub|numpat", "pubsub|numsub"]),
             modelled(V7_0, &["pubsub|shardchannels", "pubsub|shardnumsub"]),
         ]),
     command("punsubscribe", V6_2, -1, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::punsubscribe)),
-    command("spublish", V7_0, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [1, 1, 1], &[], Control(shard_channels::spublish)),
+    command("spublish", V7_0, 3, PUBSUB | LOADING | STALE | FAST | MAY_REPLICATE, [1, 1, 1], &[], Answer(shard_channels::spublish)),
     command("ssubscribe", V7_0, -2, PUBSUB | NOSCRIPT | LOADING | STALE, [1, -1, 1], &[], Control(shard_channels::ssubscribe)),
     command("subscribe", V6_2, -2, PUBSUB | NOSCRIPT | LOADING | STALE, [0, 0, 0], &[], Control(publish::subscribe)),
     command("sunsubscribe", V7_0, -1, PUBSUB | NOSCRIPT | LOADING | STALE, [1, -1, 1], &[], Control(shard_channels::sunsubscribe)),

@@ -2,10 +2,28 @@
 
 use std::collections::BTreeSet;
 
+use crate::Node;
 use crate::clients::command::error::{CommandResult, keyword, text};
-use crate::clients::command::{CommandCall, CommandError, state};
+use crate::clients::command::{CommandCall, CommandError, Spec, script, state};
 use crate::clients::tracking::{ClientTracking, TrackedReads};
+use crate::effect::LinkId;
 use sim_store::resp3::Reply;
+use sim_store::rules::Since;
+
+/// Since Redis 7.2, a script is tracked by the keys that it reads, not by those that it declares.
+pub(super) const TRACKS_SCRIPT_CALLS: Since = Since::redis(7, 2);
+
+/// Remembers the keys of a read-only command.
+pub(super) fn note_reads(node: &mut Node, client: LinkId, spec: &Spec, args: &[Vec<u8>]) {
+    let release = node.config.version.release();
+    let is_skipped = match TRACKS_SCRIPT_CALLS.is_in(release) {
+        true => script::is_script_command(spec),
+        false => node.clients.scripts.is_running,
+    };
+    if !is_skipped {
+        node.clients.note_reads(client, spec.key_positions_in(args, release).map(|at| &args[at]));
+    }
+}
 
 /// Implements CLIENT TRACKING.
 pub(super) fn tracking(call: &mut CommandCall<'_, '_>) -> CommandResult {

@@ -75,7 +75,10 @@ pub(super) fn all_have(
         && (spec.name != "exec" || queued(node, client).all(|(queued, args)| has(queued, args)))
 }
 
-fn queued(node: &Node, client: LinkId) -> impl Iterator<Item = (&'static Spec, &Arc<Args>)> {
+pub(super) fn queued(
+    node: &Node,
+    client: LinkId,
+) -> impl Iterator<Item = (&'static Spec, &Arc<Args>)> {
     let transaction = node.clients.get(client).and_then(|state| state.transaction.as_ref());
     let queue = transaction.map(|transaction| transaction.queue.as_slice()).unwrap_or_default();
     queue.iter().filter_map(|args| lookup::find(&args[0]).map(|spec| (spec, args)))
@@ -130,6 +133,12 @@ pub(super) fn enqueue(node: &mut Node, client: LinkId, args: &Arc<Args>) {
     {
         transaction.queue.push(Arc::clone(args));
     }
+}
+
+/// Returns true if a rejected command or a modified watched key will make EXEC fail.
+pub(crate) fn is_aborted(node: &Node, client: LinkId) -> bool {
+    let Some(state) = node.clients.get(client) else { return false };
+    state.transaction.as_ref().is_some_and(|transaction| transaction.aborted || state.touched)
 }
 
 fn abort(node: &mut Node, client: LinkId) {
@@ -238,8 +247,10 @@ fn run(
             continue;
         }
         match call(node, client, spec, &args, None, true, ctx) {
-            CommandOutcome::Reply(reply) | CommandOutcome::ReplyAndClose(reply) => {
-                execution.push(node, ctx, reply)
+            CommandOutcome::Reply(reply) => execution.push(node, ctx, reply),
+            CommandOutcome::ReplyAndClose(reply) => {
+                state(node, client, ctx).closes_after_reply = true;
+                execution.push(node, ctx, reply);
             }
             CommandOutcome::Replies(replies) => {
                 for reply in replies {

@@ -5,12 +5,13 @@ use crate::clients::client::{Acknowledgements, Block, Pause};
 use crate::clients::command::error::is_keyword;
 use crate::clients::command::outcome::{CommandOutcome, conclude};
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, ControlResult, process, state,
+    CommandCall, CommandError, CommandFlags, ControlResult, Spec, catalog, process, script, state,
+    transaction,
 };
 use crate::effect::{Ctx, LinkId};
 use sim_store::commands::blocking::{ListPop, SortedSetPop, StreamReadRequest, deadline_in_millis};
 use sim_store::resp3::Reply;
-use sim_store::rules::Since;
+use sim_store::rules::{Rule, Since};
 use sim_store::time::Millis;
 
 /// A command that propagates nothing no longer advances the offset that WAIT waits for.
@@ -28,6 +29,32 @@ impl Node {
             Some(Pause::All) => true,
         };
         is_held_back && self.replication.replica(link).is_none()
+    }
+}
+
+/// Returns true if a client's command has to wait for the end of a pause.
+pub(super) fn is_paused(node: &Node, client: LinkId, spec: &Spec, args: &[Vec<u8>]) -> bool {
+    let is_held =
+        |spec: &Spec, args: &[Vec<u8>]| node.is_paused_for(client, pause_flags(node, spec, args));
+    is_held(spec, args)
+        || spec.name == "exec"
+            && transaction::queued(node, client).any(|(spec, args)| is_held(spec, args))
+}
+
+/// Returns the flags that decide whether a write pause applies. Since Redis 7.0, subcommands and
+/// scripts have their own.
+fn pause_flags(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> CommandFlags {
+    let release = node.config.version.release();
+    let writes = match spec.subcommand(args, release) {
+        // With `replicas-know-open-slots`, SETSLOT is replicated (§8.5.3).
+        Some("cluster|setslot") => Some(node.config.version.has(Rule::ReplicasKnowOpenSlots)),
+        Some(_) => catalog::recorded(release, spec, args).map(|it| it.has_flag("write")),
+        None => script::declared_flags(node, spec, args).map(|flags| !flags.no_writes),
+    };
+    match writes {
+        Some(true) => CommandFlags::WRITE,
+        Some(false) => CommandFlags::READONLY,
+        None => spec.flags,
     }
 }
 

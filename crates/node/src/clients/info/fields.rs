@@ -1,9 +1,11 @@
 //! INFO fields added after Redis 6.2.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use crate::Node;
-use crate::clients::client::Client;
+use crate::clients::client::{Block, Client};
+use crate::clients::command::DenialReason;
 use crate::clients::info::memory;
 use sim_store::rules::Since;
 
@@ -224,6 +226,16 @@ fn value(node: &Node, name: &str) -> String {
         "evicted_scripts" => clients.scripts.evicted as usize,
         "total_watched_keys" => clients.watched_keys().len(),
         "pubsubshard_channels" => clients.subscriptions.shard_channels.len(),
+        "total_blocking_keys" => clients.blocking_key_count(),
+        "total_blocking_keys_on_nokey" => {
+            let blocks = clients.iter().filter_map(|(_, client)| client.block.as_ref());
+            let readers = blocks.filter(|it| matches!(it, Block::Stream(it) if it.group.is_some()));
+            readers.flat_map(Block::keys).collect::<BTreeSet<_>>().len()
+        }
+        "acl_access_denied_auth" => clients.acl.denials(DenialReason::Auth),
+        "acl_access_denied_cmd" => clients.acl.denials(DenialReason::Command),
+        "acl_access_denied_key" => clients.acl.denials(DenialReason::Key),
+        "acl_access_denied_channel" => clients.acl.denials(DenialReason::Channel),
         _ => 0,
     };
     number.to_string()

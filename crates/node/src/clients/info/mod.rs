@@ -220,8 +220,12 @@ fn stats(out: &mut String, node: &Node, _: &Ctx<'_>) -> fmt::Result {
     write!(out, "migrate_cached_sockets:0\r\nslave_expires_tracked_keys:0\r\n")?;
     write!(out, "active_defrag_hits:0\r\nactive_defrag_misses:0\r\n")?;
     write!(out, "active_defrag_key_hits:0\r\nactive_defrag_key_misses:0\r\n")?;
-    write!(out, "tracking_total_keys:0\r\ntracking_total_items:0\r\n")?;
-    write!(out, "tracking_total_prefixes:0\r\nunexpected_error_replies:0\r\n")?;
+    lines!(out,
+        "tracking_total_keys": node.clients.tracked.reader_counts().count(),
+        "tracking_total_items": node.clients.tracked.reader_counts().sum::<usize>(),
+        "tracking_total_prefixes": node.clients.tracked_prefixes(),
+        "unexpected_error_replies": 0,
+    )?;
     write!(out, "total_error_replies:{}\r\n", stats.errors.values().sum::<u64>())?;
     write!(out, "dump_payload_sanitizations:0\r\n")?;
     lines!(out,

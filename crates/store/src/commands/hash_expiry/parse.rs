@@ -29,7 +29,7 @@ const TOO_SHORT: CommandError =
     CommandError::fixed("ERR FIELDS requires at least numfields and one field argument");
 const REPEATED: CommandError = CommandError::fixed("ERR FIELDS keyword specified multiple times");
 /// The largest field expiry time that Redis supports, in Unix milliseconds.
-const LATEST: i64 = (1 << 48) - 1;
+const LATEST: i64 = (1 << 46) - 1;
 
 /// The TTL change to apply to fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -22,6 +22,7 @@ pub use info::xinfo;
 pub use nack::xnack;
 pub use pending::xpending;
 pub use read::{RETRIES_WHOLE_COMMAND, is_claim_due, serve, xread};
+pub use read_options::read_keys;
 
 use crate::commands::error::CommandResult;
 use crate::commands::{CommandError, Db, Direction, EventClass};
@@ -33,6 +34,8 @@ use crate::rules::Since;
 const HAS_REFERENCE_POLICIES: Since = Since::redis(8, 2);
 /// A group's `entries-read` never exceeds the stream's `entries-added`.
 const LIMITS_ENTRIES_READ: Since = Since::redis(8, 2);
+const XSETID_LIMITS_ENTRIES_READ: Since = Since::redis(8, 10);
+const XSETID_PARSES_FIRST: Since = Since::redis(7, 0);
 const XSETID_CHECKS_DELETED_ID: Since = Since::redis(7, 2);
 
 const BAD_ID: CommandError =
@@ -127,7 +130,11 @@ pub fn range(db: &mut Db<'_>, direction: Direction) -> CommandResult {
 
 /// Implements `XSETID key last-id [ENTRIESADDED entries-added MAXDELETEDID max-deleted-id]`.
 pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
-    let (key, last_id) = (db.key(1), id(db.arg(2), 0)?);
+    let key = db.key(1);
+    if !XSETID_PARSES_FIRST.is_in(db.release) {
+        write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
+    }
+    let last_id = id(db.arg(2), 0)?;
     let (mut added, mut last_deleted) = (None, None);
     let mut at = 3;
     while at < db.args.len() {
@@ -148,7 +155,7 @@ pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
         at += 2;
     }
     let knows_deleted = XSETID_CHECKS_DELETED_ID.is_in(db.release);
-    let limit = added.filter(|_| LIMITS_ENTRIES_READ.is_in(db.release));
+    let limit = added.filter(|_| XSETID_LIMITS_ENTRIES_READ.is_in(db.release));
     let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
     if knows_deleted && last_id < stream.last_deleted {
         return Err(CommandError::fixed(

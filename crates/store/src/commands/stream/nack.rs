@@ -25,7 +25,7 @@ pub fn xnack(db: &mut Db<'_>) -> CommandResult {
         if db.is(at, "ids") && has_value {
             let count = db.integer(at + 1).ok().and_then(|count| usize::try_from(count).ok());
             let count = count
-                .filter(|count| *count > 0)
+                .filter(|count| (1..=i32::MAX as usize).contains(count))
                 .ok_or(CommandError::fixed("ERR numids must be a positive integer"))?;
             let mismatch = CommandError::fixed("ERR number of IDs doesn't match numids");
             words = Some(db.args[at + 2..].get(..count).ok_or(mismatch)?);

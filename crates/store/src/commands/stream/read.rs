@@ -47,6 +47,9 @@ fn execute(
     let mut quota = ReadQuota::new(request, db.server.speaks_resp3());
     let mut propagated = Vec::new();
     for at in positions {
+        if !quota.has_room() {
+            break;
+        }
         let key = request.keys[at].as_slice();
         let Some(Value::Stream(stream)) = db.read(key) else { continue };
         if let Some(group_read) = of_group(request, at, now, release) {
@@ -58,7 +61,7 @@ fn execute(
             continue;
         }
         let mut entries = stream.entries_after(start(request, at, stream, release)).peekable();
-        if quota.has_room() && entries.peek().is_some() {
+        if entries.peek().is_some() {
             quota.open(key);
             while let Some(entry) = entries.next().filter(|_| quota.has_room()) {
                 quota.push(entry_reply(entry));

@@ -1,7 +1,9 @@
 //! Parses the arguments of XREAD and XREADGROUP.
 
+use std::ops::Range;
+
 use crate::commands::blocking::{GroupReader, StreamReadRequest, deadline_in_millis};
-use crate::commands::error::text;
+use crate::commands::error::{is_keyword, text};
 use crate::commands::stream::{id, read};
 use crate::commands::{CommandError, Db};
 use crate::keys::stream::{Stream, StreamId};
@@ -174,4 +176,25 @@ fn start(
 pub(super) fn before_latest(stream: &Stream, release: Release) -> StreamId {
     let last = stream.iter().next_back().filter(|_| !PLUS_IS_LAST_ID.is_in(release));
     last.map_or(stream.last_id, |item| item.id).previous().unwrap_or_default()
+}
+
+/// Finds the keys of XREAD or XREADGROUP, which are the first half of the arguments after STREAMS.
+/// A command with an option that `release` lacks has no keys.
+pub fn read_keys(args: &[Vec<u8>], release: Release) -> Option<Range<usize>> {
+    let mut at = 1;
+    loop {
+        let word = args.get(at)?;
+        let is = |name| is_keyword(word, name);
+        at += match () {
+            () if is("streams") => break,
+            () if is("noack") => 1,
+            () if is("block") || is("count") => 2,
+            () if is("claim") && HAS_CLAIM.is_in(release) => 2,
+            () if (is("maxcount") || is("maxsize")) && HAS_REPLY_LIMITS.is_in(release) => 2,
+            () if is("group") => 3,
+            () => return None,
+        };
+    }
+    let count = args.len() - at - 1;
+    count.is_multiple_of(2).then_some(at + 1..at + 1 + count / 2)
 }

@@ -121,8 +121,12 @@ fn disconnect(call: &mut CommandCall<'_, '_>, name: &[u8], is_affected: &dyn Fn(
     let clients = call.node.clients.iter();
     let affected = clients.filter(|(_, it)| it.user.as_deref() == Some(name) && is_affected(it));
     for link in affected.map(|(link, _)| link).collect::<Vec<LinkId>>() {
-        call.node.clients.remove(link);
-        call.ctx.out.effects.push(Effect::CloseClient(link));
+        if link == call.client {
+            state(call.node, link, call.ctx).closes_after_reply = true;
+        } else {
+            call.node.clients.remove(link);
+            call.ctx.out.effects.push(Effect::CloseClient(link));
+        }
     }
 }
 
@@ -211,7 +215,7 @@ fn categories(call: &CommandCall<'_, '_>) -> CommandResult {
     };
     let category = text(category).to_ascii_lowercase();
     if !server::categories_of(release).any(|known| known == category) {
-        return Err(CommandError::err(format_args!("Unknown category '{category}'")));
+        return Err(CommandError::err(format_args!("Unknown category '{}'", text(call.arg(2)))));
     }
     Ok(Reply::Array(catalog::members_of(release, &category).into_iter().map(Reply::bulk).collect()))
 }

@@ -10,7 +10,7 @@ use sim_store::time::Millis;
 const HAS_ENTRY_IDS: Since = Since::redis(7, 2);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum DenialReason {
+pub(crate) enum DenialReason {
     Auth,
     Command,
     Key,
@@ -28,13 +28,21 @@ impl DenialReason {
     }
 }
 
+/// The properties by which denied requests are grouped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct DeniedRequest {
+    pub(super) reason: DenialReason,
+    /// `toplevel`, `multi` or `lua`.
+    pub(super) context: &'static str,
+    pub(super) object: Vec<u8>,
+    pub(super) user: Vec<u8>,
+}
+
 #[derive(Debug, Clone)]
 struct AclLogEntry {
     number: u64,
     count: i64,
-    reason: DenialReason,
-    object: Vec<u8>,
-    user: Vec<u8>,
+    request: DeniedRequest,
     /// The client's CLIENT LIST line.
     client: String,
     created: Millis,
@@ -46,6 +54,8 @@ struct AclLogEntry {
 pub(super) struct AclLog {
     entries: VecDeque<AclLogEntry>,
     next_id: u64,
+    /// The number of denials since startup, indexed by [`DenialReason`].
+    pub(super) totals: [usize; 4],
 }
 
 impl AclLog {
@@ -58,19 +68,10 @@ impl AclLog {
         self.entries.clear();
     }
 
-    pub(super) fn record(
-        &mut self,
-        reason: DenialReason,
-        object: &[u8],
-        user: &[u8],
-        client: String,
-        now: Millis,
-    ) {
+    pub(super) fn record(&mut self, request: DeniedRequest, client: String, now: Millis) {
+        self.totals[request.reason as usize] += 1;
         let is_same = |entry: &AclLogEntry| {
-            entry.reason == reason
-                && entry.object == object
-                && entry.user == user
-                && (now - entry.updated).0 <= AclLog::GROUPING_WINDOW_MS
+            entry.request == request && (now - entry.updated).0 <= AclLog::GROUPING_WINDOW_MS
         };
         if let Some(at) = self.entries.iter().position(is_same)
             && let Some(mut entry) = self.entries.remove(at)
@@ -78,11 +79,9 @@ impl AclLog {
             (entry.count, entry.client, entry.updated) = (entry.count + 1, client, now);
             return self.entries.push_front(entry);
         }
-        let (object, user) = (object.to_vec(), user.to_vec());
         let (number, created, updated) = (self.next_id, now, now);
         self.next_id += 1;
-        let entry =
-            AclLogEntry { number, count: 1, reason, object, user, client, created, updated };
+        let entry = AclLogEntry { number, count: 1, request, client, created, updated };
         self.entries.push_front(entry);
         self.entries.truncate(AclLog::LENGTH);
     }
@@ -92,10 +91,10 @@ impl AclLog {
             let age = (now - entry.created).0;
             let mut fields = vec![
                 ("count", Reply::Int(entry.count)),
-                ("reason", Reply::bulk(entry.reason.word())),
-                ("context", Reply::bulk("toplevel")),
-                ("object", Reply::bulk(&entry.object)),
-                ("username", Reply::bulk(&entry.user)),
+                ("reason", Reply::bulk(entry.request.reason.word())),
+                ("context", Reply::bulk(entry.request.context)),
+                ("object", Reply::bulk(&entry.request.object)),
+                ("username", Reply::bulk(&entry.request.user)),
                 ("age-seconds", Reply::Double(format!("{}.{:03}", age / 1_000, age % 1_000))),
                 ("client-info", Reply::bulk(entry.client.trim_end())),
             ];

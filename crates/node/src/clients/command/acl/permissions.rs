@@ -141,10 +141,18 @@ impl AclPermissions {
     fn check_key(&self, key: &[u8], flags: &[Reply]) -> Result<(), Forbidden> {
         let has = |name: &str| flags.iter().any(|it| matches!(it, Reply::Status(it) if it == name));
         let (reads, writes) = (has("access"), has("insert") || has("update") || has("delete"));
+        if self.allows_key(key, reads, writes) { Ok(()) } else { Err(Forbidden::Key(key.to_vec())) }
+    }
+
+    pub(super) fn allows_key(&self, key: &[u8], reads: bool, writes: bool) -> bool {
         let fits = |rule: &KeyRule| {
             (rule.reads || !reads) && (rule.writes || !writes) && glob::matches(&rule.pattern, key)
         };
-        if self.keys.iter().any(fits) { Ok(()) } else { Err(Forbidden::Key(key.to_vec())) }
+        self.allows_all_keys || self.keys.iter().any(fits)
+    }
+
+    pub(super) fn reads_all_keys(&self) -> bool {
+        self.allows_all_keys || self.keys.iter().any(|rule| rule.reads && rule.pattern == b"*")
     }
 
     /// Returns true if a channel is allowed. A pattern must be identical to an allowed pattern.
@@ -248,7 +256,12 @@ impl AclPermissions {
             }
             (None, None) => CommandSelector::Command(command(name)?.name),
         };
-        self.commands.retain(|rule| rule.selector != about);
+        self.commands.retain(|rule| match (&rule.selector, &about) {
+            (CommandSelector::Subcommand(parent, _), CommandSelector::Command(name)) => {
+                parent != name
+            }
+            (old, new) => old != new,
+        });
         self.commands.push(CommandRule { allows, selector: about });
         Ok(())
     }

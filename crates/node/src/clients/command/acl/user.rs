@@ -94,10 +94,14 @@ impl AclUser {
         result
     }
 
+    /// Returns the root permissions and all selectors.
+    pub(super) fn permissions(&self) -> impl Iterator<Item = &AclPermissions> {
+        std::iter::once(&self.root).chain(&self.selectors)
+    }
+
     /// Returns true if the user may stay subscribed to a channel or pattern.
     pub(super) fn allows_channel(&self, channel: &[u8], is_pattern: bool) -> bool {
-        let mut all = std::iter::once(&self.root).chain(&self.selectors);
-        all.any(|permissions| permissions.allows_channel(channel, is_pattern))
+        self.permissions().any(|permissions| permissions.allows_channel(channel, is_pattern))
     }
 
     /// Applies one ACL SETUSER modifier.

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use super::{ScriptRequest, busy, shebang};
 use crate::Node;
 use crate::clients::command::spec::Action;
+use crate::clients::command::tracking::TRACKS_SCRIPT_CALLS;
 use crate::clients::command::{
-    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, Spec, acl, call,
-    lookup, maxmemory, memory_demand, propagate, unknown,
+    CommandCall, CommandError, CommandFlags, CommandOutcome, ControlResult, MASTER_DOWN, Spec, acl,
+    call, catalog, lookup, maxmemory, memory_demand, propagate, unknown,
 };
 use crate::clients::redirect::{self, Redirect};
 use crate::effect::{Ctx, LinkId};
@@ -42,6 +43,7 @@ const UNKNOWN_COMMAND: ByRelease<&str> = ByRelease(
         (Since::VALKEY, "Unknown command called from script"),
     ],
 );
+const NAMES_UNKNOWN_SUBCOMMAND: Since = Since::valkey(9, 1);
 const WRONG_ARITY: ByRelease<&str> = ByRelease(
     "Wrong number of args calling Redis command From Lua script",
     &[
@@ -75,10 +77,9 @@ pub(super) fn run(call: &mut CommandCall<'_, '_>, request: &ScriptRequest) -> Co
     let mode = if request.is_function { ScriptMode::Function } else { ScriptMode::Script };
     let script = ScriptCall { keys, arguments, ..request.call(mode, release) };
     let outer = propagate::begin(call.node);
-    let slot = keys.first().map(|key| Slot::of_key(key));
     let changes = call.node.server.storage.dirty;
     let (client, node) = (call.client, &mut *call.node);
-    let mut host = NodeHost::new(node, call.ctx, client, request, slot);
+    let mut host = NodeHost::new(node, call.ctx, client, request, keys);
     host.node.clients.scripts.is_running = true;
     let (reply, ending) = engine::run(script, &mut host, &random);
     let memory = host.finish(ending);
@@ -105,7 +106,7 @@ pub(super) fn functions_of(
 ) -> Result<Vec<LibraryFunction>, CommandError> {
     let library = request.call(ScriptMode::Library, call.release());
     let (client, node) = (call.client, &mut *call.node);
-    let mut host = NodeHost::new(node, call.ctx, client, request, None);
+    let mut host = NodeHost::new(node, call.ctx, client, request, &[]);
     let random = Cell::new(ScriptRandom::seeded(0));
     let (functions, ending) = engine::functions_of(library, &mut host, &random);
     host.finish(ending)?;
@@ -133,6 +134,9 @@ fn check_flags(call: &CommandCall<'_, '_>, request: &ScriptRequest) -> Result<()
     if flags.no_cluster && call.node.in_cluster_mode() {
         return Err(CommandError::err("Can not run script on cluster, 'no-cluster' flag is set."));
     }
+    if call.node.refuses_stale_reads() && !flags.allows_stale {
+        return Err(MASTER_DOWN);
+    }
     if !flags.are_declared || flags.no_writes {
         return Ok(());
     }
@@ -157,6 +161,7 @@ struct NodeHost<'a, 'c> {
     ctx: &'a mut Ctx<'c>,
     client: LinkId,
     request: &'a ScriptRequest,
+    declared_keys: &'a [Vec<u8>],
     /// The slot of the keys that the script has accessed so far.
     slot: Option<Slot>,
     /// The number of refused allocations when the script started.
@@ -179,8 +184,9 @@ impl ScriptHost for NodeHost<'_, '_> {
             self.ctx.out.unmodelled.note(&error);
             return Ok(error.into());
         }
-        self.check(spec)?;
-        acl::check_in_script(self.node, self.client, spec, &command)?;
+        self.check_allowed(spec, &command)?;
+        acl::check_in_script(self.node, self.client, spec, &command, self.ctx)?;
+        self.check_write(spec)?;
         self.check_memory(spec)?;
         let slot = self.check_slot(spec, &command)?;
         let args = Arc::new(command);
@@ -192,6 +198,9 @@ impl ScriptHost for NodeHost<'_, '_> {
             // Commands never block inside a script.
             CommandOutcome::Blocked(_) | CommandOutcome::Migrating(_) => Reply::NilArray,
         };
+        if spec.flags.any(CommandFlags::READONLY) && !TRACKS_SCRIPT_CALLS.is_in(release) {
+            self.node.clients.note_reads(self.client, self.declared_keys.iter());
+        }
         self.processed_bytes += scanned + self.ctx.out.memory.work().wrapping_sub(charged);
         if let Some(error) = reply.error().filter(|_| !COUNTS_ERRORS_ONCE.is_in(release)) {
             self.node.server.stats.count_error(error);
@@ -223,7 +232,7 @@ impl ScriptHost for NodeHost<'_, '_> {
         let spec = lookup::find_in(&command[0], release)
             .ok_or_else(|| format!("Invalid command passed to {api}.acl_check_cmd()"))?;
         match spec.accepts_argc(command.len()) {
-            true => Ok(acl::check_in_script(self.node, self.client, spec, command).is_ok()),
+            true => Ok(acl::allows(self.node, self.client, spec, command)),
             false if ACL_CHECK_CHECKS_ARITY.is_in(release) => {
                 Err(format!("Wrong number of args for {api}.acl_check_cmd()"))
             }
@@ -231,7 +240,7 @@ impl ScriptHost for NodeHost<'_, '_> {
             false => {
                 let mut padded = command.clone();
                 padded.resize(command.len().max(spec.arity.unsigned_abs() as usize), Vec::new());
-                Ok(acl::check_in_script(self.node, self.client, spec, &padded).is_ok())
+                Ok(acl::allows(self.node, self.client, spec, &padded))
             }
         }
     }
@@ -251,7 +260,7 @@ impl<'a, 'c> NodeHost<'a, 'c> {
         ctx: &'a mut Ctx<'c>,
         client: LinkId,
         request: &'a ScriptRequest,
-        slot: Option<Slot>,
+        declared_keys: &'a [Vec<u8>],
     ) -> NodeHost<'a, 'c> {
         let refusals = ctx.out.memory.refusals();
         NodeHost {
@@ -259,7 +268,8 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             ctx,
             client,
             request,
-            slot,
+            declared_keys,
+            slot: declared_keys.first().map(|key| Slot::of_key(key)),
             refusals,
             processed_bytes: 0,
             has_written: false,
@@ -285,6 +295,12 @@ impl<'a, 'c> NodeHost<'a, 'c> {
             }
             return Err(UNKNOWN_COMMAND.get(release).to_owned());
         };
+        if unknown::has_unknown_subcommand(spec, command, release) {
+            return Err(match NAMES_UNKNOWN_SUBCOMMAND.is_in(release) {
+                true => format!("-{}", unknown::subcommand(command, release).as_str()),
+                false => UNKNOWN_COMMAND.get(release).to_owned(),
+            });
+        }
         if unknown::check_arity(spec, command, release).is_err() {
             return Err(WRONG_ARITY.get(release).to_owned());
         }
@@ -292,13 +308,24 @@ impl<'a, 'c> NodeHost<'a, 'c> {
     }
 
     /// Checks that a script is allowed to run the command.
-    fn check(&self, spec: &Spec) -> Result<(), String> {
+    fn check_allowed(&self, spec: &Spec, command: &Args) -> Result<(), String> {
         let release = self.node.config.version.release();
-        let may_wait =
-            ALLOWS_BLOCKING_COMMANDS.is_in(release) && spec.categories.contains(&"blocking");
-        if spec.flags.any(CommandFlags::NOSCRIPT) && !may_wait {
+        let has = |flag| catalog::has_flag(release, spec, command, flag);
+        let may_wait = ALLOWS_BLOCKING_COMMANDS.is_in(release)
+            && (spec.categories.contains(&"blocking") || matches!(spec.name, "wait" | "waitaof"));
+        // Looking up the flags of the release is slow, and ordinary data commands do not need it.
+        let is_ordinary = spec.may_have_keys() && !spec.flags.any(CommandFlags::NOSCRIPT);
+        if !is_ordinary && !may_wait && has(CommandFlags::NOSCRIPT) {
             return Err(NOT_ALLOWED.get(release).to_owned());
         }
+        if self.node.refuses_stale_reads() && !has(CommandFlags::STALE) {
+            return Err("Can not execute the command on a stale replica".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Refuses a write if the script or the node is read-only.
+    fn check_write(&self, spec: &Spec) -> Result<(), String> {
         let may_write = CommandFlags::WRITE | CommandFlags::MAY_REPLICATE;
         let refusal = match spec.flags {
             traits if self.request.flags.no_writes && traits.any(may_write) => {

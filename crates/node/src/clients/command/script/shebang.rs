@@ -11,11 +11,11 @@ const HAS_SHEBANG: Since = Since::redis(7, 0);
 const HAS_PLUGGABLE_ENGINES: Since = Since::VALKEY;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct ScriptFlags {
+pub(crate) struct ScriptFlags {
     /// True if the script has a shebang. Without a shebang, each command is checked when the script
     /// calls it.
     pub(super) are_declared: bool,
-    pub(super) no_writes: bool,
+    pub(crate) no_writes: bool,
     /// The `allow-cross-slot-keys` flag.
     pub(super) crosses_slots: bool,
     pub(super) allows_stale: bool,
