@@ -234,14 +234,16 @@ fn a_read_that_expires_its_key_is_still_tracked() {
 }
 
 #[test]
-fn flushing_a_key_that_expired_before_watch_does_not_abort() {
+fn deleting_a_key_that_expired_before_watch_does_not_abort() {
     let mut served = cluster("redis-8.10");
     let mut client = Client::connect(served.port);
     ask(&mut client, "DEBUG SET-ACTIVE-EXPIRE 0");
-    ask(&mut client, "SET b 1 EX 1");
-    served.sim("wait 2s");
-    let replies = ["WATCH b", "FLUSHDB", "MULTI", "PING", "EXEC"].map(|it| ask(&mut client, it));
-    assert_eq!(replies, ["OK", "OK", "OK", "QUEUED", "PONG"]);
+    for deletion in ["FLUSHDB", "BITOP OR b {b}none", "SORT {b}none STORE b"] {
+        ask(&mut client, "SET b 1 EX 1");
+        served.sim("wait 2s");
+        let replies = ["WATCH b", deletion, "MULTI", "PING", "EXEC"].map(|it| ask(&mut client, it));
+        assert_eq!(replies[4], "PONG", "{deletion}");
+    }
 }
 
 #[test]

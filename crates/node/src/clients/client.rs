@@ -262,6 +262,13 @@ impl Block {
     }
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyChange {
+    Write,
+    Deletion,
+    Expiry,
+}
+
 impl Clients {
     #[must_use]
     pub fn new() -> Clients {
@@ -365,20 +372,21 @@ impl Clients {
     /// watch the key, and marks the key as ready for blocked clients.
     #[inline]
     pub(crate) fn touch(&mut self, key: &[u8]) {
-        self.signal_change(key, false);
+        self.signal_change(key, KeyChange::Write);
     }
 
+    /// Like [`Clients::touch`], for any kind of change.
     #[inline]
-    fn signal_change(&mut self, key: &[u8], is_expiry: bool) {
+    pub(crate) fn signal_change(&mut self, key: &[u8], change: KeyChange) {
         if self.tracked.is_used() {
-            self.invalidate_key(key, is_expiry);
+            self.invalidate_key(key, change);
         }
         if let Some(limit) = &mut self.memory_limit {
             limit.note(self.selected_database, key);
         }
         if !self.blocked.is_empty() || !self.watchers.is_empty() {
             self.signal_ready(key);
-            self.touch_watchers(key, is_expiry);
+            self.touch_watchers(key, change);
         }
     }
 
@@ -389,19 +397,21 @@ impl Clients {
         }
     }
 
-    /// Like [`Clients::touch`], for the deletion of an expired key.
-    pub(crate) fn touch_expired(&mut self, key: &[u8]) {
-        self.signal_change(key, true);
+    /// Reports a flushed key to its watchers. Tracking clients get one message for the whole flush.
+    pub(crate) fn touch_flushed(&mut self, key: &[u8]) {
+        self.touch_watchers(key, KeyChange::Deletion);
     }
 
     /// Aborts the transactions that watch a key. Its removal is not a modification for a client that
     /// started to watch the key after it had expired.
-    pub(crate) fn touch_watchers(&mut self, key: &[u8], is_removal: bool) {
+    fn touch_watchers(&mut self, key: &[u8], change: KeyChange) {
         for link in self.watchers.get(key).into_iter().flatten() {
             let Some(client) = self.by_link.get_mut(link) else { continue };
             if client.watches(self.selected_database, key) {
                 match client.watched_expired.iter().position(|own| own == key) {
-                    Some(at) if is_removal => _ = client.watched_expired.swap_remove(at),
+                    Some(at) if change != KeyChange::Write => {
+                        _ = client.watched_expired.swap_remove(at)
+                    }
                     _ => client.touched = true,
                 }
             }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Node;
-use crate::clients::client::{Client, Clients};
+use crate::clients::client::{Client, Clients, KeyChange};
 use crate::clients::command::may_read_key;
 use crate::effect::{Ctx, LinkId};
 use sim_store::keys::footprint::{Footprint, MemoryTally};
@@ -76,7 +76,7 @@ impl TrackedKeys {
 impl Clients {
     /// Queues the invalidations for a modified key. Its readers are removed at once, so that a later
     /// read in the same command, transaction or script is tracked again.
-    pub(crate) fn invalidate_key(&mut self, key: &[u8], is_expiry: bool) {
+    pub(crate) fn invalidate_key(&mut self, key: &[u8], change: KeyChange) {
         let writer = self.tracked.writer;
         for link in self.tracked.readers.remove(key).unwrap_or_default() {
             let tracking = self.get(link).and_then(|client| client.tracking.as_ref());
@@ -85,7 +85,9 @@ impl Clients {
             }
         }
         if self.tracked.clients > 0 {
-            self.tracked.changed.push((key.to_vec(), writer.filter(|_| !is_expiry)));
+            self.tracked
+                .changed
+                .push((key.to_vec(), writer.filter(|_| change != KeyChange::Expiry)));
         }
     }
 
@@ -134,9 +136,14 @@ impl Node {
     #[inline]
     pub(crate) fn send_invalidations(&mut self, ctx: &mut Ctx<'_>) {
         if !self.clients.tracked.pending.is_empty() {
-            for (link, keys) in std::mem::take(&mut self.clients.tracked.pending) {
-                self.send_invalidation(ctx, link, keys);
-            }
+            self.drain_invalidations(ctx);
+        }
+    }
+
+    #[cold]
+    fn drain_invalidations(&mut self, ctx: &mut Ctx<'_>) {
+        for (link, keys) in std::mem::take(&mut self.clients.tracked.pending) {
+            self.send_invalidation(ctx, link, keys);
         }
     }
 
@@ -150,6 +157,7 @@ impl Node {
     }
 
     /// Queues one message per prefix of each BCAST client, with the changed keys that match it.
+    #[cold]
     fn queue_broadcasts(&mut self) {
         let changed = std::mem::take(&mut self.clients.tracked.changed);
         let checks_acl = BCAST_CHECKS_ACL.is_in(self.config.version.release());

@@ -32,7 +32,7 @@ pub(crate) struct AofSyncState {
 
 impl Node {
     /// Syncs the append-only file at the end of an event loop iteration, if the policy requires it.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn flush_append_only_file(&mut self, ctx: &mut Ctx<'_>) {
         match (self.config.appendonly, self.keys.has_journal()) {
             (false, false) => {}

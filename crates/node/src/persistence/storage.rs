@@ -300,7 +300,7 @@ impl Node {
     pub(crate) fn touch_watched_keys_of_selected(&mut self) {
         for key in self.clients.watched_keys() {
             if self.keys.get(&key).is_some() {
-                self.clients.touch_watchers(&key, true);
+                self.clients.touch_flushed(&key);
             }
         }
     }

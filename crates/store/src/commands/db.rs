@@ -47,6 +47,8 @@ pub trait DbHost {
     /// Notifies the clients that are watching, tracking or blocked on the key, and adds `changes`
     /// to the dirty counter. A command that makes no changes is not propagated.
     fn touch(&mut self, key: &[u8], changes: usize);
+    /// Like [`DbHost::touch`], for the deletion of a key.
+    fn touch_deleted(&mut self, key: &[u8]);
     /// Adds `changes` to the dirty counter without notifying any client.
     fn count_changes(&mut self, changes: usize);
     /// Notifies only the clients that are blocked on the key.
@@ -309,7 +311,7 @@ impl<'a> Db<'a> {
         let key = key.into();
         let deleted = self.keys_mut().remove(key).is_some();
         if deleted {
-            self.touched(&key);
+            self.server.touch_deleted(&key);
             self.notify(EventClass::GENERIC, "del", &key);
         }
         deleted

@@ -2,6 +2,7 @@
 //! expiry.
 
 use crate::Node;
+use crate::clients::client::KeyChange;
 use crate::clients::command::error::{self, CommandError};
 use crate::clients::command::spec::Spec;
 use crate::clients::command::{help, lookup, unknown};
@@ -177,7 +178,7 @@ impl Node {
     /// Deletes an expired key and propagates the deletion.
     pub(crate) fn expire(&mut self, ctx: &mut Ctx<'_>, key: &[u8]) {
         self.keys.remove(key);
-        self.clients.touch_expired(key);
+        self.clients.signal_change(key, KeyChange::Expiry);
         self.server.stats.expired += 1;
         self.notify(ctx, EventClass::EXPIRED, "expired", key);
         self.propagate(ctx, args([b"DEL", key]));

@@ -1,5 +1,6 @@
 //! Implements [`DbHost`], which gives the store's data type commands access to the node.
 
+use crate::clients::client::KeyChange;
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::end::Bug;
 use sim_store::commands::{Db, DbHost, EventClass};
@@ -63,6 +64,11 @@ impl DbHost for CommandCall<'_, '_> {
     fn touch(&mut self, key: &[u8], changes: usize) {
         self.node.clients.touch(key);
         self.add_dirty(changes);
+    }
+
+    fn touch_deleted(&mut self, key: &[u8]) {
+        self.node.clients.signal_change(key, KeyChange::Deletion);
+        self.add_dirty(1);
     }
 
     fn notify(&mut self, class: EventClass, event: &str, key: &[u8], fields: &[&[u8]]) {

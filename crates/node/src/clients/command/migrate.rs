@@ -87,7 +87,8 @@ pub(super) fn restore(call: &mut CommandCall<'_, '_>) -> CommandResult {
         call.node.expire_if_needed(call.ctx, key);
     }
     let base = if options.absolute { Millis(0) } else { call.now() };
-    let deadline = (ttl != 0).then(|| base + Millis(ttl));
+    // Real servers do not check for overflow, so a huge TTL gives a deadline in the past.
+    let deadline = (ttl != 0).then(|| Millis(base.0.wrapping_add(ttl)));
     if deadline.is_some_and(|deadline| call.db().has_passed(deadline)) {
         call.db().delete(key);
         call.db().propagate_instead([b"DEL", key]);

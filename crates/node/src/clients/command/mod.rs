@@ -412,7 +412,7 @@ pub fn cron(node: &mut Node, ctx: &mut Ctx<'_>) {
 
 /// Runs the client part of `beforeSleep`: replies to unblocked clients and executes commands
 /// postponed by a pause (§0.2).
-#[inline]
+#[inline(always)]
 pub fn before_sleep(node: &mut Node, ctx: &mut Ctx<'_>) {
     if !node.clients.waiting.is_empty() {
         wait::unblock_ready(node, ctx);

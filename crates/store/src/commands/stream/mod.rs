@@ -32,9 +32,8 @@ use crate::resp3::Reply;
 use crate::rules::Since;
 
 const HAS_REFERENCE_POLICIES: Since = Since::redis(8, 2);
-/// A group's `entries-read` never exceeds the stream's `entries-added`.
+/// XGROUP limits a group's `entries-read` to the stream's `entries-added`.
 const LIMITS_ENTRIES_READ: Since = Since::redis(8, 2);
-const XSETID_LIMITS_ENTRIES_READ: Since = Since::redis(8, 10);
 const XSETID_PARSES_FIRST: Since = Since::redis(7, 0);
 const XSETID_CHECKS_DELETED_ID: Since = Since::redis(7, 2);
 
@@ -155,7 +154,6 @@ pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
         at += 2;
     }
     let knows_deleted = XSETID_CHECKS_DELETED_ID.is_in(db.release);
-    let limit = added.filter(|_| XSETID_LIMITS_ENTRIES_READ.is_in(db.release));
     let stream = write(db, key)?.ok_or(CommandError::NO_SUCH_KEY)?;
     if knows_deleted && last_id < stream.last_deleted {
         return Err(CommandError::fixed(
@@ -175,9 +173,6 @@ pub fn xsetid(db: &mut Db<'_>) -> CommandResult {
     stream.last_id = last_id;
     stream.added = added.unwrap_or(stream.added);
     stream.last_deleted = last_deleted.unwrap_or(stream.last_deleted);
-    if let Some(limit) = limit {
-        stream.groups.values_mut().for_each(|it| it.read = it.read.map(|read| read.min(limit)));
-    }
     db.server.count_changes(1);
     db.notify(EventClass::STREAM, "xsetid", &key);
     Ok(Reply::ok())
