@@ -59,7 +59,8 @@ function tick(wall) {
     const fraction = (wall - segment.began) / segment.durationMs;
     if (fraction < 1) {
       const at = Math.floor(segment.from.at + fraction * (segment.to - segment.from.at));
-      return showPlaybackFrame(at < segment.to ? momentAt(at) : segment.from);
+      // Rounding can reach the end, where `momentAt` would apply every step with that timestamp.
+      return showPlaybackFrame(momentAt(Math.min(at, segment.to - 1)));
     }
     if (!segment.isOver) {
       segment.isOver = true;

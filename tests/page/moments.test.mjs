@@ -155,3 +155,28 @@ test("every frame of playback agrees with the run", async (t) => {
   await page.locator("#play").click();
   await assertOneMoment(page);
 });
+
+test("a frame just before a step does not turn the clock back", async (t) => {
+  const page = await open(t, masterDies);
+  await stepTo(page, /schedules an election/);
+  // A gap plays for 1200 ms. At 60 Hz, that is 72 frames, give or take a rounding error.
+  const frames = await page.evaluate(`(() => {
+    let drawFrame;
+    window.requestAnimationFrame = (callback) => ((drawFrame = callback), 1);
+    document.getElementById("play").click();
+    const frames = [];
+    for (let wall = 0; !/requests votes/.test(frames.at(-1)?.runs[0].what); wall += 100) {
+      for (const time of [Math.max(0, wall - 5e-13), wall]) {
+        drawFrame(time);
+        frames.push((${readScreen})());
+      }
+    }
+    return frames;
+  })()`);
+  const times = frames.map(({ at }) => at);
+  assert.deepEqual(
+    times,
+    times.toSorted((a, b) => a - b),
+  );
+  assert.equal(times.at(-2), times.at(-1) - 1);
+});
