@@ -87,3 +87,7 @@ mod versions;
 mod watch;
 mod whatif;
 mod workloads;
+
+/// The same allocator as the `sim` executable.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

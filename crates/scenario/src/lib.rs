@@ -378,7 +378,10 @@ mod tests {
 
         #[test]
         fn an_override_never_panics(pair in "\\PC{0,20}") {
-            let _ = load("a.toml", RICH.as_bytes(), &[pair]).map_err(|rejected| rejected.render());
+            // Parsing the long script would take most of the time.
+            let (settings, _) = RICH.split_once("[script]").unwrap();
+            let text = format!("{settings}[script]\nsteps = ['kill 7000']");
+            let _ = load("a.toml", text.as_bytes(), &[pair]).map_err(|rejected| rejected.render());
         }
     }
 

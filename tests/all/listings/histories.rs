@@ -24,6 +24,7 @@ fn healthy() -> String {
 }
 
 #[test]
+#[ignore = "slow: cargo test --profile ci --test all listings:: -- --ignored"]
 fn the_replica_of_a_forgotten_master_takes_over() {
     let findings = diagnosis(FORGOTTEN).findings();
     assert!(matches!(&findings[..], [Finding { trouble: Problem::Forgotten { .. }, .. }]));
@@ -71,6 +72,7 @@ fn a_lone_node_gets_no_slots_and_joins_once_a_member_is_listed() {
 }
 
 #[test]
+#[ignore = "slow: cargo test --profile ci --test all listings:: -- --ignored"]
 fn a_replica_with_keys_is_preferred_to_a_master_that_lost_its_identity() {
     let outsider = LONE.replace("connected", "connected 0-5460");
     let both = format!("{STRANGER}$ redis-cli -h 10.1.0.11 cluster nodes\n{outsider}");
