@@ -69,7 +69,6 @@ test("the speed slider slows playback down", async (t) => {
 
 test("benchmark: frame rate during playback", async (t) => {
   const page = await open(t, undefined, { viewport: { width: 1280, height: 800 } });
-  const before = await page.evaluate(() => now);
   await page.locator("#live").click();
   const fps = await page.evaluate(async () => {
     const view = FRAME.contentWindow;
@@ -82,8 +81,8 @@ test("benchmark: frame rate during playback", async (t) => {
     return count / 3;
   });
   t.diagnostic(`${Math.round(fps)} frames per second`);
-  // The rate depends on the machine, so it is only reported.
-  assert.ok((await page.evaluate(() => now)) > before);
+  // The threshold is low because CI machines are slow and busy.
+  assert.ok(fps > 15);
 });
 
 test("a node in a 30-node cluster can be found by suffix and killed", async (t) => {

@@ -216,8 +216,8 @@ test("benchmark: startup and redraw time", async (t) => {
     return times.sort((a, b) => a - b)[10];
   });
   t.diagnostic(`opened in ${Math.round(opened)} ms, an edit redrawn in ${Math.round(redrawn)} ms`);
-  // The times depend on the machine, so they are only reported.
-  assert.equal(await page.evaluate(() => Number(runResult.page.seed)), 20);
+  // The thresholds are generous because CI machines are slow and busy.
+  assert.ok(opened < 6000 && redrawn < 400);
 });
 
 test("errors are underlined, and the last valid run stays visible", async (t) => {
