@@ -47,6 +47,10 @@ impl TerminalCluster {
             cluster.damage(toy);
         }
         for (number, node) in toy.nodes.iter().enumerate() {
+            // The password is set last, so that the commands above need no AUTH.
+            if let Some(password) = &node.password {
+                cluster.call_ok(number, &[args(["CONFIG", "SET", "requirepass", password])]);
+            }
             if !node.alive {
                 cluster.world.kill(NodeNo(number as u32)).unwrap();
             }
@@ -61,12 +65,15 @@ impl TerminalCluster {
         let addresses: Vec<(IpAddr, u16)> =
             toy.nodes.iter().map(|node| split(&node.address)).collect();
         let setups = toy.nodes.iter().zip(&addresses).map(|(node, &(ip, port))| {
-            let config = Config {
+            let mut config = Config {
                 port,
                 node_timeout: Millis(3_000),
                 require_full_coverage: toy.full_coverage,
                 ..Config::default()
             };
+            if !node.in_cluster_mode {
+                config.set("cluster-enabled", "no").unwrap();
+            }
             let mut setup = NodeSetup::new(ip, config);
             setup.id = Some(node.id.parse().expect("an id"));
             if !node.peers.is_empty() || !node.slots.is_empty() {
@@ -120,6 +127,12 @@ impl TerminalCluster {
         for (number, node) in toy.nodes.iter().enumerate() {
             // A replica gets its keys from its master.
             if !node.alive || node.master.is_some() {
+                continue;
+            }
+            if !node.in_cluster_mode {
+                for (key, value) in node.keys.pairs() {
+                    self.call_ok(number, &[vec![b"SET".to_vec(), key.clone(), value.clone()]]);
+                }
                 continue;
             }
             let state = &current.nodes[number];

@@ -14,32 +14,10 @@ const CLI_SEEDS: u64 = 12;
 /// order.
 const MAX_ORDERED_NODES: usize = 6;
 
-const NO_PASSWORDS: &str = "simulated nodes do not support passwords";
-const CLUSTER_MODE: &str = "simulated nodes always run in cluster mode";
 const TIME_DEPENDENT: &str = "the random choices depend on the current time";
 
 /// Recordings that cannot be reproduced on simulated nodes, with the reason for each.
 const NOT_VIRTUAL: &[(&str, &str)] = &[
-    ("check-err-noauth", NO_PASSWORDS),
-    ("check-err-wrong-auth", NO_PASSWORDS),
-    ("check-with-auth-env", NO_PASSWORDS),
-    ("create-err-noauth", NO_PASSWORDS),
-    ("create-with-auth", NO_PASSWORDS),
-    ("check-err-not-cluster-node", CLUSTER_MODE),
-    ("create-err-not-cluster-node", CLUSTER_MODE),
-    ("addnode-err-not-cluster-node", CLUSTER_MODE),
-    ("import-ok-move", CLUSTER_MODE),
-    ("import-copy-only", CLUSTER_MODE),
-    ("import-replace-only-acts-as-copy", CLUSTER_MODE),
-    ("import-copy-replace", CLUSTER_MODE),
-    ("import-err-busykey", CLUSTER_MODE),
-    ("import-copy-only-err-busykey", CLUSTER_MODE),
-    ("import-replace-only-err", CLUSTER_MODE),
-    ("import-empty-source", CLUSTER_MODE),
-    ("import-source-pass-ok", CLUSTER_MODE),
-    ("import-source-user-pass-ok", CLUSTER_MODE),
-    ("import-err-source-noauth", CLUSTER_MODE),
-    ("import-err-source-wrong-pass", CLUSTER_MODE),
     ("create-err-hostname-instead-of-ip", "hostnames are not resolved"),
     ("create-err-not-empty-keys", "a node without slots rejects keys"),
     ("reshard-err-back-to-back-replicas-lag", "the replicas catch up before redis-cli connects"),
@@ -92,15 +70,34 @@ pub(crate) fn compare(name: &str, transcript: &Transcript, toy: &ToyCluster) {
     compare_texts(&format!("{name} on virtual nodes"), &text, &wanted);
 }
 
-/// Removes nondeterministic parts of the output: progress dots, and the node order of large or
-/// newly created clusters.
+/// Removes nondeterministic parts of the output: progress dots, the order of imported keys, and
+/// the node order of large or newly created clusters.
 fn comparable(toy: &ToyCluster, text: &str) -> String {
     let is_new = toy.nodes.iter().all(|node| node.peers.is_empty());
-    let mut text = text.to_owned();
+    let mut text = sort_imported_keys(text);
     if toy.nodes.len() > MAX_ORDERED_NODES || is_new {
         text = masking::sort_listings(&masking::sort_by_address(&text));
     }
     let lines = text.split_inclusive('\n');
     let text: String = lines.filter(|line| !line.trim_matches(['.', '\n']).is_empty()).collect();
     text.trim_end().to_owned() + "\n"
+}
+
+/// Sorts the keys that `import` moved, because a real server's SCAN order is random. If a key could
+/// not be moved, that order also decides which keys came before it, so those are removed.
+fn sort_imported_keys(text: &str) -> String {
+    if !text.contains("*** Importing") {
+        return text.to_owned();
+    }
+    let Some(start) = text.find("\nMigrating ") else {
+        return text.to_owned();
+    };
+    let (head, keys) = text.split_at(start + 1);
+    let (mut moved, error): (Vec<&str>, Vec<&str>) =
+        keys.lines().partition(|line| line.ends_with(": OK"));
+    if !error.is_empty() {
+        return head.to_owned() + &error.join("\n");
+    }
+    moved.sort_unstable();
+    head.to_owned() + &moved.join("\n")
 }

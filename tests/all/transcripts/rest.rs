@@ -129,6 +129,7 @@ fn set_timeout_14() {
 /// Adds a standalone server with six keys to import from.
 fn with_source(toy: &mut ToyCluster) {
     toy.add_lone_node(21780);
+    toy.scripts_are_realistic = true;
     let source = toy.at(21780);
     source.in_cluster_mode = false;
     let keys = (0..6).map(|number| (format!("imp:{number}").into_bytes(), b"1".to_vec()));
