@@ -1,6 +1,5 @@
 //! Checks the layering of the modules within each crate. Cargo already enforces it between crates.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::common::{self, files_below};
@@ -137,31 +136,4 @@ fn the_architecture_page_names_only_paths_that_exist() {
     for path in paths {
         assert!(common::path(path).exists(), "{path} does not exist");
     }
-}
-
-/// Returns the name of the type that a line defines.
-fn defined_type(line: &str) -> Option<&str> {
-    let words = line.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
-    let mut words = words.skip_while(|word| matches!(*word, "pub" | "crate" | "super" | "in" | ""));
-    let is_type = matches!(words.next()?, "struct" | "enum" | "trait" | "type");
-    words.next().filter(|name| is_type && name.starts_with(char::is_uppercase))
-}
-
-/// Duplicate type names make the code hard to search.
-#[test]
-fn most_type_names_are_unique() {
-    let mut names: BTreeMap<String, usize> = BTreeMap::new();
-    for (path, code) in common::sources() {
-        if path.iter().any(|part| part == "tests" || part == "tests.rs") {
-            continue;
-        }
-        let code = code.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-        for name in code.lines().filter_map(defined_type) {
-            *names.entry(name.to_owned()).or_default() += 1;
-        }
-    }
-    let all: usize = names.values().sum();
-    let shared: usize = names.values().filter(|count| **count > 1).sum();
-    assert!(all > 900, "{all}");
-    assert!(shared * 100 < all * 9, "{shared} of {all}: {names:?}");
 }

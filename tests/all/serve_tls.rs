@@ -101,7 +101,8 @@ mod enabled {
         assert_ok(&served.sim(&format!("pause {port}")));
         let mut client = connect(&ca, "localhost", ("127.0.0.1", port));
         client.sock.set_read_timeout(Some(Duration::from_millis(200))).unwrap();
-        assert!(client.conn.complete_io(&mut client.sock).is_err() || client.conn.is_handshaking());
+        let outcome = client.conn.complete_io(&mut client.sock);
+        assert!(client.conn.is_handshaking(), "{outcome:?}");
         assert_ok(&served.sim(&format!("resume {port}")));
         client.sock.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
         ping(&mut client).unwrap();

@@ -14,6 +14,8 @@ use rustix::process::{Pid, test_kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
+use crate::support::real::Binaries;
+
 fn sim(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).arg("verify").args(args).output().unwrap()
 }
@@ -132,15 +134,6 @@ fn nothing_is_left_running_if_the_program_is_killed() {
     wait_until("its files are gone", &|| left_behind(dir.path()).is_empty());
 }
 
-/// Returns the directory of the real server binaries, if one is configured.
-fn servers() -> Option<PathBuf> {
-    let dir = std::env::var_os("REAL_REDIS_DIR");
-    if dir.is_none() {
-        eprintln!("SKIPPED: set REAL_REDIS_DIR to the directory of redis-server and redis-cli");
-    }
-    dir.map(PathBuf::from)
-}
-
 /// How closely a real run must match the simulation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Strictness {
@@ -167,7 +160,8 @@ fn is_match(report: &Value, strictness: Strictness) -> bool {
 /// seeds, because a few runs can have a rare outcome, and a loaded machine can delay servers on the
 /// wall clock.
 fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness) {
-    let Some(server) = servers().map(|folder| folder.join("redis-server")) else { return };
+    let server = Binaries::find().path("redis-server");
+    let refused = AtomicUsize::new(0);
     let compare = |scenario: &Path, attempt: u64| {
         let (scenario, server) = (scenario.to_str().unwrap(), server.to_str().unwrap());
         let seed = format!("--seed={}", attempt * 100);
@@ -176,11 +170,15 @@ fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness) 
         // Skip scenarios with steps that real servers do not support.
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         let is_refused = errors.contains("is not supported on real servers");
+        refused.fetch_add(usize::from(is_refused), Ordering::Relaxed);
         let report = serde_json::from_slice(&output.stdout);
         let has_other_end = OTHER_ENDS.iter().any(|name| scenario.contains(name));
         let is_same = report.as_ref().is_ok_and(|report| {
             is_match(report, strictness) || has_other_end && report["done"]["verdict"] == "same"
         });
+        if !is_refused && !is_same {
+            eprintln!("{scenario} differs with {seed}");
+        }
         (is_refused || is_same, errors + &String::from_utf8_lossy(&output.stdout))
     };
     let next = AtomicUsize::new(0);
@@ -200,6 +198,7 @@ fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness) 
         threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
     });
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+    assert!(refused.into_inner() < scenarios.len(), "no scenario was compared");
 }
 
 fn scenarios(dir: &str) -> Vec<PathBuf> {
@@ -231,28 +230,24 @@ fn weaknesses_show_on_real_servers() {
     assert_same(&scenarios("scenarios/found"), &["--runs=1"], Strictness::End);
 }
 
-/// Compares a scenario in tests/data/verify with a real Valkey. Returns `None` if `REAL_VALKEY` is
-/// unset.
-fn compare_with_valkey(name: &str, backend: &str) -> Option<Value> {
-    let Some(server) = std::env::var_os("REAL_VALKEY").map(PathBuf::from) else {
-        eprintln!("SKIPPED: set REAL_VALKEY to a valkey-server");
-        return None;
-    };
+/// Compares a scenario in tests/data/verify with a real Valkey.
+fn compare_with_valkey(name: &str, backend: &str) -> Value {
+    let server = std::env::var_os("REAL_VALKEY").expect("set REAL_VALKEY to a valkey-server");
     let (scenario, server) = (format!("tests/data/verify/{name}.toml"), server.to_str().unwrap());
-    let client = servers().map(|folder| folder.join("redis-cli")).expect("a redis-cli");
+    let client = Binaries::find().path("redis-cli");
     let backend = match backend {
         "wall-clock" => format!("--cli={}", client.display()),
         other => format!("--backend={other}"),
     };
     let output = sim(&[&scenario, "--server", server, &backend, "--runs=1", "--format=json"]);
-    Some(serde_json::from_slice(&output.stdout).expect("an object"))
+    serde_json::from_slice(&output.stdout).expect("an object")
 }
 
 #[test]
 #[ignore = "needs real Valkey (REAL_VALKEY)"]
 fn a_fault_ends_on_time_while_a_step_waits_for_a_real_server() {
     for backend in ["virtual", "wall-clock"] {
-        let Some(report) = compare_with_valkey("valkey/timers", backend) else { return };
+        let report = compare_with_valkey("valkey/timers", backend);
         assert_eq!(report["done"]["verdict"], "same", "{report}");
         assert_eq!(report["done"]["real"], 1, "{report}");
     }
@@ -262,7 +257,7 @@ fn a_fault_ends_on_time_while_a_step_waits_for_a_real_server() {
 #[ignore = "needs real Valkey (REAL_VALKEY)"]
 fn final_state_matches_real_valkey() {
     for name in ["down", "manual"] {
-        let Some(report) = compare_with_valkey(name, "virtual") else { return };
+        let report = compare_with_valkey(name, "virtual");
         assert_eq!(report["done"]["verdict"], "same", "{report}");
         let nodes =
             report["texts"].as_array().unwrap().iter().filter(|text| text["kind"] == "nodes");

@@ -207,9 +207,8 @@ fn compare(port: u16, version: &str, protocol: u8) -> CommandComparison {
 #[test]
 #[ignore = "needs real servers (REAL_SERVERS)"]
 fn random_commands_match_real_servers() {
-    let Some(programs) = std::env::var_os("REAL_SERVERS") else {
-        return eprintln!("SKIPPED: set REAL_SERVERS to the paths of servers, separated by colons");
-    };
+    let programs = std::env::var_os("REAL_SERVERS")
+        .expect("set REAL_SERVERS to the paths of servers, separated by colons");
     let group = ProcessGroup::new(None).expect("failed to create a process group");
     let mut report = String::new();
     for program in std::env::split_paths(&programs) {

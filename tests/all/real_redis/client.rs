@@ -9,7 +9,7 @@ use crate::support::tcp_host::run_ours;
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn one_command_prints_the_same_18() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = three_masters(&binaries, 1);
     let comparison = Comparison { binaries: &binaries };
     let (first, fresh) = (servers.port(0).to_string(), servers.port(3).to_string());
@@ -47,7 +47,7 @@ fn one_command_prints_the_same_18() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn lines_from_a_pipe_print_the_same_18() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
     let (first, second) = (servers.port(0).to_string(), servers.port(1).to_string());
     let lines = [

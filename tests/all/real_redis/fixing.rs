@@ -43,7 +43,7 @@ fn write_keys(servers: &Servers, number: usize, (slot, tag): (u16, &str), keys: 
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn open_slots_are_repaired_alike_12_2() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
     let comparison = Comparison { binaries: &binaries };
     let [a, b, c] = [0, 1, 2].map(|number| servers.id(number));
@@ -106,7 +106,7 @@ fn open_slots_are_repaired_alike_12_2() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn uncovered_slots_are_repaired_alike_12_3() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
     let comparison = Comparison { binaries: &binaries };
     for number in 0..3 {
@@ -134,7 +134,7 @@ fn uncovered_slots_are_repaired_alike_12_3() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn disputed_slots_are_repaired_alike_12_4() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
     let comparison = Comparison { binaries: &binaries };
     let dispute = || {

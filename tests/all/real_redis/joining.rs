@@ -10,7 +10,7 @@ use redis_cluster_sim::admin::Shell;
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn creating_a_cluster_prints_the_same_5() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = Servers::start(&binaries, 7);
     let comparison = Comparison { binaries: &binaries };
     let addresses: Vec<String> = (0..7).map(|number| servers.address(number)).collect();
@@ -55,7 +55,7 @@ fn creating_a_cluster_prints_the_same_5() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn replicas_are_shuffled_alike_5_5() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = Servers::start(&binaries, 10);
     let addresses: Vec<String> = (0..10).map(|number| servers.address(number)).collect();
     for (count, replicas) in [(6, "1"), (9, "2"), (10, "2"), (9, "1")] {
@@ -73,7 +73,7 @@ fn replicas_are_shuffled_alike_5_5() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn add_node_and_del_node_print_the_same_6_7() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = three_masters(&binaries, 2);
     let comparison = Comparison { binaries: &binaries };
     let (first, new, other) = (servers.address(0), servers.address(3), servers.address(4));
@@ -142,7 +142,7 @@ fn add_node_and_del_node_print_the_same_6_7() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn backups_and_imports_are_alike_15_16() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let mut servers = three_masters(&binaries, 0);
     let source = servers.add(&[]);
     let comparison = Comparison { binaries: &binaries };

@@ -2,9 +2,8 @@
 //! their output.
 //!
 //! `REAL_REDIS_DIR` must be set to the directory that contains `redis-server` and `redis-cli`.
-//! Otherwise, the tests are skipped. The order of a real server's CLUSTER NODES output changes when
-//! nodes join or leave, so most tests reuse one cluster and reset it to the same state before each
-//! run.
+//! The order of a real server's CLUSTER NODES output changes when nodes join or leave, so most
+//! tests reuse one cluster and reset it to the same state before each run.
 
 mod client;
 mod fixing;

@@ -38,7 +38,7 @@ fn is_healthy(servers: &Servers) -> bool {
 #[test]
 #[ignore = "needs real servers: see .ci/run"]
 fn outage_after_a_kill_matches_the_prediction() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let mut servers = Servers::start(&binaries, 0);
     for _ in 0..NODES {
         servers.add(&["--cluster-enabled", "yes", "--cluster-node-timeout", "1000"]);

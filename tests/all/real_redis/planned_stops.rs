@@ -129,7 +129,7 @@ fn shut_down(binaries: &Binaries, servers: &mut Servers, number: usize) {
 #[test]
 #[ignore = "needs real servers: see .ci/run"]
 fn a_restart_is_noticed_in_the_slots_of_one_master() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let mut servers = cluster(&binaries);
     let outages = measure_outages(&mut servers, |servers| {
         shut_down(&binaries, servers, 0);
@@ -141,7 +141,7 @@ fn a_restart_is_noticed_in_the_slots_of_one_master() {
 #[test]
 #[ignore = "needs real servers: see .ci/run"]
 fn a_pause_below_the_node_timeout_is_noticed_in_the_slots_of_one_master() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let mut servers = cluster(&binaries);
     let outages = measure_outages(&mut servers, |servers| {
         servers.pause(0);
@@ -154,7 +154,7 @@ fn a_pause_below_the_node_timeout_is_noticed_in_the_slots_of_one_master() {
 #[test]
 #[ignore = "needs real servers: see .ci/run"]
 fn a_master_that_is_dead_for_five_seconds_is_not_replaced() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let mut servers = cluster(&binaries);
     let outages = measure_outages(&mut servers, |servers| {
         servers.kill(0);
@@ -167,7 +167,7 @@ fn a_master_that_is_dead_for_five_seconds_is_not_replaced() {
 #[test]
 #[ignore = "needs real servers: see .ci/run"]
 fn failover_before_a_stop_avoids_the_outage() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let mut servers = cluster(&binaries);
     let answer = predict(&servers, "stop MASTER");
     let first = answer.advice.iter().find_map(|advice| match advice {

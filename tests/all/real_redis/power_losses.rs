@@ -25,13 +25,8 @@ struct Cluster {
 
 impl Cluster {
     /// Starts and joins the servers. Returns `None` if no Redis binaries are available.
-    fn form(
-        masters: usize,
-        replicas: usize,
-        node_timeout: &str,
-        settings: &[&str],
-    ) -> Option<Cluster> {
-        let binaries = Binaries::find()?;
+    fn form(masters: usize, replicas: usize, node_timeout: &str, settings: &[&str]) -> Cluster {
+        let binaries = Binaries::find();
         let count = masters * (1 + replicas);
         let mut servers = Servers::start(&binaries, 0);
         let usual = ["--cluster-enabled", "yes", "--cluster-node-timeout", node_timeout];
@@ -50,7 +45,7 @@ impl Cluster {
         let cluster = Cluster { servers, order, ids };
         cluster.connect(masters);
         set_timeout(&cluster.servers, node_timeout);
-        Some(cluster)
+        cluster
     }
 
     fn connect(&self, masters: usize) {
@@ -159,7 +154,7 @@ impl Cluster {
 fn refused_for_ever() {
     // Disable the data age check, which would stop a restarted replica from starting an election.
     let any_age = ["--cluster-replica-validity-factor", "0"];
-    let Some(mut cluster) = Cluster::form(3, 1, "1000", &any_age) else { return };
+    let mut cluster = Cluster::form(3, 1, "1000", &any_age);
     cluster.kill(3);
     let epoch = cluster.bump_epoch(0);
     cluster.until("the other masters know the epoch", || {
@@ -178,7 +173,7 @@ fn refused_for_ever() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn power_loss_undoes_a_move() {
-    let Some(mut cluster) = Cluster::form(3, 0, "2000", &[]) else { return };
+    let mut cluster = Cluster::form(3, 0, "2000", &[]);
     let ids = cluster.ids.clone();
     let file = cluster.servers.file(cluster.order[0], "nodes.conf");
     let mut synced = Vec::new();

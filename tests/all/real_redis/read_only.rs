@@ -8,7 +8,7 @@ use crate::support::real::Binaries;
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn read_only_commands_print_the_same_2_11_13() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let mut servers = three_masters(&binaries, 1);
     let alone = servers.add(&[]);
     let comparison = Comparison { binaries: &binaries };
@@ -65,7 +65,7 @@ fn read_only_commands_print_the_same_2_11_13() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn cluster_problems_are_reported_the_same_4() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let mut servers = three_masters(&binaries, 0);
     let ids: Vec<String> = (0..3).map(|number| servers.id(number)).collect();
     for slot in [7, 9, 10, 12, 55, 300, 1234, 4000] {

@@ -25,7 +25,7 @@ fn fill_slot_0(servers: &Servers, keys: usize) {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn resharding_prints_the_same_9() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
     let comparison = Comparison { binaries: &binaries };
     let first = servers.address(0);
@@ -88,7 +88,7 @@ fn resharding_prints_the_same_9() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn existing_target_keys_are_handled_the_same_8_3() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
     let comparison = Comparison { binaries: &binaries };
     let (first, a, b) = (servers.address(0), servers.id(0), servers.id(1));
@@ -114,7 +114,7 @@ fn existing_target_keys_are_handled_the_same_8_3() {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn rebalancing_prints_the_same_10() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
     let comparison = Comparison { binaries: &binaries };
     let first = servers.address(0);

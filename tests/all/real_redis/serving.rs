@@ -42,7 +42,7 @@ fn topology(listing: &Reply) -> Vec<String> {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn real_master_joins_votes_and_is_detected_as_failed() {
-    let Some(binaries) = Binaries::find() else { return };
+    let binaries = Binaries::find();
     let mut servers = Servers::start(&binaries, 1);
     let (real, address) = (servers.port(0), servers.address(0));
     let version = version_of(&servers);

@@ -24,14 +24,15 @@ const TIMEOUT: Duration = Duration::from_secs(40);
 pub struct Binaries(PathBuf);
 
 impl Binaries {
-    /// Reads `REAL_REDIS_DIR`. If it is unset, prints a notice that the test is skipped and returns
-    /// `None`.
-    pub fn find() -> Option<Binaries> {
-        let Some(directory) = std::env::var_os("REAL_REDIS_DIR") else {
-            eprintln!("SKIPPED: set REAL_REDIS_DIR to the directory of redis-server and redis-cli");
-            return None;
-        };
-        Some(Binaries(directory.into()))
+    /// Reads `REAL_REDIS_DIR`.
+    pub fn find() -> Binaries {
+        let directory = std::env::var_os("REAL_REDIS_DIR")
+            .expect("set REAL_REDIS_DIR to the directory of redis-server and redis-cli");
+        Binaries(directory.into())
+    }
+
+    pub fn path(&self, program: &str) -> PathBuf {
+        self.0.join(program)
     }
 
     /// Runs the real `redis-cli`, writing one line of input after each prompt.
@@ -50,7 +51,7 @@ impl Binaries {
     }
 
     fn run(&self, words: &[&str], interact: impl FnOnce(&mut Child, &Collected)) -> CliOutput {
-        let mut command = Command::new(self.0.join("redis-cli"));
+        let mut command = Command::new(self.path("redis-cli"));
         command.args(words).env("TERM", "dumb");
         let mut child = command
             .stdin(Stdio::piped())
@@ -144,7 +145,7 @@ impl Servers {
         let port = ports::free(1).expect("a free port")[0];
         let dir = self.group.directory().join(port.to_string());
         let settings = ["--save", ""].iter().chain(settings).map(|word| (*word).to_owned());
-        let program = self.binaries.0.join("redis-server");
+        let program = self.binaries.path("redis-server");
         let server = Server::new(&program, dir, port, "", settings.collect());
         self.servers.push(server.expect("failed to create the server's directory"));
         let number = self.servers.len() - 1;

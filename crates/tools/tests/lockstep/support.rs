@@ -42,9 +42,8 @@ pub(crate) const CLUSTER: &str = "cluster-enabled yes\ncluster-node-timeout 2000
 pub(crate) const TIMEOUT: Span = Span::secs(5);
 
 pub(crate) fn for_each_server(test: impl Fn(&Path)) {
-    let Some(list) = std::env::var_os("REAL_SERVERS") else {
-        return eprintln!("SKIPPED: set REAL_SERVERS to the paths of servers, separated by colons");
-    };
+    let list = std::env::var_os("REAL_SERVERS")
+        .expect("set REAL_SERVERS to the paths of servers, separated by colons");
     for server in std::env::split_paths(&list).collect::<Vec<PathBuf>>() {
         eprintln!("{}", server.display());
         test(&server);
