@@ -8,6 +8,7 @@ use mio::{Interest, Registry, Token};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use crate::live::silence;
+use sim_tools::real::ports::reserve;
 
 /// The length of the accept queue. The kernel may lower it.
 const BACKLOG: i32 = 4_096;
@@ -122,7 +123,7 @@ fn saturated_listener(address: SocketAddr) -> io::Result<[Socket; 2]> {
 }
 
 /// Returns the first of `count` consecutive free ports. The port below it is also free, for use as
-/// the control port.
+/// the control port. Other `sim` processes avoid these ports, even while nothing listens on them.
 ///
 /// # Errors
 /// Returns an error if no such range is found.
@@ -130,10 +131,12 @@ pub fn free_port(count: u16) -> io::Result<u16> {
     const TRIES: usize = 100;
     let is_free = |port: u16| StdListener::bind(("127.0.0.1", port)).is_ok();
     for _ in 0..TRIES {
-        // Pick from below the ephemeral range, where ports are rarely in use.
+        // Pick from below the ephemeral range, where ports are rarely in use, and below the bus
+        // ports of other clusters.
         let seed = StdListener::bind(("127.0.0.1", 0))?.local_addr()?.port();
-        let first = 10_000 + seed % 12_000;
-        if (first - 1..first + count).all(is_free) {
+        let first = 11_001 + seed % 9_000;
+        let is_reserved = (first - 1..first + count).all(reserve);
+        if is_reserved && (first - 1..first + count).all(is_free) {
             return Ok(first);
         }
     }

@@ -55,6 +55,13 @@ fn port_in_use_suggests_port_0() {
 }
 
 #[test]
+fn the_port_of_a_killed_node_stays_reserved() {
+    let mut served = serve(&["--speed", "step"]);
+    assert_eq!(served.sim(&format!("kill {}", served.port)), Reply::ok());
+    assert!(!ports::reserve(served.port));
+}
+
+#[test]
 fn control_port_errors_explain_the_problem() {
     let mut served = serve(&[]);
     let error = |reply: Reply| reply.error().unwrap_or_else(|| panic!("{reply:?}")).to_owned();

@@ -1,20 +1,28 @@
 //! Finds free loopback ports for real servers.
 
-use std::net::{Ipv4Addr, TcpListener};
+use std::collections::VecDeque;
+use std::io::ErrorKind;
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use crate::real::RealError;
 
 /// The range of client ports. It is chosen so that the bus ports, which are 10000 higher, stay
-/// below the usual ephemeral port range.
-const PORTS: Range<u16> = 11_000..22_768;
+/// above it and below the usual ephemeral port range.
+const PORTS: Range<u16> = 11_000..21_000;
 /// The offset of the cluster bus port from the client port.
 pub const BUS_OFFSET: u16 = 10_000;
 
 /// The number of ports tried so far. The search starts at an offset derived from the PID, so that
 /// concurrent processes rarely collide.
 static TAKEN: AtomicU16 = AtomicU16::new(0);
+
+/// The number of reservations that a process keeps. Each one takes a file descriptor.
+const RESERVATIONS_MAX: usize = 96;
+/// The latest reservations, oldest first.
+static RESERVATIONS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
 
 /// Returns `count` free ports whose bus ports are also free. A port is not reused until the search
 /// wraps around.
@@ -28,8 +36,35 @@ pub fn free(count: usize) -> Result<Vec<u16>, RealError> {
         let taken = u32::from(TAKEN.fetch_add(1, Ordering::Relaxed));
         PORTS.start + ((start + taken) % all) as u16
     };
-    let found: Vec<u16> = (0..all).map(next).filter(|&port| is_free(port)).take(count).collect();
+    let found: Vec<u16> = (0..all).map(next).filter_map(claim).take(count).collect();
     if found.len() == count { Ok(found) } else { Err(RealError::NoPorts(count)) }
+}
+
+/// Reserves a TCP port, and returns false if it is already reserved.
+///
+/// A port looks free until its server has started, and again while the server is down. To keep
+/// other `sim` processes from choosing it then, this one binds the UDP port with the same number.
+/// The kernel releases that port however the process ends.
+#[must_use]
+pub fn reserve(port: u16) -> bool {
+    let socket = match UdpSocket::bind((Ipv4Addr::LOCALHOST, port)) {
+        Ok(socket) => socket,
+        // Reservations are advisory, so a sandbox that forbids UDP does without them.
+        Err(error) => return error.kind() != ErrorKind::AddrInUse,
+    };
+
+    let mut reservations = RESERVATIONS.lock().unwrap_or_else(PoisonError::into_inner);
+    if reservations.len() == RESERVATIONS_MAX {
+        reservations.pop_front();
+    }
+    reservations.push_back(socket);
+    true
+}
+
+fn claim(port: u16) -> Option<u16> {
+    // Probing binds the port, which could make its owner's restart fail, so reserve it first.
+    let is_reserved = reserve(port);
+    (is_reserved && is_free(port)).then_some(port)
 }
 
 fn is_free(port: u16) -> bool {
