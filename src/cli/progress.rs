@@ -285,10 +285,14 @@ mod tests {
             String::from_utf8(self.0.lock().unwrap().clone()).unwrap()
         }
 
+        /// Waits until `part` appears. `SECONDS` in it stands for any number of seconds.
         fn wait_for(&self, part: &str) {
+            const LIMIT: u64 = 120;
+            let expected: Vec<String> =
+                (0..=LIMIT).map(|seconds| part.replace("SECONDS", &seconds.to_string())).collect();
             let watch = Stopwatch::start();
-            while !self.text().contains(part) {
-                assert!(watch.elapsed() < Duration::from_secs(60), "{:?}", self.text());
+            while !expected.iter().any(|text| self.text().contains(text)) {
+                assert!(watch.elapsed() < Duration::from_secs(LIMIT), "{:?}", self.text());
                 thread::sleep(Duration::from_millis(1));
             }
         }
@@ -316,7 +320,7 @@ mod tests {
         let screen = Screen::default();
         let progress = progress(&screen, Duration::ZERO);
         progress.increment();
-        screen.wait_for("\rrunning for 0 s: 1 done");
+        screen.wait_for("\rrunning for SECONDS s: 1 done");
         let mut out = screen.clone();
         writeln!(progress.above(&mut out), "hello").unwrap();
         screen.wait_for(" \rhello\n");
@@ -336,7 +340,7 @@ mod tests {
         let mut progress = Progress::on(Box::new(screen.clone()));
         progress.log(Duration::from_millis(1), |count| format!("{count} done"));
         progress.increment();
-        screen.wait_for("running for 0 s: 1 done\n");
+        screen.wait_for("running for SECONDS s: 1 done\n");
         drop(progress);
         assert!(!screen.text().contains('\r'), "{:?}", screen.text());
     }

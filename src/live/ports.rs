@@ -156,12 +156,13 @@ mod tests {
         let poll = mio::Poll::new().unwrap();
         let mut port = RealPort::closed(address, Token(1));
         let kind = |port: &RealPort| {
-            let connected = TcpStream::connect_timeout(&port.address, Duration::from_millis(200));
+            let connected = TcpStream::connect(port.address);
             connected.map(drop).map_err(|error| error.kind())
         };
         assert_eq!(kind(&port), Err(io::ErrorKind::ConnectionRefused));
         port.set(PortState::Silent, poll.registry()).unwrap();
-        assert_eq!(kind(&port), Err(io::ErrorKind::TimedOut));
+        let silence = TcpStream::connect_timeout(&address, Duration::from_millis(200));
+        assert_eq!(silence.unwrap_err().kind(), io::ErrorKind::TimedOut);
         port.set(PortState::Open, poll.registry()).unwrap();
         assert_eq!(kind(&port), Ok(()));
         assert!(port.listener().is_some_and(|listener| listener.accept().is_ok()));

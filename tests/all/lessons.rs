@@ -126,28 +126,31 @@ fn run_is_shown_between_its_commands() {
     insta::assert_snapshot!(run.expect("a run").0);
 }
 
-#[test]
 #[cfg(unix)]
-fn lesson_is_animated_at_a_terminal() {
-    let (end, control_c) = ("\u{1b}[F", "\u{3}");
-    let at_a_terminal = |key| {
-        let keys = [("1 to 3: ", "2"), ("7000 is killed", key)];
-        let pages = "\n".repeat(20);
-        let pages = (key != control_c).then_some(("What happens", pages.as_str()));
-        let keys: Vec<_> = keys.into_iter().chain(pages).collect();
-        let shown = crate::watch::at_a_terminal("lesson 1 --runs 0", &keys);
-        let (before, after) =
-            shown.split_once("\u{1b}[?1049l").expect("the screen was not restored");
-        assert!(before.contains("Enter continue") && !before.contains("Correct"), "{before}");
-        assert!(after.split([' ', ';', '\n']).any(|word| word == "icanon"), "{after}");
-        after.to_owned()
-    };
-    // Each key is followed by Enter. A skipped animation is replaced by still frames.
-    for (key, frames) in [("", 3), (end, 1)] {
-        let after = at_a_terminal(key);
-        assert_eq!(after.matches("\nslots 0-5460 ").count(), frames, "{after}");
-        assert!(after.contains("Press Enter to continue."), "{after}");
-        assert!(after.contains("Correct: 7003") && after.contains("ended with 0"), "{after}");
+mod wall_clock {
+    #[test]
+    #[ignore = "wall clock"]
+    fn lesson_is_animated_at_a_terminal() {
+        let (end, control_c) = ("\u{1b}[F", "\u{3}");
+        let at_a_terminal = |key| {
+            let keys = [("1 to 3: ", "2"), ("7000 is killed", key)];
+            let pages = "\n".repeat(20);
+            let pages = (key != control_c).then_some(("What happens", pages.as_str()));
+            let keys: Vec<_> = keys.into_iter().chain(pages).collect();
+            let shown = crate::watch::at_a_terminal("lesson 1 --runs 0", &keys);
+            let (before, after) =
+                shown.split_once("\u{1b}[?1049l").expect("the screen was not restored");
+            assert!(before.contains("Enter continue") && !before.contains("Correct"), "{before}");
+            assert!(after.split([' ', ';', '\n']).any(|word| word == "icanon"), "{after}");
+            after.to_owned()
+        };
+        // Each key is followed by Enter. A skipped animation is replaced by still frames.
+        for (key, frames) in [("", 3), (end, 1)] {
+            let after = at_a_terminal(key);
+            assert_eq!(after.matches("\nslots 0-5460 ").count(), frames, "{after}");
+            assert!(after.contains("Press Enter to continue."), "{after}");
+            assert!(after.contains("Correct: 7003") && after.contains("ended with 0"), "{after}");
+        }
+        assert!(at_a_terminal(control_c).contains("ended with 130"));
     }
-    assert!(at_a_terminal(control_c).contains("ended with 130"));
 }

@@ -1,10 +1,8 @@
 //! Tests of extreme values and interruptions: accepted input must terminate, and rejected input
 //! must get a clear error.
 
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
-use std::thread::sleep;
-use std::time::Duration;
+use std::path::PathBuf;
+use std::process::{Command, Output};
 
 use redis_cluster_sim::scenario;
 
@@ -170,41 +168,55 @@ fn no_output_replaces_an_input_or_another_kind_of_file() {
     }
 }
 
-/// Returns true once the process has installed its SIGINT handler.
-fn is_ready(process: u32) -> bool {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-    let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
-    let caught = caught.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    caught.is_some_and(|mask| mask & 0b10 != 0)
-}
-
+#[cfg(unix)]
 #[test]
 fn interrupted_sweep_prints_partial_results() {
-    if !Path::new("/proc/self/status").exists() {
-        return;
-    }
+    use redis_cluster_sim::real::group::ProcessGroup;
+    use redis_cluster_sim::real::terminal::TerminalProgram;
+    use rustix::process::{Pid, Signal, kill_process};
+
+    use crate::support::served::wait_until;
+
     let mine = path("limits-long.toml");
     std::fs::write(&mine, steps("'kill 7000', 'wait 5s'")).unwrap();
     let earlier = path("limits-earlier.csv");
     std::fs::write(&earlier, "row,seed,ending\n").unwrap();
-    let sweep = Command::new(env!("CARGO_BIN_EXE_sim"))
-        .args(["sweep", &mine, "--seeds", "7..9999999", "--format", "csv", "--output", &earlier])
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    while !is_ready(sweep.id()) {
-        sleep(Duration::from_millis(10));
-    }
-    sleep(Duration::from_secs(3));
-    let kill = Command::new("kill").args(["-INT", &sweep.id().to_string()]).status();
-    assert!(kill.unwrap().success());
-    let output = sweep.wait_with_output().unwrap();
-    let stderr = String::from_utf8(output.stderr).unwrap();
-    let rows = String::from_utf8(output.stdout).unwrap();
+
+    // At a terminal, the progress line shows when some runs are complete.
+    let mut shell = Command::new("sh");
+    shell.args([
+        "-c",
+        r#"stty rows 24 cols 200; echo $$ >&2; exec "$0" "$@""#,
+        env!("CARGO_BIN_EXE_sim"),
+    ]);
+    shell.args([
+        "sweep",
+        &mine,
+        "--seeds",
+        "7..9999999",
+        "--jobs",
+        "1",
+        "--format",
+        "csv",
+        "--output",
+        &earlier,
+    ]);
+    let group = ProcessGroup::new(None).unwrap();
+    let mut sweep = TerminalProgram::start(&group, &mut shell, true).unwrap();
+    wait_until("a run is complete", || {
+        let screen = sweep.screen_text();
+        screen.matches(" of 9999993 runs").count() > screen.matches(" 0 of 9999993 runs").count()
+    });
+    let pid = sweep.screen_text().lines().next().unwrap().parse().unwrap();
+    kill_process(Pid::from_raw(pid).unwrap(), Signal::INT).unwrap();
+    wait_until("the sweep exits", || sweep.exit_code().is_some());
+
+    let code = sweep.exit_code();
+    let (stderr, rows) = sweep.into_output();
     let seeds = rows.lines().filter_map(|row| row.strip_prefix("run,")?.split(',').next());
     let seeds: Vec<u64> = seeds.map(|seed| seed.parse().unwrap()).collect();
-    assert_eq!(output.status.code(), Some(130), "{stderr}");
+    assert_eq!(code, Some(130), "{stderr}");
+    assert!(!seeds.is_empty(), "{stderr}");
     assert!(seeds.iter().copied().eq((7..).take(seeds.len())), "the seeds should be consecutive");
     let (before, after) = stderr.split_once(" of 9,999,993 seeds").expect(&stderr);
     let done = before.rsplit(' ').next().unwrap().replace(',', "");

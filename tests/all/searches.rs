@@ -2,8 +2,7 @@
 //! the commands in the manual.
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
-use std::time::Duration;
+use std::process::{Command, Output};
 
 use crate::common;
 
@@ -101,13 +100,17 @@ fn merge_reports_missing_seeds() {
 #[cfg(unix)]
 #[test]
 fn interrupted_campaign_reports_how_to_resume() {
+    use std::process::Stdio;
+
+    use rustix::process::{Pid, Signal, kill_process};
+
     let dir = scratch_dir("interrupted-campaign");
     let mut search = fuzz(&dir, &["--seeds", "0..99999", "--jobs", "1", "--out", "hunt"]);
     let search = search.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
-    while !dir.join("hunt/campaign.json").exists() {
-        std::thread::sleep(Duration::from_millis(5));
-    }
-    Command::new("kill").args(["-TERM", &search.id().to_string()]).status().unwrap();
+    crate::support::served::wait_until("the campaign starts", || {
+        dir.join("hunt/campaign.json").exists()
+    });
+    kill_process(Pid::from_child(&search), Signal::TERM).unwrap();
     let (_, stderr) = assert_exit(&search.wait_with_output().unwrap(), &[143]);
     assert!(stderr.contains("campaign stopped by SIGTERM"), "{stderr}");
     assert!(stderr.contains("run the same command again to resume"), "{stderr}");

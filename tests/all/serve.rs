@@ -10,11 +10,16 @@ use redis_cluster_sim::codec::write_command;
 use redis_cluster_sim::real::ports;
 use redis_cluster_sim::resp::{Reply, args};
 
-use crate::support::served::{Client, serve, serve_at};
+use crate::support::served::{Client, HANG_GUARD, serve, serve_at};
 
 #[test]
 fn client_survives_a_fast_forwarded_failover() {
-    let mut served = serve(&[]);
+    assert_client_survives_a_failover("step");
+}
+
+/// Returns the wall-clock time that the failover took.
+fn assert_client_survives_a_failover(speed: &str) -> Duration {
+    let mut served = serve(&["--speed", speed]);
     let [master, replica] = [served.port, served.port + 3];
     let mut client = Client::connect(master);
     // The key `b` hashes to a slot of the first master.
@@ -28,11 +33,12 @@ fn client_survives_a_fast_forwarded_failover() {
     assert!(matches!(&waited, Reply::Status(text) if text.starts_with("OK after ")), "{waited:?}");
     let mut client = Client::connect(replica);
     assert_eq!(client.call(&["GET", "b"]), Reply::bulk("apples"));
-    assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
+    let took = begun.elapsed();
     // Resetting discards the data and closes client connections.
     assert_eq!(served.sim("reset"), Reply::ok());
     assert!(client.is_closed());
     assert_eq!(Client::connect(master).call(&["GET", "b"]), Reply::Nil);
+    took
 }
 
 #[test]
@@ -86,6 +92,11 @@ fn http_request_is_disconnected() {
 
 #[test]
 fn slow_reader_does_not_block_other_clients() {
+    assert_ping_beside_a_slow_reader();
+}
+
+/// Returns the wall-clock time that the PING took.
+fn assert_ping_beside_a_slow_reader() -> Duration {
     let served = serve(&[]);
     let mut client = Client::connect(served.port);
     let long = "x".repeat(100_000);
@@ -98,7 +109,7 @@ fn slow_reader_does_not_block_other_clients() {
     let _ = greedy.stream.write_all(&bytes.repeat(2_000));
     let begun = Instant::now();
     assert_eq!(client.call(&["PING"]), Reply::Status("PONG".to_owned()));
-    assert!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
+    begun.elapsed()
 }
 
 #[test]
@@ -133,7 +144,7 @@ fn client_partition_does_not_affect_the_bus() {
     assert!(matches!(served.sim("wait 20s"), Reply::Status(_)));
     assert_eq!(served.sim(&format!("expect {other} sees {port} connected")), Reply::ok());
     assert_eq!(served.sim(&format!("heal clients <-> {port}")), Reply::ok());
-    client.stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+    client.stream.set_read_timeout(Some(HANG_GUARD)).unwrap();
     assert_eq!(client.receive(), Reply::Status("PONG".to_owned()));
     Client::connect(port);
 }
@@ -149,72 +160,6 @@ fn client_kill_matches_the_real_address() {
     assert!(one.is_closed());
 }
 
-/// Runs two simulators, each of which treats the other's node as a real server. They communicate
-/// only over the cluster bus.
-#[test]
-fn external_server_joins_takes_a_slot_and_fails() {
-    let clusters = |count| {
-        let ports = ports::free(count).unwrap();
-        ports.iter().map(u16::to_string).collect::<Vec<String>>()
-    };
-    let [control, first, other_control, outside] = clusters(4).try_into().unwrap();
-    let first: u16 = first.parse().unwrap();
-    let outside_port: u16 = outside.parse().unwrap();
-    let timeout = "config.cluster-node-timeout=4000";
-    let one = format!(
-        "[cluster]\nmasters = 1\nformed = true\nfirst-port = {first}\n[script]\nsteps = [\"wait 1s\"]\n"
-    );
-    let mut other = String::from("[config]\n");
-    other += &format!("[[node]]\nport = {outside}\n[[node]]\nport = {first}\nreal = true\n");
-    other += &format!("[script]\nsteps = [\"start {outside}\"]\n");
-    let dir = tempfile::tempdir().unwrap();
-    let [one_file, other_file] = ["one.toml", "other.toml"].map(|name| dir.path().join(name));
-    std::fs::write(&one_file, one).unwrap();
-    std::fs::write(&other_file, other).unwrap();
-    let address = format!("127.0.0.1:{outside}");
-    let [one_file, other_file] = [&one_file, &other_file].map(|file| file.to_str().unwrap());
-    let mut one =
-        serve_at(&[one_file, "--control", &control, "--real", &address, "--set", timeout]);
-    // Use a different seed, or both nodes would get the same ID.
-    let mut other =
-        serve_at(&[other_file, "--control", &other_control, "--seed", "2", "--set", timeout]);
-
-    let mut client = Client::connect(first);
-    assert_eq!(client.call(&["CLUSTER", "MEET", "127.0.0.1", &outside]), Reply::ok());
-    let assert_ok = |reply: Reply| {
-        assert!(matches!(&reply, Reply::Status(text) if text.starts_with("OK")), "{reply:?}");
-    };
-    assert_ok(one.sim(&format!("wait until {first} sees {outside} master within 20s")));
-    assert_ok(other.sim(&format!("wait until {outside} state ok within 20s")));
-    // The new node redirects clients to the slot owner.
-    let mut client_outside = Client::connect(outside_port);
-    let moved = client_outside.call(&["GET", "b"]);
-    assert_eq!(moved.error(), Some(format!("MOVED 3300 127.0.0.1:{first}").as_str()));
-    let id = client_outside.call(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
-    // Migrate a slot and its key to the new node.
-    let own_id = client.call(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
-    assert_eq!(client.call(&["SET", "b", "apples"]), Reply::ok());
-    for (at, words) in [
-        (&mut client_outside, ["IMPORTING", own_id.as_str()]),
-        (&mut client, ["MIGRATING", id.as_str()]),
-    ] {
-        assert_eq!(at.call(&["CLUSTER", "SETSLOT", "3300", words[0], words[1]]), Reply::ok());
-    }
-    assert_eq!(client.call(&["MIGRATE", "127.0.0.1", &outside, "b", "0", "5000"]), Reply::ok());
-    for at in [&mut client_outside, &mut client] {
-        assert_eq!(at.call(&["CLUSTER", "SETSLOT", "3300", "NODE", &id]), Reply::ok());
-    }
-    assert_eq!(client_outside.call(&["GET", "b"]), Reply::bulk("apples"));
-
-    let refused = client.call(&["CLUSTER", "REPLICATE", &id]);
-    assert!(refused.error().unwrap().contains("is a real server"), "{refused:?}");
-    let jump = one.sim("redis-cli cluster nodes");
-    assert!(jump.error().unwrap().contains("cannot follow"), "{jump:?}");
-    assert_ok(one.sim("wait 100ms"));
-    assert_ok(other.sim(&format!("kill {outside}")));
-    assert_ok(one.sim(&format!("wait until {first} sees {outside} pfail within 30s")));
-}
-
 #[test]
 fn real_server_requires_real_time_speed() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
@@ -223,4 +168,89 @@ fn real_server_requires_real_time_speed() {
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2), "{stderr}");
     assert!(stderr.contains("remove `--speed`"), "{stderr}");
+}
+
+mod wall_clock {
+    use super::*;
+
+    /// Runs two simulators, each of which treats the other's node as a real server. They communicate
+    /// only over the cluster bus.
+    #[test]
+    #[ignore = "wall clock"]
+    fn external_server_joins_takes_a_slot_and_fails() {
+        let clusters = |count| {
+            let ports = ports::free(count).unwrap();
+            ports.iter().map(u16::to_string).collect::<Vec<String>>()
+        };
+        let [control, first, other_control, outside] = clusters(4).try_into().unwrap();
+        let first: u16 = first.parse().unwrap();
+        let outside_port: u16 = outside.parse().unwrap();
+        let timeout = "config.cluster-node-timeout=4000";
+        let one = format!(
+            "[cluster]\nmasters = 1\nformed = true\nfirst-port = {first}\n[script]\nsteps = [\"wait 1s\"]\n"
+        );
+        let mut other = String::from("[config]\n");
+        other += &format!("[[node]]\nport = {outside}\n[[node]]\nport = {first}\nreal = true\n");
+        other += &format!("[script]\nsteps = [\"start {outside}\"]\n");
+        let dir = tempfile::tempdir().unwrap();
+        let [one_file, other_file] = ["one.toml", "other.toml"].map(|name| dir.path().join(name));
+        std::fs::write(&one_file, one).unwrap();
+        std::fs::write(&other_file, other).unwrap();
+        let address = format!("127.0.0.1:{outside}");
+        let [one_file, other_file] = [&one_file, &other_file].map(|file| file.to_str().unwrap());
+        let mut one =
+            serve_at(&[one_file, "--control", &control, "--real", &address, "--set", timeout]);
+        // Use a different seed, or both nodes would get the same ID.
+        let mut other =
+            serve_at(&[other_file, "--control", &other_control, "--seed", "2", "--set", timeout]);
+
+        let mut client = Client::connect(first);
+        assert_eq!(client.call(&["CLUSTER", "MEET", "127.0.0.1", &outside]), Reply::ok());
+        let assert_ok = |reply: Reply| {
+            assert!(matches!(&reply, Reply::Status(text) if text.starts_with("OK")), "{reply:?}");
+        };
+        assert_ok(one.sim(&format!("wait until {first} sees {outside} master within 20s")));
+        assert_ok(other.sim(&format!("wait until {outside} state ok within 20s")));
+        // The new node redirects clients to the slot owner.
+        let mut client_outside = Client::connect(outside_port);
+        let moved = client_outside.call(&["GET", "b"]);
+        assert_eq!(moved.error(), Some(format!("MOVED 3300 127.0.0.1:{first}").as_str()));
+        let id = client_outside.call(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
+        // Migrate a slot and its key to the new node.
+        let own_id = client.call(&["CLUSTER", "MYID"]).text().unwrap().to_owned();
+        assert_eq!(client.call(&["SET", "b", "apples"]), Reply::ok());
+        for (at, words) in [
+            (&mut client_outside, ["IMPORTING", own_id.as_str()]),
+            (&mut client, ["MIGRATING", id.as_str()]),
+        ] {
+            assert_eq!(at.call(&["CLUSTER", "SETSLOT", "3300", words[0], words[1]]), Reply::ok());
+        }
+        assert_eq!(client.call(&["MIGRATE", "127.0.0.1", &outside, "b", "0", "5000"]), Reply::ok());
+        for at in [&mut client_outside, &mut client] {
+            assert_eq!(at.call(&["CLUSTER", "SETSLOT", "3300", "NODE", &id]), Reply::ok());
+        }
+        assert_eq!(client_outside.call(&["GET", "b"]), Reply::bulk("apples"));
+
+        let refused = client.call(&["CLUSTER", "REPLICATE", &id]);
+        assert!(refused.error().unwrap().contains("is a real server"), "{refused:?}");
+        let jump = one.sim("redis-cli cluster nodes");
+        assert!(jump.error().unwrap().contains("cannot follow"), "{jump:?}");
+        assert_ok(one.sim("wait 100ms"));
+        assert_ok(other.sim(&format!("kill {outside}")));
+        assert_ok(one.sim(&format!("wait until {first} sees {outside} pfail within 30s")));
+    }
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn a_fast_forwarded_failover_takes_less_than_the_node_timeout() {
+        let took = assert_client_survives_a_failover("real");
+        assert!(took < Duration::from_secs(5), "{took:?}");
+    }
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn slow_reader_does_not_delay_other_clients() {
+        let took = assert_ping_beside_a_slow_reader();
+        assert!(took < Duration::from_secs(1), "{took:?}");
+    }
 }

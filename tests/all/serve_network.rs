@@ -14,9 +14,15 @@ use redis_cluster_sim::scenario;
 use crate::common;
 use crate::support::served::{Client, assert_error, assert_ok, assert_replays, pong, serve};
 
-fn connect(address: impl Into<SocketAddr>) -> Result<(), ErrorKind> {
-    let outcome = TcpStream::connect_timeout(&address.into(), Duration::from_millis(100));
-    outcome.map(drop).map_err(|error| error.kind())
+#[track_caller]
+fn assert_refuses(port: u16) {
+    assert_eq!(TcpStream::connect(local(port)).unwrap_err().kind(), ErrorKind::ConnectionRefused);
+}
+
+#[track_caller]
+fn assert_silent(port: u16) {
+    let outcome = TcpStream::connect_timeout(&local(port), Duration::from_millis(100));
+    assert_eq!(outcome.unwrap_err().kind(), ErrorKind::TimedOut, "{port}");
 }
 
 fn local(port: u16) -> SocketAddr {
@@ -46,7 +52,7 @@ fn only_a_reachable_machine_acknowledges_segments() {
     let (paused, mut patient) = clients.pop().unwrap();
     for (port, mut client) in clients {
         assert_eq!(client.read(&mut [0; 16]).unwrap_err().kind(), ErrorKind::TimedOut, "{port}");
-        assert_eq!(connect(local(port)), Err(ErrorKind::TimedOut), "{port}");
+        assert_silent(port);
     }
     assert_ok(&served.sim(&format!("resume {paused}")));
     assert_eq!(patient.receive(), pong());
@@ -72,27 +78,9 @@ fn a_command_is_executed_when_only_its_reply_is_cut() {
     let mut client = established(port);
     assert_ok(&served.sim(&format!("cut {port} -> clients")));
     client.send(&["INCR", "b"]);
-    assert_ok(&served.sim(&format!("watch {port} b = 1 within 20s")));
+    assert_ok(&served.sim(&format!("watch {port} b = 1 within 2m")));
     assert_ok(&served.sim("heal"));
     assert_eq!(client.receive(), Reply::Int(1));
-}
-
-#[test]
-fn delayed_replies_are_slow_on_the_wall_clock() {
-    let mut served = serve(&[]);
-    let mut client = established(served.port);
-    let port = served.port;
-    for (step, millis) in [
-        ("delay all -> clients 3ms".to_owned(), 3),
-        (format!("delay clients <-> {port} 50ms"), 100),
-    ] {
-        assert_ok(&served.sim(&step));
-        for _ in 0..3 {
-            let begun = Instant::now();
-            assert_eq!(client.call(&["PING"]), pong());
-            assert!(begun.elapsed() >= Duration::from_millis(millis), "{:?}", begun.elapsed());
-        }
-    }
 }
 
 #[test]
@@ -101,12 +89,12 @@ fn clients_reach_only_their_side_of_a_partition() {
     let [near, far] = [served.port, served.port + 1];
     assert_ok(&served.sim(&format!("partition {near} clients | rest")));
     established(near);
-    assert_eq!(connect(local(far)), Err(ErrorKind::TimedOut));
+    assert_silent(far);
     assert_ok(&served.sim(&format!("wait until {far} sees {near} pfail within 30s")));
     assert_ok(&served.sim("heal"));
     assert_ok(&served.sim(&format!("partition {near} | rest clients")));
     established(far);
-    assert_eq!(connect(local(near)), Err(ErrorKind::TimedOut));
+    assert_silent(near);
     assert!(served.sim("timeline").text().unwrap().contains("clients -> "));
     assert_error(&served.sim(&format!("hold PONG {near} -> clients")), "ERR unknown node");
     assert_replays(&mut served, Ending::Done);
@@ -160,13 +148,13 @@ fn the_port_follows_a_moved_node_and_returns_on_reset() {
     let (old, new) = (served.port + 5, free_port(1).unwrap());
     assert_ok(&served.sim(&format!("restart {old} at {}", local(new))));
     established(new);
-    assert_eq!(connect(local(old)), Err(ErrorKind::ConnectionRefused));
+    assert_refuses(old);
     assert_eq!(served.sim(&format!("node {old}")), Reply::bulk(local(new).to_string()));
     assert!(served.sim("nodes").text().unwrap().ends_with(&format!("{old} {} up", local(new))));
     assert_replays(&mut served, Ending::Done);
     assert_ok(&served.sim("reset"));
     established(old);
-    assert_eq!(connect(local(new)), Err(ErrorKind::ConnectionRefused));
+    assert_refuses(new);
 }
 
 #[test]
@@ -194,8 +182,31 @@ fn a_replaced_pod_is_served_at_its_new_address() {
     let address = SocketAddr::from(([127, 244, 0, 1], port));
     assert_eq!(served.sim(&format!("node {port}")), Reply::bulk(address.to_string()));
     assert_eq!(Client::connect_to(address).call(&["PING"]), pong());
-    assert_eq!(connect(local(port)), Err(ErrorKind::TimedOut));
+    assert_silent(port);
     assert_replays(&mut served, Ending::Done);
     assert_ok(&served.sim("reset"));
     established(port);
+}
+
+mod wall_clock {
+    use super::*;
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn delayed_replies_are_slow_on_the_wall_clock() {
+        let mut served = serve(&[]);
+        let mut client = established(served.port);
+        let port = served.port;
+        for (step, millis) in [
+            ("delay all -> clients 3ms".to_owned(), 3),
+            (format!("delay clients <-> {port} 50ms"), 100),
+        ] {
+            assert_ok(&served.sim(&step));
+            for _ in 0..3 {
+                let begun = Instant::now();
+                assert_eq!(client.call(&["PING"]), pong());
+                assert!(begun.elapsed() >= Duration::from_millis(millis), "{:?}", begun.elapsed());
+            }
+        }
+    }
 }

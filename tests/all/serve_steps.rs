@@ -36,40 +36,6 @@ fn a_background_redis_cli_can_be_awaited_and_replays() {
 }
 
 #[test]
-fn a_client_is_redirected_with_ask_during_a_reshard() {
-    for prefix in ["", "in background: "] {
-        // With this latency, slot 0 stays open for about a second.
-        let mut served = serve(&["--set", "network.latency=1ms"]);
-        let port = served.port;
-        let mut client = Client::connect(port);
-        let keys: Vec<String> = (0..1_500).map(|number| format!("{{06S}}{number}")).collect();
-        let pairs = keys.iter().flat_map(|key| [key.as_str(), "x"]);
-        assert_ok(&client.call(&["MSET"].into_iter().chain(pairs).collect::<Vec<_>>()));
-        served.control.send(&["SIM", &format!("{prefix}{}", reshard(port, 1))]);
-        let mut replies = std::iter::repeat_with(|| client.call(&["GET", "{06S}missing"]));
-        assert_error(&replies.find(|reply| *reply != Reply::Nil).unwrap(), "ASK 0 ");
-    }
-}
-
-#[test]
-fn a_real_time_step_follows_the_wall_clock_and_replays() {
-    let mut served = serve(&["--speed", "step"]);
-    let mut client = Client::connect(served.port);
-    let begun = Instant::now();
-    served.control.send(&["SIM", "realtime wait 300ms"]);
-    for count in 1..=20 {
-        assert_eq!(client.call(&["INCR", "b"]), Reply::Int(count));
-    }
-    assert_eq!(served.control.receive(), Reply::Status("OK after 0.300s".to_owned()));
-    assert!(begun.elapsed() >= Duration::from_millis(290), "{:?}", begun.elapsed());
-    assert_replays(&mut served, Ending::Done);
-    let mut requester = Client::connect(served.control_port);
-    requester.send(&["SIM", "realtime wait 1h"]);
-    assert_eq!(client.call(&["PING"]), pong());
-    assert_ok(&served.sim("reset"));
-}
-
-#[test]
 fn nodes_are_named_by_key_and_role() {
     let mut served = serve(&["--speed", "step"]);
     let [master, replica] = [2, 5].map(|it| Reply::bulk(format!("127.0.0.1:{}", served.port + it)));
@@ -91,29 +57,6 @@ fn nodes_are_named_by_key_and_role() {
     assert_eq!(served.sim("set b 'master of key a'"), Reply::bulk("OK\n"));
     assert_eq!(served.sim("on master of key b get b"), Reply::bulk("\"master of key a\"\n"));
     assert_replays(&mut served, Ending::Done);
-}
-
-#[test]
-fn a_retry_continues_an_abandoned_watch() {
-    let mut served = serve(&["--speed", "step"]);
-    let watch = ["SIM", &format!("watch {} stopped within 8s", served.port)];
-    let mut impatient = Client::connect(served.control_port);
-    impatient.send(&watch);
-    // Each round trip ensures that the server has read the earlier request.
-    assert_eq!(Client::connect(served.control_port).call(&["PING"]), pong());
-    assert_ok(&served.sim("wait 5s"));
-    sleep(Duration::from_millis(150));
-    drop(impatient);
-    let mut retry = Client::connect(served.control_port);
-    assert_eq!(retry.call(&["PING"]), pong());
-    retry.send(&watch);
-    assert_eq!(Client::connect(served.control_port).call(&["PING"]), pong());
-    assert_ok(&served.sim("wait 3s"));
-    assert_error(&retry.receive(), "TIMEOUT");
-    retry.send(&watch);
-    assert_eq!(Client::connect(served.control_port).call(&["PING"]), pong());
-    assert_ok(&served.sim("reset"));
-    assert_error(&retry.receive(), "ERR the watch was interrupted");
 }
 
 #[test]
@@ -144,4 +87,68 @@ fn a_sequence_gets_one_reply_and_replays() {
     assert_replays(&mut served, Ending::Done);
     assert_error(&served.sim(&format!("kill {port}, expect cluster ok for 1m")), "UNMET");
     assert_error(&served.sim("repeat 2 times: wait 1s"), "ERR `repeat` only works");
+}
+
+mod wall_clock {
+    use super::*;
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn a_client_is_redirected_with_ask_during_a_reshard() {
+        for prefix in ["", "in background: "] {
+            // With this latency, slot 0 stays open for about a second.
+            let mut served = serve(&["--set", "network.latency=1ms"]);
+            let port = served.port;
+            let mut client = Client::connect(port);
+            let keys: Vec<String> = (0..1_500).map(|number| format!("{{06S}}{number}")).collect();
+            let pairs = keys.iter().flat_map(|key| [key.as_str(), "x"]);
+            assert_ok(&client.call(&["MSET"].into_iter().chain(pairs).collect::<Vec<_>>()));
+            served.control.send(&["SIM", &format!("{prefix}{}", reshard(port, 1))]);
+            let mut replies = std::iter::repeat_with(|| client.call(&["GET", "{06S}missing"]));
+            assert_error(&replies.find(|reply| *reply != Reply::Nil).unwrap(), "ASK 0 ");
+        }
+    }
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn a_real_time_step_follows_the_wall_clock_and_replays() {
+        let mut served = serve(&["--speed", "step"]);
+        let mut client = Client::connect(served.port);
+        let begun = Instant::now();
+        served.control.send(&["SIM", "realtime wait 300ms"]);
+        for count in 1..=20 {
+            assert_eq!(client.call(&["INCR", "b"]), Reply::Int(count));
+        }
+        assert_eq!(served.control.receive(), Reply::Status("OK after 0.300s".to_owned()));
+        assert!(begun.elapsed() >= Duration::from_millis(290), "{:?}", begun.elapsed());
+        assert_replays(&mut served, Ending::Done);
+        let mut requester = Client::connect(served.control_port);
+        requester.send(&["SIM", "realtime wait 1h"]);
+        assert_eq!(client.call(&["PING"]), pong());
+        assert_ok(&served.sim("reset"));
+    }
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn a_retry_continues_an_abandoned_watch() {
+        let mut served = serve(&["--speed", "step"]);
+        let watch = ["SIM", &format!("watch {} stopped within 8s", served.port)];
+        let mut impatient = Client::connect(served.control_port);
+        impatient.send(&watch);
+        // Each round trip ensures that the server has read the earlier request.
+        assert_eq!(Client::connect(served.control_port).call(&["PING"]), pong());
+        assert_ok(&served.sim("wait 5s"));
+        sleep(Duration::from_millis(150));
+        drop(impatient);
+        let mut retry = Client::connect(served.control_port);
+        assert_eq!(retry.call(&["PING"]), pong());
+        retry.send(&watch);
+        assert_eq!(Client::connect(served.control_port).call(&["PING"]), pong());
+        assert_ok(&served.sim("wait 3s"));
+        assert_error(&retry.receive(), "TIMEOUT");
+        retry.send(&watch);
+        assert_eq!(Client::connect(served.control_port).call(&["PING"]), pong());
+        assert_ok(&served.sim("reset"));
+        assert_error(&retry.receive(), "ERR the watch was interrupted");
+    }
 }

@@ -30,7 +30,7 @@ mod enabled {
     use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
     use super::run;
-    use crate::support::served::{Client, assert_ok, serve};
+    use crate::support::served::{Client, HANG_GUARD, assert_ok, serve};
 
     type TlsClient = StreamOwned<ClientConnection, TcpStream>;
 
@@ -47,7 +47,7 @@ mod enabled {
             .with_no_client_auth();
         let session = ClientConnection::new(Arc::new(config), name.to_owned().try_into().unwrap());
         let socket = TcpStream::connect(address).unwrap();
-        socket.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        socket.set_read_timeout(Some(HANG_GUARD)).unwrap();
         StreamOwned::new(session.unwrap(), socket)
     }
 
@@ -104,7 +104,7 @@ mod enabled {
         let outcome = client.conn.complete_io(&mut client.sock);
         assert!(client.conn.is_handshaking(), "{outcome:?}");
         assert_ok(&served.sim(&format!("resume {port}")));
-        client.sock.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        client.sock.set_read_timeout(Some(HANG_GUARD)).unwrap();
         ping(&mut client).unwrap();
     }
 

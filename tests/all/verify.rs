@@ -1,6 +1,5 @@
 //! Tests for `sim verify`: invalid input, cleanup, and comparisons with real servers.
 #![cfg(unix)]
-#![allow(clippy::disallowed_methods)] // Real processes need wall-clock time.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -8,13 +7,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, test_kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::support::real::Binaries;
+use crate::support::served::wait_until;
 
 fn sim(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).arg("verify").args(args).output().unwrap()
@@ -118,20 +117,13 @@ fn nothing_is_left_running_if_the_program_is_killed() {
         .stderr(Stdio::null())
         .spawn()
         .unwrap();
-    let wait_until = |what: &str, holds: &dyn Fn() -> bool| {
-        let begin = Instant::now();
-        while !holds() {
-            assert!(begin.elapsed() < Duration::from_secs(20), "{what}");
-            thread::sleep(Duration::from_millis(10));
-        }
-    };
     let pid = || fs::read_to_string(&pid_file).ok()?.trim().parse().ok().and_then(Pid::from_raw);
-    wait_until("a server is started", &|| pid().is_some());
+    wait_until("a server is started", || pid().is_some());
     let pid = pid().unwrap();
     program.kill().unwrap();
     program.wait().unwrap();
-    wait_until("the server is gone", &|| test_kill_process(pid).is_err());
-    wait_until("its files are gone", &|| left_behind(dir.path()).is_empty());
+    wait_until("the server is gone", || test_kill_process(pid).is_err());
+    wait_until("its files are gone", || left_behind(dir.path()).is_empty());
 }
 
 /// How closely a real run must match the simulation.

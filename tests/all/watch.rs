@@ -230,6 +230,8 @@ pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
     use redis_cluster_sim::real::group::ProcessGroup;
     use redis_cluster_sim::real::terminal::TerminalProgram;
 
+    use crate::support::served::wait_until;
+
     let group = ProcessGroup::new(None).unwrap();
     let script = format!(
         "stty rows 24 cols 80; TERM=xterm {} {args}; echo ended with $?; stty -a",
@@ -238,11 +240,7 @@ pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
     let mut shell = Command::new("sh");
     let mut program = TerminalProgram::start(&group, shell.args(["-c", &script]), false).unwrap();
     for (text, key) in keys {
-        let appeared = (0..600).any(|_| {
-            std::thread::sleep(std::time::Duration::from_millis(50));
-            program.screen_text().contains(text)
-        });
-        assert!(appeared, "{text}: {}", program.screen_text());
+        wait_until(text, || program.screen_text().contains(text));
         program.type_line(key).unwrap();
     }
     program.into_output().0
@@ -251,7 +249,8 @@ pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
 #[test]
 #[cfg(unix)]
 fn terminal_is_restored_on_exit() {
-    const FIRST: &str = "7000 is killed";
+    // A slow machine skips frames, but every frame lists the keys.
+    const FIRST: &str = "q quit";
     const LAST: &str = "5 nodes clear FAIL for 7000";
     let (end, control_c) = ("\u{1b}[F", "\u{3}");
     for keys in [&[(FIRST, "q")][..], &[(FIRST, control_c)], &[(FIRST, end), (LAST, "q")]] {
@@ -263,5 +262,17 @@ fn terminal_is_restored_on_exit() {
         let is_on = |setting: &str| after.split([' ', ';', '\n']).any(|word| word == setting);
         assert!(is_on("icanon") && is_on("echo") && is_on("isig"), "{after}");
         assert!(shown.contains("\u{1b}[?25h"), "the cursor was not restored");
+    }
+}
+
+#[cfg(unix)]
+mod wall_clock {
+    use super::*;
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn playback_starts_without_a_key() {
+        let shown = at_a_terminal("watch @master_dies", &[("7000 is killed", "q")]);
+        assert!(shown.contains("ended with 0"), "{shown}");
     }
 }

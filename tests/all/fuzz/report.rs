@@ -229,10 +229,15 @@ fn reaching_the_time_limit_is_a_normal_end() {
     let project = Project::with(&[]);
     let finished = project.sim("fuzz --for 200ms --jobs 1 --out hunt");
     assert!(matches!(finished.code, Some(0 | 1 | 3)), "{finished:?}");
-    assert_eq!(finished.stderr.lines().count(), 1, "{finished:?}");
+    // A slow machine also logs its progress.
+    let messages = finished.stderr.lines().filter(|line| !line.starts_with("running for "));
+    assert_eq!(messages.count(), 1, "{finished:?}");
     assert_fits(&finished.assert_lacks("error").stdout);
-    assert!(project.read("hunt/report.txt").contains("faults never injected"));
-    assert!(project.has("hunt/report.html"));
+    assert!(project.has("hunt/report.txt") && project.has("hunt/report.html"));
+
+    // A fast machine could inject every fault in 200 ms.
+    project.sim("fuzz --for 1us --out brief").assert(0, &[]);
+    assert!(project.read("brief/report.txt").contains("faults never injected"));
 }
 
 #[test]

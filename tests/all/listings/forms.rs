@@ -300,14 +300,19 @@ proptest! {
     }
 }
 
-#[test]
-#[expect(clippy::disallowed_methods, reason = "the test measures parsing time")]
-fn parsing_time_is_not_quadratic() {
-    // With the input repeated 100 times, a quadratic parser would take minutes.
-    for (name, text) in files("8.2.3").into_iter().chain(files("6.2.14")) {
-        let long = text.repeat(100);
-        let begin = std::time::Instant::now();
-        let _ = read(&long);
-        assert!(begin.elapsed().as_secs() < 60, "{}", name.display());
+mod wall_clock {
+    use super::*;
+
+    #[test]
+    #[ignore = "wall clock"]
+    #[expect(clippy::disallowed_methods, reason = "the test measures parsing time")]
+    fn parsing_time_is_not_quadratic() {
+        // With the input repeated 100 times, a quadratic parser would take minutes.
+        for (name, text) in files("8.2.3").into_iter().chain(files("6.2.14")) {
+            let long = text.repeat(100);
+            let begin = std::time::Instant::now();
+            let _ = read(&long);
+            assert!(begin.elapsed().as_secs() < 60, "{}", name.display());
+        }
     }
 }

@@ -13,6 +13,9 @@ use redis_cluster_sim::scenario;
 
 use crate::common;
 
+/// The limit on every wait. It only ends a test that hangs.
+pub const HANG_GUARD: Duration = Duration::from_secs(120);
+
 /// A running `sim serve` process. `port` is the port of the first node.
 pub struct Served {
     pub program: Child,
@@ -74,7 +77,7 @@ impl Served {
 pub fn wait_until(what: &str, mut is_true: impl FnMut() -> bool) {
     let begin = Instant::now();
     while !is_true() {
-        assert!(begin.elapsed() < Duration::from_secs(60), "timed out: {what}");
+        assert!(begin.elapsed() < HANG_GUARD, "timed out: {what}");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -123,7 +126,7 @@ impl Client {
 
     pub fn connect_to(address: SocketAddr) -> Client {
         let stream = TcpStream::connect(address).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
+        stream.set_read_timeout(Some(HANG_GUARD)).unwrap();
         Client { stream, replies: Replies::default() }
     }
 

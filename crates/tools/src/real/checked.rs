@@ -274,7 +274,7 @@ mod tests {
     use super::*;
     use sim_store::resp::args;
 
-    const TIMEOUT: Duration = Duration::from_secs(20);
+    const TIMEOUT: Duration = Duration::from_secs(120);
 
     #[test]
     fn refused_command_is_not_sent() {

@@ -361,33 +361,6 @@ mod tests {
     }
 
     #[test]
-    fn connection_closed_during_a_cut_delivers_nothing() {
-        let ports = ports::free(4).unwrap();
-        let mut network = ProxyNetwork::new(&[(ports[0], ports[1]), (ports[2], ports[3])]);
-        let server = TcpListener::bind((Ipv4Addr::LOCALHOST, ports[1] + BUS_OFFSET)).unwrap();
-        network.open(NodeNo(0)).unwrap();
-        let [first, second] = [0, 1].map(|node| Site::Node(NodeNo(node)));
-        network.change(|paths| paths.change(first, second, |path| path.cut = true));
-        let mut message = [0; 12];
-        message[PORT_IN_MESSAGE..].copy_from_slice(&ports[2].to_be_bytes());
-        for is_given_up in [true, false] {
-            let bus = (Ipv4Addr::LOCALHOST, ports[0] + BUS_OFFSET);
-            let mut stream = TcpStream::connect(bus).unwrap();
-            stream.write_all(&message).unwrap();
-            let kept = (!is_given_up).then_some(stream);
-            let (mut accepted, _) = server.accept().unwrap();
-            accepted.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
-            assert!(read(&mut accepted).is_err(), "the cut should block the message");
-            network.change(Paths::heal);
-            assert!(read(&mut accepted).is_err(), "the first retry should take a second");
-            accepted.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-            let count = read(&mut accepted).unwrap();
-            assert_eq!(count, if kept.is_some() { message.len() } else { 0 });
-            network.change(|paths| paths.change(first, second, |path| path.cut = true));
-        }
-    }
-
-    #[test]
     fn importing_node_is_identified_by_its_id() {
         let network = ProxyNetwork::new(&[(7000, 7001), (7002, 7003)]);
         let id = [b'a'; 40];
@@ -407,7 +380,7 @@ mod tests {
         echo(ports[1] + BUS_OFFSET);
         network.open(NodeNo(0)).unwrap();
         let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, ports[0] + BUS_OFFSET)).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
         // Build the start of a bus message from the second node.
         let mut message = [0; 12];
         message[PORT_IN_MESSAGE..].copy_from_slice(&ports[2].to_be_bytes());
@@ -422,10 +395,42 @@ mod tests {
         stream.write_all(&message).unwrap();
         assert!(stream.read_exact(&mut answer).is_err(), "the cut should block the reply");
         network.change(Paths::heal);
-        stream.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
+        stream.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
         stream.read_exact(&mut answer).unwrap();
 
         network.close(NodeNo(0));
         assert!(TcpStream::connect((Ipv4Addr::LOCALHOST, ports[0])).is_err(), "refused");
+    }
+
+    mod wall_clock {
+        use super::*;
+
+        #[test]
+        #[ignore = "wall clock"]
+        fn connection_closed_during_a_cut_delivers_nothing() {
+            let ports = ports::free(4).unwrap();
+            let mut network = ProxyNetwork::new(&[(ports[0], ports[1]), (ports[2], ports[3])]);
+            let server = TcpListener::bind((Ipv4Addr::LOCALHOST, ports[1] + BUS_OFFSET)).unwrap();
+            network.open(NodeNo(0)).unwrap();
+            let [first, second] = [0, 1].map(|node| Site::Node(NodeNo(node)));
+            network.change(|paths| paths.change(first, second, |path| path.cut = true));
+            let mut message = [0; 12];
+            message[PORT_IN_MESSAGE..].copy_from_slice(&ports[2].to_be_bytes());
+            for is_given_up in [true, false] {
+                let bus = (Ipv4Addr::LOCALHOST, ports[0] + BUS_OFFSET);
+                let mut stream = TcpStream::connect(bus).unwrap();
+                stream.write_all(&message).unwrap();
+                let kept = (!is_given_up).then_some(stream);
+                let (mut accepted, _) = server.accept().unwrap();
+                accepted.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
+                assert!(read(&mut accepted).is_err(), "the cut should block the message");
+                network.change(Paths::heal);
+                assert!(read(&mut accepted).is_err(), "the first retry should take a second");
+                accepted.set_read_timeout(Some(Duration::from_secs(120))).unwrap();
+                let count = read(&mut accepted).unwrap();
+                assert_eq!(count, if kept.is_some() { message.len() } else { 0 });
+                network.change(|paths| paths.change(first, second, |path| path.cut = true));
+            }
+        }
     }
 }

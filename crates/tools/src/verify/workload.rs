@@ -80,7 +80,11 @@ impl RealWorkload {
     pub(super) fn audit(&self, now: Time) -> JoinHandle<Summary> {
         let workload = lock(&self.workload);
         let ((mut summary, acks), command) = (workload.unaudited(now), workload.settings().command);
-        let mut reader = AuditReader { ports: self.ports.clone(), connections: BTreeMap::new() };
+        let mut reader = AuditReader {
+            ports: self.ports.clone(),
+            connections: BTreeMap::new(),
+            timeout: AUDIT_TIMEOUT,
+        };
         thread::spawn(move || {
             let read = |key: &str| u32::try_from(reader.count(key, command)?.max(0)).ok();
             acks.audit(&mut summary, read);
@@ -115,6 +119,7 @@ struct AuditReader {
     /// The ports of the nodes that have not failed a request so far.
     ports: Vec<u16>,
     connections: BTreeMap<u16, CheckedClient>,
+    timeout: Duration,
 }
 
 impl AuditReader {
@@ -134,7 +139,7 @@ impl AuditReader {
             let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
             if !self.connections.contains_key(&port) {
                 let allowlist = Allowlist::loopback(self.ports.iter().copied());
-                let Ok(client) = CheckedClient::connect(&allowlist, address, AUDIT_TIMEOUT) else {
+                let Ok(client) = CheckedClient::connect(&allowlist, address, self.timeout) else {
                     self.ports.retain(|other| *other != port);
                     return None;
                 };
@@ -182,7 +187,8 @@ mod tests {
     fn audit_skips_a_node_without_slot_coverage() {
         let ports =
             vec![mock_server("-CLUSTERDOWN Hash slot not served\r\n"), mock_server("$1\r\n3\r\n")];
-        let mut reader = AuditReader { ports, connections: BTreeMap::new() };
+        let mut reader =
+            AuditReader { ports, connections: BTreeMap::new(), timeout: Duration::from_secs(120) };
         assert_eq!(reader.count("key", Write::Count), Some(3));
     }
 }

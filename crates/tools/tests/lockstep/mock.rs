@@ -245,7 +245,7 @@ fn nothing_is_left_after_the_driver_is_killed() {
     driver.wait().unwrap();
     let begin = Instant::now();
     while mock.count_processes() > 0 || directory.exists() {
-        assert!(begin.elapsed() < Duration::from_secs(20));
+        assert!(begin.elapsed() < Duration::from_secs(120));
         thread::sleep(Duration::from_millis(10));
     }
 }
