@@ -46,7 +46,7 @@ fn a_scenario_that_would_overwrite_a_file_is_refused_before_any_process_starts()
     fs::write(&server, "#!/bin/sh\ntouch \"$0.started\"\n").unwrap();
     fs::set_permissions(&server, fs::Permissions::from_mode(0o755)).unwrap();
     let steps = format!(
-        "'redis-cli -p 7000 config set dir {}',\n\
+        "'redis-cli -p 7000 config set dir \"{}\"',\n\
          'redis-cli -p 7000 config set dbfilename victim.txt',\n'redis-cli -p 7000 save',\n",
         folder.path().display()
     );

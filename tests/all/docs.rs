@@ -140,9 +140,13 @@ fn assert_printed(page: &str, is_wanted: impl Fn(&str) -> bool) {
     let examples = examples.filter(|(_, shown)| !shown.is_empty() && !shown.starts_with('$'));
     let mut count = 0;
     for (command, shown) in examples.filter(|(command, _)| is_wanted(command)) {
-        let line = format!("{} {command}", env!("CARGO_BIN_EXE_sim"));
+        let line = format!("\"$0\" {command}");
         let mut shell = Command::new("sh");
-        let output = shell.current_dir(common::path("")).args(["-c", &line]).output().unwrap();
+        let output = shell
+            .current_dir(common::path(""))
+            .args(["-c", &line, env!("CARGO_BIN_EXE_sim")])
+            .output()
+            .unwrap();
         let printed = String::from_utf8(output.stdout).unwrap();
         let mut printed = printed.lines();
         for line in shown.lines().filter(|line| *line != "…") {

@@ -110,7 +110,8 @@ mod enabled {
 
     #[test]
     fn the_command_gets_a_temporary_certificate() {
-        let script = "grep -q 'BEGIN CERTIFICATE' $SIM_TLS_CA && echo $REDIS_URL $SIM_TLS_CA";
+        let script =
+            r#"grep -q 'BEGIN CERTIFICATE' "$SIM_TLS_CA" && echo "$REDIS_URL $SIM_TLS_CA""#;
         let printed = String::from_utf8(run(&["--", "sh", "-c", script]).stdout).unwrap();
         let (url, path) = printed.trim().split_once(' ').unwrap();
         assert!(url.starts_with("rediss://127.0.0.1:"), "{url}");

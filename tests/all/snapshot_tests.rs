@@ -60,9 +60,9 @@ fn the_snapshot_does_not_depend_on_how_the_scenario_is_named() {
     let project = Project::with(&[("scenarios/a/crash.toml", CRASH), ("other/mine.toml", CRASH)]);
     project.sim("test . --update").assert(0, &["running 2 scenarios"]);
     assert!(project.has("snapshots/a/crash.snap") && project.has("other/snapshots/mine.snap"));
-    let absolute = format!("test {}", project.path("scenarios/a/crash.toml").display());
-    for args in ["test scenarios/a", "test ./other/../scenarios/a/crash.toml scenarios", &absolute]
-    {
+    let absolute = project.path("scenarios/a/crash.toml");
+    Finished::of(project.command("test").arg(absolute)).assert(0, &["running 1 scenario\n"]);
+    for args in ["test scenarios/a", "test ./other/../scenarios/a/crash.toml scenarios"] {
         project.sim(args).assert(0, &["running 1 scenario\n"]);
     }
     let mut inside = project.command("test crash.toml");

@@ -121,8 +121,8 @@ fn a_client_that_exits_or_hangs_fails() {
     assert_verdict(&records[1], "fail", "exited with 7");
     assert_verdict(&records[2], "pass", "");
 
-    let hangs = format!("{} 25 fragile || sleep 600", pusher());
-    let (_, records) = verdicts("--faults kill --timeout 6s", &["sh", "-c", &hangs]);
+    let hangs = r#""$0" 25 fragile || sleep 600"#;
+    let (_, records) = verdicts("--faults kill --timeout 6s", &["sh", "-c", hangs, &pusher()]);
     assert_verdict(&records[1], "fail", "still hung 6 s after");
 }
 

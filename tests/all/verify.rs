@@ -108,7 +108,7 @@ fn scenario_that_needs_the_wall_clock_falls_back_to_it() {
 fn nothing_is_left_running_if_the_program_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     let pid_file = dir.path().join("pid");
-    let server = mock_server(&dir, &format!("echo $$ >{}; exec sleep 300", pid_file.display()));
+    let server = mock_server(&dir, r#"echo $$ >"${0%/*}/pid"; exec sleep 300"#);
     let mut program = Command::new(env!("CARGO_BIN_EXE_sim"))
         .args(["verify", "@master_dies", "--backend=wall-clock", "--server"])
         .arg(&server)

@@ -233,12 +233,11 @@ pub(crate) fn at_a_terminal(args: &str, keys: &[(&str, &str)]) -> String {
     use crate::support::served::wait_until;
 
     let group = ProcessGroup::new(None).unwrap();
-    let script = format!(
-        "stty rows 24 cols 80; TERM=xterm {} {args}; echo ended with $?; stty -a",
-        env!("CARGO_BIN_EXE_sim")
-    );
+    let script =
+        format!("stty rows 24 cols 80; TERM=xterm \"$0\" {args}; echo ended with $?; stty -a");
     let mut shell = Command::new("sh");
-    let mut program = TerminalProgram::start(&group, shell.args(["-c", &script]), false).unwrap();
+    shell.args(["-c", &script, env!("CARGO_BIN_EXE_sim")]);
+    let mut program = TerminalProgram::start(&group, &mut shell, false).unwrap();
     for (text, key) in keys {
         wait_until(text, || program.screen_text().contains(text));
         program.type_line(key).unwrap();

@@ -248,10 +248,10 @@ fn manual_examples_are_current() {
     let examples = examples();
     assert!(examples.len() >= 5, "they are there");
     for (command, shown) in examples {
-        let line = format!("{} {command}", env!("CARGO_BIN_EXE_sim"));
+        let line = format!("\"$0\" {command}");
         let printed = std::process::Command::new("sh")
             .current_dir(env!("CARGO_MANIFEST_DIR"))
-            .args(["-c", &line])
+            .args(["-c", &line, env!("CARGO_BIN_EXE_sim")])
             .output()
             .unwrap();
         assert_eq!(String::from_utf8(printed.stdout).unwrap(), shown, "{command}");

@@ -158,9 +158,12 @@ fn failed_run_of_a_sweep_is_replayed_by_its_hint() {
         script.steps = ['expect on 7000 cluster myid = nothing']";
     let project = Project::with(&[("a.toml", scenario)]);
     for server in servers() {
-        let sweep = with_server(&project, "sweep a.toml --seeds 5..6 --measure up", &server);
-        let replay = format!("`sim run a.toml --server {} --seed 5`", server.display());
-        sweep.assert(1, &["2 of 2 runs failed", &replay]);
+        std::os::unix::fs::symlink(&server, project.path("my server")).unwrap();
+        let sweep =
+            with_server(&project, "sweep a.toml --seeds 5..6 --measure up", "./my server".as_ref());
+        std::fs::remove_file(project.path("my server")).unwrap();
+        sweep
+            .assert(1, &["2 of 2 runs failed", "`sim run a.toml --server './my server' --seed 5`"]);
         let [same, other] = [5, 6]
             .map(|seed| with_server(&project, &format!("run a.toml -q --seed {seed}"), &server));
         assert!(sweep.stderr.starts_with(same.assert(1, &[]).stderr.trim_end()), "{same:?}");

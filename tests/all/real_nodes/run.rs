@@ -214,7 +214,7 @@ fn an_unrequested_crash_fails_the_run_with_its_log_and_seed() {
     project.write(
         "small",
         &format!(
-            "#!/bin/sh\nulimit -d 400000\nexec {} \"$@\"\n",
+            "#!/bin/sh\nulimit -d 400000\nexec '{}' \"$@\"\n",
             project.path(&servers[0]).display()
         ),
     );

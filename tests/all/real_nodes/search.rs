@@ -31,7 +31,7 @@ fn runs_without_a_result_are_counted_and_do_not_pass() {
     let texts = ["Redis 7.0.15", "2 test cases could not be completed", "seed 3", "did not start"];
     project.sim(search).assert(4, &texts).assert(4, &["hold-message"]);
 
-    write_wrapper(&project, "other", &format!("exec {} \"$@\"", project.path("fake").display()));
+    write_wrapper(&project, "other", &format!("exec '{}' \"$@\"", project.path("fake").display()));
     let refusal = ["hunt contains a campaign that ran on Redis 7.0.15"];
     project.sim(&search.replace("./fake", "./other")).assert(2, &refusal);
     project.sim("fuzz a.toml --seeds 3..4 --out hunt").assert(2, &["not on the model"]);
@@ -61,8 +61,8 @@ fn a_bug_of_the_server_is_found_shrunk_and_replayed_however_the_search_is_split(
     write_profile(&project, 1, &["kill-for-good"]);
     // The model does not know that this server never fails over.
     let server = project.path(servers.last().unwrap());
-    let command = format!("exec {} \"$@\" --cluster-replica-no-failover yes", server.display());
-    let version = format!("[ \"$1\" = --version ] && exec {} --version", server.display());
+    let command = format!("exec '{}' \"$@\" --cluster-replica-no-failover yes", server.display());
+    let version = format!("[ \"$1\" = --version ] && exec '{}' --version", server.display());
     write_wrapper(&project, "broken", &format!("{version}\n{command}"));
 
     let search = "fuzz a.toml --profile p.toml --on-server ./broken --seeds 0..1 --full";

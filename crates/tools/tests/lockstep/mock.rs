@@ -42,7 +42,7 @@ impl Mock {
     fn wrapper(&self, line: &str) -> PathBuf {
         let (text, script) =
             (self.directory.path().join("text"), self.directory.path().join("run"));
-        let line = line.replace("MOCK", self.program.to_str().unwrap());
+        let line = line.replace("MOCK", &format!("'{}'", self.program.display()));
         fs::write(&text, format!("#!/bin/sh\n{line}\n")).unwrap();
         // If this process wrote the script, a fork in another test could keep it open (ETXTBSY).
         assert!(Command::new("install").arg(text).arg(&script).status().unwrap().success());
@@ -80,6 +80,16 @@ fn wrapper_scripts_work() {
     {
         assert_eq!(output(&mock.wrapper(line), 1), direct, "{line}");
     }
+}
+
+/// The dynamic loader splits `LD_PRELOAD` at spaces and colons.
+#[test]
+fn the_temporary_directory_may_have_any_name() {
+    let directory = tempfile::Builder::new().prefix("a b:c").tempdir().unwrap();
+    let mut test = Command::new(std::env::current_exe().unwrap());
+    test.arg("wrapper_scripts_work").env("TMPDIR", directory.path());
+    let output = test.output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
 }
 
 #[test]

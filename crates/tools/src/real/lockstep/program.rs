@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Read as _;
 use std::net::Ipv4Addr;
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,7 +32,9 @@ pub struct ProbedProgram(Arc<Installed>);
 struct Installed {
     server: ServerProgram,
     version_line: String,
+    /// The name of the library in `LD_PRELOAD`, which may refer to `_library_file`.
     library: PathBuf,
+    _library_file: File,
     _directory: GuardedDirectory,
 }
 
@@ -43,7 +46,10 @@ impl ProbedProgram {
     /// Fails if the program is not a server, or cannot run on virtual time.
     pub fn probe(path: &Path) -> Result<ProbedProgram, LockstepError> {
         let directory = GuardedDirectory::new()?;
-        let library = install_library(directory.path())?;
+        let installed = install_library(directory.path())?;
+        let library_file =
+            File::open(&installed).map_err(RealError::refused("open the preloaded library"))?;
+        let library = preload_name(installed, &library_file);
         let (server, version_line) =
             probe(path, &library, directory.path()).map_err(|error| match error {
                 LockstepError::Hung { program, hang, .. } => {
@@ -55,6 +61,7 @@ impl ProbedProgram {
             server,
             version_line,
             library,
+            _library_file: library_file,
             _directory: directory,
         })))
     }
@@ -83,6 +90,17 @@ impl ProbedProgram {
     pub(super) fn library(&self) -> &Path {
         &self.0.library
     }
+}
+
+/// Returns a name for an open file that works in `LD_PRELOAD`. The dynamic loader splits that
+/// variable at spaces and colons, and has no way to escape them.
+fn preload_name(path: PathBuf, file: &File) -> PathBuf {
+    if !path.to_string_lossy().contains([' ', ':']) {
+        return path;
+    }
+    // The size of the environment decides the server's stack addresses, so pad to a fixed length.
+    let name = format!("/proc/{}/fd/{}", std::process::id(), file.as_raw_fd());
+    format!("{name:/>32}").into()
 }
 
 fn probe(
