@@ -208,6 +208,10 @@ fn memory(servers: &mut [MeasuredServer; 2]) -> BenchResult<()> {
 }
 
 fn main() -> BenchResult<()> {
+    if !cfg!(target_os = "linux") {
+        println!("skipped: the measurements need Linux's /proc");
+        return Ok(());
+    }
     let Some(real_server) = env::var_os("REAL_SERVER") else {
         println!("skipped: set REAL_SERVER to the path of a redis-server");
         return Ok(());

@@ -161,8 +161,11 @@ mod tests {
         };
         assert_eq!(kind(&port), Err(io::ErrorKind::ConnectionRefused));
         port.set(PortState::Silent, poll.registry()).unwrap();
-        let silence = TcpStream::connect_timeout(&address, Duration::from_millis(200));
-        assert_eq!(silence.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        // Other kernels may round a backlog of zero up, and accept the connection.
+        if cfg!(target_os = "linux") {
+            let silence = TcpStream::connect_timeout(&address, Duration::from_millis(200));
+            assert_eq!(silence.unwrap_err().kind(), io::ErrorKind::TimedOut);
+        }
         port.set(PortState::Open, poll.registry()).unwrap();
         assert_eq!(kind(&port), Ok(()));
         assert!(port.listener().is_some_and(|listener| listener.accept().is_ok()));

@@ -1,12 +1,15 @@
 //! Tests of the work budget for Lua scripts and the memory budget for a run.
 
+#[cfg(target_os = "linux")]
 use std::process::Command;
 
+#[cfg(unix)]
 use redis_cluster_sim::resp::Reply;
 use redis_cluster_sim::runner::record::Ending;
 use redis_cluster_sim::scenario;
 
 use crate::common::{run, try_run};
+#[cfg(unix)]
 use crate::support::served::{Client, serve};
 
 const MASTERS: &str = "[cluster]\nmasters = 3\nformed = true\n";
@@ -201,6 +204,7 @@ fn an_invalid_budget_is_rejected() {
     }
 }
 
+#[cfg(unix)]
 #[test]
 fn a_served_cluster_refuses_the_command_and_survives() {
     let directory = tempfile::tempdir().unwrap();

@@ -49,6 +49,7 @@ fn stdout(output: &Output) -> String {
     String::from_utf8(output.stdout.clone()).unwrap()
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn failure_to_write_help_is_reported() {
     for option in ["--help", "--version"] {

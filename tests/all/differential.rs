@@ -1,4 +1,5 @@
 //! Tests of `sim verify --random` that use the unmodified model in place of a server.
+#![cfg(unix)]
 
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
@@ -72,6 +73,7 @@ fn a_missing_rule_is_detected_shrunk_and_replayable() {
     assert_eq!(json["findings"][0]["differences"][0]["model"][0]["value"], "OK");
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn invalid_arguments_are_rejected() {
     let project = Project::with(&[("a.toml", ""), ("used/file", "")]);

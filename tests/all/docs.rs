@@ -134,6 +134,7 @@ fn blocks<'a>(document: &'a str, language: &str) -> Vec<&'a str> {
 }
 
 /// Runs the selected `console` examples of a page and checks their output. `…` marks omitted lines.
+#[cfg(unix)]
 fn assert_printed(page: &str, is_wanted: impl Fn(&str) -> bool) {
     let examples = blocks(page, "console").into_iter();
     let examples = examples.filter_map(|block| block.strip_prefix("$ sim ")?.split_once('\n'));
@@ -157,6 +158,7 @@ fn assert_printed(page: &str, is_wanted: impl Fn(&str) -> bool) {
     assert!(count > 0, "no example was found");
 }
 
+#[cfg(unix)]
 #[test]
 fn the_readme_shows_current_output() {
     for name in ["run ", "test ", "why "] {
@@ -168,6 +170,7 @@ fn the_readme_shows_current_output() {
     assert!(include_str!("../../snapshots/node_down.snap").contains(blocks(README, "text")[0]));
 }
 
+#[cfg(unix)]
 #[test]
 fn the_diagnose_example_shows_current_output() {
     assert_printed(include_str!("../../docs/logs.md"), |_| true);
@@ -190,6 +193,7 @@ fn the_readme_steps_for_a_first_scenario_work() {
     );
 }
 
+#[cfg(unix)]
 #[test]
 #[ignore = "slow: cargo test --profile ci --test all docs:: -- --ignored"]
 fn measured_examples_show_current_output() {

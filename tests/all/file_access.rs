@@ -1,9 +1,8 @@
 //! Tests of which files a scenario may read and a command may write.
 
-use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::PathBuf;
-use std::process::Command;
+#[cfg(unix)]
+use std::{fs, os::unix::fs::symlink, process::Command};
 
 use crate::common;
 use crate::support::project::Project;
@@ -15,6 +14,7 @@ fn with_conf(conf: &str) -> String {
     format!("redis-conf = '{conf}'\ncluster = {{ masters = 3, formed = true }}\n{SCRIPT}")
 }
 
+#[cfg(unix)]
 #[test]
 fn an_outside_file_is_named_but_never_quoted() {
     let contents = [
@@ -46,6 +46,7 @@ fn an_outside_file_is_named_but_never_quoted() {
     }
 }
 
+#[cfg(unix)]
 #[test]
 fn every_command_applies_the_rules_for_outside_files() {
     let listing = fs::read_to_string(common::path("examples/nodes.txt")).unwrap();
@@ -102,6 +103,7 @@ fn an_inside_file_is_quoted_and_needs_no_note() {
     }
 }
 
+#[cfg(unix)]
 #[test]
 fn reading_included_files_always_terminates() {
     let project =
@@ -133,6 +135,7 @@ fn reading_included_files_always_terminates() {
     }
 }
 
+#[cfg(unix)]
 #[test]
 fn no_command_overwrites_an_input_or_an_unrelated_file() {
     let scenario = "redis-conf = 'redis.conf'\ncluster = { masters = 3, formed = true }\nscript.steps = ['wait 1s']";
@@ -173,6 +176,7 @@ fn no_command_overwrites_an_input_or_an_unrelated_file() {
     assert_eq!(files, [scenario, conf, "Dear Ann", "Dear Bob"]);
 }
 
+#[cfg(unix)]
 #[test]
 fn a_recording_replaces_an_earlier_one_unless_it_is_being_served() {
     let project = Project::with(&[]);

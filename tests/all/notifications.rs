@@ -1,6 +1,7 @@
 //! Keyspace notifications across the nodes of a cluster.
 //!
 //! The `replies` and `random_commands` modules compare the events of a single node with real ones.
+#![cfg(unix)]
 
 use redis_cluster_sim::resp::Reply;
 

@@ -51,6 +51,7 @@ fn invalid_output_or_options_are_rejected() {
     let scenario = common::path("scenarios/master_dies.toml");
     let scenario = scenario.to_str().unwrap();
     assert_refused(&page(scenario, &file("no/such/folder.html"), &[]), "error: cannot write ");
+    #[cfg(target_os = "linux")]
     assert_refused(&page(scenario, "/dev/full", &[]), "error: cannot write /dev/full: No space");
     let unknown_node = page(scenario, &file("stranger.html"), &["--nodes", "7000,9999"]);
     assert_refused(&unknown_node, "`--nodes 9999`: no such node");

@@ -2,16 +2,19 @@
 //!
 //! The `replies` module checks each command's reply type against recordings.
 
-use std::io::Write as _;
-use std::net::Shutdown;
+#[cfg(unix)]
+use std::{io::Write as _, net::Shutdown};
 
+#[cfg(unix)]
 use redis_cluster_sim::resp::Reply;
 use redis_cluster_sim::scenario;
 
 use crate::common;
+#[cfg(unix)]
 use crate::support::served::{Client, serve};
 
 /// Reads until the received text ends with `end`, and returns it.
+#[cfg(unix)]
 #[track_caller]
 fn read_until(client: &mut Client, end: &str) -> String {
     let (mut text, mut buffer) = (String::new(), [0; 4096]);
@@ -23,6 +26,7 @@ fn read_until(client: &mut Client, end: &str) -> String {
     text
 }
 
+#[cfg(unix)]
 #[test]
 fn slot_migration_pushes_sunsubscribe() {
     let served = serve(&["--as", "redis-8.10"]);
@@ -43,6 +47,7 @@ fn slot_migration_pushes_sunsubscribe() {
 
 /// The server keeps a half-closed connection open while its commands are being answered. Extra push
 /// frames must not make it close early.
+#[cfg(unix)]
 #[test]
 fn pushes_do_not_count_as_replies() {
     let served = serve(&["--as", "redis-8.10"]);
@@ -55,6 +60,7 @@ fn pushes_do_not_count_as_replies() {
     assert!(client.is_closed());
 }
 
+#[cfg(unix)]
 #[test]
 fn the_control_port_answers_hello_3_with_a_map() {
     let mut served = serve(&[]);

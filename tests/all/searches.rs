@@ -117,6 +117,7 @@ fn interrupted_campaign_reports_how_to_resume() {
 }
 
 /// Extracts the shell commands from the manual's job scheduler examples.
+#[cfg(unix)]
 fn documented() -> Vec<String> {
     let lines = FUZZING.lines().filter(|line| line.contains("--shard /4") && line.contains("case"));
     let quoted = |line: &str| match line.split_once('\'') {

@@ -1,4 +1,5 @@
 //! Tests for `sim serve`, which exposes a simulated cluster to real clients.
+#![cfg(unix)]
 #![allow(clippy::disallowed_methods, reason = "real clients need wall-clock time")]
 
 use std::io::{ErrorKind, Write as _};
@@ -10,7 +11,7 @@ use redis_cluster_sim::codec::write_command;
 use redis_cluster_sim::real::ports;
 use redis_cluster_sim::resp::{Reply, args};
 
-use crate::support::served::{Client, HANG_GUARD, serve, serve_at};
+use crate::support::served::{Client, serve, serve_at};
 
 #[test]
 fn client_survives_a_fast_forwarded_failover() {
@@ -124,6 +125,7 @@ fn oversized_command_is_disconnected() {
     assert_eq!(client.call(&["PING"]), Reply::Status("PONG".to_owned()));
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn client_partition_does_not_affect_the_bus() {
     let mut served = serve(&[]);
@@ -144,7 +146,7 @@ fn client_partition_does_not_affect_the_bus() {
     assert!(matches!(served.sim("wait 20s"), Reply::Status(_)));
     assert_eq!(served.sim(&format!("expect {other} sees {port} connected")), Reply::ok());
     assert_eq!(served.sim(&format!("heal clients <-> {port}")), Reply::ok());
-    client.stream.set_read_timeout(Some(HANG_GUARD)).unwrap();
+    client.stream.set_read_timeout(Some(crate::support::served::HANG_GUARD)).unwrap();
     assert_eq!(client.receive(), Reply::Status("PONG".to_owned()));
     Client::connect(port);
 }

@@ -19,6 +19,7 @@ fn assert_refuses(port: u16) {
     assert_eq!(TcpStream::connect(local(port)).unwrap_err().kind(), ErrorKind::ConnectionRefused);
 }
 
+#[cfg(target_os = "linux")]
 #[track_caller]
 fn assert_silent(port: u16) {
     let outcome = TcpStream::connect_timeout(&local(port), Duration::from_millis(100));
@@ -83,6 +84,7 @@ fn a_command_is_executed_when_only_its_reply_is_cut() {
     assert_eq!(client.receive(), Reply::Int(1));
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn clients_reach_only_their_side_of_a_partition() {
     let mut served = serve(&["--speed", "step"]);

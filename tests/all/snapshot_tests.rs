@@ -199,6 +199,7 @@ fn other_toml_files_are_skipped_but_broken_scenarios_are_not() {
     }
 }
 
+#[cfg(unix)]
 #[test]
 fn a_linked_directory_is_skipped_with_a_note() {
     let project = Project::with(&[("scenarios/a.toml", CRASH), ("elsewhere/b.toml", CRASH)]);

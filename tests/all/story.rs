@@ -274,10 +274,12 @@ fn unanswerable_questions_get_a_hint() {
         assert_eq!(output.status.code(), Some(2), "{stderr}");
         assert!(stderr.contains(expected) && stderr.contains("hint"), "{expected}: {stderr}");
     }
-    let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
-    let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
-    let output = command.args(["why", file, "7001 state fail"]).stdout(full).output().unwrap();
-    assert_eq!(output.status.code(), Some(2));
+    if cfg!(target_os = "linux") {
+        let full = std::fs::File::options().write(true).open("/dev/full").unwrap();
+        let mut command = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let output = command.args(["why", file, "7001 state fail"]).stdout(full).output().unwrap();
+        assert_eq!(output.status.code(), Some(2));
+    }
 }
 
 #[test]

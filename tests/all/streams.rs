@@ -1,4 +1,5 @@
 //! Tests of streams and scripts that need a replica, the passage of time or many commands.
+#![cfg(unix)]
 
 use crate::support::project::Project;
 use crate::support::served::{Client, Served, assert_error, assert_ok, serve, wait_until};

@@ -87,6 +87,7 @@ fn server_startup_failure_shows_its_output() {
     assert_eq!(left_behind(dir.path()), [] as [PathBuf; 0]);
 }
 
+#[cfg(target_os = "linux")]
 #[test]
 fn scenario_that_needs_the_wall_clock_falls_back_to_it() {
     let dir = tempfile::tempdir().unwrap();

@@ -242,6 +242,7 @@ fn examples() -> Vec<(&'static str, &'static str)> {
     examples.filter(|(command, _)| command.starts_with("whatif ")).collect()
 }
 
+#[cfg(unix)]
 #[test]
 #[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
 fn manual_examples_are_current() {

@@ -3,6 +3,7 @@
 //!
 //! `REAL_SERVERS` lists the servers, separated by colons. `RANDOM_SEED` and `RANDOM_COMMANDS`
 //! override the seed and the number of commands for each server and protocol.
+#![cfg(unix)]
 #![allow(clippy::disallowed_methods, reason = "the environment selects the real servers")]
 
 mod collections;

@@ -4,6 +4,7 @@
 //! `REAL_REDIS_DIR` must be set to the directory that contains `redis-server` and `redis-cli`.
 //! The order of a real server's CLUSTER NODES output changes when nodes join or leave, so most
 //! tests reuse one cluster and reset it to the same state before each run.
+#![cfg(unix)]
 
 mod client;
 mod fixing;

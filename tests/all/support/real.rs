@@ -1,4 +1,5 @@
 //! Starts and controls real Redis servers on the loopback interface.
+#![cfg(unix)]
 #![allow(clippy::disallowed_methods)] // Real servers need wall-clock time and environment variables.
 
 use std::io::{Read, Write};

@@ -1,4 +1,5 @@
 //! Runs `sim serve` for the duration of a test and connects clients to it.
+#![cfg(unix)]
 #![allow(clippy::disallowed_methods, reason = "real clients need wall-clock time")]
 
 use std::io::{self, BufRead as _, BufReader, ErrorKind, Read as _, Write as _};

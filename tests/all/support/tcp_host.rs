@@ -1,4 +1,5 @@
 //! A `Host` with blocking TCP sockets, for running our redis-cli against real servers.
+#![cfg(unix)]
 #![allow(clippy::disallowed_types)] // Real servers need the system clock.
 
 use std::collections::VecDeque;

@@ -2,6 +2,7 @@
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Write as _};
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -43,7 +44,7 @@ impl TerminalProgram {
         command: &mut Command,
         is_piped: bool,
     ) -> io::Result<TerminalProgram> {
-        let keyboard = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC)?;
+        let keyboard = open_terminal()?;
         grantpt(&keyboard)?;
         unlockpt(&keyboard)?;
         let name = ptsname(&keyboard, Vec::new())?;
@@ -121,6 +122,19 @@ impl Drop for TerminalProgram {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+#[cfg(target_os = "linux")]
+fn open_terminal() -> io::Result<OwnedFd> {
+    Ok(openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC)?)
+}
+
+/// The standard `posix_openpt` has no close-on-exec flag.
+#[cfg(not(target_os = "linux"))]
+fn open_terminal() -> io::Result<OwnedFd> {
+    let terminal = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY)?;
+    rustix::io::fcntl_setfd(&terminal, rustix::io::FdFlags::CLOEXEC)?;
+    Ok(terminal)
 }
 
 fn collect(mut stream: impl Read + Send + 'static) -> Collected {
