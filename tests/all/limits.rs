@@ -171,6 +171,14 @@ fn no_output_replaces_an_input_or_another_kind_of_file() {
 #[cfg(unix)]
 #[test]
 fn interrupted_sweep_prints_partial_results() {
+    assert!(assert_interrupted_sweep("1") > 0);
+    // With several jobs, the first seed may be among the cancelled runs.
+    assert_interrupted_sweep("2");
+}
+
+/// Returns the number of runs that the sweep printed.
+#[cfg(unix)]
+fn assert_interrupted_sweep(jobs: &str) -> usize {
     use redis_cluster_sim::real::group::ProcessGroup;
     use redis_cluster_sim::real::terminal::TerminalProgram;
     use rustix::process::{Pid, Signal, kill_process};
@@ -189,18 +197,8 @@ fn interrupted_sweep_prints_partial_results() {
         r#"stty rows 24 cols 200; echo $$ >&2; exec "$0" "$@""#,
         env!("CARGO_BIN_EXE_sim"),
     ]);
-    shell.args([
-        "sweep",
-        &mine,
-        "--seeds",
-        "7..9999999",
-        "--jobs",
-        "1",
-        "--format",
-        "csv",
-        "--output",
-        &earlier,
-    ]);
+    shell.args(["sweep", &mine, "--seeds", "7..9999999", "--jobs", jobs]);
+    shell.args(["--format", "csv", "--output", &earlier]);
     let group = ProcessGroup::new(None).unwrap();
     let mut sweep = TerminalProgram::start(&group, &mut shell, true).unwrap();
     wait_until("a run is complete", || {
@@ -216,11 +214,11 @@ fn interrupted_sweep_prints_partial_results() {
     let seeds = rows.lines().filter_map(|row| row.strip_prefix("run,")?.split(',').next());
     let seeds: Vec<u64> = seeds.map(|seed| seed.parse().unwrap()).collect();
     assert_eq!(code, Some(130), "{stderr}");
-    assert!(!seeds.is_empty(), "{stderr}");
     assert!(seeds.iter().copied().eq((7..).take(seeds.len())), "the seeds should be consecutive");
     let (before, after) = stderr.split_once(" of 9,999,993 seeds").expect(&stderr);
     let done = before.rsplit(' ').next().unwrap().replace(',', "");
     assert_eq!(done, seeds.len().to_string(), "{stderr}");
     assert!(after.contains("the output file was left unchanged"), "{stderr}");
     assert_eq!(std::fs::read_to_string(earlier).unwrap(), "row,seed,ending\n");
+    seeds.len()
 }

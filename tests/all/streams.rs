@@ -7,11 +7,11 @@ use redis_cluster_sim::resp::Reply;
 
 /// Serves two shards and their replicas. The first one owns the key `b`, and its
 /// replica is on the third port.
-fn serve_shards(version: &str) -> Served {
+fn serve_shards(version: &str, speed: &str) -> Served {
     let scenario =
         "cluster = { masters = 2, replicas = 1, formed = true }\nscript.steps = [\"wait 1s\"]";
     let project = Project::with(&[("shards.toml", scenario)]);
-    serve(&[project.path("shards.toml").to_str().unwrap(), "--as", version])
+    serve(&[project.path("shards.toml").to_str().unwrap(), "--as", version, "--speed", speed])
 }
 
 fn call(client: &mut Client, line: &str) -> Reply {
@@ -44,7 +44,7 @@ fn element<'a>(reply: &'a Reply, path: &[usize]) -> &'a Reply {
 
 #[test]
 fn released_entries_and_idempotent_ids_survive_replication_and_restore() {
-    let mut served = serve_shards("redis-8.10");
+    let mut served = serve_shards("redis-8.10", "step");
     let (mut master, mut replica) =
         (Client::connect(served.port), Client::connect(served.port + 2));
     run_all(
@@ -91,7 +91,7 @@ fn released_entries_and_idempotent_ids_survive_replication_and_restore() {
 
 #[test]
 fn a_blocked_reader_claims_an_entry_once_it_is_idle() {
-    let mut served = serve_shards("redis-8.10");
+    let mut served = serve_shards("redis-8.10", "real");
     let setup = ["XADD b 1 f v", "XGROUP CREATE b g 0", "XREADGROUP GROUP g c STREAMS b >"];
     run_all(&mut Client::connect(served.port), &setup);
     let mut reader = block(served.port, "XREADGROUP GROUP g d CLAIM 500000 BLOCK 0 STREAMS b >");
@@ -104,7 +104,7 @@ fn a_blocked_reader_claims_an_entry_once_it_is_idle() {
 
 #[test]
 fn a_blocked_reader_is_redirected_when_its_stream_migrates() {
-    let served = serve_shards("valkey-9.1");
+    let served = serve_shards("valkey-9.1", "real");
     let (mut source, mut target) = (Client::connect(served.port), Client::connect(served.port + 1));
     let [from, to] = [&mut source, &mut target]
         .map(|client| call(client, "CLUSTER MYID").text().unwrap().to_owned());
@@ -124,7 +124,7 @@ fn eval_keeps_the_500_most_recently_used_scripts() {
         ("redis-8.10", [0, 1, 0, 0, 1]),
         ("valkey-9.1", [1, 1, 0, 0, 1]),
     ] {
-        let served = serve_shards(version);
+        let served = serve_shards(version, "step");
         let mut client = Client::connect(served.port);
         let text = |number: usize| format!("return {number}");
         let digests = [0, 1, 2, 3, 4].map(|number| client.call(&["SCRIPT", "LOAD", &text(number)]));

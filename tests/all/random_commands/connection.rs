@@ -3,7 +3,6 @@
 use std::fmt;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use redis_cluster_sim::codec::write_command;
 use redis_cluster_sim::resp::{Args, args};
@@ -60,7 +59,7 @@ pub struct WireClient(BufReader<TcpStream>);
 impl WireClient {
     pub fn connect(port: u16, protocol: u8) -> WireClient {
         let stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-        stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+        stream.set_read_timeout(Some(crate::support::served::HANG_GUARD)).unwrap();
         stream.set_nodelay(true).unwrap();
         let mut client = WireClient(BufReader::new(stream));
         client.call(&format!("HELLO {protocol}"));

@@ -47,11 +47,11 @@ fn setting(name: &str, default: u64) -> u64 {
 }
 
 /// Serves one master with a replica on the next port.
-fn serve_shard(version: &str) -> Served {
+fn serve_shard(version: &str, speed: &str) -> Served {
     let scenario =
         "cluster = { masters = 1, replicas = 1, formed = true }\nscript.steps = [\"wait 1s\"]";
     let project = Project::with(&[("shard.toml", scenario)]);
-    serve(&[project.path("shard.toml").to_str().unwrap(), "--as", version])
+    serve(&[project.path("shard.toml").to_str().unwrap(), "--as", version, "--speed", speed])
 }
 
 /// Starts a real server that owns every slot, and returns it with the name of its model.
@@ -176,7 +176,7 @@ fn flush(sides: &mut [ObservedServer]) {
 }
 
 fn compare(port: u16, version: &str, protocol: u8) -> CommandComparison {
-    let served = serve_shard(version);
+    let served = serve_shard(version, "real");
     let mut sides = [port, served.port].map(|port| ObservedServer::connect(port, protocol));
     let seed = 2 * setting("RANDOM_SEED", 1) + u64::from(protocol);
     let mut generator = CommandGenerator::new(seed, TABLES, |name| sides[0].knows(name));
@@ -239,7 +239,7 @@ fn random_commands_match_real_servers() {
 #[test]
 fn random_commands_leave_a_replica_with_the_same_data() {
     for version in ["redis-8.10", "valkey-9.1"] {
-        let served = serve_shard(version);
+        let served = serve_shard(version, "step");
         let mut master = ObservedServer::connect(served.port, 2);
         let mut replica = WireClient::connect(served.port + 1, 2);
         let mut generator = CommandGenerator::new(1, TABLES, |name| master.knows(name));
