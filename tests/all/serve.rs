@@ -27,6 +27,8 @@ fn assert_client_survives_a_failover(speed: &str) -> Duration {
     assert_eq!(client.call(&["SET", "b", "apples"]), Reply::ok());
     let begun = Instant::now();
     assert_eq!(served.sim(&format!("kill {master} for 30s")), Reply::ok());
+    // The close reaches the client after the network delay.
+    assert_eq!(served.sim("wait 10ms").error(), None);
     assert!(client.is_closed());
     let refused = TcpStream::connect(("127.0.0.1", master)).map(drop);
     assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::ConnectionRefused));
@@ -245,7 +247,7 @@ mod wall_clock {
     #[test]
     #[ignore = "wall clock"]
     fn a_fast_forwarded_failover_takes_less_than_the_node_timeout() {
-        let took = assert_client_survives_a_failover("real");
+        let took = assert_client_survives_a_failover("1x");
         assert!(took < Duration::from_secs(5), "{took:?}");
     }
 

@@ -91,7 +91,7 @@ fn released_entries_and_idempotent_ids_survive_replication_and_restore() {
 
 #[test]
 fn a_blocked_reader_claims_an_entry_once_it_is_idle() {
-    let mut served = serve_shards("redis-8.10", "real");
+    let mut served = serve_shards("redis-8.10", "1x");
     let setup = ["XADD b 1 f v", "XGROUP CREATE b g 0", "XREADGROUP GROUP g c STREAMS b >"];
     run_all(&mut Client::connect(served.port), &setup);
     let mut reader = block(served.port, "XREADGROUP GROUP g d CLAIM 500000 BLOCK 0 STREAMS b >");
@@ -104,7 +104,7 @@ fn a_blocked_reader_claims_an_entry_once_it_is_idle() {
 
 #[test]
 fn a_blocked_reader_is_redirected_when_its_stream_migrates() {
-    let served = serve_shards("valkey-9.1", "real");
+    let served = serve_shards("valkey-9.1", "1x");
     let (mut source, mut target) = (Client::connect(served.port), Client::connect(served.port + 1));
     let [from, to] = [&mut source, &mut target]
         .map(|client| call(client, "CLUSTER MYID").text().unwrap().to_owned());

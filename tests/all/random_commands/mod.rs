@@ -176,7 +176,7 @@ fn flush(sides: &mut [ObservedServer]) {
 }
 
 fn compare(port: u16, version: &str, protocol: u8) -> CommandComparison {
-    let served = serve_shard(version, "real");
+    let served = serve_shard(version, "1x");
     let mut sides = [port, served.port].map(|port| ObservedServer::connect(port, protocol));
     let seed = 2 * setting("RANDOM_SEED", 1) + u64::from(protocol);
     let mut generator = CommandGenerator::new(seed, TABLES, |name| sides[0].knows(name));
