@@ -352,7 +352,9 @@ fn invalid_scenario_or_option_exits_with_2() {
     for (args, message) in [
         (vec!["check", &wrong], "unknown step `explode`"),
         (vec!["run", &wrong], "unknown step `explode`"),
+        #[cfg(unix)]
         (vec!["run", "no/such/file.toml"], "error: cannot read no/such/file.toml: No such file"),
+        #[cfg(unix)]
         (vec!["run", env!("CARGO_TARGET_TMPDIR")], "Is a directory"),
         (vec!["run", &fine, "--seed", "x"], "invalid value 'x'"),
         (vec!["run", &fine, "--set", "sed=1"], "did you mean `seed`?"),

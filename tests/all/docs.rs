@@ -14,6 +14,7 @@ use crate::support::project::Project;
 
 const README: &str = include_str!("../../README.md");
 const START: &str = include_str!("../../docs/start.md");
+#[cfg(unix)]
 const OPERATORS: &str = include_str!("../../docs/operators.md");
 const CLIENTS: &str = include_str!("../../docs/clients.md");
 const ANALYSIS: &str = include_str!("../../docs/analysis.md");

@@ -6,6 +6,7 @@ use std::process::{Command, Output};
 
 use crate::common;
 
+#[cfg(unix)]
 const FUZZING: &str = include_str!("../../docs/fuzzing.md");
 /// The file that version 0.1.0 wrote for `sim fuzz --seeds 4..5 --out campaign`. It predates the
 /// field that records the last seed.

@@ -257,6 +257,7 @@ fn other_wrong_arguments_are_refused() {
             &[MASTER_DIES, "--seeds", "1", "--set", "limit=1h", "--set", "'seed' = 3"],
             "`--seeds` selects the seeds",
         ),
+        #[cfg(unix)]
         (
             &[MASTER_DIES, "--seeds", "1", "--output", "/no/such/dir/x"],
             "error: cannot write /no/such/dir/x: No such file",

@@ -234,6 +234,7 @@ fn each_host_expands_to_every_host() {
 }
 
 /// Returns each example command in the manual with its output.
+#[cfg(unix)]
 fn examples() -> Vec<(&'static str, &'static str)> {
     let document = include_str!("../../docs/operators.md");
     let blocks = document.split("```console\n").skip(1);

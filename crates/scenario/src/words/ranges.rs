@@ -39,7 +39,8 @@ fn range(word: &Word) -> Result<Option<(u16, u16, usize)>, Diagnostic> {
         let error = Diagnostic::new(message, word.span.clone(), "a range must be a separate word");
         return Err(error.hint("write each argument out, or quote the word to keep its braces"));
     }
-    let numbers: Vec<u16> = inner.split("..").filter_map(|number| number.parse().ok()).collect();
+    let numbers: Vec<u16> =
+        inner.split("..").filter_map(|number| number.parse::<u16>().ok()).collect();
     match numbers[..] {
         [low, high] if low <= high && high < SLOTS => Ok(Some((low, high, 1))),
         [low, high, step] if low <= high && high < SLOTS && step > 0 => {

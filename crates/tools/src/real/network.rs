@@ -309,9 +309,16 @@ fn bridge(
 
 /// Returns true if the peer has closed the connection, even if unread data remains.
 fn is_peer_closed(stream: &TcpStream) -> bool {
-    let mut fds = [PollFd::new(stream, PollFlags::RDHUP)];
+    #[cfg(target_os = "linux")]
+    let interest = PollFlags::RDHUP;
+    // macOS has no RDHUP, and reports HUP to a reader instead.
+    #[cfg(not(target_os = "linux"))]
+    let interest = PollFlags::IN;
+
+    let mut fds = [PollFd::new(stream, interest)];
     let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
-    poll(&mut fds, Some(&at_once)).is_ok_and(|closed| closed > 0)
+    let polled = poll(&mut fds, Some(&at_once));
+    polled.is_ok() && !fds[0].revents().difference(PollFlags::IN).is_empty()
 }
 
 /// Copies one stream to another, calling `pass` before each write. `pass` may block, which also

@@ -26,6 +26,10 @@ impl Servers {
         match *self {}
     }
 
+    pub fn series(&self) -> &'static str {
+        match *self {}
+    }
+
     pub fn default_title(&self) -> String {
         match *self {}
     }
