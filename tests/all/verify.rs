@@ -149,15 +149,14 @@ fn is_match(report: &Value, strictness: Strictness) -> bool {
             && nodes.all(|text| text["differences"].as_array().unwrap().is_empty())
 }
 
-/// Compares scenarios with real servers, three at a time. Failed comparisons are retried with other
-/// seeds, because a few runs can have a rare outcome, and a loaded machine can delay servers on the
-/// wall clock.
-fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness) {
+/// Compares scenarios with real servers, three at a time. Each must match for one of `samples` fixed
+/// ranges of seeds, because a few runs can have a rare outcome.
+fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness, samples: u64) {
     let server = Binaries::find().path("redis-server");
     let refused = AtomicUsize::new(0);
-    let compare = |scenario: &Path, attempt: u64| {
+    let compare = |scenario: &Path, sample: u64| {
         let (scenario, server) = (scenario.to_str().unwrap(), server.to_str().unwrap());
-        let seed = format!("--seed={}", attempt * 100);
+        let seed = format!("--seed={}", sample * 100);
         let output =
             sim(&[&[scenario, "--server", server, "--format=json", &seed], options].concat());
         // Skip scenarios with steps that real servers do not support.
@@ -178,10 +177,19 @@ fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness) 
     let compare_all = || {
         let mut wrong = Vec::new();
         while let Some(scenario) = scenarios.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let mut tries = (0..3).map(|attempt| compare(scenario, attempt));
-            let last = tries.find(|(passed, _)| *passed).or_else(|| Some(compare(scenario, 3)));
-            if let Some((false, output)) = last {
-                wrong.push(format!("{}\n{output}", scenario.display()));
+            let results = (0..samples).map(|sample| compare(scenario, sample));
+            let failures = results.take_while(|(passed, _)| !passed);
+            let outputs: Vec<String> = failures.map(|(_, output)| output).collect();
+            if outputs.len() as u64 == samples {
+                wrong.push(format!(
+                    "{}
+{}",
+                    scenario.display(),
+                    outputs.join(
+                        "
+"
+                    )
+                ));
             }
         }
         wrong
@@ -205,7 +213,7 @@ fn scenarios(dir: &str) -> Vec<PathBuf> {
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn operator_scenarios_match_real_servers() {
-    assert_same(&scenarios("tests/data/verify"), &["--runs=8"], Strictness::Everything);
+    assert_same(&scenarios("tests/data/verify"), &["--runs=8"], Strictness::Everything, 4);
 }
 
 /// These scenarios cover the proxies, the real redis-cli, timers and workloads.
@@ -214,13 +222,13 @@ fn operator_scenarios_match_real_servers() {
 fn the_wall_clock_backend_matches_the_model() {
     let files =
         ["partition", "steps", "start"].map(|it| format!("tests/data/verify/{it}.toml").into());
-    assert_same(&files, &["--backend=wall-clock"], Strictness::Everything);
+    assert_same(&files, &["--backend=wall-clock"], Strictness::Everything, 1);
 }
 
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn weaknesses_show_on_real_servers() {
-    assert_same(&scenarios("scenarios/found"), &["--runs=1"], Strictness::End);
+    assert_same(&scenarios("scenarios/found"), &["--runs=1"], Strictness::End, 4);
 }
 
 /// Compares a scenario in tests/data/verify with a real Valkey.
