@@ -242,7 +242,7 @@ fn wrong_measures_are_refused() {
 
 #[test]
 fn other_wrong_arguments_are_refused() {
-    let cases: [(&[&str], &str); 10] = [
+    let cases: [(&[&str], &str); _] = [
         (&["no/such.toml", "--seeds", "1"], "cannot read no/such.toml"),
         (&[MASTER_DIES, "--seeds", "1", "--threads", "0"], "invalid value '0'"),
         (&[MASTER_DIES, "--seeds", "1", "--threads", "99999"], "invalid value '99999'"),

@@ -24,8 +24,10 @@ pub(crate) struct Case {
     pub(crate) name: String,
     pub(crate) plan: Plan,
     /// The value of `cluster.version`. Individual nodes may have another version.
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only real servers need it"))]
     pub(crate) version: Version,
     /// True if the file lists a version from `Version::PATCHES`.
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "only real servers need it"))]
     pub(crate) depends_on_patch: bool,
     expected: Ending,
 }
