@@ -216,13 +216,28 @@ fn operator_scenarios_match_real_servers() {
     assert_same(&scenarios("tests/data/verify"), &["--runs=8"], Strictness::Everything, 4);
 }
 
-/// These scenarios cover the proxies, the real redis-cli, timers and workloads.
 #[test]
 #[ignore = "needs real Redis (REAL_REDIS_DIR)"]
 fn the_wall_clock_backend_matches_the_model() {
-    let files =
-        ["partition", "steps", "start"].map(|it| format!("tests/data/verify/{it}.toml").into());
-    assert_same(&files, &["--backend=wall-clock"], Strictness::Everything, 1);
+    assert_same_on_the_wall_clock("steps");
+}
+
+#[test]
+#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+fn the_wall_clock_backend_matches_the_model_in_a_partition() {
+    assert_same_on_the_wall_clock("partition");
+}
+
+#[test]
+#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+fn the_wall_clock_backend_matches_the_model_at_startup() {
+    assert_same_on_the_wall_clock("start");
+}
+
+/// Together, the scenarios cover the proxies, the real redis-cli, timers and workloads.
+fn assert_same_on_the_wall_clock(name: &str) {
+    let file = PathBuf::from(format!("tests/data/verify/{name}.toml"));
+    assert_same(&[file], &["--backend=wall-clock"], Strictness::Everything, 1);
 }
 
 #[test]
