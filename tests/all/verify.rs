@@ -181,15 +181,7 @@ fn assert_same(scenarios: &[PathBuf], options: &[&str], strictness: Strictness, 
             let failures = results.take_while(|(passed, _)| !passed);
             let outputs: Vec<String> = failures.map(|(_, output)| output).collect();
             if outputs.len() as u64 == samples {
-                wrong.push(format!(
-                    "{}
-{}",
-                    scenario.display(),
-                    outputs.join(
-                        "
-"
-                    )
-                ));
+                wrong.push(format!("{}\n{}", scenario.display(), outputs.join("\n")));
             }
         }
         wrong
