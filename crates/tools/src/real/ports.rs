@@ -44,12 +44,12 @@ pub fn free(count: usize) -> Result<Vec<u16>, RealError> {
 ///
 /// A port looks free until its server has started, and again while the server is down. To keep
 /// other `sim` processes from choosing it then, this one binds the UDP port with the same number.
-/// The kernel releases that port however the process ends.
+/// The kernel releases the UDP port when the process exits, even after SIGKILL.
 #[must_use]
 pub fn reserve(port: u16) -> bool {
     let socket = match UdpSocket::bind((Ipv4Addr::LOCALHOST, port)) {
         Ok(socket) => socket,
-        // Reservations are advisory, so a sandbox that forbids UDP does without them.
+        // Reservations are advisory, so ignore other errors, such as a sandbox denying UDP.
         Err(error) => return error.kind() != ErrorKind::AddrInUse,
     };
 
