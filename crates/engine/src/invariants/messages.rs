@@ -1,214 +1,310 @@
 //! The kinds of violation that the checks report.
 //!
-//! Checks and stored campaigns refer to a kind by its ID, so an ID must never change. Messages can
-//! be reworded freely, but must be unique and contain no node names or numbers.
+//! Stored campaigns refer to a kind by its ID, so an ID must never change. Messages can be reworded
+//! freely, but must be unique and contain no node names or numbers.
 
 use crate::invariants::Invariant;
 
-/// The ID and message of each kind of violation, grouped by invariant.
-#[rustfmt::skip]
-const KINDS: &[(Invariant, &[(&str, &str)])] = &[
-    (Invariant::OneVotePerEpoch, &[
-        ("voted-twice", "a master voted twice in one epoch"),
-        ("vote-lost-in-restart",
-            "a master lost its vote in a restart and voted again in the same epoch"),
-    ]),
-    (Invariant::ElectedByMajority, &[
-        ("won-again-without-request", "a replica won a second time without requesting new votes"),
-        ("won-twice-in-epoch", "a replica won twice in one epoch"),
-        ("stale-votes-counted", "the winner counted votes from an earlier election"),
-        ("elected-with-stale-master-set",
-            "the winner computed its quorum from an outdated set of masters"),
-        ("elected-by-minority", "the winner had votes from fewer than a majority of masters"),
-    ]),
-    (Invariant::OneWinnerPerEpoch, &[
-        ("two-winners", "two replicas won in the same epoch"),
-        ("winner-voted-for-rival",
-            "two replicas won in the same epoch, and the first voted for the second"),
-    ]),
-    (Invariant::WinnerIsNewest, &[
-        ("takeover-not-above-master", "a TAKEOVER chose an epoch no higher than the old master's"),
-        ("takeover-not-above-owner",
-            "a TAKEOVER chose an epoch no higher than that of a newer slot owner"),
-        ("winner-not-above-master", "the winner's epoch is no higher than the old master's"),
-        ("winner-not-above-owner",
-            "the winner's epoch is no higher than that of a newer slot owner"),
-    ]),
-    (Invariant::OwnEpochsNeverFall, &[
-        ("current-epoch-decreased", "a node's currentEpoch decreased"),
-        ("config-epoch-decreased", "a node's configEpoch decreased"),
-        ("restarted-with-old-epoch",
-            "a master restarted with a lower configEpoch than it had announced"),
-    ]),
-    (Invariant::KnownEpochsNeverFall, &[
-        ("peer-epoch-decreased", "a node accepted a lower configEpoch for a peer"),
-    ]),
-    (Invariant::OnlyMastersOwnSlots, &[
-        ("replica-given-slots", "slots were assigned to a replica"),
-        ("owner-seen-as-replica", "a stale message made a node treat a slot owner as a replica"),
-        ("demoted-owner-kept-slots", "a master became a replica but kept its slots"),
-    ]),
-    (Invariant::NewerClaimsWin, &[
-        ("claim-without-higher-epoch", "a slot changed owner without a higher configEpoch"),
-    ]),
-    (Invariant::OwnedSlotsStayAssigned, &[
-        ("unassigned-by-stale-message",
-            "a stale message made a node treat a master as a replica and unassign its slots"),
-        ("unassigned-before-new-claim",
+/// Generates [`ViolationKind`] from a table of variants, IDs and messages, grouped by invariant.
+macro_rules! violation_kinds {
+    ($($invariant:ident { $($variant:ident = $id:literal, $message:literal;)+ })+) => {
+        /// A specific way to violate an invariant.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub(super) enum ViolationKind {
+            $($($variant,)+)+
+        }
+
+        impl ViolationKind {
+            const ALL: &[ViolationKind] = &[$($(ViolationKind::$variant,)+)+];
+
+            pub(super) const fn invariant(self) -> Invariant {
+                match self {
+                    $($(ViolationKind::$variant)|+ => Invariant::$invariant,)+
+                }
+            }
+
+            const fn id(self) -> &'static str {
+                match self {
+                    $($(ViolationKind::$variant => $id,)+)+
+                }
+            }
+
+            pub(super) const fn message(self) -> &'static str {
+                match self {
+                    $($(ViolationKind::$variant => $message,)+)+
+                }
+            }
+        }
+    };
+}
+
+violation_kinds! {
+    OneVotePerEpoch {
+        VotedTwice = "voted-twice",
+            "a master voted twice in one epoch";
+        VoteLostInRestart = "vote-lost-in-restart",
+            "a master lost its vote in a restart and voted again in the same epoch";
+    }
+    ElectedByMajority {
+        WonAgainWithoutRequest = "won-again-without-request",
+            "a replica won a second time without requesting new votes";
+        WonTwiceInEpoch = "won-twice-in-epoch",
+            "a replica won twice in one epoch";
+        StaleVotesCounted = "stale-votes-counted",
+            "the winner counted votes from an earlier election";
+        ElectedWithStaleMasterSet = "elected-with-stale-master-set",
+            "the winner computed its quorum from an outdated set of masters";
+        ElectedByMinority = "elected-by-minority",
+            "the winner had votes from fewer than a majority of masters";
+    }
+    OneWinnerPerEpoch {
+        TwoWinners = "two-winners",
+            "two replicas won in the same epoch";
+        WinnerVotedForRival = "winner-voted-for-rival",
+            "two replicas won in the same epoch, and the first voted for the second";
+    }
+    WinnerIsNewest {
+        TakeoverNotAboveMaster = "takeover-not-above-master",
+            "a TAKEOVER chose an epoch no higher than the old master's";
+        TakeoverNotAboveOwner = "takeover-not-above-owner",
+            "a TAKEOVER chose an epoch no higher than that of a newer slot owner";
+        WinnerNotAboveMaster = "winner-not-above-master",
+            "the winner's epoch is no higher than the old master's";
+        WinnerNotAboveOwner = "winner-not-above-owner",
+            "the winner's epoch is no higher than that of a newer slot owner";
+    }
+    OwnEpochsNeverFall {
+        CurrentEpochDecreased = "current-epoch-decreased",
+            "a node's currentEpoch decreased";
+        ConfigEpochDecreased = "config-epoch-decreased",
+            "a node's configEpoch decreased";
+        RestartedWithOldEpoch = "restarted-with-old-epoch",
+            "a master restarted with a lower configEpoch than it had announced";
+    }
+    KnownEpochsNeverFall {
+        PeerEpochDecreased = "peer-epoch-decreased",
+            "a node accepted a lower configEpoch for a peer";
+    }
+    OnlyMastersOwnSlots {
+        ReplicaGivenSlots = "replica-given-slots",
+            "slots were assigned to a replica";
+        OwnerSeenAsReplica = "owner-seen-as-replica",
+            "a stale message made a node treat a slot owner as a replica";
+        DemotedOwnerKeptSlots = "demoted-owner-kept-slots",
+            "a master became a replica but kept its slots";
+    }
+    NewerClaimsWin {
+        ClaimWithoutHigherEpoch = "claim-without-higher-epoch",
+            "a slot changed owner without a higher configEpoch";
+    }
+    OwnedSlotsStayAssigned {
+        UnassignedByStaleMessage = "unassigned-by-stale-message",
+            "a stale message made a node treat a master as a replica and unassign its slots";
+        UnassignedBeforeNewClaim = "unassigned-before-new-claim",
             "a node unassigned the slots of a demoted master before the new owner's claim \
-                arrived"),
-        ("unassigned-while-owned", "a node unassigned slots that their owner still claims"),
-    ]),
-    (Invariant::FailNeedsAMajority, &[
-        ("replica-reports-counted", "failure reports from replicas counted towards the quorum"),
-        ("non-owner-reports-counted",
-            "failure reports from nodes without slots counted towards the quorum"),
-        ("expired-reports-counted", "expired failure reports counted towards the quorum"),
-        ("fail-before-cluster-size",
+                arrived";
+        UnassignedWhileOwned = "unassigned-while-owned",
+            "a node unassigned slots that their owner still claims";
+    }
+    FailNeedsAMajority {
+        ReplicaReportsCounted = "replica-reports-counted",
+            "failure reports from replicas counted towards the quorum";
+        NonOwnerReportsCounted = "non-owner-reports-counted",
+            "failure reports from nodes without slots counted towards the quorum";
+        ExpiredReportsCounted = "expired-reports-counted",
+            "expired failure reports counted towards the quorum";
+        FailBeforeClusterSize = "fail-before-cluster-size",
             "a node marked a peer as FAIL right after starting, before it had computed the \
-                cluster size"),
-        ("fail-with-stale-master-set",
-            "a node computed the failure quorum from an outdated set of masters"),
-        ("fail-by-minority",
-            "a node was marked as FAIL on reports from fewer than a majority of masters"),
-    ]),
-    (Invariant::RejoiningMastersWait, &[
-        ("served-early-after-start", "a master served clients too soon after starting"),
-        ("served-early-after-minority",
-            "a master served clients too soon after leaving a minority"),
-    ]),
-    (Invariant::StrangersStayOut, &[
-        ("handshake-without-meet", "nodes of two clusters met without a CLUSTER MEET command"),
-    ]),
-    (Invariant::ForgottenNodesStayAway, &[
-        ("blacklist-lost-in-restart",
-            "a node lost its blacklist in a restart and added a forgotten node back"),
-        ("readded-by-gossip", "gossip added a forgotten node back"),
-    ]),
-    (Invariant::BestReplicaWins, &[
-        ("winner-lacked-data", "the winner did not have its master's data"),
-        ("better-replica-waiting", "a replica with more data was about to request votes"),
-    ]),
-    (Invariant::SavedBeforeSaid, &[
-        ("config-epoch-sent-unsaved", "a master announced its configEpoch before persisting it"),
-        ("vote-request-sent-unsaved", "a replica requested votes before persisting the epoch"),
-        ("vote-sent-unsaved", "a master sent its vote before persisting it"),
-    ]),
-    (Invariant::OneCopyOfEachKey, &[
-        ("key-on-both-masters", "a key exists on both the source and the target"),
-    ]),
-    (Invariant::Durability, &[
-        ("winner-lacked-write",
-            "the promoted replica lacked a write that reached another replica"),
-        ("stale-side-discarded", "a write was discarded after a replaced master had replicated it"),
-        ("lost-after-migration",
-            "a replicated write was lost after its key had migrated to another shard"),
-    ]),
-    (Invariant::ReplicatedWritesSurvive, &[
-        ("master-restarted-without-write",
-            "a master restarted without a replicated write before any replica took over"),
-        ("empty-replica-promoted",
-            "a replica without the shard's data was promoted, and the data was discarded"),
-        ("dropped-by-winner", "the elected replica had received a write but no longer has it"),
-        ("unexplained-loss", "a write was lost for no known reason"),
-        ("replaced-master-kept-writing",
-            "a master kept accepting writes long after it was replaced"),
-    ]),
-    (Invariant::ManualFailoversLoseNothing, &[
-        ("new-master-lacks-writes", "the new master is missing acknowledged writes"),
-    ]),
-    (Invariant::Availability, &[
-        ("slots-without-owner", "slots stay down because no master claims them"),
-    ]),
-    (Invariant::ShardsGetNewMasters, &[
-        ("master-not-replaced",
-            "a shard stays down although a replica has its data and a quorum is healthy"),
-    ]),
-    (Invariant::ClustersComeBack, &[
-        ("down-owner-failing", "a node stays down because it has flagged a slot owner as failing"),
-        ("down-slots-unassigned", "a node stays down because slots are unassigned in its view"),
-        ("down-without-reason", "a node stays down although its view of the cluster is healthy"),
-    ]),
-    (Invariant::Convergence, &[
-        ("roles-keep-changing", "a shard keeps failing over after the last fault"),
-    ]),
-    (Invariant::NodesComeToAgree, &[
-        ("slots-disowned", "a node lists a slot owner that does not claim the slot"),
-        ("unassigned-on-some-nodes", "slots are assigned on some nodes and unassigned on others"),
-        ("owner-differs", "nodes disagree about a slot owner"),
-        ("roles-differ", "nodes disagree about a node's role"),
-    ]),
-    (Invariant::ReplicasFollowMasters, &[
-        ("follows-replica", "a replica follows another replica"),
-        ("follows-dead-node", "a replica keeps following a lost master that has been replaced"),
-    ]),
-    (Invariant::DeadNodesAreDetected, &[
-        ("never-pfail", "a dead node was not flagged as PFAIL"),
-        ("stuck-in-pfail", "a dead node stays in PFAIL and is not marked as FAIL"),
-    ]),
-    (Invariant::FailIsCleared, &[
-        ("live-node-in-pfail", "a reachable node is still flagged as PFAIL"),
-        ("live-node-in-fail", "a reachable node is still marked as FAIL"),
-    ]),
-    (Invariant::OldMastersBecomeReplicas, &[
-        ("stays-empty-master", "a replaced master remains a master without slots"),
-    ]),
-    (Invariant::EpochsComeToDiffer, &[
-        ("epoch-collision", "two masters have the same configEpoch"),
-    ]),
-    (Invariant::OrphansGetReplicas, &[
-        ("no-replica-migrates", "no replica migrates to an orphaned master"),
-    ]),
-    (Invariant::MembershipIsMutual, &[
-        ("one-sided-membership", "a node knows a peer that does not know it"),
-    ]),
-    (Invariant::MovedSlotsStayMoved, &[
-        ("moved-slot-reverted", "a migrated slot did not stay with its new shard"),
-        ("moved-slot-unassigned", "a migrated slot has no owner"),
-        ("failover-reverted", "a manual failover was reverted"),
-        ("accepted-failover-missing", "CLUSTER FAILOVER was accepted, but no failover happened"),
-    ]),
-    (Invariant::SingleOwner, &[
-        ("two-masters-serve", "two masters kept serving the same slots"),
-    ]),
-    (Invariant::MinoritiesStopServing, &[
-        ("both-sides-serve", "masters on both sides of a partition kept serving the same slots"),
-        ("serves-in-minority",
-            "a master keeps serving although it cannot reach a majority of masters"),
-    ]),
-];
-
-fn kinds() -> impl Iterator<Item = (Invariant, &'static str, &'static str)> {
-    KINDS.iter().flat_map(|&(invariant, kinds)| {
-        kinds.iter().map(move |&(id, message)| (invariant, id, message))
-    })
+                cluster size";
+        FailWithStaleMasterSet = "fail-with-stale-master-set",
+            "a node computed the failure quorum from an outdated set of masters";
+        FailByMinority = "fail-by-minority",
+            "a node was marked as FAIL on reports from fewer than a majority of masters";
+    }
+    RejoiningMastersWait {
+        ServedEarlyAfterStart = "served-early-after-start",
+            "a master served clients too soon after starting";
+        ServedEarlyAfterMinority = "served-early-after-minority",
+            "a master served clients too soon after leaving a minority";
+    }
+    StrangersStayOut {
+        HandshakeWithoutMeet = "handshake-without-meet",
+            "nodes of two clusters met without a CLUSTER MEET command";
+    }
+    ForgottenNodesStayAway {
+        BlacklistLostInRestart = "blacklist-lost-in-restart",
+            "a node lost its blacklist in a restart and added a forgotten node back";
+        ReaddedByGossip = "readded-by-gossip",
+            "gossip added a forgotten node back";
+    }
+    BestReplicaWins {
+        WinnerLackedData = "winner-lacked-data",
+            "the winner did not have its master's data";
+        BetterReplicaWaiting = "better-replica-waiting",
+            "a replica with more data was about to request votes";
+    }
+    SavedBeforeSaid {
+        ConfigEpochSentUnsaved = "config-epoch-sent-unsaved",
+            "a master announced its configEpoch before persisting it";
+        VoteRequestSentUnsaved = "vote-request-sent-unsaved",
+            "a replica requested votes before persisting the epoch";
+        VoteSentUnsaved = "vote-sent-unsaved",
+            "a master sent its vote before persisting it";
+    }
+    OneCopyOfEachKey {
+        KeyOnBothMasters = "key-on-both-masters",
+            "a key exists on both the source and the target";
+    }
+    Durability {
+        WinnerLackedWrite = "winner-lacked-write",
+            "the promoted replica lacked a write that reached another replica";
+        StaleSideDiscarded = "stale-side-discarded",
+            "a write was discarded after a replaced master had replicated it";
+        LostAfterMigration = "lost-after-migration",
+            "a replicated write was lost after its key had migrated to another shard";
+    }
+    ReplicatedWritesSurvive {
+        MasterRestartedWithoutWrite = "master-restarted-without-write",
+            "a master restarted without a replicated write before any replica took over";
+        EmptyReplicaPromoted = "empty-replica-promoted",
+            "a replica without the shard's data was promoted, and the data was discarded";
+        DroppedByWinner = "dropped-by-winner",
+            "the elected replica had received a write but no longer has it";
+        UnexplainedLoss = "unexplained-loss",
+            "a write was lost for no known reason";
+        ReplacedMasterKeptWriting = "replaced-master-kept-writing",
+            "a master kept accepting writes long after it was replaced";
+    }
+    ManualFailoversLoseNothing {
+        NewMasterLacksWrites = "new-master-lacks-writes",
+            "the new master is missing acknowledged writes";
+    }
+    Availability {
+        SlotsWithoutOwner = "slots-without-owner",
+            "slots stay down because no master claims them";
+    }
+    ShardsGetNewMasters {
+        MasterNotReplaced = "master-not-replaced",
+            "a shard stays down although a replica has its data and a quorum is healthy";
+    }
+    ClustersComeBack {
+        DownOwnerFailing = "down-owner-failing",
+            "a node stays down because it has flagged a slot owner as failing";
+        DownSlotsUnassigned = "down-slots-unassigned",
+            "a node stays down because slots are unassigned in its view";
+        DownWithoutReason = "down-without-reason",
+            "a node stays down although its view of the cluster is healthy";
+    }
+    Convergence {
+        RolesKeepChanging = "roles-keep-changing",
+            "a shard keeps failing over after the last fault";
+    }
+    NodesComeToAgree {
+        SlotsDisowned = "slots-disowned",
+            "a node lists a slot owner that does not claim the slot";
+        UnassignedOnSomeNodes = "unassigned-on-some-nodes",
+            "slots are assigned on some nodes and unassigned on others";
+        OwnerDiffers = "owner-differs",
+            "nodes disagree about a slot owner";
+        RolesDiffer = "roles-differ",
+            "nodes disagree about a node's role";
+    }
+    ReplicasFollowMasters {
+        FollowsReplica = "follows-replica",
+            "a replica follows another replica";
+        FollowsDeadNode = "follows-dead-node",
+            "a replica keeps following a lost master that has been replaced";
+    }
+    DeadNodesAreDetected {
+        NeverPfail = "never-pfail",
+            "a dead node was not flagged as PFAIL";
+        StuckInPfail = "stuck-in-pfail",
+            "a dead node stays in PFAIL and is not marked as FAIL";
+    }
+    FailIsCleared {
+        LiveNodeInPfail = "live-node-in-pfail",
+            "a reachable node is still flagged as PFAIL";
+        LiveNodeInFail = "live-node-in-fail",
+            "a reachable node is still marked as FAIL";
+    }
+    OldMastersBecomeReplicas {
+        StaysEmptyMaster = "stays-empty-master",
+            "a replaced master remains a master without slots";
+    }
+    EpochsComeToDiffer {
+        EpochCollision = "epoch-collision",
+            "two masters have the same configEpoch";
+    }
+    OrphansGetReplicas {
+        NoReplicaMigrates = "no-replica-migrates",
+            "no replica migrates to an orphaned master";
+    }
+    MembershipIsMutual {
+        OneSidedMembership = "one-sided-membership",
+            "a node knows a peer that does not know it";
+    }
+    MovedSlotsStayMoved {
+        MovedSlotReverted = "moved-slot-reverted",
+            "a migrated slot did not stay with its new shard";
+        MovedSlotUnassigned = "moved-slot-unassigned",
+            "a migrated slot has no owner";
+        FailoverReverted = "failover-reverted",
+            "a manual failover was reverted";
+        AcceptedFailoverMissing = "accepted-failover-missing",
+            "CLUSTER FAILOVER was accepted, but no failover happened";
+    }
+    SingleOwner {
+        TwoMastersServe = "two-masters-serve",
+            "two masters kept serving the same slots";
+    }
+    MinoritiesStopServing {
+        BothSidesServe = "both-sides-serve",
+            "masters on both sides of a partition kept serving the same slots";
+        ServesInMinority = "serves-in-minority",
+            "a master keeps serving although it cannot reach a majority of masters";
+    }
 }
 
-/// Returns the invariant and the message for a kind of violation.
-pub(super) fn lookup(id: &str) -> Option<(Invariant, &'static str)> {
-    kinds().find(|kind| kind.1 == id).map(|(invariant, _, message)| (invariant, message))
+impl ViolationKind {
+    /// Returns the end-to-end property that this kind belongs to.
+    pub(super) const fn property(self) -> Option<Invariant> {
+        match self {
+            // Existing scenarios expect this kind under `replicated-writes-survive`.
+            ViolationKind::ReplacedMasterKeptWriting => Some(Invariant::SingleOwner),
+            _ => self.invariant().property(),
+        }
+    }
+
+    /// Returns true if `invariant` is this kind's invariant or its property.
+    pub(super) fn violates(self, invariant: Invariant) -> bool {
+        self.invariant() == invariant || self.property() == Some(invariant)
+    }
+
+    fn from_id(id: &str) -> Option<ViolationKind> {
+        ViolationKind::ALL.iter().copied().find(|kind| kind.id() == id)
+    }
 }
+
+// Stored campaigns and the released structs identify a kind by text. The functions below serve
+// them; the checker itself uses only the enum.
 
 /// Returns the message for a kind of violation, or `None` if the ID is unknown.
 #[must_use]
 pub fn violation_message(id: &str) -> Option<&'static str> {
-    lookup(id).map(|(_, message)| message)
+    ViolationKind::from_id(id).map(ViolationKind::message)
 }
 
 /// Returns the stable ID for a violation message. An unknown message is its own ID.
 #[must_use]
 pub fn violation_id(message: &str) -> &str {
-    kinds().find(|kind| kind.2 == message).map_or(message, |(_, id, _)| id)
+    let kind = ViolationKind::ALL.iter().find(|kind| kind.message() == message);
+    kind.map_or(message, |kind| kind.id())
 }
 
 /// Returns the end-to-end property that a kind of violation belongs to.
 #[must_use]
 pub fn violation_property(id: &str) -> Option<Invariant> {
-    match id {
-        // Existing scenarios expect this kind under `replicated-writes-survive`.
-        "replaced-master-kept-writing" => Some(Invariant::SingleOwner),
-        _ => lookup(id)?.0.property(),
-    }
+    ViolationKind::from_id(id)?.property()
 }
 
 #[cfg(test)]
@@ -217,17 +313,21 @@ mod tests {
 
     #[test]
     fn ids_and_messages_are_unique() {
-        for (invariant, id, message) in kinds() {
+        for &kind in ViolationKind::ALL {
+            let id = kind.id();
             assert!(id.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'-'), "{id}");
-            assert_eq!(lookup(id), Some((invariant, message)));
-            assert_eq!(violation_id(message), id);
+            assert_eq!(ViolationKind::from_id(id), Some(kind));
+            assert_eq!(violation_id(kind.message()), id);
         }
     }
 
     #[test]
     fn every_invariant_can_be_violated() {
         for invariant in Invariant::ALL {
-            assert!(kinds().any(|kind| kind.0 == invariant), "{invariant}");
+            assert!(
+                ViolationKind::ALL.iter().any(|kind| kind.invariant() == invariant),
+                "{invariant}"
+            );
             assert_eq!(Invariant::named(invariant.name()), Some(invariant));
         }
     }

@@ -4,9 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::invariants::{
-    Exemption, Invariant, InvariantKind, messages, violation_id, violation_property,
-};
+use crate::invariants::messages::ViolationKind;
+use crate::invariants::{Exemption, Invariant, InvariantKind, violation_id, violation_property};
 use crate::network::NodeNo;
 use crate::world::observe::Record;
 use sim_store::time::{EventId, Span, Time};
@@ -97,7 +96,9 @@ mod micros {
 /// The violations of a run, and the invariants that it tested.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Report {
-    violations: Vec<Violation>,
+    /// The kind is stored beside each violation, because [`Violation`] is a released struct with only
+    /// public fields.
+    violations: Vec<(ViolationKind, Violation)>,
     /// The number of checks, indexed by invariant.
     checked: Vec<u64>,
     /// The invariants that are not satisfied yet, but whose deadline has not passed.
@@ -105,8 +106,8 @@ pub struct Report {
     exemptions: BTreeSet<Exemption>,
     pub(super) writes: WritesDone,
     pub(super) harm: Harm,
-    /// The number of keys with lost writes, keyed by violation ID.
-    pub(super) lost_keys: BTreeMap<&'static str, u64>,
+    /// The number of keys with lost writes, for each kind of violation.
+    pub(super) lost_keys: BTreeMap<ViolationKind, u64>,
 }
 
 impl Report {
@@ -121,30 +122,38 @@ impl Report {
     }
 
     /// Adds a violation that was caused by the event in `record`.
-    pub(super) fn add_violation(&mut self, id: &str, record: &Record<'_>, nodes: Vec<NodeNo>) {
-        self.add(id, record.at, record.event, nodes);
+    pub(super) fn add_violation(
+        &mut self,
+        kind: ViolationKind,
+        record: &Record<'_>,
+        nodes: Vec<NodeNo>,
+    ) {
+        self.add(kind, record.at, record.event, nodes);
     }
 
     /// Adds a violation that no single event caused, such as a missed deadline.
-    pub(super) fn add_outcome(&mut self, id: &str, at: Time, nodes: Vec<NodeNo>) {
-        self.add(id, at, EventId::OUTSIDE, nodes);
+    pub(super) fn add_outcome(&mut self, kind: ViolationKind, at: Time, nodes: Vec<NodeNo>) {
+        self.add(kind, at, EventId::OUTSIDE, nodes);
     }
 
-    fn add(&mut self, id: &str, at: Time, event: EventId, mut nodes: Vec<NodeNo>) {
+    fn add(&mut self, kind: ViolationKind, at: Time, event: EventId, mut nodes: Vec<NodeNo>) {
         nodes.dedup();
-        let (invariant, way) = messages::lookup(id).expect("the checks use only listed IDs");
-        self.push(Violation { invariant, at, event, way, nodes });
+        let violation =
+            Violation { invariant: kind.invariant(), at, event, way: kind.message(), nodes };
+        self.push(kind, violation);
     }
 
-    fn push(&mut self, violation: Violation) {
-        if self.violations.iter().all(|other| other.way != violation.way) {
-            self.violations.push(violation);
+    fn push(&mut self, kind: ViolationKind, violation: Violation) {
+        if self.violations.iter().all(|(other, _)| *other != kind) {
+            self.violations.push((kind, violation));
         }
     }
 
     /// Adds the violations of `other`, but not its counts.
     pub(super) fn add_violations_of(&mut self, other: Report) {
-        other.violations.into_iter().for_each(|violation| self.push(violation));
+        for (kind, violation) in other.violations {
+            self.push(kind, violation);
+        }
     }
 
     /// Adds all results of `other`.
@@ -161,20 +170,20 @@ impl Report {
 
     /// Marks the violated invariants as undecided, because the cluster still has time to recover.
     pub(super) fn defer(&mut self) {
-        for violation in std::mem::take(&mut self.violations) {
-            self.undecided.insert(violation.invariant);
-            self.undecided.extend(violation.property());
+        for (kind, _) in std::mem::take(&mut self.violations) {
+            self.undecided.insert(kind.invariant());
+            self.undecided.extend(kind.property());
         }
     }
 
     /// Removes the violations that occurred at or after `time`.
     pub(super) fn retract_violations_since(&mut self, time: Time) {
-        self.violations.retain(|violation| violation.at < time);
+        self.violations.retain(|(_, violation)| violation.at < time);
     }
 
     /// Returns the first violation of each kind.
     pub fn violations(&self) -> impl ExactSizeIterator<Item = &Violation> {
-        self.violations.iter()
+        self.violations.iter().map(|(_, violation)| violation)
     }
 
     /// Returns the exemptions that applied in the final state of the run.
@@ -197,7 +206,8 @@ impl Report {
     /// Returns the number of keys that lost writes in the events that caused this kind of violation.
     #[must_use]
     pub fn lost_keys_of(&self, violation: &Violation) -> u64 {
-        self.lost_keys.get(violation.id()).copied().unwrap_or(0)
+        let entry = self.lost_keys.iter().find(|(kind, _)| kind.message() == violation.way);
+        entry.map_or(0, |(_, &keys)| keys)
     }
 
     /// Returns the longest period during which two masters served the same slot.
@@ -215,7 +225,7 @@ impl Report {
     /// Returns the most serious class of invariant that was violated.
     #[must_use]
     pub fn worst(&self) -> Option<InvariantKind> {
-        self.violations.iter().map(|violation| violation.invariant.kind()).min()
+        self.violations().map(|violation| violation.invariant.kind()).min()
     }
 
     /// Returns true if an invariant is not satisfied yet, but its deadline has not passed.
@@ -225,7 +235,7 @@ impl Report {
     }
 
     fn is_violated(&self, invariant: Invariant) -> bool {
-        self.violations.iter().any(|violation| violation.violates(invariant))
+        self.violations.iter().any(|(kind, _)| kind.violates(invariant))
     }
 
     /// Returns how many times an invariant was checked. Zero means that the run did not test it.

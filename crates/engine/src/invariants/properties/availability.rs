@@ -1,5 +1,6 @@
 //! Availability: a core with a quorum serves every shard that it has a copy of.
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::core::Core;
 use crate::invariants::{Exemption, Invariant, Report};
 use crate::network::NodeNo;
@@ -29,7 +30,7 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
             }
             Some(id) => {
                 let nodes = Vec::from_iter(core.state.view.named(id));
-                report.add_outcome("slots-without-owner", deadline, nodes);
+                report.add_outcome(ViolationKind::SlotsWithoutOwner, deadline, nodes);
             }
         }
     }
@@ -68,9 +69,11 @@ fn check_owner(
             report.exempt(Exemption::OpenSlot);
         }
         Some((id, node, _)) if core.masters.contains(&id) => {
-            report.add_outcome("slots-without-owner", deadline, vec![node]);
+            report.add_outcome(ViolationKind::SlotsWithoutOwner, deadline, vec![node]);
         }
-        Some((_, node, _)) => report.add_outcome("master-not-replaced", deadline, vec![node]),
+        Some((_, node, _)) => {
+            report.add_outcome(ViolationKind::MasterNotReplaced, deadline, vec![node])
+        }
     }
     false
 }
@@ -95,13 +98,13 @@ fn check_state(
     let is_unfinished = |run: &&OwnedRun<NodeIx>| {
         run.first.up_to(run.last).all(|it| operator.is_partly_assigned(it))
     };
-    let id = match failing.is_empty() {
+    let kind = match failing.is_empty() {
         false if failing.iter().all(is_unfinished) => return report.exempt(Exemption::OpenSlot),
-        false => "down-owner-failing",
-        true if gaps(view.slots()).is_empty() => "down-without-reason",
-        true => "down-slots-unassigned",
+        false => ViolationKind::DownOwnerFailing,
+        true if gaps(view.slots()).is_empty() => ViolationKind::DownWithoutReason,
+        true => ViolationKind::DownSlotsUnassigned,
     };
-    report.add_outcome(id, deadline, vec![node]);
+    report.add_outcome(kind, deadline, vec![node]);
 }
 
 /// Returns the unassigned slot ranges.

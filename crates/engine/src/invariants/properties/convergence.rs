@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::core::Core;
 use crate::invariants::{Exemption, Invariant, Report};
 use sim_node::effect::notice::NodeRole;
@@ -27,7 +28,7 @@ fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
     for (_, node, view) in core.members() {
         report.checked(Invariant::NodesComeToAgree);
         for run in claims.changes(view.slots()) {
-            let id = match run.owner {
+            let kind = match run.owner {
                 (None, Some(listed)) if !core.contains(listed) => continue,
                 _ if core.state.ownership.assigned().owner(run.first).is_none() => {
                     report.exempt(Exemption::UnassignedSlot);
@@ -37,11 +38,11 @@ fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
                     report.exempt(Exemption::OpenSlot);
                     continue;
                 }
-                (None, _) => "slots-disowned",
-                (_, None) => "unassigned-on-some-nodes",
-                _ => "owner-differs",
+                (None, _) => ViolationKind::SlotsDisowned,
+                (_, None) => ViolationKind::UnassignedOnSomeNodes,
+                _ => ViolationKind::OwnerDiffers,
             };
-            report.add_outcome(id, deadline, vec![node]);
+            report.add_outcome(kind, deadline, vec![node]);
         }
     }
 }
@@ -51,18 +52,18 @@ fn check_moves(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
     let ownership = &core.state.ownership;
     for (slot, target) in core.state.operator.confirmed_moves() {
         let owner = claims.owner(slot);
-        let id = match owner {
+        let kind = match owner {
             Some(owner) if ownership.shard(owner) == ownership.shard(target) => None,
             _ if core.owners.owner(slot).is_some_and(|it| !core.contains(it)) => continue,
-            Some(_) => Some("moved-slot-reverted"),
-            None if core.contains(target) => Some("moved-slot-unassigned"),
+            Some(_) => Some(ViolationKind::MovedSlotReverted),
+            None if core.contains(target) => Some(ViolationKind::MovedSlotUnassigned),
             None => continue,
         };
         report.checked(Invariant::MovedSlotsStayMoved);
-        if let Some(id) = id {
+        if let Some(kind) = kind {
             let nodes =
                 owner.into_iter().chain([target]).filter_map(|it| core.state.view.named(it));
-            report.add_outcome(id, deadline, nodes.collect());
+            report.add_outcome(kind, deadline, nodes.collect());
         }
     }
 }
@@ -82,9 +83,9 @@ fn check_peers(core: &Core<'_>, deadline: Time, report: &mut Report) {
             let is_same = listed == role
                 || role == NodeRole::Replica(None) && matches!(listed, NodeRole::Replica(_));
             let problems = [
-                (!is_same, "roles-differ"),
-                (view.suspects(id), "live-node-in-pfail"),
-                (view.marks_failed(id), "live-node-in-fail"),
+                (!is_same, ViolationKind::RolesDiffer),
+                (view.suspects(id), ViolationKind::LiveNodeInPfail),
+                (view.marks_failed(id), ViolationKind::LiveNodeInFail),
             ];
             for (_, kind) in problems.into_iter().filter(|it| it.0) {
                 report.add_outcome(kind, deadline, vec![node, peer]);
@@ -98,7 +99,7 @@ fn check_epochs(core: &Core<'_>, deadline: Time, report: &mut Report) {
     for (_, node, view) in core.members().filter(|it| core.masters.contains(&it.0)) {
         report.checked(Invariant::EpochsComeToDiffer);
         if let Some(other) = epochs.insert(view.config_epoch(), node) {
-            report.add_outcome("epoch-collision", deadline, vec![other, node]);
+            report.add_outcome(ViolationKind::EpochCollision, deadline, vec![other, node]);
         }
     }
 }
@@ -120,7 +121,11 @@ fn check_membership(core: &Core<'_>, deadline: Time, report: &mut Report) {
             }
             match state.operator.is_removed(id) || state.operator.is_removed(peer_id) {
                 true => report.exempt(Exemption::RemovedNode),
-                false => report.add_outcome("one-sided-membership", deadline, vec![node, peer]),
+                false => report.add_outcome(
+                    ViolationKind::OneSidedMembership,
+                    deadline,
+                    vec![node, peer],
+                ),
             }
         }
     }
@@ -148,8 +153,12 @@ pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &
         }
         report.checked(Invariant::DeadNodesAreDetected);
         for (_, node, view) in core.members().filter(|it| !it.2.marks_failed(peer)) {
-            let id = if view.suspects(peer) { "stuck-in-pfail" } else { "never-pfail" };
-            report.add_outcome(id, deadline, peer_node.into_iter().chain([node]).collect());
+            let kind = if view.suspects(peer) {
+                ViolationKind::StuckInPfail
+            } else {
+                ViolationKind::NeverPfail
+            };
+            report.add_outcome(kind, deadline, peer_node.into_iter().chain([node]).collect());
         }
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::failovers::{FailoverLog, Promotion};
 use crate::invariants::properties::handover_bound;
 use crate::invariants::state::ObservedState;
@@ -29,7 +30,7 @@ pub(super) fn check(audits: &[AuditedWrites], log: &FailoverLog, state: &Observe
         let keys: BTreeSet<&str> = summary.losses.iter().map(|loss| &*loss.key).collect();
         report.harm.lost_keys += keys.len() as u64;
         report.harm.lost_writes += summary.losses.len() as u64;
-        let mut events: BTreeMap<&str, BTreeSet<usize>> = BTreeMap::new();
+        let mut events: BTreeMap<ViolationKind, BTreeSet<usize>> = BTreeMap::new();
         for (loss, &holder) in summary.losses.iter().zip(holders) {
             let event = &summary.events[loss.event];
             // A replica that an operator has moved to another master can no longer be promoted.
@@ -41,10 +42,10 @@ pub(super) fn check(audits: &[AuditedWrites], log: &FailoverLog, state: &Observe
             };
             let holder = holder.filter(|&node| !was_moved(node));
             match classify(loss, event, holder, promotions) {
-                Some((id, node)) => {
-                    events.entry(id).or_default().insert(loss.event);
+                Some((kind, node)) => {
+                    events.entry(kind).or_default().insert(loss.event);
                     let holder = holder.filter(|&it| it != node);
-                    report.add_outcome(id, event.at, [node].into_iter().chain(holder).collect());
+                    report.add_outcome(kind, event.at, [node].into_iter().chain(holder).collect());
                 }
                 None if matches!(event.cause, Cause::Flush(_)) => {}
                 None => report.exempt(Exemption::UnreplicatedWrite),
@@ -52,13 +53,13 @@ pub(super) fn check(audits: &[AuditedWrites], log: &FailoverLog, state: &Observe
             if let Some(nodes) =
                 find_stale_writer(loss, promotions, handover_bound(state.faults.timeout()))
             {
-                report.add_outcome("replaced-master-kept-writing", event.at, nodes);
+                report.add_outcome(ViolationKind::ReplacedMasterKeptWriting, event.at, nodes);
             }
         }
-        for (id, events) in events {
+        for (kind, events) in events {
             let losses = summary.losses.iter().filter(|loss| events.contains(&loss.event));
             let keys: BTreeSet<&str> = losses.map(|loss| &*loss.key).collect();
-            *report.lost_keys.entry(id).or_default() += keys.len() as u64;
+            *report.lost_keys.entry(kind).or_default() += keys.len() as u64;
         }
     }
     report
@@ -70,28 +71,28 @@ fn classify(
     event: &Event,
     holder: Option<NodeNo>,
     promotions: &[Promotion],
-) -> Option<(&'static str, NodeNo)> {
+) -> Option<(ViolationKind, NodeNo)> {
     let writer = loss.acknowledged.map(|(_, by)| by);
     match event.cause {
         Cause::Flush(_) => None,
-        Cause::Unseen(node) => Some(("unexplained-loss", node)),
-        Cause::Restart(node) => holder.map(|_| ("master-restarted-without-write", node)),
+        Cause::Unseen(node) => Some((ViolationKind::UnexplainedLoss, node)),
+        Cause::Restart(node) => holder.map(|_| (ViolationKind::MasterRestartedWithoutWrite, node)),
         Cause::Merge { master, heir, .. } if writer.is_some_and(|it| it != master) => {
-            holder.map(|_| ("lost-after-migration", heir))
+            holder.map(|_| (ViolationKind::LostAfterMigration, heir))
         }
-        Cause::Merge { heir, .. } => holder.map(|_| ("stale-side-discarded", heir)),
+        Cause::Merge { heir, .. } => holder.map(|_| (ViolationKind::StaleSideDiscarded, heir)),
         Cause::Failover { heir, .. } => {
             let earlier = &promotions[..promotions.partition_point(|it| it.at <= event.at)];
             let index = earlier.iter().rposition(|it| it.winner == heir);
-            let id = match index.map(|index| (&earlier[index], &earlier[..index])) {
+            let kind = match index.map(|index| (&earlier[index], &earlier[..index])) {
                 Some((promotion, before)) if is_write_guaranteed(loss, promotion, before) => {
-                    "new-master-lacks-writes"
+                    ViolationKind::NewMasterLacksWrites
                 }
-                Some((promotion, _)) if promotion.was_empty => "empty-replica-promoted",
-                _ if holder? == heir => "dropped-by-winner",
-                _ => "winner-lacked-write",
+                Some((promotion, _)) if promotion.was_empty => ViolationKind::EmptyReplicaPromoted,
+                _ if holder? == heir => ViolationKind::DroppedByWinner,
+                _ => ViolationKind::WinnerLackedWrite,
             };
-            Some((id, heir))
+            Some((kind, heir))
         }
     }
 }

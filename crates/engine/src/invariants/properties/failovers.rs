@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::properties::core::Core;
 use crate::invariants::properties::recovery_bound;
@@ -169,7 +170,7 @@ impl FailoverLog {
         *count += 1;
         if *count > limit {
             report.add_outcome(
-                "roles-keep-changing",
+                ViolationKind::RolesKeepChanging,
                 at,
                 old_master.into_iter().chain([node]).collect(),
             );
@@ -199,14 +200,14 @@ impl FailoverLog {
             if !core.masters.contains(&failover.winner)
                 && core.masters.contains(&failover.old_master)
             {
-                report.add_outcome("failover-reverted", deadline, vec![node]);
+                report.add_outcome(ViolationKind::FailoverReverted, deadline, vec![node]);
             }
         }
         for (node, view) in self.accepted.values().filter_map(|&id| core.member(id)) {
             let has_master =
                 matches!(view.role(), NodeRole::Replica(Some(it)) if core.contains(it));
             if has_master && core.has_quorum() {
-                report.add_outcome("accepted-failover-missing", deadline, vec![node]);
+                report.add_outcome(ViolationKind::AcceptedFailoverMissing, deadline, vec![node]);
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::core::Core;
 use crate::invariants::{Invariant, Report};
 use crate::world::view::NodeView;
@@ -18,7 +19,7 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
         if core.failovers.was_replaced(id) && shard_has_slots() {
             report.checked(Invariant::OldMastersBecomeReplicas);
             if view.role() == NodeRole::Master && ownership.slots_of(id).is_empty() {
-                report.add_outcome("stays-empty-master", deadline, vec![node]);
+                report.add_outcome(ViolationKind::StaysEmptyMaster, deadline, vec![node]);
             }
         }
         let NodeRole::Replica(Some(master)) = view.role() else { continue };
@@ -29,9 +30,9 @@ pub(super) fn check(core: &Core<'_>, deadline: Time, report: &mut Report) {
             Some((_, own)) if own.role() == NodeRole::Master => {
                 replicas.entry(master).or_default().push(view);
             }
-            Some(_) => report.add_outcome("follows-replica", deadline, vec![node]),
+            Some(_) => report.add_outcome(ViolationKind::FollowsReplica, deadline, vec![node]),
             None if !core.masters.contains(&master) && core.masters.iter().any(is_successor) => {
-                report.add_outcome("follows-dead-node", deadline, vec![node]);
+                report.add_outcome(ViolationKind::FollowsDeadNode, deadline, vec![node]);
             }
             None => {}
         }
@@ -74,7 +75,7 @@ fn check_orphans(
         };
         if is_orphan {
             report.checked(Invariant::OrphansGetReplicas);
-            report.add_outcome("no-replica-migrates", deadline, vec![node]);
+            report.add_outcome(ViolationKind::NoReplicaMigrates, deadline, vec![node]);
         }
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::core::Core;
 use crate::invariants::properties::handover_bound;
 use crate::invariants::state::ObservedState;
@@ -103,7 +104,7 @@ impl SlotAvailability {
         let mut pending = Report::default();
         for (&pair, &overlap) in &self.overlaps {
             if !check_overlap(pair, overlap, now, state, report) {
-                pending.add_outcome("two-masters-serve", now, Vec::new());
+                pending.add_outcome(ViolationKind::TwoMastersServe, now, Vec::new());
             }
         }
         let is_pending = !pending.is_clean();
@@ -135,8 +136,12 @@ fn check_overlap(
 ) -> bool {
     let deadline = overlap.since + handover_bound(state.faults.timeout());
     if deadline < now {
-        let id = if overlap.is_partitioned { "both-sides-serve" } else { "two-masters-serve" };
-        report.add_outcome(id, deadline, vec![one, other]);
+        let kind = if overlap.is_partitioned {
+            ViolationKind::BothSidesServe
+        } else {
+            ViolationKind::TwoMastersServe
+        };
+        report.add_outcome(kind, deadline, vec![one, other]);
     }
     deadline < now
 }
@@ -155,7 +160,7 @@ pub(super) fn check_minority_partitions(core: &Core<'_>, deadline: Time, report:
     while let Some(&node) = unchecked.first() {
         let side = core.reachable_from(node);
         if side.iter().filter(|&&it| has_slots(it)).count() < majority(core.masters.len()) {
-            report.add_outcome("serves-in-minority", deadline, vec![node]);
+            report.add_outcome(ViolationKind::ServesInMinority, deadline, vec![node]);
         }
         unchecked.retain(|it| !side.contains(it));
     }

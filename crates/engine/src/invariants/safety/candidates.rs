@@ -1,5 +1,6 @@
 //! Checks that an automatic failover promotes the replica with the most data (§8.2.4, §8.3).
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
@@ -48,9 +49,13 @@ impl CandidateChecks {
             {
                 report.checked(Invariant::BestReplicaWins);
                 if ctx.state.ownership.lacks_data(node, over, &ctx.state.view) {
-                    report.add_violation("winner-lacked-data", ctx.record, vec![node]);
+                    report.add_violation(ViolationKind::WinnerLackedData, ctx.record, vec![node]);
                 } else if self.overtook.get(node) {
-                    report.add_violation("better-replica-waiting", ctx.record, vec![node]);
+                    report.add_violation(
+                        ViolationKind::BetterReplicaWaiting,
+                        ctx.record,
+                        vec![node],
+                    );
                 }
             }
             _ => {}

@@ -1,5 +1,6 @@
 //! Checks that epochs never decrease, and are persisted before they are sent (§2.8, §12.2).
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
@@ -96,10 +97,10 @@ impl EpochChecks {
         notice: Notice,
     ) {
         let (at, trigger, view) = (ctx.record.at, ctx.state.trigger, &ctx.state.view);
-        let mut check = |invariant, holds: bool, id, node| {
+        let mut check = |invariant, holds: bool, kind, node| {
             report.checked(invariant);
             if !holds {
-                report.add_violation(id, ctx.record, vec![node]);
+                report.add_violation(kind, ctx.record, vec![node]);
             }
         };
         let (own, saved) = (Invariant::OwnEpochsNeverFall, Invariant::SavedBeforeSaid);
@@ -109,7 +110,7 @@ impl EpochChecks {
             Notice::CurrentEpoch(epoch)
                 if !trigger.is_start && trigger.order != Some(AdminCommand::Reset) =>
             {
-                check(own, epoch >= ctx.epoch_before, "current-epoch-decreased", node);
+                check(own, epoch >= ctx.epoch_before, ViolationKind::CurrentEpochDecreased, node);
             }
             Notice::ConfigEpoch { of, epoch } if view.node(node).name() == Some(of) => {
                 let epochs = self.0.of(node);
@@ -117,12 +118,17 @@ impl EpochChecks {
                 // A node without peers does not sync its epoch, and cannot announce it (§9.16).
                 match trigger.is_start || view.node(node).known().len() == 0 {
                     true => epochs.on_disk.config = epoch,
-                    false => check(own, epoch >= ctx.epoch_before, "config-epoch-decreased", node),
+                    false => check(
+                        own,
+                        epoch >= ctx.epoch_before,
+                        ViolationKind::ConfigEpochDecreased,
+                        node,
+                    ),
                 }
             }
             Notice::ConfigEpoch { of, epoch } if !trigger.is_start => {
                 let known = Invariant::KnownEpochsNeverFall;
-                check(known, epoch >= ctx.epoch_before, "peer-epoch-decreased", node);
+                check(known, epoch >= ctx.epoch_before, ViolationKind::PeerEpochDecreased, node);
                 // A replica announces its master's epoch, not its own (§4.2).
                 let Some(peer) = view.named(of) else { return };
                 let epochs = self.0.of(peer);
@@ -131,7 +137,7 @@ impl EpochChecks {
                     check(
                         saved,
                         epochs.on_disk(at).config >= epoch,
-                        "config-epoch-sent-unsaved",
+                        ViolationKind::ConfigEpochSentUnsaved,
                         peer,
                     );
                 }
@@ -142,21 +148,26 @@ impl EpochChecks {
                 self.0.of(node).in_memory.last_vote = epoch;
                 let Some(replica) = view.named(to) else { return };
                 let is_saved = self.0.of(replica).unsaved_election != Some(epoch);
-                check(saved, is_saved, "vote-request-sent-unsaved", replica);
+                check(saved, is_saved, ViolationKind::VoteRequestSentUnsaved, replica);
             }
             Notice::VoteReceived { from, epoch, .. } => {
                 let Some(voter) = view.named(from) else { return };
                 check(
                     saved,
                     self.0.of(voter).on_disk(at).last_vote >= epoch,
-                    "vote-sent-unsaved",
+                    ViolationKind::VoteSentUnsaved,
                     voter,
                 );
             }
             Notice::AllTold if trigger.is_start && view.node(node).role() == NodeRole::Master => {
                 let KnownEpochs { in_memory, announced, .. } = *self.0.of(node);
                 if announced > Epoch(0) {
-                    check(own, in_memory.config >= announced, "restarted-with-old-epoch", node);
+                    check(
+                        own,
+                        in_memory.config >= announced,
+                        ViolationKind::RestartedWithOldEpoch,
+                        node,
+                    );
                 }
             }
             _ => {}

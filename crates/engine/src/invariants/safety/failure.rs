@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
@@ -97,23 +98,23 @@ impl FailureChecks {
             ctx.record.at < started + view.timing().writable_delay().span() + REPORT_SLACK
                 || !state.faults.has_steady_clock(node, started)
         });
-        let id = if valid >= quorum {
+        let kind = if valid >= quorum {
             return;
         } else if voters().count() >= quorum {
-            "expired-reports-counted"
+            ViolationKind::ExpiredReportsCounted
         } else if reporters.len() >= quorum && reporters.iter().any(is_replica) {
-            "replica-reports-counted"
+            ViolationKind::ReplicaReportsCounted
         } else if reporters.len() >= quorum {
-            "non-owner-reports-counted"
+            ViolationKind::NonOwnerReportsCounted
         } else if is_starting {
-            "fail-before-cluster-size"
+            ViolationKind::FailBeforeClusterSize
         } else if valid >= majority(view.voters().len()) {
-            "fail-with-stale-master-set"
+            ViolationKind::FailWithStaleMasterSet
         } else {
-            "fail-by-minority"
+            ViolationKind::FailByMinority
         };
         report.add_violation(
-            id,
+            kind,
             ctx.record,
             [node].into_iter().chain(state.view.named(about)).collect(),
         );
@@ -129,16 +130,16 @@ impl FailureChecks {
         }
         report.checked(Invariant::RejoiningMastersWait);
         let timing = view.timing();
-        for (id, since, delay) in [
-            ("served-early-after-start", delays.started, timing.writable_delay()),
-            ("served-early-after-minority", entered_minority, timing.rejoin_delay()),
+        for (kind, since, delay) in [
+            (ViolationKind::ServedEarlyAfterStart, delays.started, timing.writable_delay()),
+            (ViolationKind::ServedEarlyAfterMinority, entered_minority, timing.rejoin_delay()),
         ] {
             // The node's clock may drift by up to 1 %, and it counts whole milliseconds.
             let shortest = Span(delay.span().0 / 100 * 98);
             if since.is_some_and(|it| {
                 resumed < it + shortest && ctx.state.faults.has_steady_clock(node, it)
             }) {
-                report.add_violation(id, ctx.record, vec![node]);
+                report.add_violation(kind, ctx.record, vec![node]);
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
@@ -69,15 +70,18 @@ impl MembershipChecks {
             if ctx.record.at < expiry && !is_handshake && state.faults.has_steady_clock(node, since)
             {
                 let has_restarted = self.started.get(node) > since;
-                let id =
-                    if has_restarted { "blacklist-lost-in-restart" } else { "readded-by-gossip" };
-                report.add_violation(id, ctx.record, nodes.clone());
+                let kind = if has_restarted {
+                    ViolationKind::BlacklistLostInRestart
+                } else {
+                    ViolationKind::ReaddedByGossip
+                };
+                report.add_violation(kind, ctx.record, nodes.clone());
             }
         }
         if !state.trigger.is_start && (was_introduced || !repeats_meet) {
             report.checked(Invariant::StrangersStayOut);
             if state.ownership.has_merged_clusters && !was_introduced {
-                report.add_violation("handshake-without-meet", ctx.record, nodes);
+                report.add_violation(ViolationKind::HandshakeWithoutMeet, ctx.record, nodes);
             }
         }
     }

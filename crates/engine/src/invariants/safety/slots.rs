@@ -2,6 +2,7 @@
 
 use smallvec::SmallVec;
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
@@ -82,7 +83,7 @@ fn check_claim(
     report.checked(Invariant::NewerClaimsWin);
     if view.config_epoch_of(to) <= view.config_epoch_of(from) {
         let nodes = [node].into_iter().chain(ctx.state.view.named(to));
-        report.add_violation("claim-without-higher-epoch", ctx.record, nodes.collect());
+        report.add_violation(ViolationKind::ClaimWithoutHigherEpoch, ctx.record, nodes.collect());
     }
 }
 
@@ -98,12 +99,14 @@ fn check_unassignment(
     let mut live = ctx.state.view.nodes().filter(|it| it.0 != node && it.1.is_responsive());
     let owner = live.find(|(_, view)| view.name().is_some_and(|id| claims_any(ctx, id, slots)));
     let Some((owner, owner_view)) = owner else { return };
-    let id = match ctx.view(node).role_of(from) {
-        NodeRole::Replica(_) if owner_view.name() == Some(from) => "unassigned-by-stale-message",
-        NodeRole::Replica(_) => "unassigned-before-new-claim",
-        _ => "unassigned-while-owned",
+    let kind = match ctx.view(node).role_of(from) {
+        NodeRole::Replica(_) if owner_view.name() == Some(from) => {
+            ViolationKind::UnassignedByStaleMessage
+        }
+        NodeRole::Replica(_) => ViolationKind::UnassignedBeforeNewClaim,
+        _ => ViolationKind::UnassignedWhileOwned,
     };
-    report.add_violation(id, ctx.record, vec![node, owner]);
+    report.add_violation(kind, ctx.record, vec![node, owner]);
 }
 
 /// Checks that a node does not list a replica as a slot owner.
@@ -122,16 +125,16 @@ fn check_role(
     // With these rules, a demoted master keeps its slots until its successor claims them.
     let version = view.settings().version;
     let waits = version.has(Rule::SlotsWaitForTheirOwner) || version.has(Rule::LeftSlotsWait);
-    let id = match change {
-        SlotChange::GetsSlots => "replica-given-slots",
+    let kind = match change {
+        SlotChange::GetsSlots => ViolationKind::ReplicaGivenSlots,
         SlotChange::BecomesReplica if waits => return,
         SlotChange::BecomesReplica if ctx.state.ownership.slots_of(peer).is_empty() => {
-            "demoted-owner-kept-slots"
+            ViolationKind::DemotedOwnerKeptSlots
         }
-        SlotChange::BecomesReplica => "owner-seen-as-replica",
+        SlotChange::BecomesReplica => ViolationKind::OwnerSeenAsReplica,
     };
     report.add_violation(
-        id,
+        kind,
         ctx.record,
         [node].into_iter().chain(ctx.state.view.named(peer)).collect(),
     );
@@ -155,7 +158,11 @@ pub(crate) fn check_key_copies(world: &World, report: &mut Report) {
             for key in target_keys.keys_in_slot(slot) {
                 report.checked(Invariant::OneCopyOfEachKey);
                 if source_keys.get(key).is_some() {
-                    report.add_outcome("key-on-both-masters", world.now(), vec![source, target]);
+                    report.add_outcome(
+                        ViolationKind::KeyOnBothMasters,
+                        world.now(),
+                        vec![source, target],
+                    );
                 }
             }
         }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::invariants::messages::ViolationKind;
 use crate::invariants::per_node::PerNode;
 use crate::invariants::safety::EventContext;
 use crate::invariants::{Invariant, Report};
@@ -80,8 +81,12 @@ impl VoteChecks {
         let Some((_, first)) = self.votes.insert(vote, (replica, ctx.record.at)) else { return };
         let voter = ctx.state.view.named(vote.0);
         let has_restarted = voter.is_some_and(|voter| self.started.get(voter) > first);
-        let id = if has_restarted { "vote-lost-in-restart" } else { "voted-twice" };
-        report.add_violation(id, ctx.record, Vec::from_iter(voter));
+        let kind = if has_restarted {
+            ViolationKind::VoteLostInRestart
+        } else {
+            ViolationKind::VotedTwice
+        };
+        report.add_violation(kind, ctx.record, Vec::from_iter(voter));
     }
 
     /// Checks that a winner has a quorum in this epoch and no rival (§8.2.9). Returns true if so.
@@ -98,18 +103,22 @@ impl VoteChecks {
         self.elections.of(winner).has_won = true;
         let previous = self.winners.insert(election.epoch, winner);
         let problem = match previous == Some(winner) {
-            true if election.has_won => Some("won-again-without-request"),
-            true => Some("won-twice-in-epoch"),
+            true if election.has_won => Some(ViolationKind::WonAgainWithoutRequest),
+            true => Some(ViolationKind::WonTwiceInEpoch),
             false => self.quorum_violation(ctx, winner, election, voters),
         };
-        if let Some(id) = problem {
-            report.add_violation(id, ctx.record, vec![winner]);
+        if let Some(kind) = problem {
+            report.add_violation(kind, ctx.record, vec![winner]);
         }
         let rival = previous.filter(|&it| it != winner);
         if let Some(rival) = rival {
             let has_voted = ctx.view(rival).name().is_some_and(|id| voters.contains(&id));
-            let id = if has_voted { "winner-voted-for-rival" } else { "two-winners" };
-            report.add_violation(id, ctx.record, vec![rival, winner]);
+            let kind = if has_voted {
+                ViolationKind::WinnerVotedForRival
+            } else {
+                ViolationKind::TwoWinners
+            };
+            report.add_violation(kind, ctx.record, vec![rival, winner]);
         }
         problem.is_none() && rival.is_none()
     }
@@ -120,7 +129,7 @@ impl VoteChecks {
         winner: NodeNo,
         election: LastElection,
         voters: &[NodeIx],
-    ) -> Option<&'static str> {
+    ) -> Option<ViolationKind> {
         let quorum = election.quorum.min(ctx.quorum(winner));
         let voters: BTreeSet<NodeIx> = voters.iter().copied().collect();
         // A vote carries the voter's current epoch, which may have advanced since (§5.10).
@@ -131,11 +140,11 @@ impl VoteChecks {
         if voters.iter().filter(is_current).count() >= quorum {
             None
         } else if voters.len() >= quorum {
-            Some("stale-votes-counted")
+            Some(ViolationKind::StaleVotesCounted)
         } else if voters.len() >= majority(ctx.view(winner).voters().len()) {
-            Some("elected-with-stale-master-set")
+            Some(ViolationKind::ElectedWithStaleMasterSet)
         } else {
-            Some("elected-by-minority")
+            Some(ViolationKind::ElectedByMinority)
         }
     }
 
@@ -168,13 +177,13 @@ impl VoteChecks {
         };
         let newest = owners.filter(|it| !is_importer(it)).max();
         let Some((_, owner)) = newest.filter(|it| it.0 >= epoch) else { return };
-        let id = match (is_elected, owner == over) {
-            (true, true) => "winner-not-above-master",
-            (true, false) => "winner-not-above-owner",
-            (false, true) => "takeover-not-above-master",
-            (false, false) => "takeover-not-above-owner",
+        let kind = match (is_elected, owner == over) {
+            (true, true) => ViolationKind::WinnerNotAboveMaster,
+            (true, false) => ViolationKind::WinnerNotAboveOwner,
+            (false, true) => ViolationKind::TakeoverNotAboveMaster,
+            (false, false) => ViolationKind::TakeoverNotAboveOwner,
         };
-        report.add_violation(id, ctx.record, vec![winner]);
+        report.add_violation(kind, ctx.record, vec![winner]);
     }
 }
 
