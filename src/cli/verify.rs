@@ -21,7 +21,7 @@ use sim_tools::report::verify::VerifyReport;
 use sim_tools::verify::significance::RUNS_MIN;
 use sim_tools::verify::{
     BackendKind, Experiment, RealServer, Refusal, RunBackend, Sample, VerifyError, forbidden,
-    refusal_at, run_directory, skip_model_only_parts,
+    is_unchecked, refusal_at, run_directory, skip_model_only_parts,
 };
 
 /// The default number of runs on virtual time.
@@ -45,6 +45,7 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     }
     let requested = requested_backend(args)?;
     let mut plan = load_to_run(&args.scenario)?;
+    let all_steps = plan.steps.clone();
     skip_model_only_parts(&mut plan);
     let errors = forbidden(&plan);
     if !errors.is_empty() {
@@ -58,6 +59,11 @@ pub(super) fn run(args: &VerifyArgs, out: &mut dyn io::Write) -> CliResult {
     let server = RealServer::probe(&args.server, args.cli.as_deref())?;
     let experiment = experiment(args, requested, &plan, &server)?;
     print_backend_notes(&experiment);
+    for planned in &all_steps {
+        if is_unchecked(&planned.step, experiment.real.backend.kind()) {
+            note(&format!("`{}` is not checked on real servers in this comparison", planned.text));
+        }
+    }
 
     let samples = [experiment.real, experiment.reference];
     let on_servers = samples.iter().filter(|sample| sample.backend.kind() != BackendKind::Model);

@@ -280,3 +280,11 @@ fn checks_follow_a_failover_without_naming_the_new_master() {
     ]));
     assert!(printed.ends_with("\n7003\n"), "{printed}");
 }
+
+#[test]
+fn a_session_does_not_pass_invariants_that_it_cannot_check() {
+    with_session("", |session| {
+        let error = session.step("expect invariants hold").unwrap_err();
+        assert!(error.message.starts_with("this expectation was not tested"), "{error}");
+    });
+}

@@ -55,9 +55,9 @@ pub(super) fn try_all(
     };
     let mut outcomes: Vec<(usize, Vec<String>)> = std::thread::scope(|scope| {
         let threads: Vec<_> = (0..CONCURRENCY).map(|_| scope.spawn(work)).collect();
-        // A panicking worker has already printed its message, so skip its results.
-        let outcomes =
-            threads.into_iter().map(|thread| thread.join().unwrap_or_else(|_| Ok(Vec::new())));
+        let outcomes = threads.into_iter().map(|thread| {
+            thread.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))
+        });
         outcomes.collect::<CliResult<Vec<_>>>()
     })?
     .concat();

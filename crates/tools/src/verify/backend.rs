@@ -11,13 +11,14 @@ use crate::verify::sockets::Sockets;
 use crate::verify::terminal::RealTerminal;
 use crate::verify::view::RealView;
 use crate::verify::workload::{RealWorkload, can_be_counted};
+use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Figure, Summary, Transport};
 use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_runner::runner::interpreter::{
     Backend, ClusterView, InquiryResult, ScriptEvent, ScriptState, WaitGoal,
 };
-use sim_runner::runner::record::{Channel, Ending, Job, Record, RecordEvent, Sink};
+use sim_runner::runner::record::{Channel, Ending, Job, Record, RecordEvent, Sink, StepDuration};
 use sim_runner::runner::{Halt, RunResult};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::files::NodeFile;
@@ -250,6 +251,12 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         self.cluster.last_log_line(node)
     }
 
+    /// This backend is only used for comparisons, which leave out the invariants.
+    fn expect_invariants(&mut self, _: &[Invariant], text: &str) -> RunResult {
+        let already = Some("skipped: invariants cannot be checked on the wall clock".to_owned());
+        self.emit(RecordEvent::Step(text.to_owned(), StepDuration { time: Span::ZERO, already }))
+    }
+
     fn apply(&mut self, fault: &Fault) -> Result<(), FaultError> {
         if let Fault::Start(node) = *fault
             && self.cluster.is_exiting(node)
@@ -335,8 +342,7 @@ impl<'a> Backend<'a> for RealRun<'a, '_> {
         let now = self.now();
         let Some(audit) = self.workload(name).map(|it| it.audit(now)) else { return Ok(None) };
         self.run_until(|_| audit.is_finished())?;
-        // If the audit thread panicked, it has already printed the message.
-        Ok(audit.join().ok())
+        Ok(Some(audit.join().unwrap_or_else(|payload| std::panic::resume_unwind(payload))))
     }
 
     fn can_count(&self, figure: Figure) -> bool {

@@ -30,7 +30,7 @@ pub use crate::verify::compat::Verification;
 pub use crate::verify::preflight::{foreign_addresses, refusal_at};
 pub use crate::verify::sample::{BackendKind, RunBackend, Sample, run_directory};
 pub use crate::verify::selection::{
-    Fallback, RealServer, Refusal, forbidden, skip_model_only_parts,
+    Fallback, RealServer, Refusal, forbidden, is_unchecked, skip_model_only_parts,
 };
 pub use crate::verify::symptoms::RealReproduction;
 pub use crate::verify::unsupported::impossible;

@@ -8,16 +8,30 @@ use crate::real::program::ServerProgram;
 use crate::real_runner::allowed::in_file_order;
 use crate::real_runner::{self, RunError, Servers};
 use crate::verify::preflight::not_allowed;
-use crate::verify::{RunBackend, impossible};
+use crate::verify::workload::can_be_counted;
+use crate::verify::{BackendKind, RunBackend, impossible};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::plan::Plan;
-use sim_scenario::step::Step;
+use sim_scenario::step::{Step, WorkloadOperand};
 
 /// Prepares a plan for a comparison. Invariants are not compared, because real servers can only be
 /// checked for some of them. Version rules stay in effect, but only on the simulated side.
 pub fn skip_model_only_parts(plan: &mut Plan) {
     plan.steps.retain(|planned| !matches!(planned.step, Step::ExpectInvariants(_)));
     plan.model_keys.retain(|key| key.value != "rules");
+}
+
+/// Returns true if a comparison on `backend` leaves out this expectation.
+#[must_use]
+pub fn is_unchecked(step: &Step, backend: BackendKind) -> bool {
+    match step {
+        Step::ExpectInvariants(_) => true,
+        Step::ExpectWorkload(_, assertion) if backend == BackendKind::WallClock => {
+            !can_be_counted(assertion.figure)
+                || matches!(assertion.operand, WorkloadOperand::Figure(other) if !can_be_counted(other))
+        }
+        _ => false,
+    }
 }
 
 /// Returns the input that the allowlist refuses on both backends. This needs no server, so it can
@@ -105,5 +119,24 @@ impl RealServer {
             (reason @ Refusal::Scenario(_), Err(Refusal::Scenario(_))) => Err(reason),
             (_, Err(refusal)) => Err(refusal),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unchecked_steps_depend_on_the_backend() {
+        let text = "[cluster]\nmasters = 3\nformed = true\n[[workload]]\nname = 'w'\nstarted = true\n[script]\n\
+            steps = ['expect invariants hold', 'expect workload w failovers = 0', \
+            'expect workload w lost = lost-by-merge', 'expect workload w lost = 0']";
+        let plan = sim_scenario::load("test.toml", text.as_bytes(), &[])
+            .unwrap_or_else(|bad| panic!("{}", bad.render()));
+        let unchecked = |backend| -> Vec<bool> {
+            plan.steps.iter().map(|planned| is_unchecked(&planned.step, backend)).collect()
+        };
+        assert_eq!(unchecked(BackendKind::WallClock), [true, true, true, false]);
+        assert_eq!(unchecked(BackendKind::VirtualTime), [true, false, false, false]);
     }
 }

@@ -38,7 +38,8 @@ pub enum ScriptEvent<'a> {
 /// back into it. While advancing time, a backend must stop at [`ScriptState::next_timer`] and call
 /// `run_due_timers`. For this reason, a backend must never block on a node.
 ///
-/// The default implementations assume that the backend cannot see node internals.
+/// The default implementations assume that the backend cannot see node internals. No default
+/// passes an expectation.
 pub trait Backend<'p> {
     fn plan(&self) -> &'p Plan;
     fn script(&self) -> &ScriptState;
@@ -85,9 +86,9 @@ pub trait Backend<'p> {
     fn explain_unmet(&self) -> Option<String> {
         None
     }
-    /// Executes `expect invariants`, which requires access to the nodes' internal state.
+    /// Executes `expect invariants`, which fails unless the backend has a checker.
     fn expect_invariants(&mut self, _which: &[Invariant], _text: &str) -> RunResult {
-        Ok(())
+        self.script().untested("this backend cannot check invariants")
     }
 
     /// Returns the current time and the network paths that are currently cut.
@@ -167,7 +168,8 @@ pub trait Backend<'p> {
         true
     }
     /// Returns true if this backend can report the given workload statistic. Expectations about
-    /// unsupported statistics are skipped.
+    /// unsupported statistics are reported as skipped. All others are evaluated against
+    /// [`Backend::workload_summary`].
     fn can_count(&self, _figure: Figure) -> bool {
         true
     }

@@ -131,6 +131,12 @@ impl ScriptState {
         Err(Halt::Failed(Ending::Unexpected, Diagnostic::new(message, self.span.clone(), label)))
     }
 
+    /// Ends the run because the current expectation cannot be evaluated. Unlike an impossible step,
+    /// it also fails a script that is not strict.
+    pub(crate) fn untested(&self, reason: &str) -> RunResult {
+        self.unexpected("this expectation was not tested", reason.to_owned())
+    }
+
     /// Fails the current step if a fault was rejected. Only faults that target a node can be
     /// rejected.
     pub fn accept(

@@ -1,4 +1,5 @@
-//! Tests for timers. They use a fake backend that only models processes and a clock.
+//! Tests for timers and for the defaults of `Backend`. They use a fake backend that only models
+//! processes and a clock.
 
 use std::collections::BTreeSet;
 
@@ -117,17 +118,15 @@ impl<'p> Backend<'p> for Fake<'p> {
     fn end_background(&mut self) -> RunResult {
         unreachable!()
     }
-    fn start_workload(&mut self, _: &str) {
-        unreachable!()
-    }
+    fn start_workload(&mut self, _: &str) {}
     fn workload_is_running(&mut self, _: &str) -> bool {
-        unreachable!()
+        false
     }
     fn stop_workload(&mut self, _: &str) -> RunResult {
         unreachable!()
     }
     fn workload_summary(&mut self, _: &str) -> RunResult<Option<Summary>> {
-        unreachable!()
+        Ok(None)
     }
 }
 
@@ -136,7 +135,8 @@ impl<'p> Backend<'p> for Fake<'p> {
 fn run(strict: bool, steps: &[&str]) -> (Vec<String>, u64, Option<(Ending, String)>) {
     let steps = toml::Value::from(steps.to_vec());
     let text = format!(
-        "[cluster]\nmasters = 3\nformed = true\n[script]\nstrict = {strict}\nsteps = {steps}"
+        "[cluster]\nmasters = 3\nformed = true\n[[workload]]\nname = 'w'\nstarted = true\n\
+         [script]\nstrict = {strict}\nsteps = {steps}"
     );
     let plan = &sim_scenario::load("test.toml", text.as_bytes(), &[])
         .unwrap_or_else(|bad| panic!("{}", bad.render()));
@@ -255,4 +255,14 @@ fn expiry_does_not_end_a_later_fault_of_the_same_node() {
 fn skipped_timed_fault_affects_none_of_its_nodes() {
     let (applied, ..) = run(false, &["kill 7001", "kill 7000 7001 for 1s", "wait 2s"]);
     assert_eq!(applied, ["0 kill 7001"]);
+}
+
+#[test]
+fn an_expectation_that_the_backend_cannot_evaluate_fails() {
+    for step in ["expect invariants hold", "expect workload w lost = 0"] {
+        for strict in [true, false] {
+            let (.., failure) = run(strict, &[step]);
+            assert_eq!(failure, Some((Ending::Unexpected, "step 0".to_owned())), "{step}");
+        }
+    }
 }

@@ -4,6 +4,7 @@ use crate::runner::RunResult;
 use crate::runner::interpreter::Backend;
 use crate::runner::record::{self, RecordEvent};
 use sim_scenario::step::{WorkloadAssertion, WorkloadOperand};
+use sim_store::time::Span;
 
 impl dyn Backend<'_> + '_ {
     /// Executes `stop workload NAME`.
@@ -43,9 +44,14 @@ impl dyn Backend<'_> + '_ {
         if !self.can_count(figure)
             || matches!(operand, WorkloadOperand::Figure(other) if !self.can_count(other))
         {
-            return Ok(());
+            let already = Some("skipped: this backend cannot count this statistic".to_owned());
+            let took = record::StepDuration { time: Span::ZERO, already };
+            return self.emit(RecordEvent::Step(text.to_owned(), took));
         }
-        let Some(summary) = self.workload_summary(name)? else { return Ok(()) };
+        let Some(summary) = self.workload_summary(name)? else {
+            return self.script().untested("the workload has no results");
+        };
+
         let found = summary.figure(figure);
         let (other, label) = match operand {
             WorkloadOperand::Number(number) => (number, format!("the actual value is {found}")),

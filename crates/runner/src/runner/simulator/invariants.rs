@@ -30,11 +30,14 @@ pub(crate) fn judge(
 impl Runner<'_> {
     /// Executes `expect invariants hold`.
     pub(crate) fn check_invariants(&mut self, which: &[Invariant], text: &str) -> RunResult {
-        let failure = self.judge.as_ref().and_then(|judge| {
+        let Some(judge) = &self.judge else {
+            return self.script.untested("a live session does not check invariants; replay its scenario with `sim run --check`");
+        };
+        let failure = {
             let mut judge = judge.borrow_mut();
             let report = judge.report(&self.stage.world, &self.stage.crew);
             invariant_failure(report, which, self.plan, self.script.span.clone())
-        });
+        };
         match failure {
             None => self.emit(RecordEvent::Met(text.to_owned())),
             Some(diagnostic) => Err(Halt::Failed(Ending::Unexpected, diagnostic)),
