@@ -47,6 +47,16 @@ impl Time {
     pub fn since(self, earlier: Time) -> Span {
         Span(self.0.saturating_sub(earlier.0))
     }
+
+    /// Like [`Time::since`], for callers that know the order. Debug builds assert it.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    #[track_caller]
+    pub fn elapsed_since(self, earlier: Time) -> Span {
+        debug_assert!(earlier.0 <= self.0, "{earlier:?} is later than {self:?}");
+        self.since(earlier)
+    }
 }
 
 impl Add<Span> for Time {
@@ -227,5 +237,12 @@ mod tests {
     #[test]
     fn the_far_future_saturates() {
         assert_eq!(Time(u64::MAX) + Span::secs(1), Time(u64::MAX));
+    }
+
+    #[cfg(debug_assertions)]
+    #[test]
+    #[should_panic(expected = "is later than")]
+    fn elapsed_since_rejects_reversed_times() {
+        let _ = Time(1).elapsed_since(Time(2));
     }
 }

@@ -84,7 +84,7 @@ impl SendContext {
         let mut lost_for = Span::ZERO;
         let mut times = self.resending.times(self.now);
         while lost_for < RETRANSMIT_LONGEST && is_lost(self.path, &mut rng) {
-            lost_for = times.next().map_or(lost_for, |again| again.since(self.now));
+            lost_for = times.next().map_or(lost_for, |again| again.elapsed_since(self.now));
         }
         lost_for
     }

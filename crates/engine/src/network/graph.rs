@@ -310,6 +310,17 @@ impl Paths {
         sides.sort_unstable();
         sides
     }
+
+    /// Asserts that the dense matrix matches the graph.
+    pub(super) fn audit(&self) {
+        let mut edges = 0;
+        for (from, to, path) in self.impaired() {
+            assert_eq!(self.between(from, to), path, "stale path matrix");
+            edges += usize::from(self.matrix_index(from, to).is_some());
+        }
+        let impaired = self.rows.iter().filter(|&&path| path != Path::INTACT).count();
+        assert_eq!(impaired, edges, "stale path matrix");
+    }
 }
 
 #[cfg(test)]
@@ -398,5 +409,13 @@ mod tests {
         let graph = paths.complete();
         assert_eq!((graph.node_count(), graph.edge_count()), (4, 12));
         assert_eq!(graph.edge_weights().filter(|path| path.cut).count(), 1);
+    }
+
+    #[test]
+    #[should_panic(expected = "stale path matrix")]
+    fn audit_detects_a_stale_matrix() {
+        let mut paths = Paths::new(2);
+        paths.rows[1].cut = true;
+        paths.audit();
     }
 }

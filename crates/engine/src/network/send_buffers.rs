@@ -98,6 +98,25 @@ impl Held {
         let last = self.entries.get(list.0 as usize)?;
         Some(self.entries[last.next as usize].sent)
     }
+
+    /// Returns the number of messages in all lists.
+    pub(super) fn in_use(&self) -> usize {
+        self.entries.len() - self.free.len()
+    }
+
+    /// Counts the messages in one list.
+    pub(super) fn len_of(&self, list: &HeldList) -> usize {
+        if list.is_empty() {
+            return 0;
+        }
+        let mut len = 1;
+        let mut at = self.entries[list.0 as usize].next;
+        while at != list.0 {
+            at = self.entries[at as usize].next;
+            len += 1;
+        }
+        len
+    }
 }
 
 #[cfg(test)]

@@ -182,6 +182,7 @@ impl Network {
     pub(crate) fn send(&mut self, pass: Pass, by: EventId, from: LinkId, message: Message) -> Sent {
         let now = pass.at;
         let connection = &mut self.connections[from.connection()];
+        debug_assert!(!connection.retired, "send on a released connection");
         if connection.end(from).state == EndState::Connecting {
             self.hold(now, by, from, message);
             return Sent::Held;
@@ -248,6 +249,7 @@ impl Network {
     pub(crate) fn accept(&mut self, opener: LinkId, at: Site) {
         let acceptor = opener.other();
         let end = self.connection_mut(acceptor).end_mut(acceptor);
+        debug_assert!(!end.state.is_in_use(), "the connection was already accepted");
         end.set_site(Some(at));
         end.state = EndState::Open;
         self.refresh_both_ends(opener);
@@ -445,6 +447,36 @@ impl Network {
 
     fn path(&self, from: LinkId) -> Path {
         path_of(&self.paths, self.connection(from), from)
+    }
+
+    /// Iterates over all connections, including released ones, with their connecting ends.
+    pub(crate) fn connections(&self) -> impl ExactSizeIterator<Item = (LinkId, &TcpConnection)> {
+        self.connections
+            .iter()
+            .enumerate()
+            .map(|(at, connection)| (LinkId(at as u32 * 2), connection))
+    }
+
+    /// Asserts that the cached path states and the send buffers are consistent.
+    pub(crate) fn audit(&self) {
+        self.paths.audit();
+
+        let mut buffered = 0;
+        for (opener, connection) in self.connections() {
+            if connection.retired {
+                assert!(connection.is_finished(), "a released connection is still in use");
+                continue;
+            }
+            for link in [opener, opener.other()] {
+                let end = connection.end(link);
+                let back = self.path(link.other());
+                let is_impaired = self.path(link) != Path::INTACT || back != Path::INTACT;
+                assert_eq!(end.impaired, is_impaired, "stale path state");
+                assert_eq!(end.return_blocked, back.is_closed(), "stale return path state");
+                buffered += self.held.len_of(connection.held(link));
+            }
+        }
+        assert_eq!(self.held.in_use(), buffered, "a buffered message belongs to no connection");
     }
 }
 

@@ -92,7 +92,9 @@ impl Stage {
         loop {
             let now = self.now();
             since = if self.is_quiescent() { since.or(Some(now)) } else { None };
-            if now >= limit || since.is_some_and(|since| now.since(since) >= self.settling_time()) {
+            if now >= limit
+                || since.is_some_and(|since| now.elapsed_since(since) >= self.settling_time())
+            {
                 return Ok(since.is_some());
             }
             // Check again after one polling interval, or at `limit` if that comes first.

@@ -309,6 +309,11 @@ impl<P: Program> World<P> {
             }
             ProcessTimer::Awake => {
                 self.fingerprint.absorb_event(EventTag::Awake, node.0);
+                debug_assert!(
+                    !matches!(running.busy, Busy::Calling(_) | Busy::Reading(..)),
+                    "a timer woke a process that was {:?}",
+                    running.busy
+                );
                 running.busy = Busy::No;
                 self.wake(node);
             }
@@ -324,6 +329,8 @@ impl<P: Program> World<P> {
         let machine = &mut self.machines[node.index()];
         let now = machine.clock(self.start, self.now);
         let Some(running) = &mut machine.running else { return };
+        debug_assert!(!running.paused, "input for a paused process");
+        debug_assert!(!matches!(running.busy, Busy::Crashing), "input for a crashing process");
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
         running.program.handle(input, &mut ctx);
         if !self.out.effects.is_empty() {

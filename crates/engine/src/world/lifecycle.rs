@@ -64,6 +64,7 @@ impl<P: Program> World<P> {
         }
         self.claim_address(node);
         let machine = &mut self.machines[node.index()];
+        debug_assert!(machine.running.is_none(), "the machine already has a process");
         let pid = machine.next_pid();
         let incarnation = machine.incarnations;
         machine.incarnations += 1;

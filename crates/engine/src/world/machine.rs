@@ -151,7 +151,7 @@ impl<P> Machine<P> {
     /// Returns the microseconds of drift accumulated since the rate was last set.
     fn drifted(&self, now: Time) -> i64 {
         let drifted =
-            i128::from(now.since(self.drifts_since).0) * i128::from(self.drift) / 1_000_000;
+            i128::from(now.elapsed_since(self.drifts_since).0) * i128::from(self.drift) / 1_000_000;
         i64::try_from(drifted).unwrap_or(i64::MAX)
     }
 

@@ -9,6 +9,7 @@
 //! activity is only visible through [`observe`], [`stats`] and the [`fingerprint`].
 
 mod addresses;
+mod audit;
 mod box_pool;
 mod calls;
 pub mod clients;
@@ -66,6 +67,7 @@ pub use crate::world::view::View;
 
 use crate::network::Network;
 use crate::network::graph::Paths;
+use crate::world::audit::AuditSchedule;
 use crate::world::box_pool::BoxPool;
 use crate::world::clients::OpenClients;
 use crate::world::disk::DiskConfig;
@@ -132,6 +134,7 @@ pub struct World<P: Program = Node> {
     fingerprint: Fingerprint,
     /// The number of notices emitted so far, excluding view changes.
     notices: u64,
+    audits: AuditSchedule,
 }
 
 /// The next cron tick of a process.
@@ -205,6 +208,7 @@ impl<P: Program> World<P> {
             stats: Stats::default(),
             fingerprint: Fingerprint::default(),
             notices: 0,
+            audits: AuditSchedule::default(),
         };
         if let Some(formation) = formed {
             world.schedule_start(formation);
@@ -367,12 +371,17 @@ impl<P: Program> World<P> {
         }
         if tick_is_first {
             if let Some((key, tick)) = self.ticks.pop() {
+                debug_assert!(key.id.0 == next.id.0, "the lane cached the wrong first tick");
                 self.begin(key, tick.cause);
                 self.tick_due(tick);
             }
         } else if let Some((key, event)) = self.queue.pop() {
+            debug_assert!(key.id.0 == next.id.0, "the queue cached the wrong first event");
             self.begin(key, event.cause);
             self.dispatch(event.what);
+        }
+        if cfg!(debug_assertions) && self.stats.events >= self.audits.due {
+            self.audit_next_part();
         }
         Ok(true)
     }
@@ -399,6 +408,7 @@ impl<P: Program> World<P> {
     #[inline]
     fn begin(&mut self, key: EventKey, cause: EventId) {
         assert!(key.at >= self.now, "virtual time must not go backwards");
+        debug_assert!(cause.0 < key.id.0, "a cause must precede its effects");
         self.now = key.at;
         self.current = key.id;
         self.cause = cause;
@@ -430,7 +440,9 @@ impl<P: Program> World<P> {
     /// action that started it.
     #[inline]
     fn schedule_for(&mut self, cause: EventId, link: LinkId, at: Time, what: LinkEvent) {
-        self.network.connection_mut(link).references += 1;
+        let connection = self.network.connection_mut(link);
+        debug_assert!(!connection.retired, "event for a released connection");
+        connection.references += 1;
         self.enqueue(cause, at, WorldEvent::Link(link, what));
     }
 

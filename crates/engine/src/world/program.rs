@@ -83,6 +83,12 @@ pub trait Program: Sized {
 
     /// Returns the keys that remain on disk after the process dies.
     fn surviving_keys(self, death: Death) -> Option<Keyspace>;
+
+    /// Returns the program as a [`Node`] if it is one, so that the engine can audit it.
+    #[doc(hidden)]
+    fn as_node(&self) -> Option<&Node> {
+        None
+    }
 }
 
 impl Program for Node {
@@ -151,5 +157,9 @@ impl Program for Node {
 
     fn surviving_keys(self, death: Death) -> Option<Keyspace> {
         Node::surviving_keys(self, death)
+    }
+
+    fn as_node(&self) -> Option<&Node> {
+        Some(self)
     }
 }

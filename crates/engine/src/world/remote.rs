@@ -76,6 +76,11 @@ impl RemoteServers {
             self.events.push_back((link, event));
         }
     }
+
+    /// Iterates over the servers' ends of the open connections. Each holds a reference.
+    pub(super) fn links(&self) -> impl Iterator<Item = LinkId> {
+        self.open.values().copied()
+    }
 }
 
 impl<P: Program> World<P> {

@@ -39,6 +39,7 @@ impl Bus {
             }
             return self.log(ctx, BusLine::NoAddress { cport: to.cport });
         }
+        debug_assert!(self.table.link(ix).is_none(), "the peer already has a link");
         let link = ctx.out.new_link();
         self.table.set_link(ix, Some(link));
         self.table.peer_mut(ix).link_ctime = now;
@@ -80,7 +81,10 @@ impl Bus {
             _ => self.log(ctx, BusLine::LinkClosed),
         }
         match end.peer {
-            Some(peer) => self.table.set_link(peer, None),
+            Some(peer) => {
+                debug_assert_eq!(self.table.link(peer), Some(end.id), "a closed link was lost");
+                self.table.set_link(peer, None);
+            }
             None => self.introductions.lost(end.id, ctx.now.millis()),
         }
     }

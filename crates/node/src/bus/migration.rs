@@ -38,8 +38,15 @@ impl Bus {
         if self.survey.key != of {
             self.survey = ReplicaCountCache { key: of, counts: self.count_replicas() };
         }
-        debug_assert_eq!(self.survey.counts, self.count_replicas());
+        #[cfg(test)]
+        self.audit_replica_counts();
         self.survey.counts
+    }
+
+    pub(super) fn audit_replica_counts(&self) {
+        if self.survey.key == Some((self.table.topology(), self.my_master())) {
+            assert_eq!(self.survey.counts, self.count_replicas(), "stale replica counts");
+        }
     }
 
     fn count_replicas(&self) -> ReplicaCounts {
@@ -280,5 +287,14 @@ mod tests {
         lab.kill(5);
         lab.run(12_000);
         assert!(migrated(&lab).is_empty());
+    }
+
+    #[test]
+    fn audit_detects_stale_replica_counts() {
+        let mut lab = Lab::converged();
+        lab.assert_audit_detects(0, "stale replica counts", |node| {
+            node.bus.replica_counts();
+            node.bus.survey.counts.orphaned += 1;
+        });
     }
 }

@@ -32,6 +32,7 @@
 //! for the node to apply (see `context`).
 
 mod address;
+mod audit;
 mod before_sleep;
 mod bytes;
 mod claims;

@@ -160,6 +160,30 @@ impl SlotMap {
             Arc::make_mut(&mut self.boundaries).remove(border);
         }
     }
+
+    /// Asserts that the boundaries and the number of assigned slots match the owner array.
+    fn audit(&self) {
+        let mut assigned = 0;
+        for ((first, last), owner) in self.parts_of(0..usize::from(SLOTS)) {
+            let mut at = first.index();
+            let end = last.index() + 1;
+            let expected = self.owner_at(at);
+            assert!(at == 0 || self.owner_at(at - 1) != expected, "stale range boundary");
+            if owner.is_some() {
+                assigned += end - at;
+            }
+
+            while at < end {
+                let chunk = &self.owner[at / PART_LEN][at % PART_LEN..];
+                let len = chunk.len().min(end - at);
+                // Comparing slices is fast even in unoptimised builds, unlike a loop over slots.
+                let is_uniform = chunk[1..len] == chunk[..len - 1];
+                assert!(chunk[0] == expected && is_uniform, "missing range boundary");
+                at += len;
+            }
+        }
+        assert_eq!(usize::from(self.assigned), assigned, "wrong number of assigned slots");
+    }
 }
 
 impl Bus {
@@ -170,6 +194,7 @@ impl Bus {
             return false;
         }
         let peer = self.table.peer_mut(to);
+        debug_assert!(!peer.slots.contains(slot), "an unassigned slot is in a bitmap");
         Arc::make_mut(&mut peer.slots).insert(slot);
         let count = peer.slot_count + 1;
         self.table.set_slot_count(to, count);
@@ -185,6 +210,7 @@ impl Bus {
     pub fn del_slot(&mut self, slot: Slot) -> bool {
         let Some(owner) = self.slots.owner(slot) else { return false };
         let peer = self.table.peer_mut(owner);
+        debug_assert!(peer.slots.contains(slot), "a slot is missing from its owner's bitmap");
         Arc::make_mut(&mut peer.slots).remove(slot);
         let count = peer.slot_count - 1;
         self.table.set_slot_count(owner, count);
@@ -245,6 +271,29 @@ impl Bus {
             self.claimed_again(|slot| slots.contains(slot));
         }
         count
+    }
+
+    /// Asserts that each node's slot count, its bitmap and the owner map agree.
+    pub(super) fn audit_slots(&self) {
+        self.slots.audit();
+
+        let no_slots = self.table.no_slots();
+        let mut owned = 0;
+        for &ix in self.table.order() {
+            let peer = self.table.peer(ix);
+            if peer.slot_count == 0 && peer.slots == no_slots {
+                continue;
+            }
+            let mut count = 0;
+            for run @ (first, last) in peer.slots.runs() {
+                let mapped = self.slots.parts(run).next();
+                assert_eq!(mapped, Some((run, Some(ix))), "a bitmap differs from the owner map");
+                count += last.number() - first.number() + 1;
+            }
+            assert_eq!(peer.slot_count, count, "a slot count differs from its bitmap");
+            owned += count;
+        }
+        assert_eq!(self.slots.assigned, owned, "an assigned slot is in no bitmap");
     }
 }
 
@@ -344,5 +393,28 @@ mod tests {
             bus.add_slot(slot(9_000), other);
             assert_eq!(bus.table.flags(other).any(Flags::MIGRATE_TO), replicas > 0);
         }
+    }
+
+    #[test]
+    fn audit_detects_corrupted_slots() {
+        let mut lab = Lab::converged();
+        lab.assert_audit_detects(0, "slot count differs", |node| {
+            node.bus.table.set_slot_count(PeerIx(1), 7);
+        });
+        lab.assert_audit_detects(0, "from the owner map", |node| {
+            node.bus.slots.assign(Slot::LAST, None);
+        });
+        lab.assert_audit_detects(0, "in no bitmap", |node| {
+            node.bus.table.set_slots(PeerIx(1), Arc::default(), 0);
+        });
+        lab.assert_audit_detects(0, "number of assigned", |node| {
+            node.bus.slots.assigned -= 1;
+        });
+        lab.assert_audit_detects(0, "missing range boundary", |node| {
+            Arc::make_mut(&mut node.bus.slots.owner[1])[5] = 2;
+        });
+        lab.assert_audit_detects(0, "stale range boundary", |node| {
+            Arc::make_mut(&mut node.bus.slots.boundaries).insert(Slot::LAST);
+        });
     }
 }

@@ -50,7 +50,8 @@ impl Bus {
         if self.masters.topology != topology {
             self.masters = MasterCountCache { topology, masters: self.count_masters() };
         }
-        debug_assert_eq!(self.masters.masters, self.count_masters());
+        #[cfg(test)]
+        self.audit_master_counts();
         self.masters.masters
     }
 
@@ -59,6 +60,12 @@ impl Bus {
         self.masters.topology.is_none()
             || self.slots.assigned() < SLOTS
             || self.size < self.count_masters().all
+    }
+
+    pub(super) fn audit_master_counts(&self) {
+        if self.masters.topology == Some(self.table.topology()) {
+            assert_eq!(self.masters.masters, self.count_masters(), "stale master counts");
+        }
     }
 
     fn count_masters(&self) -> MasterCounts {
@@ -321,5 +328,14 @@ mod tests {
         assert!(!lab.message(0, MessageType::Ping).state_ok);
         lab.run(3_000);
         assert!(lab.message(0, MessageType::Ping).state_ok);
+    }
+
+    #[test]
+    fn audit_detects_stale_master_counts() {
+        let mut lab = Lab::converged();
+        lab.assert_audit_detects(0, "stale master counts", |node| {
+            node.bus.masters();
+            node.bus.masters.masters.all += 1;
+        });
     }
 }

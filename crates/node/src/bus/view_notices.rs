@@ -141,4 +141,41 @@ impl Bus {
             NodeRole::Unknown
         }
     }
+
+    /// Asserts that no role or slot has changed without incrementing its change counter.
+    pub(super) fn audit_published_view(&self) {
+        let Some(published) = &self.told else { return };
+        if published.topology == Some(self.table.topology()) {
+            for &ix in self.table.order() {
+                let role = published.roles.get(&self.table.node(ix));
+                assert_eq!(role, Some(&self.role(ix)), "observers have a stale role");
+            }
+        }
+        if published.changes == Some(self.slots.changes()) {
+            let runs = self.slots.runs().map(|(first, last, ix)| OwnedRun {
+                first,
+                last,
+                owner: self.table.node(ix),
+            });
+            assert!(runs.eq(published.slots.runs().iter().copied()), "observers have stale slots");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn audit_detects_unpublished_changes() {
+        let mut lab = crate::lab::Lab::converged();
+        lab.assert_audit_detects(0, "stale role", |node| {
+            let topology = Some(node.bus.table.topology());
+            node.bus.told = Some(Box::new(PublishedView { topology, ..PublishedView::default() }));
+        });
+        lab.assert_audit_detects(0, "stale slots", |node| {
+            let changes = Some(node.bus.slots.changes());
+            node.bus.told = Some(Box::new(PublishedView { changes, ..PublishedView::default() }));
+        });
+    }
 }

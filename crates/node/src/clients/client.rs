@@ -493,6 +493,37 @@ impl Clients {
         }
         self.effective_pause().is_some()
     }
+
+    /// Asserts that the indexes of clients match the state of each client.
+    pub(crate) fn audit(&self) {
+        let mut tracking = 0;
+        let mut monitors = 0;
+        for (link, client) in self.iter() {
+            tracking += usize::from(client.tracking.is_some());
+            monitors += usize::from(client.monitors);
+            let is_in = |index: &pubsub::Subscribers, key: &[u8]| {
+                index.get(key).is_some_and(|links| links.contains(&link))
+            };
+            for key in &client.watched {
+                assert!(is_in(&self.watchers, key), "a watched key is not indexed");
+            }
+            for key in client.block.iter().flat_map(Block::keys) {
+                assert!(is_in(&self.blocked, key), "a blocking key is not indexed");
+            }
+            for channel in &client.channels {
+                assert!(is_in(&self.subscriptions.channels, channel), "a channel is not indexed");
+            }
+        }
+        assert_eq!(self.tracked.clients, tracking, "wrong number of tracking clients");
+        assert_eq!(self.monitors.len(), monitors, "wrong number of monitors");
+
+        let Subscriptions { channels, patterns, shard_channels } = &self.subscriptions;
+        for index in [&self.watchers, &self.blocked, channels, patterns, shard_channels] {
+            for link in index.values().flatten() {
+                assert!(self.by_link.contains_key(link), "an index refers to a closed client");
+            }
+        }
+    }
 }
 
 impl Client {
@@ -533,5 +564,27 @@ impl Footprint for Clients {
             tally.all(client.name.iter().chain(&client.watched).chain(&client.patterns));
             tally.all(client.channels.iter().chain(&client.shard_channels));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn audit_detects_corrupted_indexes() {
+        let mut lab = crate::lab::Lab::converged();
+        lab.assert_audit_detects(0, "tracking clients", |node| {
+            node.clients.tracked.clients += 1;
+        });
+        lab.assert_audit_detects(0, "monitors", |node| {
+            node.clients.monitors.push(LinkId(99));
+        });
+        lab.assert_audit_detects(0, "closed client", |node| {
+            pubsub::add(&mut node.clients.blocked, b"key", LinkId(99));
+        });
+        lab.assert_audit_detects(0, "not indexed", |node| {
+            node.clients.get_or_insert(LinkId(99), 0).watched.push(b"key".to_vec());
+        });
     }
 }

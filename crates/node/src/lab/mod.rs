@@ -485,4 +485,30 @@ impl Lab {
             remote_port: 17_000,
         }
     }
+
+    /// Returns three masters and one replica of node 0, with all links up.
+    pub(crate) fn converged() -> Lab {
+        let mut lab = Lab::formed(3, 1, 5_000);
+        lab.run(2_500);
+        lab
+    }
+
+    /// Asserts that the audit of a node passes before `corrupt`, and fails with `message` after it.
+    #[track_caller]
+    pub(crate) fn assert_audit_detects(
+        &mut self,
+        node: usize,
+        message: &str,
+        corrupt: fn(&mut Node),
+    ) {
+        let mut node = self.node(node).clone();
+        node.audit(&self.ids);
+        corrupt(&mut node);
+
+        let audit = std::panic::AssertUnwindSafe(|| node.audit(&self.ids));
+        let payload = std::panic::catch_unwind(audit).expect_err(message);
+        let formatted = payload.downcast_ref::<String>().map(String::as_str);
+        let actual = formatted.or(payload.downcast_ref::<&str>().copied()).unwrap_or_default();
+        assert!(actual.contains(message), "{actual}");
+    }
 }

@@ -194,6 +194,7 @@ impl Node {
                  local client."
             );
         }
+        debug_assert_ne!(self.process.stage, BootStage::Ended, "the process has already ended");
         self.process.stage = BootStage::Running;
         if !self.process.listens {
             ctx.out.effects.push(Effect::Listen);
@@ -202,6 +203,7 @@ impl Node {
     }
 
     fn enter(&mut self, ctx: &mut Ctx<'_>, stage: BootStage, (low, high): (Span, Span)) {
+        debug_assert!(stage as u8 >= self.process.stage as u8, "startup must not go backwards");
         self.process.stage = stage;
         let pause = self.process.loop_draws.span(low, high);
         ctx.out.effects.push(Effect::BootStepIn(pause));

@@ -1,5 +1,6 @@
 //! The lifecycle of a server process: startup, listening, cached clocks and crashes.
 
+mod audit;
 mod boot;
 mod bus_driver;
 mod crash;

@@ -45,6 +45,10 @@ impl Backlog {
 
     /// Appends a command that is `bytes` long and ends at offset `end`.
     pub fn push(&mut self, end: u64, bytes: u64, command: StreamCommand) {
+        debug_assert!(
+            self.commands.back().is_none_or(|(last, _)| *last < end),
+            "backlog offsets must increase"
+        );
         self.held = (self.held + bytes).min(self.size);
         self.commands.push_back((end, command));
         let lost = end - self.held;

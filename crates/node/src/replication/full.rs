@@ -182,6 +182,7 @@ impl Node {
 
     fn announce_dump(&mut self, ctx: &mut Ctx<'_>, at: usize, position: Position) {
         let replica = &mut self.replication.replicas[at];
+        debug_assert_eq!(replica.stage, ReplicaStage::WaitSave, "the sync has already started");
         replica.stage = ReplicaStage::Saving(position);
         self.replication.history.select_pending = true;
         replica.send(ctx, ReplMessage::FullResync(position));
@@ -253,6 +254,7 @@ impl Node {
         for command in std::mem::take(&mut replica.held_back) {
             replica.send(ctx, ReplMessage::Command(command));
         }
+        debug_assert_ne!(replica.stage, ReplicaStage::Online, "the sync has already ended");
         replica.stage = ReplicaStage::Online;
         replica.ack_time = unix_now;
         self.count_good_replicas();

@@ -320,6 +320,10 @@ impl Node {
         }
         let last_io = self.unix_now();
         let size = self.config.repl_backlog_size;
+        debug_assert!(
+            matches!(self.replication.upstream, Upstream::Handshake { .. }),
+            "a partial resync must follow a handshake"
+        );
         self.replication.upstream = Upstream::Connected { link, last_io, known };
         self.replication.has_synced = true;
         self.replication.has_old_offset = false;

@@ -105,7 +105,7 @@ impl Table {
 
     /// Computes whether a node can be included in gossip, bypassing the cached bit.
     #[inline]
-    fn compute_eligible(&self, ix: PeerIx) -> bool {
+    pub(super) fn compute_eligible(&self, ix: PeerIx) -> bool {
         let unfit = Flags::MYSELF | Flags::PFAIL | Flags::HANDSHAKE | Flags::NOADDR;
         let worth_it = self.link(ix).is_some() || self.peer(ix).slot_count > 0;
         worth_it && !self.flags(ix).any(unfit)
@@ -113,7 +113,7 @@ impl Table {
 
     /// Computes the value that [`Table::is_healthy`] caches.
     #[inline]
-    fn compute_healthy(&self, ix: PeerIx) -> bool {
+    pub(super) fn compute_healthy(&self, ix: PeerIx) -> bool {
         self.ping_sent(ix).is_never() && !self.is_reported(ix) && !self.flags(ix).is_failing()
     }
 

@@ -360,6 +360,24 @@ impl HotState {
             }
         }
     }
+
+    /// Asserts that the slow-path list, the probabilities and the pong bound match the peers' bits.
+    pub(super) fn audit(&self) {
+        let mut slow = 0;
+        for (at, &bits) in self.traits.iter().enumerate() {
+            let ix = PeerIx(at as u16);
+            if bits.has(SLOW_PATH) {
+                let listed = self.slow.get(usize::from(self.slow_positions[at]));
+                assert_eq!(listed, Some(&ix), "a peer is missing from the slow-path list");
+                slow += 1;
+            } else if bits.is_fast_path() {
+                assert!(bits.has_fast_path_bits(), "a peer must leave the fast path");
+                assert!(self.earliest <= self.pong_secs(ix), "wrong lower bound on pong times");
+            }
+            self.chances.audit(ix, bits);
+        }
+        assert_eq!(self.slow.len(), slow, "stale entry in the slow-path list");
+    }
 }
 
 /// The number of pong offsets scanned per chunk.

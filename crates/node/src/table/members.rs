@@ -114,6 +114,7 @@ impl Table {
 
     /// Removes a node from the table. The caller must clear any references to it (§2.5).
     pub fn remove(&mut self, ix: PeerIx) {
+        debug_assert!(self.contains(ix), "the node was already removed");
         let census = PeerCounts::of(self.flags(ix), self.link(ix).is_some());
         self.census.replace(census, PeerCounts::default());
         self.topology += 1;

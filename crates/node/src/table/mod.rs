@@ -27,6 +27,7 @@
 //! - *compact entry*: a gossip entry that consists only of a pong offset. A receiver that shares
 //!   the sender's [`Names`] can merge these in bulk.
 
+mod audit;
 mod counts;
 mod due_peers;
 mod hot_state;

@@ -153,6 +153,22 @@ impl BucketOrder {
     pub(super) fn bucket(&self, ix: PeerIx) -> impl Iterator<Item = PeerIx> + '_ {
         self.chain(self.heads[self.bucket_of(self.hashes[ix.index()])])
     }
+
+    /// Asserts that the length, the sequence and the ranks match the chains.
+    pub(super) fn audit(&self) {
+        let mut rank = 0;
+        for &head in &self.heads {
+            for ix in self.chain(head) {
+                assert_eq!(self.sequence().get(rank), Some(&ix), "stale iteration order");
+                if let Some(ranks) = self.ranks.get() {
+                    assert_eq!(usize::from(ranks[ix.index()]), rank, "stale rank");
+                }
+                rank += 1;
+            }
+        }
+        assert_eq!(self.len, rank, "wrong node count");
+        assert_eq!(self.sequence().len(), rank, "stale iteration order");
+    }
 }
 
 #[cfg(test)]
@@ -230,5 +246,14 @@ mod tests {
             b.insert(PeerIx(number as u16), id);
         }
         assert_ne!(a.sequence(), b.sequence());
+    }
+
+    #[test]
+    #[should_panic(expected = "stale iteration order")]
+    fn audit_detects_a_stale_sequence() {
+        let mut order = BucketOrder::new(1);
+        order.insert(PeerIx(0), crate::lab::id(0));
+        order.sequence = OnceCell::from(Vec::new());
+        order.audit();
     }
 }

@@ -88,6 +88,16 @@ impl Probabilities {
             self.set(PeerIx(at as u16), plain);
         }
     }
+
+    /// Asserts that a peer's probability matches its bits, unless it is marked as stale.
+    pub(super) fn audit(&self, ix: PeerIx, bits: PeerBits) {
+        if self.wanted == 0 {
+            return;
+        }
+        let expected =
+            if bits.is_fast_path() { self.of_bucket_len(bits.bucket_len()) } else { NONE };
+        assert_eq!(self.all[ix.index()], expected, "stale gossip probability");
+    }
 }
 
 /// Computes `1 - exp(-x)` from its Taylor series. It uses 32.32 fixed point instead of floats, so

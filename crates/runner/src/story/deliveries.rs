@@ -195,7 +195,7 @@ impl Deliveries {
             }
             _ => {}
         }
-        if now.since(sent) > self.late_threshold {
+        if now.elapsed_since(sent) > self.late_threshold {
             self.late.insert(event, sent);
             return self.miss(message);
         }
@@ -221,7 +221,7 @@ impl Deliveries {
     pub(super) fn end(&mut self, now: Time) {
         self.ended = now;
         let rest = std::mem::take(&mut self.in_flight).into_values().flatten();
-        let overdue = rest.filter(|message| now.since(message.sent) > self.late_threshold);
+        let overdue = rest.filter(|message| now.elapsed_since(message.sent) > self.late_threshold);
         overdue.collect::<Vec<_>>().into_iter().for_each(|message| self.miss(message));
         self.missed.sort_by_key(|report| report.sent);
         let waiting: Vec<_> = self.pings.keys().copied().collect();

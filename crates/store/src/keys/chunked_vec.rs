@@ -121,6 +121,9 @@ impl<T: Clone> ChunkedVec<T> {
         self.chunks[first..]
             .iter_mut()
             .for_each(|part| part.end = part.end.wrapping_add_signed(by));
+        if let Some(part) = self.chunks.get(first) {
+            debug_assert_eq!(part.end, self.start_of(first) + part.items.len(), "wrong chunk end");
+        }
     }
 
     /// Iterates over a range of indices, which must be in bounds.

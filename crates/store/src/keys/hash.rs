@@ -115,7 +115,8 @@ impl Hash {
         if let Some(deadlines) = &mut self.deadlines
             && let Some((field, before)) = deadlines.by_field.remove_entry(field)
         {
-            deadlines.by_time.remove(&(before, field));
+            let was_indexed = deadlines.by_time.remove(&(before, field));
+            debug_assert!(was_indexed, "a field's TTL is missing from the expiry index");
         }
         if let Some(deadline) = deadline {
             let deadlines = self.deadlines.get_or_insert_default();

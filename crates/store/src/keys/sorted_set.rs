@@ -198,6 +198,11 @@ impl SortedSet {
         let end = self.index.by_score.partition_point(|it| to.reaches(&it.member));
         start..end.max(start)
     }
+
+    pub(super) fn audit(&self) {
+        let ScoreIndex { by_score, by_member } = &*self.index;
+        assert_eq!(by_score.len(), by_member.len(), "the indexes of a sorted set differ");
+    }
 }
 
 impl FromIterator<ScoredMember> for SortedSet {
@@ -261,5 +266,13 @@ mod tests {
         assert!(!set.is_large);
         set.insert(&[b'm'; ZIPLIST_MEMBER_BYTES + 1], 1.0);
         assert!(set.is_large);
+    }
+
+    #[test]
+    #[should_panic(expected = "indexes of a sorted set differ")]
+    fn audit_detects_a_member_in_one_index() {
+        let mut set = SortedSet::default();
+        set.index.by_score.insert(0, ScoredMember { score: 1.0, member: Arc::from(&b"a"[..]) });
+        set.audit();
     }
 }

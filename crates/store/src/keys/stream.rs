@@ -297,6 +297,11 @@ impl Stream {
         }
         true
     }
+
+    pub(super) fn audit(&self) {
+        let entries: usize = self.nodes.iter().map(|node| node.items).sum();
+        assert_eq!(entries, self.items.len(), "wrong entry count in the nodes of a stream");
+    }
 }
 
 #[cfg(test)]
@@ -344,5 +349,13 @@ mod tests {
         let id = StreamLimit::Id(StreamId { ms: 150, seq: 0 });
         assert_eq!(stream(250).trim(id, Some(0)), 100);
         assert_eq!(stream(250).trim(id, None), 149);
+    }
+
+    #[test]
+    #[should_panic(expected = "wrong entry count")]
+    fn audit_detects_an_entry_outside_the_nodes() {
+        let mut stream = Stream::default();
+        stream.items.push_back(StreamEntry { id: StreamId { ms: 1, seq: 0 }, words: Vec::new() });
+        stream.audit();
     }
 }

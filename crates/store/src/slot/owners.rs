@@ -52,6 +52,7 @@ impl<T: Copy + Eq> Owners<T> {
 
     /// Assigns the slots in `first..=last` to an owner, or unassigns them if `to` is `None`.
     pub fn assign(&mut self, first: Slot, last: Slot, to: Option<T>) {
+        debug_assert!(first.0 <= last.0, "the slot range is reversed");
         let from = self.runs.partition_point(|run| run.last < first).saturating_sub(1);
         let until = self.runs.partition_point(|run| run.first <= last) + 1;
         let touched = from..until.min(self.runs.len());

@@ -229,7 +229,9 @@ impl Tool {
                         );
                         Ok(connection)
                     }
-                    _ if net.now().since(since) >= CONNECT_TIMEOUT => Err("Connection timed out"),
+                    _ if net.now().elapsed_since(since) >= CONNECT_TIMEOUT => {
+                        Err("Connection timed out")
+                    }
                     _ => Err("Connection refused"),
                 };
                 ToolResponse::Connected(outcome.map_err(str::to_owned))

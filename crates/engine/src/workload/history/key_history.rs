@@ -112,6 +112,10 @@ impl KeyHistory {
         entry: AckedWrite,
         has_no_fork_between: impl Fn(LineageNo, Time, Time) -> bool,
     ) {
+        debug_assert!(
+            self.recent.back().is_none_or(|last| last.at <= entry.at),
+            "writes must be recorded in order"
+        );
         // Evict before pushing so that the deque never grows.
         if self.recent.len() == RECENT_WRITES
             && let Some(oldest) = self.recent.pop_front()

@@ -197,3 +197,31 @@ proptest! {
         prop_assert_eq!(left, entries.filter(|entry| is_unhealthy(&entry)).count());
     }
 }
+
+#[test]
+#[should_panic(expected = "missing from the slow-path list")]
+fn audit_detects_an_unlisted_peer() {
+    let mut lab = crate::lab::Lab::converged();
+    let state = &mut lab.node(0).bus.table.vitals;
+    state.slow.clear();
+    state.audit();
+}
+
+#[test]
+#[should_panic(expected = "wrong lower bound")]
+fn audit_detects_a_wrong_pong_bound() {
+    let mut lab = crate::lab::Lab::converged();
+    let state = &mut lab.node(0).bus.table.vitals;
+    state.earliest = u32::MAX;
+    state.audit();
+}
+
+#[test]
+#[should_panic(expected = "stale gossip probability")]
+fn audit_detects_a_stale_probability() {
+    let mut lab = crate::lab::Lab::converged();
+    let state = &mut lab.node(0).bus.table.vitals;
+    state.prepare_probabilities(3);
+    state.chances.set(PeerIx(0), Some(1));
+    state.audit();
+}

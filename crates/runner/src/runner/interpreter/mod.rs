@@ -336,7 +336,7 @@ impl dyn Backend<'_> + '_ {
         }
         self.schedule_restart(step);
         self.notify(ScriptEvent::Completed(step))?;
-        let took = StepDuration { time: self.now().since(begin), already };
+        let took = StepDuration { time: self.now().elapsed_since(begin), already };
         self.emit(RecordEvent::Step(step.text.clone(), took))?;
         match &step.step {
             Step::Log(nodes) => self.show_logs(nodes),

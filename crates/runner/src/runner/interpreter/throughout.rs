@@ -24,7 +24,7 @@ impl dyn Backend<'_> + '_ {
         let is_broken = self.wait_for(&mut WaitGoal::new(plan, &negation), begin + period)?;
         if is_broken {
             let observed = WatchedCondition::new(plan, condition, "").found(&*self.view());
-            return Err(self.stopped_holding(self.now().since(begin), period, observed));
+            return Err(self.stopped_holding(self.now().elapsed_since(begin), period, observed));
         }
         self.report_held(begin, text)
     }
@@ -47,13 +47,13 @@ impl dyn Backend<'_> + '_ {
                 return self.report_held(begin, text);
             }
             self.advance(end.min(self.now() + PERIOD))?;
-            held = self.now().since(begin);
+            held = self.now().elapsed_since(begin);
         }
     }
 
     /// Unlike other assertions, this step appears in the transcript, because it takes time.
     fn report_held(&mut self, begin: Time, text: &str) -> RunResult {
-        self.emit(RecordEvent::Step(text.to_owned(), self.now().since(begin).into()))?;
+        self.emit(RecordEvent::Step(text.to_owned(), self.now().elapsed_since(begin).into()))?;
         self.emit(RecordEvent::Met(text.to_owned()))
     }
 

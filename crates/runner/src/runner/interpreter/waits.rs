@@ -120,7 +120,7 @@ impl dyn Backend<'_> + '_ {
 
     /// Builds the error for a wait that has timed out or has reached the run's time limit.
     pub(super) fn timed_out(&self, begin: Time, at_limit: bool, found: Observed) -> Halt {
-        let (waited, span) = (human(self.now().since(begin)), self.script().span.clone());
+        let (waited, span) = (human(self.now().elapsed_since(begin)), self.script().span.clone());
         let Observed { found, hint } = found;
         if !at_limit {
             let failure = Diagnostic::new(format!("timed out after {waited}"), span, found);

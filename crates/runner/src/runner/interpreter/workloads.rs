@@ -12,7 +12,7 @@ impl dyn Backend<'_> + '_ {
         let begin = self.now();
         self.stop_workload(name)?;
         let summary = if self.has_reader() { self.workload_summary(name)? } else { None };
-        self.emit(RecordEvent::Step(text.to_owned(), self.now().since(begin).into()))?;
+        self.emit(RecordEvent::Step(text.to_owned(), self.now().elapsed_since(begin).into()))?;
         let Some(summary) = summary else { return Ok(()) };
         for loss in &summary.losses {
             let cause = summary.events[loss.event].cause;

@@ -233,7 +233,7 @@ impl LiveSession<'_> {
         let mut took = Span::ZERO;
         self.is_cut_short = matches!(outcome, Err(Halt::Cancelled)) && !is_cancellable;
         if let Some(run) = run {
-            took = run.stage.now().since(begin);
+            took = run.stage.now().elapsed_since(begin);
             self.names.clone_from(&run.script.names);
             self.run = Some(*run);
             self.catch_up();

@@ -86,7 +86,7 @@ impl Runner<'_> {
         }
         let is_at_rest = self.stage.is_quiescent();
         self.early_end.since = if is_at_rest { self.early_end.since.or(Some(now)) } else { None };
-        let quiescent_for = self.early_end.since.map(|since| now.since(since));
+        let quiescent_for = self.early_end.since.map(|since| now.elapsed_since(since));
         self.early_end.is_over = match &self.judge {
             None => quiescent_for.is_some_and(|span| span >= self.stage.settling_time()),
             // Every node pings every other node within one node timeout (§7.4.3), so wait that long
@@ -105,7 +105,7 @@ impl Runner<'_> {
     /// invariant checker can then determine the final result early.
     fn is_stalled(&self, judge: &mut InvariantChecker) -> bool {
         let longest_pause = self.stage.max_idle_interval() + judge.clock_rollback();
-        let is_stalled = self.stage.now().since(judge.last_event_at()) >= longest_pause
+        let is_stalled = self.stage.now().elapsed_since(judge.last_event_at()) >= longest_pause
             && self.stage.may_be_stable();
         if is_stalled {
             judge.skip_to_deadlines();
@@ -128,7 +128,7 @@ impl Runner<'_> {
         }
         let now = self.stage.now();
         let since = *self.early_end.since.get_or_insert(now);
-        self.early_end.is_over = now.since(since) >= UNTIL_CLIENTS_NOTICE;
+        self.early_end.is_over = now.elapsed_since(since) >= UNTIL_CLIENTS_NOTICE;
         self.early_end.is_over
     }
 }

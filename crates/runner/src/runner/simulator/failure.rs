@@ -147,7 +147,7 @@ impl Runner<'_> {
             _ => return None,
         };
         match outcome {
-            Ok(_) => Some(Outlook::HoldsAfter(self.stage.now().since(begin))),
+            Ok(_) => Some(Outlook::HoldsAfter(self.stage.now().elapsed_since(begin))),
             Err(Halt::Failed(Ending::InVain, _)) => Some(Outlook::StillFalseAfter(period)),
             Err(_) => None,
         }

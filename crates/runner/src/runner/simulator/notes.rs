@@ -58,7 +58,8 @@ impl Runner<'_> {
     /// Describes the last fault if it is undetected because the node timeout has not elapsed.
     pub(crate) fn describe_undetected_fault(&self) -> Option<String> {
         let fault = self.recent.fault.as_ref()?;
-        let (elapsed, timeout) = (self.stage.now().since(fault.at), self.stage.node_timeout());
+        let (elapsed, timeout) =
+            (self.stage.now().elapsed_since(fault.at), self.stage.node_timeout());
         if elapsed >= timeout {
             return None;
         }

@@ -4,6 +4,7 @@
 //! GETKEYSINSLOT in Redis 6.2. The simulator uses the same order for KEYS, whereas Redis returns
 //! those keys in hash table order.
 
+mod audit;
 mod databases;
 mod journal;
 mod key;
@@ -350,7 +351,8 @@ impl Keyspace {
     }
 
     fn drop_deadline(&mut self, deadline: Millis, key: Vec<u8>) {
-        self.deadlines.remove(&(deadline, key));
+        let was_indexed = self.deadlines.remove(&(deadline, key));
+        debug_assert!(was_indexed, "a TTL is missing from the expiry index");
         self.deadline_sum -= i128::from(deadline.0);
     }
 

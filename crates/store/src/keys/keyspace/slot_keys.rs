@@ -187,6 +187,13 @@ impl SlotKeys {
         let few = few.into_iter().flatten().map(|(_, entry)| entry);
         few.chain(many.into_iter().flat_map(|keys| keys.entries.values_mut()))
     }
+
+    pub(super) fn audit(&self) {
+        assert!(self.len() > 0, "an empty slot was not freed");
+        if let SlotKeys::Many(keys) = self {
+            assert_eq!(keys.names.len(), keys.entries.len(), "the key indexes of a slot differ");
+        }
+    }
 }
 
 #[cfg(test)]

@@ -100,4 +100,32 @@ impl SlotKeyTable {
     pub(super) fn occupied_mut(&mut self) -> impl Iterator<Item = &mut Arc<SlotKeys>> {
         self.0.iter_mut().filter_map(|page| page.slots.as_deref_mut()).flatten().flatten()
     }
+
+    /// Asserts that each page's count matches its slots, and calls `visit` for each occupied slot.
+    pub(super) fn audit(&self, mut visit: impl FnMut(usize, &SlotKeys)) {
+        for (number, page) in self.0.iter().enumerate() {
+            let Some(slots) = &page.slots else { continue };
+            let mut len = 0;
+            for (offset, keys) in slots.iter().enumerate() {
+                if let Some(keys) = keys {
+                    keys.audit();
+                    len += keys.len();
+                    visit(number * PAGE_SLOTS + offset, keys);
+                }
+            }
+            assert_eq!(page.len, len, "wrong key count of a page");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    #[should_panic(expected = "wrong key count of a page")]
+    fn audit_detects_a_wrong_page_count() {
+        let mut keys = crate::keys::keyspace::Keyspace::default();
+        keys.insert_string(b"key", b"value");
+        keys.table.0.last_mut().unwrap().len += 1;
+        keys.audit();
+    }
 }

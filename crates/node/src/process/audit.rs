@@ -1,0 +1,40 @@
+//! Checks the bookkeeping of a whole process between two inputs.
+
+use crate::Node;
+use crate::process::BootStage;
+use crate::replication::upstream::Upstream;
+use sim_store::id::Ids;
+
+impl Node {
+    /// Panics if a counter, a cache or an index differs from the state that it is derived from.
+    #[doc(hidden)]
+    pub fn audit(&self, ids: &Ids) {
+        // A crash can interrupt an update.
+        if self.process.stage == BootStage::Ended {
+            return;
+        }
+
+        self.keys.audit();
+        self.clients.audit();
+        // The table is empty on a standalone server, and until nodes.conf has been read.
+        if !self.bus.table.is_empty() {
+            self.bus.audit(ids);
+        }
+
+        let is_idle = matches!(self.replication.upstream, Upstream::Idle);
+        assert_eq!(is_idle, self.replication.master.is_none(), "wrong state of the master link");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn detects_a_master_link_without_a_master() {
+        let mut lab = crate::lab::Lab::converged();
+        lab.assert_audit_detects(0, "master link", |node| {
+            node.replication.upstream = Upstream::Waiting;
+        });
+    }
+}

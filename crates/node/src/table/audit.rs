@@ -1,0 +1,97 @@
+//! Checks the table's counters, cached bits and indexes against its records.
+
+use crate::table::{PeerCounts, PeerIx, Table};
+use sim_store::id::Ids;
+
+impl Table {
+    /// Returns true if an index refers to a node that has not been removed.
+    pub(crate) fn contains(&self, ix: PeerIx) -> bool {
+        ix.index() < self.capacity() && self.find(self.node(ix)) == Some(ix)
+    }
+
+    pub(crate) fn audit(&self, ids: &Ids) {
+        self.order.audit();
+        self.vitals.audit();
+        assert_eq!(self.len() + self.free.len(), self.capacity(), "wrong list of free indices");
+
+        let mut counts = PeerCounts::default();
+        let mut replicas = 0;
+        for &ix in self.order() {
+            self.audit_peer(ix);
+            counts.replace(
+                PeerCounts::default(),
+                PeerCounts::of(self.flags(ix), self.link(ix).is_some()),
+            );
+            replicas += self.replicas(ix).len();
+        }
+        assert_eq!(self.census, counts, "wrong peer counts");
+        assert_eq!(self.replicas as usize, replicas, "wrong replica count");
+
+        let Some(listed) = self.listed.get() else { return };
+        assert_eq!(listed.len(), self.len(), "stale node list");
+        for (entry, &ix) in listed.iter().zip(self.order()) {
+            let current = (ix, ids.id(self.node(ix)), ids.endpoint(self.endpoint(ix)));
+            assert_eq!((entry.ix, entry.id, entry.at), current, "stale node list");
+        }
+    }
+
+    fn audit_peer(&self, ix: PeerIx) {
+        assert!(self.contains(ix), "a node cannot be found by its ID");
+
+        let reports = self.fail_reports(ix);
+        assert_eq!(self.is_reported(ix), !reports.is_empty(), "stale REPORTED bit");
+        assert_eq!(self.is_healthy(ix), self.compute_healthy(ix), "stale HEALTHY bit");
+        assert_eq!(self.is_eligible(ix), self.compute_eligible(ix), "stale ELIGIBLE bit");
+        let (bits, _) = self.vitals.sampling_arrays();
+        let bucket_len = usize::from(bits[ix.index()].bucket_len());
+        assert_eq!(bucket_len, self.order.bucket(ix).count(), "stale bucket length");
+
+        for report in reports {
+            assert!(self.contains(report.reporter), "failure report from a removed node");
+        }
+        // The converse does not hold: as in Redis, a nodes.conf can put a node in two lists.
+        if let Some(master) = self.peer(ix).replica_of() {
+            assert!(self.replicas(master).contains(&ix), "a master does not list its replica");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn detects_corrupted_tables() {
+        let mut lab = crate::lab::Lab::converged();
+        lab.assert_audit_detects(0, "wrong peer counts", |node| {
+            node.bus.table.census.pfail += 1;
+        });
+        lab.assert_audit_detects(0, "wrong replica count", |node| {
+            node.bus.table.replicas += 1;
+        });
+        lab.assert_audit_detects(0, "free indices", |node| {
+            node.bus.table.free.push(PeerIx(1));
+        });
+        lab.assert_audit_detects(0, "stale node list", |node| {
+            node.bus.table.listed = std::sync::Arc::<[_]>::from([]).into();
+        });
+        lab.assert_audit_detects(0, "found by its ID", |node| {
+            node.bus.table.names_mut().forget(PeerIx(1));
+        });
+        lab.assert_audit_detects(0, "REPORTED", |node| {
+            node.bus.table.peer_mut(PeerIx(1)).set_reported(true);
+        });
+        lab.assert_audit_detects(0, "HEALTHY", |node| {
+            node.bus.table.vitals.set_healthy(PeerIx(0), false);
+        });
+        lab.assert_audit_detects(0, "ELIGIBLE", |node| {
+            node.bus.table.vitals.set_eligible(PeerIx(1), false);
+        });
+        lab.assert_audit_detects(0, "bucket length", |node| {
+            node.bus.table.vitals.set_bucket_len(PeerIx(1), 9);
+        });
+        lab.assert_audit_detects(0, "list its replica", |node| {
+            node.bus.table.take_replicas(PeerIx(0));
+        });
+    }
+}
