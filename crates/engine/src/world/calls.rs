@@ -103,10 +103,11 @@ impl<P: Program> World<P> {
     /// Delivers the result of a call and unblocks the process.
     pub(super) fn end_call(&mut self, node: NodeNo, error: Option<CallError>) {
         let Some(running) = &mut self.machines[node.index()].running else { return };
-        let replies = match std::mem::replace(&mut running.busy, Busy::No) {
-            Busy::Calling(call) => call.replies,
-            _ => Vec::new(),
-        };
+        // SIGSEGV may have interrupted the call.
+        let Busy::Calling(call) = &mut running.busy else { return };
+        let replies = std::mem::take(&mut call.replies);
+        running.busy = Busy::No;
+
         let input = ProcessInput::CallDone(CallResult { replies, error });
         running.inbox.push_front(Pending { id: self.current, cause: self.cause, input });
         self.wake(node);

@@ -309,6 +309,10 @@ impl<P: Program> World<P> {
             }
             ProcessTimer::Awake => {
                 self.fingerprint.absorb_event(EventTag::Awake, node.0);
+                // SIGSEGV may have interrupted the sleep.
+                if matches!(running.busy, Busy::Crashing) {
+                    return;
+                }
                 debug_assert!(
                     !matches!(running.busy, Busy::Calling(_) | Busy::Reading(..)),
                     "a timer woke a process that was {:?}",

@@ -195,6 +195,7 @@ impl<P> RunningProcess<P> {
     pub(crate) fn accepts_while_blocked(&self, input: &ProcessInput) -> bool {
         let loads = self.load_step_due || matches!(self.busy, Busy::Reading(..));
         !self.paused
+            && !matches!(self.busy, Busy::Crashing)
             && match input {
                 ProcessInput::Terminate => loads,
                 ProcessInput::ReadTimeout(number) => {

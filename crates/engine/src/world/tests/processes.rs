@@ -51,6 +51,23 @@ fn crashing_process_keeps_sockets_open() {
 }
 
 #[test]
+fn crashing_process_does_not_resume_an_interrupted_operation() {
+    let node = NodeNo(0);
+    for command in ["sleep 20", "load 20", "call 9 ping"] {
+        let mut harness = WorldHarness::new(1);
+        harness.send(0, command);
+        while harness.world.status(node) != ProcessStatus::Blocked {
+            harness.run(Span::micros(10));
+        }
+        harness.world.crash(node).unwrap();
+        harness.world.terminate(node).unwrap();
+        harness.run(Span::millis(50));
+        assert_eq!(harness.world.status(node), ProcessStatus::Crashing, "{command}");
+        assert_eq!(harness.reply(0), None, "{command}");
+    }
+}
+
+#[test]
 fn queued_messages_take_time_to_process() {
     let mut setup = setup(2);
     setup.input_takes = Span::micros(40);
