@@ -131,6 +131,12 @@ impl ScriptState {
         Err(Halt::Failed(Ending::Unexpected, Diagnostic::new(message, self.span.clone(), label)))
     }
 
+    /// Ends the run because the current expectation cannot be evaluated. Unlike an impossible step,
+    /// it also fails a script that is not strict.
+    pub(crate) fn untested(&self, reason: &str) -> RunResult {
+        self.unexpected("this expectation was not tested", reason.to_owned())
+    }
+
     /// Fails the current step if a fault was rejected. Only faults that target a node can be
     /// rejected.
     pub fn accept(
@@ -330,7 +336,7 @@ impl dyn Backend<'_> + '_ {
         }
         self.schedule_restart(step);
         self.notify(ScriptEvent::Completed(step))?;
-        let took = StepDuration { time: self.now().since(begin), already };
+        let took = StepDuration { time: self.now().elapsed_since(begin), already };
         self.emit(RecordEvent::Step(step.text.clone(), took))?;
         match &step.step {
             Step::Log(nodes) => self.show_logs(nodes),
