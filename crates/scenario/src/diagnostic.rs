@@ -28,10 +28,12 @@ pub struct Diagnostic {
     /// The text shown under the span, usually "expected ...".
     pub label: String,
     /// Secondary spans and their labels, such as "first used here".
+    #[doc(hidden)]
     pub context: Vec<(ByteSpan, String)>,
     /// A suggestion for how to fix the error.
     pub hint: Option<String>,
     /// The category of the error, used to suppress follow-on errors.
+    #[doc(hidden)]
     pub topic: Topic,
 }
 
@@ -61,6 +63,7 @@ pub enum Topic {
 #[warn(missing_docs)]
 pub struct Rejected {
     /// The source text of the scenario.
+    #[doc(hidden)]
     pub source: Source,
     /// The errors, in source order.
     pub diagnostics: Vec<Diagnostic>,
@@ -68,6 +71,7 @@ pub struct Rejected {
 
 impl Diagnostic {
     /// Creates an error that underlines `span` with `label`.
+    #[doc(hidden)]
     pub fn new(message: impl Into<String>, span: ByteSpan, label: impl Into<String>) -> Diagnostic {
         Diagnostic {
             message: message.into(),
@@ -80,12 +84,14 @@ impl Diagnostic {
     }
 
     /// Returns the label without its "found: " prefix, for use inside a sentence.
+    #[doc(hidden)]
     #[must_use]
     pub fn finding(&self) -> &str {
         self.label.strip_prefix(FOUND).unwrap_or(&self.label)
     }
 
     /// Sets the suggestion for how to fix the error.
+    #[doc(hidden)]
     #[must_use]
     pub fn hint(mut self, hint: impl Into<String>) -> Diagnostic {
         self.hint = Some(hint.into());
@@ -93,6 +99,7 @@ impl Diagnostic {
     }
 
     /// Sets the hint if `hint` is `Some`, and otherwise keeps the existing one.
+    #[doc(hidden)]
     #[must_use]
     pub fn maybe_hint(mut self, hint: Option<String>) -> Diagnostic {
         self.hint = hint.or(self.hint);
@@ -100,12 +107,14 @@ impl Diagnostic {
     }
 
     /// Adds a secondary span with a label.
+    #[doc(hidden)]
     #[must_use]
     pub fn see(mut self, span: ByteSpan, label: impl Into<String>) -> Diagnostic {
         self.context.push((span, label.into()));
         self
     }
 
+    #[doc(hidden)]
     #[must_use]
     pub fn about(mut self, topic: Topic) -> Diagnostic {
         self.topic = topic;
@@ -114,6 +123,7 @@ impl Diagnostic {
 
     /// Points out the first lookalike or invisible character in the span. Without this, the
     /// underlined word would appear to be correct.
+    #[doc(hidden)]
     #[must_use]
     pub fn explain_lookalikes(self, source: &Source) -> Diagnostic {
         let piece = source.piece(self.span.start);
@@ -142,6 +152,17 @@ impl Diagnostic {
         }
         let at = piece.start + begin + at;
         self.see(at..at + c.len_utf8(), format!("{what}: {hint}"))
+    }
+}
+
+/// Prints the message, label and hint, without the location.
+impl fmt::Display for Diagnostic {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.message, self.label)?;
+        match &self.hint {
+            Some(hint) => write!(f, " ({hint})"),
+            None => Ok(()),
+        }
     }
 }
 

@@ -68,7 +68,8 @@ pub fn load(name: &str, bytes: &[u8], overrides: &[String]) -> Result<Plan, Box<
     })
 }
 
-/// Like [`load`], but uses `files` to read the files that the scenario refers to.
+/// Like [`load`], but uses `files` to read the files that the scenario refers to, such as a
+/// redis.conf: `&|name| std::fs::read(name).map_err(|error| error.to_string())`.
 ///
 /// # Errors
 /// Returns all errors in the scenario and its files.

@@ -16,11 +16,13 @@ pub enum Reply {
     Status(String),
     /// An error message, including its code but not the leading `-`.
     Error(String),
+    /// An integer.
     Int(i64),
     /// A binary-safe string.
     Bulk(Vec<u8>),
     /// The null bulk string.
     Nil,
+    /// An array of replies.
     Array(Vec<Reply>),
     /// The null array, sent when WATCH aborts a transaction or a blocking pop times out.
     NilArray,
@@ -39,6 +41,7 @@ impl Reply {
         Reply::Error(format!("ERR {}", text.as_ref()))
     }
 
+    /// Creates a bulk string.
     #[must_use]
     pub fn bulk(text: impl AsRef<[u8]>) -> Reply {
         Reply::Bulk(text.as_ref().to_vec())

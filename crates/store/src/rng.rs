@@ -62,6 +62,7 @@ pub struct Stream(ChaCha8Rng);
 impl Seed {
     /// Returns the random stream for `purpose` and `subject` (such as a node or a pair of nodes).
     /// `incarnation` is the number of times the subject has been restarted.
+    #[doc(hidden)]
     #[must_use]
     pub fn stream(self, purpose: Purpose, subject: u64, incarnation: u64) -> Stream {
         let mut key = [0; 32];
@@ -74,18 +75,21 @@ impl Seed {
     }
 
     /// Returns the noise function for `purpose` and `subject`.
+    #[doc(hidden)]
     #[must_use]
     pub fn wander(self, purpose: Purpose, subject: u64) -> SmoothNoise {
         self.wanders(purpose).for_subject(subject)
     }
 
     /// Returns the family of noise functions for `purpose`.
+    #[doc(hidden)]
     #[must_use]
     pub const fn wanders(self, purpose: Purpose) -> NoiseFamily {
         NoiseFamily(combine(self.0, purpose as u64))
     }
 
     /// Like [`Seed::stream`], but returns a generator with only eight bytes of state.
+    #[doc(hidden)]
     #[must_use]
     pub fn small_stream(self, purpose: Purpose, subject: u64, incarnation: u64) -> SmallStream {
         SmallStream(combine(combine(combine(self.0, purpose as u64), subject), incarnation))

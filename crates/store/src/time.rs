@@ -7,6 +7,7 @@
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
+use std::time::Duration;
 
 /// A point in virtual time, in microseconds since the start of the run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
@@ -14,6 +15,9 @@ use std::ops::{Add, AddAssign, Sub};
 pub struct Time(pub u64);
 
 /// A duration of virtual time, in microseconds.
+///
+/// It converts to and from [`Duration`]: pass `duration.into()` wherever a `Span` is expected, and
+/// read a result with `Duration::from(span)`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[warn(missing_docs)]
 pub struct Span(pub u64);
@@ -89,7 +93,7 @@ impl Span {
     /// Returns the span multiplied by `2^times`, saturating on overflow.
     #[must_use]
     pub const fn doubled(self, times: u32) -> Span {
-        Span(self.0.saturating_mul(1 << times))
+        Span(self.0.saturating_mul(2_u64.saturating_pow(times)))
     }
 
     /// Returns the span multiplied by `factor`, saturating on overflow.
@@ -117,6 +121,33 @@ impl Span {
     }
 }
 
+impl From<Duration> for Span {
+    /// Rounds down to whole microseconds, saturating on overflow.
+    fn from(duration: Duration) -> Span {
+        Span(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX))
+    }
+}
+
+impl From<Span> for Duration {
+    fn from(span: Span) -> Duration {
+        Duration::from_micros(span.0)
+    }
+}
+
+impl From<Duration> for Time {
+    /// Returns the time at this distance from the start of the run.
+    fn from(elapsed: Duration) -> Time {
+        Time::ZERO + Span::from(elapsed)
+    }
+}
+
+impl From<Time> for Duration {
+    /// Returns the time since the start of the run.
+    fn from(time: Time) -> Duration {
+        Duration::from_micros(time.0)
+    }
+}
+
 impl Add for Span {
     type Output = Span;
     fn add(self, other: Span) -> Span {
@@ -126,6 +157,7 @@ impl Add for Span {
 
 impl Wall {
     /// Returns the time in milliseconds, like `mstime()` in Redis (§0.3.1).
+    #[doc(hidden)]
     #[must_use]
     pub const fn millis(self) -> Millis {
         Millis((self.0 / 1_000) as i64)

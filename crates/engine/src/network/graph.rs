@@ -30,11 +30,14 @@ pub struct Path {
 /// A range of extra latency.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Delay {
+    /// The minimum.
     pub low: Span,
+    /// The maximum.
     pub high: Span,
 }
 
 impl Delay {
+    /// No extra latency.
     pub const NONE: Delay = Delay { low: Span::ZERO, high: Span::ZERO };
 }
 

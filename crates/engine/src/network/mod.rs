@@ -57,6 +57,7 @@ pub struct ClientNo(pub u32);
 /// A location on the network. Each node is its own site, even if nodes share an IP address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Site {
+    /// A node. `Site::from(node)` also creates this.
     Node(NodeNo),
     /// The default location of clients.
     Clients,
@@ -75,6 +76,7 @@ impl Site {
     }
 
     /// Returns the site used for routing. Colocated clients use the paths of their node.
+    #[doc(hidden)]
     #[must_use]
     pub const fn routing_site(self) -> Site {
         match self {

@@ -61,6 +61,13 @@ pub enum FaultError {
     AddressInUse,
 }
 
+impl FaultError {
+    /// Another name for [`FaultError::TrapIsSet`].
+    pub const ALREADY_INTERCEPTED: FaultError = FaultError::TrapIsSet;
+    /// Another name for [`FaultError::ReadsNothing`].
+    pub const MUST_BE_STOPPED: FaultError = FaultError::ReadsNothing;
+}
+
 /// The error returned when a run reaches its event limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the run exceeded its budget of {budget} events")]

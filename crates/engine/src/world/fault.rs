@@ -11,7 +11,7 @@ use crate::network::graph::{Delay, Paths};
 use crate::network::{NodeNo, Site};
 use crate::world::fingerprint::ExternalTag;
 use crate::world::interception::{Interception, MessageFilter};
-use crate::world::points::Armed;
+use crate::world::points::{Armed, DeathKind, Point};
 use crate::world::schedule::NetworkBaseline;
 use crate::world::{FaultError, Program, World};
 use sim_store::rules::Version;
@@ -22,9 +22,10 @@ use sim_store::time::Span;
 pub enum Fault {
     /// Starts the node's process.
     Start(NodeNo),
-    /// Sends SIGKILL.
+    /// Sends SIGKILL, like the steps `kill` and `crash`.
     Kill(NodeNo),
-    /// Sends SIGSEGV.
+    /// Sends SIGSEGV, like the step `segfault`. The step `crash` is [`Fault::Kill`], so prefer the
+    /// name [`Fault::segfault`].
     Crash(NodeNo),
     /// Sends SIGTERM.
     Terminate(NodeNo),
@@ -34,7 +35,7 @@ pub enum Fault {
     Resume(NodeNo),
     /// Cuts the power to the node's machine.
     PowerOff(NodeNo),
-    /// Arms a crash point. The node dies when it reaches that point.
+    /// Arms a crash point. The node dies when it reaches that point. Also named [`Fault::crash_at`].
     Arm(NodeNo, Armed),
     /// Removes the node's crash point.
     Disarm(NodeNo),
@@ -48,7 +49,7 @@ pub enum Fault {
     Partition(Vec<Vec<NodeNo>>),
     /// Cuts the given one-way paths simultaneously.
     Cut(Vec<(Site, Site)>),
-    /// Restores the given one-way paths simultaneously.
+    /// Restores the given one-way paths simultaneously. Also named [`Fault::heal_paths`].
     Mend(Vec<(Site, Site)>),
     /// Restores all cut paths.
     Heal,
@@ -56,7 +57,7 @@ pub enum Fault {
     Delay(Site, Site, Delay),
     /// Sets the packet loss of a one-way path, in parts per thousand.
     Loss(Site, Site, u16),
-    /// Intercepts the messages that match a filter.
+    /// Intercepts the messages that match a filter. Also named [`Fault::intercept`].
     Trap(MessageFilter, Interception),
     /// Releases the messages held between two nodes.
     Release(NodeNo, NodeNo),
@@ -77,6 +78,30 @@ pub enum Fault {
 }
 
 impl Fault {
+    /// Sends SIGSEGV. The server hangs while it writes its crash report, and then exits.
+    #[must_use]
+    pub const fn segfault(node: NodeNo) -> Fault {
+        Fault::Crash(node)
+    }
+
+    /// Makes the node die when it next reaches a crash point.
+    #[must_use]
+    pub const fn crash_at(node: NodeNo, point: Point, death: DeathKind) -> Fault {
+        Fault::Arm(node, Armed { point, blow: death })
+    }
+
+    /// Restores the given one-way paths.
+    #[must_use]
+    pub const fn heal_paths(paths: Vec<(Site, Site)>) -> Fault {
+        Fault::Mend(paths)
+    }
+
+    /// Drops or holds the messages that match a filter.
+    #[must_use]
+    pub const fn intercept(filter: MessageFilter, action: Interception) -> Fault {
+        Fault::Trap(filter, action)
+    }
+
     /// Returns the nodes that the fault refers to. The list is empty for `Heal`.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeNo> {
@@ -113,6 +138,7 @@ impl Fault {
     }
 
     /// Applies a network fault to a graph of paths. Other faults leave the graph unchanged.
+    #[doc(hidden)]
     pub fn change_paths(&self, paths: &mut Paths) {
         match *self {
             Fault::Partition(ref groups) => paths.partition(groups),
@@ -137,6 +163,7 @@ impl Fault {
     ///
     /// Interceptors that have not fired yet stay installed. Use [`World::remove_interception`] to
     /// remove them.
+    #[doc(hidden)]
     #[must_use]
     pub fn undone(&self, baseline: &NetworkBaseline) -> Option<Fault> {
         let was_open = |path: &&(Site, Site)| match (path.0.node(), path.1.node()) {

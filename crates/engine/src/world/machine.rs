@@ -19,6 +19,7 @@ pub enum ProcessStatus {
     Down,
     /// The process is starting and is not listening yet.
     Starting,
+    /// The process is running normally.
     Running,
     /// The process is stopped by SIGSTOP.
     Paused,

@@ -29,6 +29,7 @@ pub enum Point {
     BeforeSend(Option<MessageType>),
     /// When an atomic slot migration reaches the given state. Disk writes have completed, but no
     /// messages have been sent.
+    #[doc(hidden)]
     At(Milestone),
 }
 
@@ -44,7 +45,9 @@ pub enum DeathKind {
 /// An armed crash point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Armed {
+    /// The point at which the node dies.
     pub point: Point,
+    /// The way in which it dies.
     pub blow: DeathKind,
 }
 

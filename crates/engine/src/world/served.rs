@@ -38,7 +38,8 @@ pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
 }
 
 impl View {
-    /// Returns true if every slot has a master that is serving requests.
+    /// Returns true if every slot has a master that is serving requests. An isolated master counts
+    /// until it detects the partition.
     #[must_use]
     pub fn serves_all_slots(&self) -> bool {
         served_by(self).len() == SLOTS

@@ -11,8 +11,10 @@ pub struct Stats {
     pub time: Time,
     /// The number of events processed, including cron ticks.
     pub events: u64,
+    /// The number of cron ticks.
     pub ticks: u64,
     /// The number of bus packets sent, indexed by message type.
+    #[doc(hidden)]
     pub sent: [u64; MessageType::COUNT],
     /// The number of bus packets read by their receiver.
     pub delivered: u64,
@@ -22,6 +24,7 @@ pub struct Stats {
     pub bytes: u64,
     /// The number of gossip entries sent.
     pub gossip_entries: u64,
+    /// The number of replication messages sent.
     pub replication: u64,
     /// The number of connection attempts.
     pub dialled: u64,

@@ -84,6 +84,7 @@ static UNKNOWN_NODE: NodeView = NodeView::new(None);
 #[warn(missing_docs)]
 impl View {
     /// The subscription needed to track everything except roles, slots, epochs and failure reports.
+    #[doc(hidden)]
     pub const BRIEF: Wants = Wants {
         log: None,
         packets: false,
@@ -96,9 +97,11 @@ impl View {
     };
 
     /// The subscription needed to build a complete view.
+    #[doc(hidden)]
     pub const FULL: Wants = Wants { beliefs: true, ..View::BRIEF };
 
     /// Updates the view from a record.
+    #[doc(hidden)]
     pub fn absorb(&mut self, what: &RecordPayload<'_>) {
         match *what {
             RecordPayload::Started { node, mode, .. } => {
@@ -130,12 +133,14 @@ impl View {
     }
 
     /// Returns one node's view of the cluster.
+    #[doc(hidden)]
     #[must_use]
     pub fn node(&self, node: NodeNo) -> &NodeView {
         self.nodes.get(node.index()).unwrap_or(&UNKNOWN_NODE)
     }
 
     /// Iterates over the views of all nodes, up to the highest node number seen so far.
+    #[doc(hidden)]
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = (NodeNo, &NodeView)> {
         self.nodes.iter().enumerate().map(|(node, view)| (NodeNo(node as u32), view))
     }
@@ -144,6 +149,12 @@ impl View {
     #[must_use]
     pub fn is_master(&self, node: NodeNo) -> bool {
         self.node(node).is_running() && self.node(node).role() == NodeRole::Master
+    }
+
+    /// Returns true if a node is running and reports `cluster_state:ok`.
+    #[must_use]
+    pub fn is_ok(&self, node: NodeNo) -> bool {
+        self.node(node).is_running() && self.node(node).state_ok()
     }
 
     /// Returns true if any node flags this node as PFAIL.
@@ -161,6 +172,7 @@ impl View {
     }
 
     /// Returns the node that currently has the given node ID.
+    #[doc(hidden)]
     #[must_use]
     pub fn named(&self, name: NodeIx) -> Option<NodeNo> {
         let node = self.names.get(name.0 as usize).copied().flatten();

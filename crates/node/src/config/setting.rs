@@ -68,12 +68,14 @@ pub enum AppendFsync {
     No,
 }
 
-/// Why a directive's value is invalid.
+/// The reason why a value is invalid. `Display` prints it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Mismatch {
     /// A reason that Redis includes in its error reply.
+    #[doc(hidden)]
     Said(String),
     /// The simulator's own explanation, for cases in which Redis gives no reason.
+    #[doc(hidden)]
     Unsaid(&'static str),
 }
 

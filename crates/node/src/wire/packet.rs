@@ -53,16 +53,18 @@ pub enum MessageType {
     MfStart = 8,
     /// A module message. The simulator never sends real module messages.
     ///
-    /// This type also represents PUBLISHSHARD (Redis 7.0) when the body is [`Body::Publish`].
+    /// This type also represents PUBLISHSHARD (Redis 7.0) when the body is a publication.
     /// Adding a separate variant would break downstream code that matches on this enum.
     Module = 9,
 }
 
 impl MessageType {
     /// The number of message types.
+    #[doc(hidden)]
     pub const COUNT: usize = 10;
 
     /// All message types, in numeric order.
+    #[doc(hidden)]
     pub const ALL: [MessageType; MessageType::COUNT] = [
         MessageType::Ping,
         MessageType::Pong,
@@ -77,6 +79,7 @@ impl MessageType {
     ];
 
     /// Returns the name used in the `CLUSTER INFO` counters (§4.1).
+    #[doc(hidden)]
     #[must_use]
     pub const fn counter_name(self) -> &'static str {
         match self {

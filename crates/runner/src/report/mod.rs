@@ -24,6 +24,8 @@ use serde::Serialize;
 use serde_json::Serializer;
 use serde_json::ser::Formatter;
 
+pub use stable::StableOutput;
+
 use sim_scenario::visible::first_control;
 
 /// Stores an I/O error in `kept` and stops the run.

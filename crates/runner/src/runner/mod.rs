@@ -6,6 +6,7 @@
 //! a program, typing a line, starting a process or waiting.
 
 pub mod interpreter;
+pub mod open_run;
 pub mod record;
 pub mod session;
 pub mod setup;
@@ -47,15 +48,29 @@ pub struct Options {
     pub seed: Option<Seed>,
     /// Skips formatting log lines, unless a step shows a log file.
     pub without_logs: bool,
-    /// Checks all [invariants](sim_engine::invariants) during the run. An `expect invariants` step
+    /// Checks all invariants during the run. An `expect invariants` step
     /// also enables this.
     pub judged: bool,
-    /// Ends the run early once the cluster is [quiescent](Stage::is_at_rest). The remaining steps
+    /// Ends the run early once the cluster is quiescent. The remaining steps
     /// must all be waits or expectations that are already satisfied.
     pub ends_at_rest: bool,
     /// Allows the run to end early even while workloads are running. The cluster must have been
     /// quiescent long enough for all clients to catch up with its state.
     pub ends_despite_clients: bool,
+}
+
+impl Options {
+    /// Enables [`judged`](Options::judged), so that the run reports [`Finished::violations`].
+    #[must_use]
+    pub fn check_invariants(self) -> Options {
+        Options { judged: true, ..self }
+    }
+
+    /// Enables [`ends_at_rest`](Options::ends_at_rest).
+    #[must_use]
+    pub fn stop_when_quiescent(self) -> Options {
+        Options { ends_at_rest: true, ..self }
+    }
 }
 
 /// A seed that replaces the plan's seed partway through a run.
@@ -73,13 +88,17 @@ pub type Pacer<'a> = &'a mut dyn FnMut(&mut Stage) -> ControlFlow<()>;
 /// Selects the nodes whose log lines are reported as they are written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum LiveLogs {
+    /// No nodes.
     #[default]
     None,
+    /// The given nodes.
     Of(Vec<NodeNo>),
+    /// All nodes.
     All,
 }
 
 impl LiveLogs {
+    /// Returns true if the node's lines are reported.
     #[must_use]
     pub fn includes(&self, node: NodeNo) -> bool {
         match self {
@@ -90,6 +109,7 @@ impl LiveLogs {
     }
 
     /// Returns true if the lines of several nodes are shown, in a run with `nodes` nodes.
+    #[doc(hidden)]
     #[must_use]
     pub fn is_interleaved(&self, nodes: usize) -> bool {
         match self {
@@ -103,13 +123,26 @@ impl LiveLogs {
 /// The result of a finished run.
 #[derive(Debug)]
 pub struct Finished {
+    /// The outcome of the run.
     pub summary: Summary,
     /// The final state of the simulation.
+    #[doc(hidden)]
     pub world: World,
     /// The time at which the script started.
     pub began: Time,
     /// The invariant report, if invariants were checked.
+    #[doc(hidden)]
     pub report: Option<Report>,
+}
+
+impl Finished {
+    /// Returns the name of the invariant for each violation, or `None` if the run did not
+    /// [check invariants](Options::check_invariants).
+    #[must_use]
+    pub fn violations(&self) -> Option<Vec<&'static str>> {
+        let violations = self.report.as_ref()?.violations();
+        Some(violations.map(|violation| violation.invariant.name()).collect())
+    }
 }
 
 /// Runs a plan in the simulator and sends its records to `sink`.

@@ -31,27 +31,33 @@ pub trait Sink {
 
     /// Returns true to cancel a run on real servers. This is checked with each call to
     /// [`Sink::progress`], so it also interrupts a long wait.
+    #[doc(hidden)]
     fn is_cancelled(&self) -> bool {
         false
     }
 
     /// Returns true if the sink needs calls to [`Sink::look`]. This disables fast-forwarding, which
     /// slows the run down but does not change its outcome.
+    #[doc(hidden)]
     fn looks_on(&self) -> bool {
         false
     }
 
     /// Inspects the world after an event. `output` is the output of the script's last command.
+    #[doc(hidden)]
     fn look(&mut self, _world: &World, _output: &str) {}
 
     /// Inspects a workload that is still running because an expectation has failed.
+    #[doc(hidden)]
     fn look_at_unfinished(&mut self, _workload: &workload::Workload, _world: &World) {}
 
     /// Called before and after each step, with a function that returns a node's current ID.
+    #[doc(hidden)]
     fn identify_nodes(&mut self, _id_of: &dyn Fn(NodeNo) -> Option<NodeId>) {}
 
     /// Returns a replacement for the output that redis-cli writes to a pipeline. It only changes
     /// the records that this sink receives, so `expect output` is not affected.
+    #[doc(hidden)]
     fn pipe_input(&self, _output: &[u8]) -> Option<Vec<u8>> {
         None
     }
@@ -84,7 +90,7 @@ pub struct Record {
     pub what: RecordEvent,
 }
 
-/// The payload of a [`Record`].
+/// The payload of a [`Record`]. Some variants are internal, so a `match` needs a wildcard arm.
 #[derive(Debug, Clone)]
 pub enum RecordEvent {
     /// The start of the run.
@@ -93,7 +99,9 @@ pub enum RecordEvent {
         title: String,
         /// The simulated server versions, such as `Redis 6.2.3`.
         servers: String,
+        /// The seed of the run.
         seed: Seed,
+        /// The number of nodes.
         nodes: usize,
     },
     /// A note from the script.
@@ -116,15 +124,19 @@ pub enum RecordEvent {
     /// A step other than a command has completed.
     Step(String, StepDuration),
     /// A pod step has made progress, or has stalled.
+    #[doc(hidden)]
     Pod(PodEvent),
     /// An expectation was met.
     Met(String),
     /// A lost acknowledged write, with the workload's name and the cause.
+    #[doc(hidden)]
     Lost(Box<(String, Loss, Cause)>),
     /// The results of a stopped workload.
+    #[doc(hidden)]
     Workload(Box<Outcome>),
     /// A line from a node's log.
     Log {
+        /// The line.
         line: LogLine,
         /// The node's name, if the logs of several nodes are interleaved.
         node: Option<String>,
@@ -161,6 +173,7 @@ pub enum PodChange {
 /// The duration of a step.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StepDuration {
+    /// The virtual time that the step took.
     pub time: Span,
     /// An explanation if the step took no time, for example because its condition already held.
     pub already: Option<String>,
@@ -194,20 +207,27 @@ pub enum Job {
 /// An output stream of a program.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Channel {
+    /// Standard output.
     Stdout,
+    /// Standard error.
     Stderr,
 }
 
 /// A line of a server's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogLine {
+    /// The node that logged the line.
     pub node: NodeNo,
+    /// The process ID.
     pub pid: u32,
     /// The role letter that follows the process ID.
+    #[doc(hidden)]
     pub role: Role,
     /// The time on the node's own clock.
     pub wall: Wall,
+    #[doc(hidden)]
     pub level: Level,
+    /// The message.
     pub text: String,
 }
 
@@ -233,20 +253,29 @@ pub enum Ending {
     Done,
     /// The run reached the requested stop time.
     Stopped,
-    /// An expectation was not met.
+    /// An expectation was not met. Also named [`Ending::EXPECTATION_FAILED`].
     Unexpected,
-    /// A wait timed out.
+    /// A wait timed out. Also named [`Ending::TIMED_OUT`].
     InVain,
-    /// The run reached the scenario's time limit.
+    /// The run reached the scenario's time limit. Also named [`Ending::TIME_LIMIT`].
     Limit,
     /// A step could not be executed.
     Impossible,
-    /// The run was cancelled, for example by the sink.
+    /// The run was cancelled, for example by the sink. Also named [`Ending::CANCELLED`].
     Unheard,
 }
 
 #[warn(missing_docs)]
 impl Ending {
+    /// An expectation was not met. These constants also work as patterns.
+    pub const EXPECTATION_FAILED: Ending = Ending::Unexpected;
+    /// A wait timed out.
+    pub const TIMED_OUT: Ending = Ending::InVain;
+    /// The run reached the scenario's time limit.
+    pub const TIME_LIMIT: Ending = Ending::Limit;
+    /// The run was cancelled.
+    pub const CANCELLED: Ending = Ending::Unheard;
+
     /// Returns the name of the ending, as used in JSON and CSV output.
     #[must_use]
     pub const fn word(self) -> &'static str {

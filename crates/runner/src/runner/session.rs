@@ -539,7 +539,7 @@ fn seconds(time: Time) -> String {
 
 /// Returns true if later steps may depend on this one. That is the case if it defines a variable or
 /// an address, or starts a node, a listener, a workload or a background redis-cli.
-fn is_context(step: &Step) -> bool {
+pub(super) fn is_context(step: &Step) -> bool {
     use ProcessAction::{Restart, Start};
     step.moves().next().is_some()
         || matches!(step, Step::Command(Command::RedisCli(it)) if it.manner == CliRunMode::Background)

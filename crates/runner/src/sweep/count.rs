@@ -52,6 +52,7 @@ pub const TOTALS: [(&str, Total); 6] = [
 pub enum Unit {
     /// Microseconds.
     Time,
+    /// A count.
     Number,
     /// Parts per million.
     Share,

@@ -17,6 +17,7 @@ impl FromIterator<Span> for Distribution {
 }
 
 impl Distribution {
+    /// Returns the number of values.
     #[must_use]
     pub fn count(&self) -> usize {
         self.sorted.len()
@@ -28,27 +29,31 @@ impl Distribution {
         &self.sorted
     }
 
+    /// Returns the smallest value, if there is any.
     #[must_use]
     pub fn min(&self) -> Option<Span> {
         self.percentile(0)
     }
 
+    /// Returns the median, if there is any value.
     #[must_use]
     pub fn median(&self) -> Option<Span> {
         self.percentile(50)
     }
 
+    /// Returns the largest value, if there is any.
     #[must_use]
     pub fn max(&self) -> Option<Span> {
         self.percentile(100)
     }
 
     /// Returns the smallest value that at least `per_cent` percent of the values do not exceed.
-    ///
-    /// # Panics
-    /// Panics if `per_cent` is greater than 100.
+    /// Returns `None` if there are no values, or if `per_cent` is greater than 100.
     #[must_use]
     pub fn percentile(&self, per_cent: usize) -> Option<Span> {
+        if per_cent > 100 {
+            return None;
+        }
         nearest_rank(&self.sorted, per_cent)
     }
 }

@@ -15,6 +15,7 @@ pub struct Measure {
     /// The measure as the user wrote it, with whitespace normalised.
     pub name: String,
     /// The quantity to measure.
+    #[doc(hidden)]
     pub quantity: Quantity,
 }
 
@@ -66,6 +67,7 @@ pub const NAMED: [(&str, &str); 9] = [
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct BadMeasure {
+    /// The problem.
     pub message: String,
     /// A suggested fix.
     pub hint: String,
@@ -94,6 +96,9 @@ impl BadMeasure {
 #[warn(missing_docs)]
 impl Measure {
     /// Parses a measure such as `fail-last` or `kill -> fail by 7001`.
+    ///
+    /// `pfail`, `fail-first`, `fail-last`, `election`, `promotion` and `ok` are the times from a
+    /// node's death to that event. `sim man analysis` lists all measures.
     ///
     /// # Errors
     /// Returns an error if the measure is unknown or can never occur in the scenario.

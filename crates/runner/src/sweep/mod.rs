@@ -64,7 +64,7 @@ pub struct Run {
     /// The error that ended the run, if any.
     pub failure: Option<Box<Diagnostic>>,
     /// The value of each measure in its [unit](Measure::unit), or `None` if the measured event did
-    /// not occur.
+    /// not occur. [`Results::durations`] returns times as [`Span`]s.
     pub values: Vec<Option<u64>>,
 }
 
@@ -83,6 +83,14 @@ const CANCEL_CHECK: Span = Span::secs(10);
 
 #[warn(missing_docs)]
 impl Sweep<'_> {
+    /// Runs all seeds, on all cores.
+    ///
+    /// # Errors
+    /// Returns an error if the threads cannot be started.
+    pub fn run_all(&self) -> Result<Results, NoThreads> {
+        self.run(std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN), &|| ())
+    }
+
     /// Runs the scenario with one seed.
     #[must_use]
     pub fn run_one(&self, seed: Seed) -> Run {
@@ -159,14 +167,31 @@ impl Sweep<'_> {
 
 #[warn(missing_docs)]
 impl Results {
+    /// Returns the durations of the measure with this name, for the runs in which it occurred.
+    ///
+    /// # Errors
+    /// Returns an error if the sweep has no such measure, or if it is not a duration.
+    pub fn durations(&self, name: &str) -> Result<Distribution, BadMeasure> {
+        let index = self.measures.iter().position(|measure| {
+            measure.unit() == Unit::Time
+                && measure.name.split_whitespace().eq(name.split_whitespace())
+        });
+        let index = index.ok_or_else(|| BadMeasure {
+            message: format!("the sweep has not measured a duration named `{name}`"),
+            hint: "use the name of one of its measures, or `values` for a count".to_owned(),
+        })?;
+        Ok(self.distribution(index))
+    }
+
     /// Returns the durations of a measure, for the runs in which it occurred.
     pub fn times(&self, measure: usize) -> impl Iterator<Item = Span> {
         self.values(measure).map(Span)
     }
 
-    /// Returns the raw values of a measure, skipping runs that have no value.
+    /// Returns the values of the measure at this index in its [unit](Measure::unit), skipping runs
+    /// that have no value.
     pub fn values(&self, measure: usize) -> impl Iterator<Item = u64> {
-        self.runs.iter().filter_map(move |run| run.values[measure])
+        self.runs.iter().filter_map(move |run| *run.values.get(measure)?)
     }
 
     /// Returns the distribution of a measure's values.

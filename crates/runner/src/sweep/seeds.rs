@@ -2,11 +2,12 @@
 
 #![warn(missing_docs)]
 
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use sim_store::rng::Seed;
 
-/// A non-empty, inclusive range of seeds.
+/// A non-empty, inclusive range of seeds: `Seeds::new(0..=99)?`, or `"0..99".parse()?`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seeds {
     first: u64,
@@ -22,6 +23,24 @@ pub struct BadSeeds {
 }
 
 impl Seeds {
+    /// Returns the seeds in a range.
+    ///
+    /// # Errors
+    /// Returns an error if the range is empty, or longer than [`Seeds::COUNT_MAX`].
+    pub fn new(range: RangeInclusive<u64>) -> Result<Seeds, BadSeeds> {
+        let (first, last) = range.into_inner();
+        if first > last {
+            return bad(
+                format!("{first} is greater than {last}"),
+                format!("did you mean `{last}..{first}`?"),
+            );
+        }
+        if last - first >= Seeds::COUNT_MAX {
+            return bad("too many seeds", format!("at most {}", Seeds::COUNT_MAX));
+        }
+        Ok(Seeds { first, last })
+    }
+
     /// Returns the seeds from 0 to `last`, inclusive.
     #[must_use]
     pub const fn up_to(last: Seed) -> Seeds {
@@ -92,17 +111,7 @@ impl FromStr for Seeds {
 
     fn from_str(text: &str) -> Result<Seeds, BadSeeds> {
         let (first, last) = text.split_once("..").unwrap_or((text, text));
-        let (first, last) = (number(first)?, number(last)?);
-        if first > last {
-            return bad(
-                format!("{first} is greater than {last}"),
-                format!("did you mean `{last}..{first}`?"),
-            );
-        }
-        if last - first >= Seeds::COUNT_MAX {
-            return bad("too many seeds", format!("at most {}", Seeds::COUNT_MAX));
-        }
-        Ok(Seeds { first, last })
+        Seeds::new(number(first)?..=number(last)?)
     }
 }
 

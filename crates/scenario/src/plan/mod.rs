@@ -4,6 +4,7 @@
 //! runner.
 
 mod builder;
+pub mod continuation;
 pub mod defects;
 pub mod directive;
 mod header;
@@ -58,37 +59,51 @@ use sim_store::time::{Span, Time, Wall};
 #[warn(missing_docs)]
 pub struct Plan {
     /// The source text, for locating steps in diagnostics.
+    #[doc(hidden)]
     pub source: Source,
     /// The global settings, such as the seed and the time limit.
+    #[doc(hidden)]
     pub header: Header,
     /// Maps node names and addresses to node numbers.
+    #[doc(hidden)]
     pub roster: Roster,
     /// The configuration of each node, indexed by node number.
+    #[doc(hidden)]
     pub nodes: Vec<NodePlan>,
     /// The cluster that is already formed when the run starts, if any.
+    #[doc(hidden)]
     pub formation: Option<Formation>,
     /// The masters of the pre-formed cluster, with their slots and replicas.
+    #[doc(hidden)]
     pub masters: Vec<FormedMaster>,
     /// The simulated client workloads.
+    #[doc(hidden)]
     pub workloads: Vec<WorkloadPlan>,
     /// Whether the run stops at a step that cannot be executed or a fault that has no effect.
     pub strict: bool,
     /// The `[lesson]` table, if there is one.
+    #[doc(hidden)]
     pub lesson: Option<lesson::Lesson>,
     /// The settings for `sim test`.
+    #[doc(hidden)]
     pub test: TestSettings,
     /// The traffic to replay, if the scenario is a recording of a `sim serve` session.
+    #[doc(hidden)]
     pub recording: Vec<RecordedAction>,
     /// The steps of the script, with `repeat` blocks expanded.
+    #[doc(hidden)]
     pub steps: Vec<PlannedStep>,
     /// Warnings for the user, such as ignored directives or commands that a node's version lacks.
     pub notes: Vec<String>,
     /// All directives from `[config]`, `redis-conf` and the `[[node]]` tables, with their
     /// locations.
+    #[doc(hidden)]
     pub directives: Vec<Directive>,
     /// The text and location of every `nodes-conf` value.
+    #[doc(hidden)]
     pub nodes_confs: Vec<Located<String>>,
     /// The names and locations of the keys that only apply to simulated nodes, such as `defects`.
+    #[doc(hidden)]
     pub model_keys: Vec<Located<&'static str>>,
 }
 
@@ -331,6 +346,7 @@ impl Plan {
     }
 
     /// Returns the version of the first node.
+    #[doc(hidden)]
     #[must_use]
     pub fn version(&self) -> Version {
         self.nodes.first().map_or(Version::default(), |node| node.config.version)

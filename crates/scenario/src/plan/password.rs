@@ -6,6 +6,7 @@ use crate::step::{CliRunMode, Command, Step};
 
 impl Plan {
     /// Returns the password that is exported at the end of the script.
+    #[doc(hidden)]
     #[must_use]
     pub fn last_password(&self) -> Option<&str> {
         let last = self.steps.iter().rev().find_map(|planned| match &planned.step {

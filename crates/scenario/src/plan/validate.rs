@@ -37,6 +37,22 @@ pub(super) fn check(
     limit: Span,
     knows_workloads: bool,
 ) -> Vec<Diagnostic> {
+    check_from(plan, gaps, limit, knows_workloads, None)
+}
+
+/// Checks the steps after the first `executed` ones, in a script that may be continued again.
+/// Anything may have happened to the nodes in between.
+pub(super) fn check_continuation(plan: &Plan, executed: usize, limit: Span) -> Vec<Diagnostic> {
+    check_from(plan, &[], limit, true, Some(executed))
+}
+
+fn check_from(
+    plan: &Plan,
+    gaps: &[usize],
+    limit: Span,
+    knows_workloads: bool,
+    executed: Option<usize>,
+) -> Vec<Diagnostic> {
     let Plan { roster, nodes, steps, .. } = plan;
     let workloads = if knows_workloads { plan.workloads.as_slice() } else { &[] };
     let formed = plan.formation.map_or(0, Formation::nodes);
@@ -70,6 +86,13 @@ pub(super) fn check(
         if gaps.contains(&number) {
             check.forget();
         }
+        if executed.is_some_and(|executed| number <= executed) {
+            check.status.fill(KnownStatus::Unknown);
+            check.is_untouched = false;
+            check.places.forget();
+            check.anything_may_be_broken();
+            check.errors.clear();
+        }
         check.time(step);
         check.reach(step, &steps[number + 1..]);
         let is_after_gap = gaps.first().is_some_and(|&gap| gap <= number);
@@ -83,11 +106,12 @@ pub(super) fn check(
         }
         check.is_untouched &= prompts::is_read_only(step);
     }
-    if gaps.is_empty() {
+    let is_complete = gaps.is_empty() && executed.is_none();
+    if is_complete {
         check.check_unused_workloads();
     }
     // A session is not strict, and may end while redis-cli is running.
-    if gaps.is_empty() && plan.strict {
+    if is_complete && plan.strict {
         check.check_background_is_awaited();
     }
     let ScriptCheck { errors: mut mistakes, places, .. } = check;
@@ -112,7 +136,7 @@ const RAISE_LIMIT: &str = "raise `limit` at the top of the file";
 
 /// Returns the latest possible end time of a step that starts at `begin`. Only explicit durations
 /// are counted.
-fn latest_end(step: &Step, begin: Time) -> Time {
+pub(super) fn latest_end(step: &Step, begin: Time) -> Time {
     match step {
         Step::Wait(range) => begin + range.high,
         Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => {

@@ -33,6 +33,7 @@ mod names;
 pub mod on_server;
 pub mod profile;
 mod promise;
+pub mod search;
 pub mod shrink;
 mod signature;
 pub mod tally;

@@ -8,12 +8,14 @@ mod cluster_info;
 mod cluster_manager;
 mod cluster_nodes;
 mod names;
+mod observer;
 mod records;
 
 #[cfg(test)]
 mod tests;
 
 pub(super) use names::StableNames;
+pub use observer::StableOutput;
 pub(super) use records::{StableRecords, mask_durations};
 
 /// Rewrites the program output in a transcript.

@@ -55,7 +55,7 @@ enum StepClientStage {
 
 /// The reason why a command got no reply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum NoReply {
+pub enum NoReply {
     /// The connection was refused, so the command was not executed.
     Refused,
     /// The connection was lost, so the command may or may not have been executed.

@@ -12,7 +12,7 @@ use crate::runner::{Halt, RunResult};
 use sim_engine::network::Site;
 use sim_engine::stage::NEVER;
 use sim_engine::world::schedule::NetworkBaseline;
-use sim_engine::world::{Fault, ProcessStatus};
+use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::plan::PlannedStep;
 use sim_store::time::Time;
 
@@ -31,6 +31,34 @@ impl dyn Backend<'_> + '_ {
     pub(crate) fn must_apply(&mut self, fault: &Fault) -> RunResult {
         let result = self.apply(fault);
         self.script().accept(self.plan(), fault.nodes().first().copied(), result)
+    }
+
+    /// Applies a fault that does not come from a step. It overlaps with timed faults like a step
+    /// without `for`, but is allowed to have no effect.
+    pub(crate) fn apply_permanently(&mut self, fault: &Fault) -> Result<(), FaultError> {
+        let faults = std::slice::from_ref(fault);
+        self.forget_ended_pauses(faults);
+        let covered_until = Setting::of(fault).and_then(|setting| self.covered_until(setting));
+        let only_prolongs = covered_until.is_some_and(|until| until != NEVER);
+        if !only_prolongs {
+            self.apply(fault)?;
+        }
+        self.forget_repaired(fault);
+
+        let id = self.script_mut().faults.new_id();
+        for setting in self.settings_of(faults) {
+            self.script_mut().faults.add(id, setting, NEVER);
+        }
+
+        if let Fault::Start(node)
+        | Fault::Kill(node)
+        | Fault::Crash(node)
+        | Fault::Terminate(node)
+        | Fault::PowerOff(node) = *fault
+        {
+            self.script_mut().timers.cancel_restart(node);
+        }
+        Ok(())
     }
 
     /// Injects the faults of a step, which are all of the same kind, and schedules their end.

@@ -31,11 +31,12 @@ mod tests;
 use std::collections::BTreeMap;
 
 pub use backend::{Backend, ScriptEvent};
+pub use client::NoReply;
 pub use commands::run_pipeline;
 pub(crate) use conditions::{WatchedCondition, status_word};
 pub(crate) use names::in_shard;
 pub use names::resolve;
-pub use queries::InquiryResult;
+pub use queries::{InquiryResult, Redirections};
 pub use reasons::Observed;
 pub use terminals::{TerminalHost, Terminals};
 pub use view::{ClusterView, KeyValue, PeerEntry, info_field};
@@ -209,21 +210,28 @@ impl dyn Backend<'_> + '_ {
         // so adding one does not change the run.
         let mut number = 0;
         for (index, step) in plan.steps.iter().enumerate() {
-            self.script_mut().span = step.span.clone();
-            self.notify(ScriptEvent::Reached(index))?;
-            if let Some(at) = step.at {
-                self.wait_for_date(at)?;
-            }
-            self.script_mut().current_step = Some((index, self.now()));
-            let outcome = match step.has_names {
-                true => self.resolved(step).and_then(|step| self.step(number, &step)),
-                false => self.step(number, step),
-            };
-            self.notify(ScriptEvent::Left)?;
-            self.skip_if_impossible(outcome, &step.text)?;
+            self.run_step(index, number, step)?;
             number += u64::from(!step.step.is_assertion());
         }
         Ok(())
+    }
+
+    /// Executes the step at `index` of the script. `number` seeds its random choices.
+    pub(crate) fn run_step(&mut self, index: usize, number: u64, step: &PlannedStep) -> RunResult {
+        self.script_mut().span = step.span.clone();
+        self.notify(ScriptEvent::Reached(index))?;
+        if let Some(at) = step.at {
+            self.wait_for_date(at)?;
+        }
+
+        self.script_mut().current_step = Some((index, self.now()));
+        let outcome = if step.has_names {
+            self.resolved(step).and_then(|step| self.step(number, &step))
+        } else {
+            self.step(number, step)
+        };
+        self.notify(ScriptEvent::Left)?;
+        self.skip_if_impossible(outcome, &step.text)
     }
 
     /// Stops the workloads, and fails if a step with `after` is still pending.

@@ -18,6 +18,13 @@ pub(super) const PERIOD: Span = Span::millis(100);
 /// The result of checking a query's replies. The error describes the unexpected reply.
 pub type InquiryResult = Result<(), String>;
 
+/// How a client handles MOVED, ASK and TRYAGAIN.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Redirections {
+    Follow,
+    Return,
+}
+
 impl dyn Backend<'_> + '_ {
     /// Executes a step such as `send on 7000 config set …`.
     pub(super) fn send(&mut self, inquiry: &ClientQuery) -> RunResult {
@@ -129,6 +136,22 @@ impl dyn Backend<'_> + '_ {
                 self.plan().roster.members().filter(runs).collect()
             }
         }
+    }
+
+    /// Sends one command from a new client. Returns `Halt::TimeUp` if the deadline is reached.
+    pub(crate) fn request(
+        &mut self,
+        node: NodeNo,
+        redirections: Redirections,
+        command: Args,
+        deadline: Time,
+    ) -> RunResult<Result<Reply, NoReply>> {
+        let password = self.script().password.clone();
+        let address = self.transport().address(node);
+        let mut client = StepClient::new(address, redirections == Redirections::Follow, password);
+        let reply = self.call(&mut client, command, deadline);
+        client.close(self.transport());
+        reply
     }
 
     /// Sends a command and advances time until it completes.

@@ -66,6 +66,8 @@ pub trait TerminalHost<'p>: Backend<'p> {
 /// The redis-cli processes that the script does not wait for, and the state of the shared output.
 #[derive(Default)]
 pub struct Terminals {
+    /// The foreground redis-cli of a step that has failed. It may still be running.
+    pub(crate) abandoned: Option<ToolNo>,
     pub(crate) background: Option<Terminal>,
     /// The redis-cli processes that were started by timers and are still running.
     pub(crate) detached: Vec<Terminal>,
@@ -216,6 +218,7 @@ impl dyn TerminalHost<'_> + '_ {
     ) -> RunResult<Option<&'c TypedLine>> {
         let outcome = self.feed_input(cli, terminal);
         if let Err(Halt::Failed(..) | Halt::TimeUp) = outcome {
+            self.terminals_mut().abandoned = Some(terminal.tool);
             // Show the output so far even though the run is ending.
             self.show(terminal)?;
             self.end_pipe(terminal, ExitCode(0))?;

@@ -90,6 +90,13 @@ impl LogStore {
         LogStore { logs, fresh: live.then(Vec::new), step_index: 0 }
     }
 
+    /// Retains every line, for a run whose steps are not known in advance.
+    pub(crate) fn keep_all(&mut self) {
+        for log in &mut self.logs {
+            log.file_until = usize::MAX;
+        }
+    }
+
     /// Sets the index of the current step.
     pub(crate) fn reach(&mut self, index: usize) {
         self.step_index = index;

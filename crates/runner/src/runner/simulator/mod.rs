@@ -44,7 +44,7 @@ pub(super) struct Runner<'a> {
     sink: &'a mut dyn Sink,
     pub(super) stage: Stage,
     pub(super) script: ScriptState,
-    logs: SharedLogStore,
+    pub(super) logs: SharedLogStore,
     /// The time at which the script started.
     began: Time,
     terminals: Terminals,
@@ -67,10 +67,11 @@ pub(super) struct Runner<'a> {
 pub(super) struct Suspended {
     pub(super) stage: Stage,
     pub(super) script: ScriptState,
-    logs: SharedLogStore,
+    pub(super) logs: SharedLogStore,
     began: Time,
     terminals: Terminals,
     faults: TrackedFaults,
+    judge: Option<Rc<RefCell<InvariantChecker>>>,
 }
 
 impl Suspended {
@@ -80,8 +81,15 @@ impl Suspended {
         options: &'a Options,
         sink: &'a mut dyn Sink,
     ) -> Runner<'a> {
-        let Suspended { stage, script, logs, began, terminals, faults } = self;
-        Runner { logs, began, terminals, faults, ..Runner::on(stage, script, plan, options, sink) }
+        let Suspended { stage, script, logs, began, terminals, faults, judge } = self;
+        Runner {
+            logs,
+            began,
+            terminals,
+            faults,
+            judge,
+            ..Runner::on(stage, script, plan, options, sink)
+        }
     }
 
     /// Returns true if no timer or redis-cli process is pending. In that case, time can be advanced
@@ -156,12 +164,19 @@ impl<'a> Runner<'a> {
         self
     }
 
+    /// Kills the redis-cli of a failed step, so that it cannot act during later steps.
+    pub(super) fn kill_abandoned_tool(&mut self) {
+        if let Some(tool) = self.terminals.abandoned.take() {
+            self.stage.tools.forget(&mut self.stage.world, tool);
+        }
+    }
+
     pub(super) fn suspend(self) -> Suspended {
-        let Runner { mut stage, script, logs, began, terminals, faults, .. } = self;
+        let Runner { mut stage, script, logs, began, terminals, faults, judge, .. } = self;
         // Exceeding the memory budget does not end a session. Its clients get an error reply
         // instead.
         stage.world.stop_at_memory_overrun(false);
-        Suspended { stage, script, logs, began, terminals, faults }
+        Suspended { stage, script, logs, began, terminals, faults, judge }
     }
 
     /// Runs the plan to its end.

@@ -1,0 +1,47 @@
+//! The stable form of output from a run that is still in progress.
+
+use crate::report::stable::{self, StableNames};
+use sim_engine::world::{Observer, Record, RecordPayload, View, Wants};
+use sim_node::effect::Notice;
+use sim_scenario::plan::Plan;
+use sim_scenario::roster::Roster;
+use sim_store::id::Ids;
+
+/// An observer that collects the IDs of a run's nodes, in order to replace them with names.
+#[derive(Debug)]
+pub struct StableOutput {
+    roster: Roster,
+    names: StableNames,
+}
+
+impl StableOutput {
+    #[must_use]
+    pub fn new(plan: &Plan) -> StableOutput {
+        // A listed node that is down from the start never reports its ID.
+        let mut names = StableNames::default();
+        for node in plan.absent() {
+            if let Some(id) = plan.nodes[node.index()].id {
+                names.add(&plan.roster, node, id);
+            }
+        }
+        StableOutput { roster: plan.roster.clone(), names }
+    }
+
+    /// Returns the stable form of a program's output.
+    #[must_use]
+    pub fn rewrite(&self, output: &str) -> String {
+        stable::rewrite(output, &self.names)
+    }
+}
+
+impl Observer for StableOutput {
+    fn wants(&self) -> Wants {
+        View::BRIEF
+    }
+
+    fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        if let RecordPayload::Notice { node, notice: Notice::Myself(name) } = record.what {
+            self.names.add(&self.roster, node, ids.id(name));
+        }
+    }
+}

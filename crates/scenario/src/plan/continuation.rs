@@ -1,0 +1,61 @@
+//! Parses more steps for a run that is already in progress.
+
+use crate::diagnostic::Diagnostic;
+use crate::file::{ScriptStep, ScriptTable};
+use crate::located::Located;
+use crate::plan::{Plan, PlannedStep, ValueReader, header, newer_commands, script, validate};
+use crate::step::Step;
+use sim_store::time::Time;
+
+/// The latest time that any run can reach.
+pub const END_OF_TIME: Time = Time(header::LIMIT_MAX.0);
+
+/// Parses and validates `lines`, taking the plan's steps as already executed. The lines are added
+/// to the plan's source, but not to its steps.
+///
+/// # Errors
+/// Fails if a line is invalid.
+pub fn parse(plan: &mut Plan, lines: &[&str]) -> Result<Vec<PlannedStep>, Vec<Diagnostic>> {
+    let mut table = ScriptTable::default();
+    for &line in lines {
+        // Word spans are computed from TOML strings.
+        let quoted = toml::Value::String(line.to_owned()).to_string();
+        let start = plan.source.add("step", quoted.as_str());
+        let value = ScriptStep::Line(line.to_owned());
+        table.steps.push(Located { span: start..start + quoted.len(), value });
+    }
+
+    let mut roster = plan.roster.clone();
+    for (_, address) in plan.steps.iter().flat_map(|planned| planned.step.moves()) {
+        roster.add_future_address(address);
+    }
+    let mut reader = ValueReader { source: &plan.source, errors: Vec::new(), notes: Vec::new() };
+    let script =
+        script::read(&Located::new(table), &plan.steps, &roster, plan.header.start, &mut reader);
+    if !reader.errors.is_empty() {
+        return Err(reader.errors);
+    }
+
+    let executed = plan.steps.len();
+    plan.steps.extend(script.steps);
+    let mut errors = validate::check_continuation(plan, executed, header::LIMIT_MAX);
+    let (_, unmodelled) = newer_commands::commands(plan);
+    errors.extend(unmodelled);
+    let steps = plan.steps.split_off(executed);
+    if errors.is_empty() { Ok(steps) } else { Err(errors) }
+}
+
+/// Returns the latest end of a step that is reached at `now`, counting only the times that it
+/// states.
+#[must_use]
+pub fn stated_end(planned: &PlannedStep, now: Time) -> Time {
+    let begin = now.max(planned.at.unwrap_or(now));
+    let length = match planned.step {
+        Step::WaitUntil(_, within)
+        | Step::WaitReply(_, within)
+        | Step::WaitHeard(_, within)
+        | Step::WaitForTool(within) => within,
+        _ => planned.lasts,
+    };
+    validate::latest_end(&planned.step, begin).max(begin) + length.unwrap_or_default()
+}
