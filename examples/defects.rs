@@ -2,40 +2,54 @@
 //!
 //! Run `cargo run --release --example defects -- [FIRST_SEED] [DEFECT...]`.
 
-#[path = "../tests/all/fuzz/first_new.rs"]
-mod first_new;
+use redis_cluster_sim::{FuzzFinding, Fuzzer, Result, Seed};
 
-use redis_cluster_sim::fuzz::profile::Profile;
-use redis_cluster_sim::node::config::Defect;
+/// The sizes of the campaign at which its findings are examined.
+const SIZES: [u64; 3] = [50, 400, 2_000];
 
-fn main() -> Result<(), String> {
-    let (mut first, mut defects) = (0, Vec::new());
+fn main() -> Result {
+    let mut first = Seed(0);
+    let mut defects = Vec::new();
     for argument in std::env::args().skip(1) {
-        match (argument.parse::<u32>(), Defect::named(&argument)) {
-            (Ok(seed), _) => first = u64::from(seed),
-            (_, Some(defect)) => defects.push(defect),
-            _ => return Err(format!("`{argument}` is neither a 32-bit seed nor a defect")),
+        match argument.parse() {
+            Ok(seed) => first = Seed(seed),
+            Err(_) => defects.push(argument),
         }
     }
     if defects.is_empty() {
-        defects = Defect::ALL.to_vec();
+        defects = Fuzzer::defects().map(str::to_owned).collect();
+    }
+
+    // Reject a wrong name before the first campaign runs.
+    let mut fuzzers = Vec::new();
+    for defect in &defects {
+        fuzzers.push(Fuzzer::build(first).defect(defect).start()?);
     }
 
     println!("| defect | violates | cases | steps |\n|---|---|---|---|");
     let mut reported = 0;
-    for &defect in &defects {
-        let mut profile = Profile::default();
-        profile.defects = vec![defect];
-        let row = match first_new::first_new(profile, first) {
-            Some((finding, cases)) => {
-                reported += 1;
-                let steps = finding.shrunk.file.script.value.steps.len();
-                format!("`{}` | {cases} | {steps}", finding.signature.invariant)
-            }
-            None => "nothing new | | ".to_owned(),
+    for (defect, mut fuzzer) in defects.iter().zip(fuzzers) {
+        let Some(finding) = first_new(&mut fuzzer)? else {
+            println!("| `{defect}` | nothing new | |  |");
+            continue;
         };
-        println!("| `{}` | {row} |", defect.name());
+        reported += 1;
+        let invariant = finding.invariant();
+        println!("| `{defect}` | `{invariant}` | {} | {} |", fuzzer.cases(), finding.step_count());
     }
     println!("\n{reported} of {} defects were reported as new", defects.len());
     Ok(())
+}
+
+/// Extends the campaign until it has a new finding that the defect causes.
+fn first_new(fuzzer: &mut Fuzzer) -> Result<Option<FuzzFinding>> {
+    for size in SIZES {
+        fuzzer.run(size - fuzzer.cases())?;
+        let new =
+            fuzzer.find(|finding| finding.known_weakness().is_none() && finding.needs_defect());
+        if new.is_some() {
+            return Ok(new);
+        }
+    }
+    Ok(None)
 }

@@ -2,10 +2,7 @@
 //!
 //! `cargo run --release --example scenario`
 
-use std::error::Error;
-use std::thread::available_parallelism;
-
-use redis_cluster_sim::{Measure, Sweep, load};
+use redis_cluster_sim::{Measure, Result, Seeds, Sweep, load};
 
 const SCENARIO: &str = r#"
 [cluster]
@@ -21,19 +18,20 @@ steps = [
 ]
 "#;
 
-fn main() -> Result<(), Box<dyn Error>> {
+fn main() -> Result {
     println!("node timeout  failover: median  slowest of 100");
     for timeout in [1_000, 5_000, 15_000] {
         let set = [format!("config.cluster-node-timeout={timeout}")];
         let plan = load("failover", SCENARIO.as_bytes(), &set)?;
         let measures = [Measure::parse("promotion", &plan)?];
-        let sweep = Sweep { plan: &plan, measures: &measures, seeds: "0..99".parse()? };
-        let runs = sweep.run(available_parallelism()?, &|| ())?.runs;
-        let mut times: Vec<u64> = runs.iter().filter_map(|run| run.values[0]).collect();
-        times.sort_unstable();
-        let ms = |time: Option<&u64>| time.map_or(0, |time| time / 1_000);
-        let (median, slowest) = (ms(times.get(times.len() / 2)), ms(times.last()));
-        println!("{timeout:>9} ms  {median:>13} ms  {slowest:>11} ms");
+        let sweep = Sweep { plan: &plan, measures: &measures, seeds: Seeds::new(0..=99)? };
+
+        let times = sweep.run_all()?.durations("promotion")?;
+        let (Some(median), Some(slowest)) = (times.median(), times.max()) else {
+            println!("{timeout:>9} ms  no failover");
+            continue;
+        };
+        println!("{timeout:>9} ms  {:>13} ms  {:>11} ms", median.as_millis(), slowest.as_millis());
     }
     Ok(())
 }

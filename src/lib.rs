@@ -4,70 +4,93 @@
 //! implement the real protocol's gossip, failure detection and failover. The same program and seed
 //! always produce the same output.
 //!
-//! This example measures how long a cluster takes to recover from the loss of a master:
+//! # A first test
+//!
+//! Add `redis-cluster-sim` and, for snapshots, `insta` to your `[dev-dependencies]`. This test
+//! partitions a master from the rest of a [`Cluster`], and shows that it loses an acknowledged write:
 //!
 //! ```
-//! use redis_cluster_sim::{Cluster, Fault, Seed, Span, View};
+//! use redis_cluster_sim::{Cluster, Reply, Result, Seed, Span};
 //!
-//! let mut cluster = Cluster::build(Seed(1)).masters(3).replicas(1).start()?;
-//! let master = cluster.at(7000)?;
-//! cluster.apply(Fault::Kill(master))?;
-//! let took = cluster.run_until(Span::secs(60), View::serves_all_slots)?;
-//! println!("served again after {took}");
-//! # Ok::<(), redis_cluster_sim::ClusterError>(())
+//! # /*
+//! #[test]
+//! # */
+//! fn isolated_master_is_replaced() -> Result {
+//!     // The masters are 7000, 7001 and 7002. Their replicas are 7003, 7004 and 7005.
+//!     let mut cluster =
+//!         Cluster::build(Seed(1)).masters(3).replicas(1).node_timeout(Span::secs(2)).start()?;
+//!
+//!     cluster.isolate(&[7000])?;
+//!     assert_eq!(cluster.command(7000, ["SET", "bar", "1"])?, Reply::ok());
+//!     cluster.wait_until(Span::secs(60), "7003 is master")?;
+//!
+//!     cluster.heal()?;
+//!     cluster.converge(Span::secs(60))?;
+//!     assert_eq!(cluster.command(7000, ["GET", "bar"])?, Reply::Nil);
+//!
+//!     insta::assert_snapshot!(cluster.cluster_nodes(7001)?, @"
+//!     7000 127.0.0.1:7000@17000 slave 7003 epoch=7 connected
+//!     7001 127.0.0.1:7001@17001 myself,master - epoch=2 connected 5461-10922
+//!     7002 127.0.0.1:7002@17002 master - epoch=3 connected 10923-16383
+//!     7003 127.0.0.1:7003@17003 master - epoch=7 connected 0-5460
+//!     7004 127.0.0.1:7004@17004 slave 7001 epoch=2 connected
+//!     7005 127.0.0.1:7005@17005 slave 7002 epoch=3 connected
+//!     ");
+//!     Ok(())
+//! }
+//! # isolated_master_is_replaced().unwrap();
 //! ```
+//!
+//! | to | use |
+//! |---|---|
+//! | choose the version, settings and latency | [`ClusterBuilder`] |
+//! | count lost writes | [`Workload`] |
+//! | do anything else that a scenario can do | [`Cluster::step`], [`ClusterBuilder::option`] |
+//! | search for violations | [`Fuzzer`] |
+//! | pass a [`Duration`](std::time::Duration) as a [`Span`] | `duration.into()` |
 //!
 //! # Scenarios
 //!
 //! A scenario is a TOML file that describes a cluster and a list of steps; `sim man steps` lists
-//! the steps. A test can [`load`] one, [`run()`] it and check how it ended:
+//! the steps. A test can [`load`] one and take its [`transcript`], [`run()`] it with a [`Sink`] of
+//! its own, or continue it with [`Cluster::from_plan`]. A [`Sweep`] runs it with many seeds:
 //!
 //! ```
-//! use redis_cluster_sim::{Ending, Options, Silence, load, run};
+//! use redis_cluster_sim::{Measure, Seeds, Span, Sweep, load, transcript};
 //!
 //! let scenario = r#"
+//!     config.cluster-node-timeout = 1000
 //!     cluster = { masters = 3, replicas-per-master = 1, formed = true }
-//!     script.steps = [
-//!         "kill 7000",
-//!         "wait until 7003 info role = master within 60s",
-//!         "wait until cluster ok within 60s",
-//!     ]
+//!     script.steps = ["kill 7000", "wait until 7003 is master", "on 7003 cluster info"]
 //! "#;
 //! let plan = load("a master dies", scenario.as_bytes(), &[])?;
-//! let summary = run(&plan, &Options::default(), &mut Silence).summary;
-//! assert_eq!(summary.ending, Ending::Done, "{:?}", summary.failure);
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
+//! assert!(transcript(&plan)?.contains("cluster_my_epoch:7"));
 //!
-//! # Many seeds
-//!
-//! Failover time varies from run to run. A [`Sweep`] runs a scenario with many seeds:
-//!
-//! ```
-//! use std::num::NonZeroUsize;
-//!
-//! use redis_cluster_sim::{Measure, Sweep, load};
-//!
-//! let scenario = r#"
-//!     config.cluster-node-timeout = 2000
-//!     cluster = { masters = 3, replicas-per-master = 1, formed = true }
-//!     script.steps = ["kill 7000", "wait until 7003 info role = master within 60s"]
-//! "#;
-//! let plan = load("a master dies", scenario.as_bytes(), &[])?;
 //! let measures = [Measure::parse("promotion", &plan)?];
-//! let sweep = Sweep { plan: &plan, measures: &measures, seeds: "0..9".parse()? };
-//! let runs = sweep.run(NonZeroUsize::MIN, &|| ())?.runs;
-//! let slowest = runs.iter().filter_map(|run| run.values[0]).max().ok_or("no failover")?;
-//! assert!(slowest < 10_000_000, "{slowest} microseconds");
-//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! let sweep = Sweep { plan: &plan, measures: &measures, seeds: Seeds::new(0..=4)? };
+//! let times = sweep.run_all()?.durations("promotion")?;
+//! assert_eq!(times.count(), 5);
+//! assert!(times.max() < Some(Span::secs(5)));
+//! # Ok::<(), redis_cluster_sim::Error>(())
 //! ```
+//!
+//! # Features
+//!
+//! Set `default-features = false` to build without the command line and its dependencies. The whole
+//! API remains, but Lua then needs the feature `scripts`. WebAssembly builds have no [`Fuzzer`].
 //!
 //! # Stability
 //!
-//! The items on this page are the stable API. They are implemented in the workspace's `sim-*`
-//! crates (see `docs/architecture.md`), whose own interfaces are unstable. Set
-//! `default-features = false` to build without the CLI and its dependencies.
+//! - The items in this documentation are stable. They keep their names and signatures. A type gains
+//!   fields or variants only if it is `#[non_exhaustive]` or already has private or hidden ones.
+//! - Earlier releases also exposed internal items, such as the module `scenario`. These are hidden,
+//!   and no paths are added to them. Their paths and members keep their names, but **a hidden type
+//!   may gain fields, variants and methods**, because it grows with the scenario format. An
+//!   exhaustive `match` or a struct literal for such a type can therefore stop compiling.
+//! - The `sim-*` crates that implement this one have no stable interface.
+//! - Error messages may be reworded, and a correction to the model may change a seed's results.
 
+mod api;
 #[doc(hidden)]
 #[cfg(feature = "terminal")]
 pub mod catalogue;
@@ -86,17 +109,58 @@ mod shipped;
 mod tradeoff;
 
 #[doc(hidden)]
-pub use crate::compat::*;
+pub use crate::compat::paths::{
+    admin, cluster, codec, id, invariants, lesson, listing, network, node, report, resp, resp3,
+    rng, runner, scenario, shell, slot, stage, story, sweep, time, workload, world,
+};
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub use crate::compat::paths::{diagnosis, fuzz, whatif};
+#[cfg(all(feature = "terminal", unix))]
+#[doc(hidden)]
+pub use crate::compat::paths::{real, verify};
 
-pub use sim_engine::cluster::{Cluster, ClusterBuilder, ClusterError};
-pub use sim_engine::network::NodeNo;
+pub use crate::api::builder::ClusterBuilder;
+pub use crate::api::cluster::Cluster;
+pub use crate::api::error::{ClusterError, Error, ErrorKind, Result};
+#[cfg(not(target_family = "wasm"))]
+pub use crate::api::fuzz::{FuzzFinding, Fuzzer, FuzzerBuilder};
+pub use crate::api::scenario::transcript;
+pub use crate::api::workload::{Workload, WorkloadReport};
+pub use sim_engine::network::{NodeNo, Site};
 pub use sim_engine::world::{Fault, FaultError, View};
 pub use sim_node::config::ConfigError;
-pub use sim_runner::runner::record::{Ending, Record, Silence, Sink, Summary};
-pub use sim_runner::runner::{Options, run};
-pub use sim_runner::sweep::{Measure, Results, Run, Seeds, Sweep};
+pub use sim_runner::runner::record::{Ending, Record, RecordEvent, Silence, Sink, Summary};
+pub use sim_runner::runner::{Finished, Options, run};
+pub use sim_runner::sweep::{Distribution, Measure, Results, Run, Seeds, Sweep, Unit};
 pub use sim_scenario::diagnostic::Rejected;
-pub use sim_scenario::load;
 pub use sim_scenario::plan::Plan;
+pub use sim_scenario::{Files, load, load_with};
+pub use sim_store::resp::Reply;
 pub use sim_store::rng::Seed;
 pub use sim_store::time::{Span, Time};
+
+/// The less common errors, and the details inside errors.
+pub mod errors {
+    pub use sim_engine::world::{BudgetSpent, ProcessStatus};
+    pub use sim_node::config::setting::Mismatch;
+    pub use sim_runner::sweep::{BadMeasure, BadSeeds, NoThreads};
+    pub use sim_scenario::diagnostic::Diagnostic;
+    pub use sim_scenario::source::ByteSpan;
+}
+
+/// The arguments of a [`Fault`].
+pub mod faults {
+    pub use sim_engine::network::graph::Delay;
+    pub use sim_engine::world::interception::{Interception, MessageFilter, MessageMatch};
+    pub use sim_engine::world::points::{Armed, DeathKind, Point};
+    pub use sim_node::wire::packet::MessageType;
+}
+
+/// The contents of a [`Record`].
+pub mod records {
+    pub use sim_engine::world::Stats;
+    pub use sim_runner::runner::LiveLogs;
+    pub use sim_runner::runner::record::{Channel, Job, LogLine, StepDuration};
+    pub use sim_store::time::Wall;
+}

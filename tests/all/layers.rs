@@ -37,13 +37,7 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
     ),
     (
         "crates/engine/src",
-        &[
-            &["network", "codec"],
-            &["world"],
-            &["admin", "workload"],
-            &["stage", "invariants"],
-            &["cluster"],
-        ],
+        &[&["network", "codec"], &["world"], &["admin", "workload"], &["stage", "invariants"]],
     ),
     ("crates/runner/src", &[&["runner"], &["story"], &["sweep"], &["lesson"], &["report"]]),
     (
@@ -60,7 +54,7 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
     (
         "src",
         &[
-            &["shipped", "challenge", "page", "live", "tradeoff"],
+            &["api", "shipped", "challenge", "page", "live", "tradeoff"],
             &["catalogue"],
             &["playground", "cli"],
             &["compat", "main"],

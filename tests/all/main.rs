@@ -12,6 +12,7 @@ mod support;
 mod virtual_cluster;
 
 mod allowlist;
+mod api;
 mod bad_scenarios;
 mod budgets;
 mod catalogue;

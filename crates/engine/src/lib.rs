@@ -4,7 +4,6 @@
 //! This crate does not depend on the scenario format or on any output format.
 
 pub mod admin;
-pub mod cluster;
 pub mod codec;
 mod compat;
 pub mod invariants;

@@ -1,13 +1,11 @@
-//! Runs a campaign until it reports a planted bug as new. `examples/defects.rs` shares this file.
-
-use std::cell::Cell;
+//! Runs a campaign until it reports a planted bug as new.
 
 use redis_cluster_sim::fuzz::campaign::{Campaign, Finding, ShrinkCache};
 use redis_cluster_sim::fuzz::known::Weakness;
 use redis_cluster_sim::fuzz::profile::Profile;
 use redis_cluster_sim::fuzz::tally::Tally;
-use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::rng::Seed;
+use sim_tools::fuzz::search::{first_finding, needs_planted_bug};
 
 /// The sizes of the campaign at which its findings are examined.
 const SIZES: [u64; 3] = [50, 400, 2_000];
@@ -23,33 +21,11 @@ pub(crate) fn first_new(profile: Profile, first: u64) -> Option<(Finding, u64)> 
     for size in SIZES {
         let seeds: Vec<Seed> = (tally.plans..size).map(|index| Seed(first + index)).collect();
         tally.merge(&campaign.run(seeds).expect("generated test cases are valid"));
-        // Take one expensive step at a time, to stop before all known weaknesses have been shrunk.
-        loop {
-            cache.reset_findings();
-            let steps = Cell::new(0);
-            let findings =
-                campaign.findings(&tally, &mut cache, || steps.replace(steps.get() + 1) == 0);
-            let is_wanted = |it: &Finding| Weakness::of(it).is_none() && needs_planted_bug(it);
-            if let Some(finding) = findings.into_iter().find(is_wanted) {
-                return Some((finding, size));
-            }
-            if steps.get() < 2 {
-                break;
-            }
+        let mut is_wanted =
+            |finding: &Finding| Weakness::of(finding).is_none() && needs_planted_bug(finding);
+        if let Some(finding) = first_finding(&campaign, &tally, &mut cache, &mut is_wanted) {
+            return Some((finding, size));
         }
     }
     None
-}
-
-fn needs_planted_bug(finding: &Finding) -> bool {
-    let mut file = finding.shrunk.file.clone();
-    if let Some(cluster) = &mut file.cluster {
-        (cluster.value.defects, cluster.value.rules) = (None, None);
-    }
-    let Ok(mut plan) = trial::load(&file) else { return false };
-    // Try several seeds, because removing the bug also shifts unrelated races.
-    std::iter::once(plan.header.seed).chain((1..8).map(Seed)).all(|seed| {
-        plan.header.seed = seed;
-        !trial::judge(&plan).broken.contains(&finding.signature)
-    })
 }

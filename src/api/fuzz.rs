@@ -1,0 +1,241 @@
+//! Fuzz campaigns.
+
+use std::fmt;
+
+use rayon::prelude::*;
+
+use crate::api::error::{Error, ErrorKind, Result};
+use sim_scenario::located::Located;
+use sim_store::rng::Seed;
+use sim_store::rules::Defect;
+use sim_tools::fuzz::campaign::{Campaign, Finding, ShrinkCache};
+use sim_tools::fuzz::known::Weakness;
+use sim_tools::fuzz::profile::Profile;
+use sim_tools::fuzz::tally::Tally;
+use sim_tools::fuzz::{BaseScenario, InvalidBaseScenario, search};
+
+/// A fuzz campaign, like `sim fuzz`: it generates fault schedules, checks the invariants and shrinks
+/// the failures. It uses all cores, but its results depend only on its settings and seeds.
+///
+/// Redis itself violates some invariants, so a test usually ignores the known weaknesses. Run it in
+/// an optimised build.
+///
+/// ```no_run
+/// use redis_cluster_sim::{Fuzzer, Seed};
+///
+/// let mut fuzzer = Fuzzer::build(Seed(0)).version("valkey-9.1").profile("partitions").start()?;
+/// fuzzer.run(200)?;
+/// for finding in fuzzer.findings() {
+///     assert!(finding.known_weakness().is_some(), "{finding}\n{}", finding.scenario());
+/// }
+/// # Ok::<(), redis_cluster_sim::Error>(())
+/// ```
+#[derive(Debug)]
+pub struct Fuzzer {
+    campaign: Campaign,
+    next_seed: u64,
+    tally: Tally,
+    cache: ShrinkCache,
+}
+
+impl Fuzzer {
+    /// Returns a builder for a campaign whose test cases have consecutive seeds, from `first` on.
+    pub fn build(first: Seed) -> FuzzerBuilder {
+        let profile = "default".to_owned();
+        FuzzerBuilder { first, profile, version: None, defects: Vec::new(), scenario: None }
+    }
+
+    /// Returns the names that [`FuzzerBuilder::defect`] accepts.
+    pub fn defects() -> impl Iterator<Item = &'static str> {
+        Defect::ALL.iter().map(|defect| defect.name())
+    }
+
+    /// Runs this many more test cases. A violation is not an error; see
+    /// [`findings`](Fuzzer::findings).
+    ///
+    /// # Errors
+    /// Returns an error if the seeds overflow, or if the settings lead to an invalid test case.
+    pub fn run(&mut self, cases: u64) -> Result {
+        let Some(end) = self.next_seed.checked_add(cases) else {
+            let message = "the seeds overflow: start with a lower seed, or run fewer test cases";
+            return Err(Error::new(ErrorKind::InvalidInput, message));
+        };
+        let tally = self.campaign.run((self.next_seed..end).into_par_iter().map(Seed))?;
+        self.tally.merge(&tally);
+        self.next_seed = end;
+        Ok(())
+    }
+
+    /// Returns the number of test cases that have run.
+    #[must_use]
+    pub fn cases(&self) -> u64 {
+        self.tally.plans
+    }
+
+    /// Returns the invariants that no test case has exercised. The campaign is no evidence that they
+    /// hold.
+    pub fn untested(&self) -> impl Iterator<Item = &'static str> {
+        self.tally.untested().map(|invariant| invariant.name())
+    }
+
+    /// Shrinks the failures so far, and merges those with the same cause.
+    pub fn findings(&mut self) -> Vec<FuzzFinding> {
+        self.cache.reset_findings();
+        let findings = self.campaign.findings(&self.tally, &mut self.cache, || true);
+        findings.into_iter().map(FuzzFinding).collect()
+    }
+
+    /// Like [`findings`](Fuzzer::findings), but stops shrinking at the first one that is wanted.
+    pub fn find(&mut self, mut is_wanted: impl FnMut(&FuzzFinding) -> bool) -> Option<FuzzFinding> {
+        let mut is_wanted = |finding: &Finding| is_wanted(&FuzzFinding(finding.clone()));
+        search::first_finding(&self.campaign, &self.tally, &mut self.cache, &mut is_wanted)
+            .map(FuzzFinding)
+    }
+}
+
+/// A builder for a [`Fuzzer`], created by [`Fuzzer::build`].
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct FuzzerBuilder {
+    first: Seed,
+    profile: String,
+    version: Option<String>,
+    defects: Vec<String>,
+    scenario: Option<String>,
+}
+
+impl FuzzerBuilder {
+    /// Selects the faults and cluster sizes: `default`, `partitions` for network faults only, or the
+    /// TOML text of a profile, such as `masters = 5`. `sim man fuzzing` lists the keys.
+    pub fn profile(self, profile: &str) -> FuzzerBuilder {
+        FuzzerBuilder { profile: profile.to_owned(), ..self }
+    }
+
+    /// Sets the server version, such as `7.0` or `valkey-9.1`. A release that `sim versions` does not
+    /// list uses the nearest model.
+    pub fn version(self, version: &str) -> FuzzerBuilder {
+        FuzzerBuilder { version: Some(version.to_owned()), ..self }
+    }
+
+    /// Tests the cluster of this scenario, given as TOML text, instead of generated clusters. Its
+    /// `expect` steps are checked after the faults.
+    pub fn scenario(self, text: &str) -> FuzzerBuilder {
+        FuzzerBuilder { scenario: Some(text.to_owned()), ..self }
+    }
+
+    /// Injects one of the [`Fuzzer::defects`] into all nodes, such as `pfail-is-fail`.
+    pub fn defect(mut self, name: &str) -> FuzzerBuilder {
+        self.defects.push(name.to_owned());
+        self
+    }
+
+    /// Creates the campaign. It has no test cases until [`Fuzzer::run`] is called.
+    ///
+    /// # Errors
+    /// Returns an error if a setting is invalid, or if the scenario fails even without faults.
+    pub fn start(self) -> Result<Fuzzer> {
+        let mut profile = if self.profile.contains('=') {
+            Profile::read("profile", self.profile.as_bytes())?
+        } else {
+            profile_with("base", self.profile.into())?
+        };
+        if let Some(version) = self.version {
+            profile.version = profile_with("version", version.into())?.version;
+        }
+        profile.defects.extend(profile_with("defects", self.defects.into())?.defects);
+
+        let ground = self.scenario.map(|text| base_scenario(&text, &profile)).transpose()?;
+        Ok(Fuzzer {
+            campaign: Campaign { profile, ground },
+            next_seed: self.first.0,
+            tally: Tally::default(),
+            cache: ShrinkCache::new(),
+        })
+    }
+}
+
+/// Reads a profile with a single key, so that a wrong name gets the same hints as in a file.
+fn profile_with(key: &str, value: toml::Value) -> Result<Profile> {
+    Ok(Profile::read("profile", format!("{key} = {value}").as_bytes())?)
+}
+
+fn base_scenario(text: &str, profile: &Profile) -> Result<BaseScenario> {
+    let mut file = sim_scenario::parse("scenario", text.as_bytes(), &[])?;
+    let mut overrides = Vec::new();
+    if let (Some(cluster), Some(version)) = (&mut file.cluster, profile.version) {
+        cluster.value.version = Some(Located::new(version.to_owned()));
+        overrides.push(format!("cluster.version='{version}'"));
+    }
+
+    // The fuzzer accepts some scenarios that do not load, such as one with an empty script.
+    let loaded = sim_scenario::load("scenario", text.as_bytes(), &overrides);
+    let base = match BaseScenario::of(file) {
+        Ok(base) if !base.has_invalid_script(profile) => base,
+        Ok(_) | Err(InvalidBaseScenario::Invalid) => {
+            loaded?;
+            return Err(Error::new(ErrorKind::InvalidInput, InvalidBaseScenario::Invalid));
+        }
+        Err(error) => return Err(Error::new(ErrorKind::InvalidInput, error)),
+    };
+
+    let source = loaded.map_or_else(|rejected| rejected.source, |plan| plan.source);
+    base.check(profile, &source)?;
+    Ok(base)
+}
+
+/// A violation that a [`Fuzzer`] has found and shrunk. `Display` describes it in one line.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FuzzFinding(Finding);
+
+impl FuzzFinding {
+    /// Returns the name of the violated invariant, such as `durability`.
+    #[must_use]
+    pub fn invariant(&self) -> &'static str {
+        self.0.signature.invariant.name()
+    }
+
+    /// Returns the failed step, if the violation is of an `expect` in the campaign's
+    /// [scenario](FuzzerBuilder::scenario).
+    #[must_use]
+    pub fn failed_expectation(&self) -> Option<&str> {
+        self.0.signature.promise()
+    }
+
+    /// Returns the ID of the known weakness of Redis that causes the violation, or `None` if the
+    /// finding is new.
+    #[must_use]
+    pub fn known_weakness(&self) -> Option<&'static str> {
+        Weakness::of(&self.0).map(|weakness| weakness.id.as_str())
+    }
+
+    /// Returns the seed of the test case that was shrunk.
+    #[must_use]
+    pub fn seed(&self) -> Seed {
+        self.0.seed
+    }
+
+    /// Returns the shrunk test case as TOML, for [`load`](crate::load) or `sim run`.
+    #[must_use]
+    pub fn scenario(&self) -> String {
+        self.0.shrunk.file.to_toml().expect("a test case has no duplicate directives")
+    }
+
+    /// Returns the number of steps in the shrunk test case.
+    #[must_use]
+    pub fn step_count(&self) -> usize {
+        self.0.shrunk.file.script.value.steps.len()
+    }
+
+    /// Reruns the test case with eight seeds, without the cluster's defects and rule overrides.
+    /// Returns true if the violation no longer occurs.
+    #[must_use]
+    pub fn needs_defect(&self) -> bool {
+        search::needs_planted_bug(&self.0)
+    }
+}
+
+impl fmt::Display for FuzzFinding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {} (seed {})", self.invariant(), self.0.signature.way, self.0.seed.0)
+    }
+}
