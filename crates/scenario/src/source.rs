@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use crate::spelling::as_toml;
 
-/// A byte range in a [`Source`].
+/// A byte range in a scenario's source.
 pub type ByteSpan = Range<usize>;
 
 /// The text of a scenario file, followed by its overrides and imports.
