@@ -8,8 +8,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use redis_cluster_sim::codec::write_command;
-use redis_cluster_sim::real::ports;
 use redis_cluster_sim::resp::{Reply, args};
+use sim_tools::real::ports;
 
 use crate::support::served::{Client, serve, serve_at};
 
