@@ -74,6 +74,9 @@
 //! # Ok::<(), redis_cluster_sim::Error>(())
 //! ```
 //!
+//! This package also contains the `sim` program, which `cargo install` installs. The pages of
+//! `sim man` are the files in the package's `docs` directory.
+//!
 //! # Features
 //!
 //! Set `default-features = false` to build without the command line and its dependencies. The whole

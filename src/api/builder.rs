@@ -70,7 +70,7 @@ impl ClusterBuilder {
 
     /// Sets the server version, such as `7.0`, `redis-8.2` or `valkey-9.1`. The default is `6.2.3`,
     /// and `sim versions` lists the others. Any other release uses the nearest model, with a
-    /// [warning](Cluster::warnings).
+    /// [warning](Cluster::warnings), and text that names no release is an error.
     pub fn version(self, version: &str) -> ClusterBuilder {
         self.with("version", "cluster.version", toml::Value::from(version))
     }
@@ -115,7 +115,8 @@ impl ClusterBuilder {
         self.with("option", key, value)
     }
 
-    /// Starts the nodes and waits until the cluster is quiescent and serves all slots.
+    /// Starts the nodes and waits until they agree and serve all slots. With the option
+    /// `cluster.formed = false`, it starts nothing and returns at once.
     ///
     /// # Errors
     /// Returns an error if a setting is invalid or the cluster never serves all slots.

@@ -21,6 +21,7 @@ use sim_scenario::plan::continuation::END_OF_TIME;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::resp::{Args, Reply, args};
 use sim_store::rng::Seed;
+use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
 
 /// The virtual time limit for cluster startup, a step and a `redis-cli` invocation.
@@ -234,7 +235,7 @@ impl Cluster {
 
     /// Runs until the cluster has converged and has stayed so for twice the node timeout. Call this
     /// before taking a snapshot of a cluster that has recovered. The timeout and the returned time
-    /// both exclude the period of confirmation.
+    /// both exclude the period of confirmation. Workloads may keep running.
     ///
     /// A cluster has converged if the running nodes are healthy and agree on the slot map, every
     /// stopped member is marked FAIL and owns no slots, no fault is active, and no message awaits
@@ -459,6 +460,17 @@ impl Cluster {
         Ok(self.stable.borrow().rewrite(&self.bus(port)?.nodes_text(self.world().ids())))
     }
 
+    /// Returns the port of the master that owns a key's slot, according to the node on `port`, or
+    /// `None` if that node considers the slot unassigned.
+    ///
+    /// # Errors
+    /// Returns an error if the node does not exist or is not running in cluster mode.
+    pub fn master_of(&self, port: u16, key: impl AsRef<[u8]>) -> Result<Option<u16>, ClusterError> {
+        let bus = self.bus(port)?;
+        let owner = bus.slots.owner(Slot::of_key(key.as_ref()));
+        Ok(owner.map(|owner| self.world().ids().endpoint(bus.table.endpoint(owner)).port))
+    }
+
     /// Returns a node's whole log.
     ///
     /// # Errors
@@ -467,7 +479,8 @@ impl Cluster {
         Ok(self.run.log(self.at(port)?))
     }
 
-    /// Audits the writes of a [`Workload`](crate::Workload) against the current data.
+    /// Audits the writes of a [`Workload`](crate::Workload) against the current data. The
+    /// workload may still be running, but a partition can hide losses until the cluster has converged.
     ///
     /// # Errors
     /// Returns an error if no workload has this name.

@@ -15,7 +15,7 @@ use sim_store::time::Span;
 /// The return type for a test. `?` converts the error of any function in this crate to [`Error`].
 pub type Result<T = (), E = Error> = std::result::Result<T, E>;
 
-/// Any error of this crate.
+/// The general error type, to which `?` converts the error of any function in this crate.
 ///
 /// `Debug` prints the same text as `Display`, so that a failed test is readable.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
@@ -110,7 +110,7 @@ impl From<NoThreads> for Error {
     }
 }
 
-/// An error from starting a [`Cluster`](crate::Cluster), applying a fault or advancing time.
+/// The error of the [`Cluster`](crate::Cluster) methods that need no scenario step or reply.
 /// `?` converts it to [`Error`].
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ClusterError {
@@ -129,7 +129,7 @@ pub enum ClusterError {
     /// `redis-cli`, or a step that was scheduled earlier, could not run to completion.
     #[error("a command or scheduled step did not finish: {0}")]
     Tool(String),
-    /// The simulation exhausted its budget.
+    /// The simulation reached its limit on the number of events.
     #[error(transparent)]
     Stopped(#[from] BudgetSpent),
 }

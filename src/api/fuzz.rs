@@ -18,7 +18,7 @@ use sim_tools::fuzz::{BaseScenario, InvalidBaseScenario, search};
 /// the failures. It uses all cores, but its results depend only on its settings and seeds.
 ///
 /// Redis itself violates some invariants, so a test usually ignores the known weaknesses. Run it in
-/// an optimised build.
+/// an optimised build, such as `cargo test --release`.
 ///
 /// ```no_run
 /// use redis_cluster_sim::{Fuzzer, Seed};

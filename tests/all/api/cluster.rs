@@ -277,3 +277,16 @@ fn cluster_that_cannot_connect_times_out() {
     let builder = builder().masters(2).set("hz", "1").latency(MINUTE, Span(u64::MAX));
     assert!(builder.start().unwrap_err().is_timeout());
 }
+
+#[test]
+fn the_sides_of_a_partition_disagree_on_the_master_of_a_key() -> Result {
+    let mut cluster = builder().replicas(1).start()?;
+    cluster.isolate(&[7002])?;
+    cluster.wait_until(MINUTE, "7000 sees 7005 master")?;
+    assert_eq!(cluster.master_of(7000, "foo")?, Some(7005));
+    assert_eq!(cluster.master_of(7002, "foo")?, Some(7002));
+
+    cluster.command(7002, ["CLUSTER", "DELSLOTS", "12182"])?;
+    assert_eq!(cluster.master_of(7002, "foo")?, None);
+    Ok(())
+}

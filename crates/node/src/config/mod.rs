@@ -207,7 +207,7 @@ pub enum ConfigError {
     /// The simulated Redis version has no such directive.
     #[error("unknown directive `{0}`")]
     Unknown(String),
-    /// The directive is valid in a real config file, but the simulator does not model its effect.
+    /// The directive is valid in a real config file, but cannot be set on a simulated node.
     #[error("the directive `{0}` is not modelled")]
     NotModelled(&'static str),
     /// The value is invalid for this directive.
