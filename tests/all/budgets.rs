@@ -11,6 +11,7 @@ use redis_cluster_sim::scenario;
 use crate::common::{run, try_run};
 #[cfg(unix)]
 use crate::support::served::{Client, serve};
+use crate::support::size::sample;
 
 const MASTERS: &str = "[cluster]\nmasters = 3\nformed = true\n";
 const REPLICATED: &str = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n";
@@ -53,6 +54,7 @@ fn run_limited(scenario: &str) -> (Option<i32>, String) {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn the_default_budget_ends_a_run_before_an_allocation_fails() {
     let (code, error) =
         run_limited(&text(MASTERS, &["send 9 times on 7000 setbit {b}{n} 4294967295 1"]));
@@ -87,6 +89,7 @@ fn a_result_that_contains_itself_twice_is_an_endless_script() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn script_budget_counts_data_processed_by_commands() {
     // Counting only Lua instructions, this loop would stay within the work budget.
     let copy = r#"in background: redis-cli -p 7000 eval "for i = 1, 100000 do redis.call('copy', KEYS[1], '{b}2', 'replace') end" 1 {b}"#;
@@ -111,7 +114,7 @@ fn every_kind_of_growth_is_charged_to_its_step() {
     let thousand = |word: &str| format!(" {word}").repeat(1_000);
     let fill_set = eval("for i = 1, 15 do redis.call('sadd', KEYS[1], s .. i) end");
     let big_field = eval("redis.call('hset', KEYS[1], 'f', s)");
-    for steps in [
+    let cases = [
         &["send on 7000 setbit {b} 4294967295 1"][..],
         &["send on 7000 setrange {b} 500000000 x"],
         &["send on 7000 bitfield {b} set u8 4000000000 1"],
@@ -144,7 +147,8 @@ fn every_kind_of_growth_is_charged_to_its_step() {
             "send 2000 times on 7000 script load \"return '{{n}}{}'\"",
             thousand("padding")
         )],
-    ] {
+    ];
+    for steps in sample(6, cases) {
         assert_last_step_exceeds(MASTERS, steps);
     }
 }
@@ -165,6 +169,7 @@ fn copies_on_replicas_and_in_files_count() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_writes_of_a_workload_count() {
     let prefix = "k".repeat(1_000);
     let workload = format!(

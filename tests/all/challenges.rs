@@ -3,6 +3,8 @@
 
 use redis_cluster_sim::lesson::challenge::{AttemptResult, Challenge, ChallengeLink};
 
+use crate::support::size::sample;
+
 fn all() -> Vec<Challenge> {
     Challenge::all().unwrap_or_else(|error| panic!("{error}"))
 }
@@ -26,7 +28,7 @@ fn with_steps(challenge: &Challenge, steps: &[&str]) -> String {
 fn reference_solutions_pass_and_empty_ones_fail() {
     let all = all();
     assert_eq!(all.len(), 10);
-    for challenge in &all {
+    for challenge in sample(1, &all) {
         let AttemptResult::Done(solved) = attempt_with(challenge, &challenge.solution.join("\n"))
         else {
             panic!(

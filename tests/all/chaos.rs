@@ -204,7 +204,7 @@ fn every_kind_of_fault_is_generated() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all chaos:: -- --ignored"]
+#[ignore = "slow"]
 fn runs_are_deterministic_with_or_without_an_observer() {
     for seed in 0..8 {
         let (fingerprint, records) = run_seed(seed, true);

@@ -158,6 +158,7 @@ fn timeout_exits_with_3() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn timeout_points_at_the_unanswered_input_line() {
     let steps = r#"["in background: redis-cli -c -p 7000", "> blpop queue 0", "> get queue",
         "wait for redis-cli"]"#;
@@ -235,6 +236,7 @@ fn startup_failure_shows_the_last_log_lines() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lesson_shows_a_quiz_and_checks_a_solution() {
     let lesson = sim(&["lesson", "1", "--runs", "10"]);
     assert_exits(&lesson, 0, "");

@@ -102,7 +102,7 @@ fn reported_causes_are_sufficient_and_necessary() {
 }
 
 #[test]
-#[ignore = "many runs: cargo test --profile ci --test all counterfactual:: -- --ignored"]
+#[ignore = "slow"]
 fn reported_causes_hold_for_all_schedules() {
     let (enough, needed) = check_causes(schedules().into_iter());
     assert!(enough > 150 && needed > 100, "{enough} {needed}");

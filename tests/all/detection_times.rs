@@ -94,25 +94,25 @@ fn assert_like_real(timeout: u64) {
 }
 
 #[test]
-#[ignore = "simulates 1,000 crashes; use a release build"]
+#[ignore = "slow"]
 fn detection_times_match_real_with_1s_timeout() {
     assert_like_real(1_000);
 }
 
 #[test]
-#[ignore = "simulates 1,000 crashes; use a release build"]
+#[ignore = "slow"]
 fn detection_times_match_real_with_3s_timeout() {
     assert_like_real(3_000);
 }
 
 #[test]
-#[ignore = "simulates 1,000 crashes; use a release build"]
+#[ignore = "slow"]
 fn detection_times_match_real_with_5s_timeout() {
     assert_like_real(5_000);
 }
 
 #[test]
-#[ignore = "simulates 1,000 crashes; use a release build"]
+#[ignore = "slow"]
 fn detection_times_match_real_with_15s_timeout() {
     assert_like_real(15_000);
 }

@@ -8,10 +8,11 @@ use redis_cluster_sim::runner::record::Summary;
 use redis_cluster_sim::scenario::plan::Plan;
 
 use crate::common;
+use crate::support::size::{sample, scaled};
 
 const SCENARIOS: [&str; 6] = [
-    "scenarios/tutorial.toml",
     "scenarios/partition.toml",
+    "scenarios/tutorial.toml",
     "scenarios/reshard.toml",
     "scenarios/redis-suite/03-failover-loop.toml",
     "scenarios/redis-suite/10-manual-failover.toml",
@@ -24,7 +25,7 @@ fn fingerprint(summary: &Summary) -> String {
 
 #[test]
 fn runs_are_identical_within_and_across_processes() {
-    for name in SCENARIOS {
+    for name in sample(1, SCENARIOS) {
         let plan = common::load(name, &[]);
         let (text, summary) = common::run_within(Width::default(), &plan);
         let again = common::run_within(Width::default(), &plan);
@@ -43,7 +44,7 @@ fn runs_are_identical_within_and_across_processes() {
 
 #[test]
 fn output_options_do_not_change_the_fingerprint() {
-    let name = SCENARIOS[0];
+    let name = scaled("scenarios/partition.toml", "scenarios/tutorial.toml");
     let (_, summary) = common::run(&common::load(name, &[]));
     for options in [vec!["--quiet"], vec!["--log", "all"], vec!["--format", "json"]] {
         let output = Command::new(env!("CARGO_BIN_EXE_sim"))

@@ -25,6 +25,7 @@ fn test(rules: &str, steps: &str, shrinks: bool) -> CaseResult {
 const ASSIGN_TO_REPLICA: &str = "'redis-cli -p 7000 cluster setslot 5 node {7001.id}'";
 
 #[test]
+#[ignore = "slow"]
 fn generated_scenarios_are_valid_and_varied() {
     let mut all = String::new();
     for (seed, (version, _)) in (0..120).zip(Version::ALL.into_iter().cycle()) {
@@ -93,7 +94,7 @@ fn invalid_arguments_are_rejected() {
 }
 
 #[test]
-#[ignore = "takes seconds in an optimised build; run with --ignored"]
+#[ignore = "slow"]
 fn a_wrong_version_is_detected_without_false_alarms() {
     for (version, _) in Version::ALL {
         let valid = campaign(version, &[]).validate(0..200);

@@ -11,6 +11,7 @@ use redis_cluster_sim::sweep;
 
 use crate::common;
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 const README: &str = include_str!("../../README.md");
 const START: &str = include_str!("../../docs/start.md");
@@ -31,7 +32,9 @@ fn sim_man_serves_every_page() {
         pages.iter().map(|(path, _)| path.file_stem().unwrap().to_str().unwrap()).collect();
     project.sim("man no-such-page").assert(2, &names);
     // `versions` is also a command, so its page is only shown on a terminal.
-    for (name, (_, text)) in names.iter().zip(&pages).filter(|(name, _)| **name != "versions") {
+    for (name, (_, text)) in
+        sample(3, names.iter().zip(&pages).filter(|(name, _)| **name != "versions"))
+    {
         let title = text.lines().next().unwrap().trim_start_matches("# ");
         let printed = man(name);
         assert_eq!(printed.lines().nth(1), Some(title), "{name}");
@@ -41,7 +44,7 @@ fn sim_man_serves_every_page() {
 
 #[test]
 fn released_topics_show_the_matching_section() {
-    for (topics, expected) in [
+    let cases = [
         ("install installation", "cargo install"),
         ("scenario", "Crash points"),
         ("timing", "abort after"),
@@ -64,12 +67,13 @@ fn released_topics_show_the_matching_section() {
         ("conditions", "nodes agree"),
         ("faults", "before fsync"),
         ("start", "start 7000 7001"),
-    ] {
+    ];
+    for (topics, expected) in sample(4, cases) {
         for topic in topics.split(' ') {
             assert!(man(topic).contains(expected), "`sim man {topic}` lacks `{expected}`");
         }
     }
-    for verb in step::verbs() {
+    for verb in sample(4, step::verbs()) {
         assert!(man(verb).contains(verb), "{verb}");
     }
 }
@@ -117,7 +121,7 @@ fn every_example_scenario_runs_to_completion() {
     for document in [START, SCENARIO, CLIENTS, TEACHING, TESTING] {
         let examples = blocks(document, "toml");
         assert!(!examples.is_empty());
-        for example in examples {
+        for example in sample(2, examples) {
             let plan = match scenario::load("example", example.as_bytes(), &[]) {
                 Ok(plan) => plan,
                 Err(rejected) => panic!("{}", rejected.render()),
@@ -179,6 +183,7 @@ fn the_diagnose_example_shows_current_output() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_readme_steps_for_a_first_scenario_work() {
     let steps =
         blocks(README, "sh").into_iter().find(|block| block.starts_with("sim new")).unwrap();
@@ -196,7 +201,7 @@ fn the_readme_steps_for_a_first_scenario_work() {
 
 #[cfg(unix)]
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all docs:: -- --ignored"]
+#[ignore = "slow"]
 fn measured_examples_show_current_output() {
     assert_printed(README, |_| true);
     assert_printed(OPERATORS, |command| command.ends_with("nodes.txt reboot host 10.0.0.5"));

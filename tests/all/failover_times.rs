@@ -50,7 +50,7 @@ fn assert_like_real(node_timeout: u64, real: [(u64, u64, u64, u64); 4]) {
 }
 
 #[test]
-#[ignore = "simulates 1,000 failovers; use a release build"]
+#[ignore = "slow"]
 fn failover_times_match_real_with_2s_timeout() {
     assert_like_real(
         2_000,
@@ -64,7 +64,7 @@ fn failover_times_match_real_with_2s_timeout() {
 }
 
 #[test]
-#[ignore = "simulates 1,000 failovers; use a release build"]
+#[ignore = "slow"]
 fn failover_times_match_real_with_500ms_timeout() {
     assert_like_real(
         500,
@@ -182,7 +182,7 @@ impl Case {
 }
 
 #[test]
-#[ignore = "simulates 3,000 failovers; use a release build"]
+#[ignore = "slow"]
 fn failover_times_match_real_with_five_masters() {
     Case {
         name: "one-of-five",
@@ -198,7 +198,7 @@ fn failover_times_match_real_with_five_masters() {
 }
 
 #[test]
-#[ignore = "simulates 300 failovers; use a release build"]
+#[ignore = "slow"]
 fn failover_times_match_real_with_seven_masters() {
     Case {
         name: "one-of-seven",
@@ -214,7 +214,7 @@ fn failover_times_match_real_with_seven_masters() {
 }
 
 #[test]
-#[ignore = "simulates 300 failovers; use a release build"]
+#[ignore = "slow"]
 fn failover_times_match_real_with_two_replicas() {
     Case {
         name: "two-replicas",
@@ -231,7 +231,7 @@ fn failover_times_match_real_with_two_replicas() {
 }
 
 #[test]
-#[ignore = "simulates 300 failovers; use a release build"]
+#[ignore = "slow"]
 fn failover_times_match_real_for_a_paused_master() {
     Case {
         name: "frozen",
@@ -247,7 +247,7 @@ fn failover_times_match_real_for_a_paused_master() {
 }
 
 #[test]
-#[ignore = "simulates 300 failovers; use a release build"]
+#[ignore = "slow"]
 fn failover_times_match_real_when_another_replica_dies_too() {
     Case {
         name: "with-a-replica",
@@ -269,7 +269,7 @@ fn failover_times_match_real_when_another_replica_dies_too() {
 }
 
 #[test]
-#[ignore = "simulates 300 crashes; use a release build"]
+#[ignore = "slow"]
 fn detection_times_match_real_with_four_masters() {
     Case {
         name: "one-of-four",
@@ -285,7 +285,7 @@ fn detection_times_match_real_with_four_masters() {
 }
 
 #[test]
-#[ignore = "simulates 300 restarts; use a release build"]
+#[ignore = "slow"]
 fn quick_restart_matches_real_and_causes_no_failover() {
     let case = Case {
         name: "back-at-once",

@@ -1,6 +1,7 @@
 //! Tests for the cause and the advice that follow the error of a failed assertion.
 
 use crate::support::project::Project;
+use crate::support::size::sample;
 use crate::writing_steps::text;
 
 /// Runs steps that are separated by `;`, and returns the error output on one line.
@@ -15,7 +16,7 @@ fn error_of(limit: &str, steps: &str) -> String {
 #[test]
 fn a_failed_assertion_states_its_cause() {
     const NO_QUORUM: &str = "because only 1 of 3 masters flags";
-    for (steps, cause) in [
+    let cases = [
         ("kill 7000 7001; wait until 7003 is master", NO_QUORUM),
         ("let r = replica of 7000; kill 7000 7001; wait until {r} info role = master", NO_QUORUM),
         (
@@ -40,7 +41,8 @@ fn a_failed_assertion_states_its_cause() {
             "isolate 7002; set foo bar; wait 4s, heal, wait 5s; expect via 7000 get foo = bar",
             "7005 was promoted without it",
         ),
-    ] {
+    ];
+    for (steps, cause) in sample(2, cases) {
         let error = error_of("15s", steps);
         assert!(error.contains(cause) && !error.contains("raise"), "{error}");
     }

@@ -120,17 +120,18 @@ fn each_recorded_session_is_replayed_or_skipped() {
 #[test]
 fn listed_files_and_tests_exist() {
     let sources = sources();
+    let mut functions = BTreeSet::new();
+    for source in &sources {
+        let signatures = source.split("fn ").skip(1);
+        functions.extend(signatures.filter_map(|rest| Some(rest.split_once('(')?.0)));
+    }
+
     for row in rows() {
         for place in &row.files {
             assert!(root().join(place).exists(), "§{}: {place} does not exist", row.rule);
         }
         for test in &row.tests {
-            let function = format!("fn {test}(");
-            assert!(
-                sources.iter().any(|source| source.contains(&function)),
-                "§{}: the test {test} does not exist",
-                row.rule
-            );
+            assert!(functions.contains(&test[..]), "§{}: the test {test} does not exist", row.rule);
         }
     }
 }

@@ -6,6 +6,7 @@ use std::{fs, os::unix::fs::symlink, process::Command};
 
 use crate::common;
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 const SCRIPT: &str = "script.steps = ['redis-cli -p 7000 config get cluster-node-timeout']";
 const SECRET: &str = "hunter2";
@@ -33,7 +34,7 @@ fn an_outside_file_is_named_but_never_quoted() {
     let names = ["../note.txt", &absolute, "link.txt"];
     let listings = names.map(|name| format!("cluster.nodes = '{name}'\n{SCRIPT}"));
     let confs = names.into_iter().chain(["include.conf", "include ../*.txt"]).map(with_conf);
-    for scenario in confs.chain(listings) {
+    for scenario in sample(2, confs.chain(listings)) {
         project.write("in/a.toml", &scenario);
         for content in contents {
             project.write("note.txt", content);
@@ -70,7 +71,7 @@ fn every_command_applies_the_rules_for_outside_files() {
         "serve in/a.toml",
         "whatif in/nodes.txt --config in/redis.conf kill each host",
     ];
-    for command in commands {
+    for command in sample(3, commands) {
         project.sim(command).assert(2, &["error in line 2 of ../note.txt"]).assert_lacks(SECRET);
         let denied = project.sim(&format!("--deny-outside-files {command}"));
         denied
@@ -156,7 +157,7 @@ fn no_command_overwrites_an_input_or_an_unrelated_file() {
         ("letter.txt", "exists and is not"),
         ("missing/out", "cannot write missing/out"),
     ];
-    for command in commands {
+    for command in sample(3, commands) {
         for (file, error) in cases {
             project.sim(&command.replace("FILE", file)).assert(2, &[error]);
         }

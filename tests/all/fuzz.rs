@@ -39,7 +39,7 @@ fn single_threaded<T: Send>(work: impl FnOnce() -> T + Send) -> T {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn results_do_not_depend_on_how_seeds_are_split() {
     let all = tally(0..16);
     assert_eq!(all.plans, 16);
@@ -50,7 +50,7 @@ fn results_do_not_depend_on_how_seeds_are_split() {
 }
 
 #[test]
-#[ignore = "shrinks many test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn every_finding_reproduces_its_violation() {
     let tally = tally(0..40);
     let findings: Vec<Finding> = campaign().findings(&tally, &mut ShrinkCache::new(), || true);
@@ -69,7 +69,7 @@ fn every_finding_reproduces_its_violation() {
 }
 
 #[test]
-#[ignore = "shrinks many test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn findings_are_stable_when_more_seeds_are_run() {
     let mut cut = ShrinkCache::new();
     let before = campaign().findings(&tally(0..30), &mut cut, || true);
@@ -99,7 +99,7 @@ fn finding_includes_its_causal_timeline() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn stopping_at_convergence_finds_the_same_violations() {
     for seed in (0..30).map(Seed) {
         let plan = trial::load(&campaign().plan(seed)).unwrap();

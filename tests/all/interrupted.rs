@@ -9,6 +9,7 @@ use redis_cluster_sim::time::{Span, Time};
 use redis_cluster_sim::{runner, scenario};
 
 use crate::common;
+use crate::support::size::scaled;
 
 /// The port, ID and slots of each of three masters.
 const NODES: [(u16, &str, &str); 3] = [
@@ -125,7 +126,7 @@ fn abort_and_fix(count: usize, answers: &[&str]) -> Plan {
 #[test]
 fn fix_repairs_a_reshard_aborted_at_any_request() {
     let mut prompted = Vec::new();
-    for count in 1..=23 {
+    for count in scaled(14..=17, 1..=23) {
         let (mut text, summary) = common::try_run(&abort_and_fix(count, &[]));
         if summary.ending != Ending::Done {
             prompted.push(count);

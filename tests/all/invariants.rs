@@ -187,7 +187,7 @@ fn a_master_that_can_only_listen_stops_serving() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all -- --ignored invariants::"]
+#[ignore = "slow"]
 fn allowed_behaviour_violates_no_invariant() {
     for (path, text) in common::files_below("tests/data/allowed", "toml") {
         let plan = redis_cluster_sim::scenario::load("test", text.as_bytes(), &[]).unwrap();

@@ -38,7 +38,7 @@ fn assert_like_real(nodes: u64, node_timeout: u64, clusters: u64, real: &[u64]) 
 
 /// The real times come from 24 clusters running Redis 6.2.3.
 #[test]
-#[ignore = "large clusters; use a release build"]
+#[ignore = "slow"]
 fn join_time_matches_real_for_30_nodes_with_5s_timeout() {
     let real = [
         3_590, 3_620, 4_220, 5_280, 5_430, 5_510, 5_610, 6_000, 6_010, 6_220, 6_480, 6_860, 7_200,
@@ -49,7 +49,7 @@ fn join_time_matches_real_for_30_nodes_with_5s_timeout() {
 
 /// The real times come from 24 clusters running Redis 6.2.3 and 16 running 6.2.14.
 #[test]
-#[ignore = "large clusters; use a release build"]
+#[ignore = "slow"]
 fn join_time_matches_real_for_30_nodes_with_15s_timeout() {
     let real = [
         9_160, 10_620, 15_840, 16_150, 16_460, 16_550, 16_680, 16_890, 18_170, 18_440, 19_350,
@@ -64,7 +64,7 @@ fn join_time_matches_real_for_30_nodes_with_15s_timeout() {
 /// The reference time was measured once, on an idle machine. Twelve more runs on two busy CPUs took
 /// either 12 to 15 s or 20 to 23 s.
 #[test]
-#[ignore = "large clusters; use a release build"]
+#[ignore = "slow"]
 fn join_time_matches_real_for_100_nodes_with_15s_timeout() {
     assert_like_real(100, 15_000, 40, &[17_300]);
 }

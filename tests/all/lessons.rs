@@ -10,6 +10,8 @@ use redis_cluster_sim::scenario::plan::lesson::{Check, Lesson};
 use redis_cluster_sim::scenario::shipped::BuiltIn;
 use redis_cluster_sim::sweep::Sweep;
 
+use crate::support::size::{sample, scaled};
+
 fn lesson(shipped: &BuiltIn) -> Lesson {
     let plan = load(&shipped.name(), shipped.text(), &[]);
     plan.unwrap_or_else(|rejected| panic!("{}", rejected.render()))
@@ -18,7 +20,7 @@ fn lesson(shipped: &BuiltIn) -> Lesson {
 }
 
 fn assert_lessons_pass(seeds: std::ops::Range<u64>) {
-    for shipped in BuiltIn::lessons() {
+    for shipped in sample(3, BuiltIn::lessons()) {
         let plan = load(&shipped.name(), shipped.text(), &[]).expect("the lesson should load");
         for seed in seeds.clone().map(Seed) {
             let options = Options { seed: Some(seed), without_logs: true, ..Options::default() };
@@ -37,11 +39,11 @@ fn assert_lessons_pass(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn each_lesson_passes() {
-    assert_lessons_pass(0..2);
+    assert_lessons_pass(0..scaled(1, 2));
 }
 
 #[test]
-#[ignore = "long; .ci/run runs it"]
+#[ignore = "slow"]
 fn each_lesson_passes_with_300_seeds() {
     assert_lessons_pass(0..300);
 }
@@ -68,7 +70,7 @@ fn each_goal_needs_and_accepts_its_solution() {
     });
     let goals: Vec<_> = goals.collect();
     assert!(goals.iter().map(|(shipped, _)| shipped.name()).eq(SOLUTIONS.map(|(name, _)| name)));
-    for ((shipped, goal), (name, steps)) in goals.iter().zip(SOLUTIONS) {
+    for ((shipped, goal), (name, steps)) in sample(1, goals.iter().zip(SOLUTIONS)) {
         let starter = starting_scenario(name, shipped.text())
             .expect("the lesson should have a starter scenario");
         let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();
@@ -82,7 +84,7 @@ fn each_goal_needs_and_accepts_its_solution() {
 
 #[test]
 fn each_figure_can_be_measured() {
-    for shipped in BuiltIn::lessons() {
+    for shipped in sample(1, BuiltIn::lessons()) {
         for figure in lesson(&shipped).figures {
             let prepared = prepare_figure(&figure, &shipped.name(), shipped.text());
             let prepared = prepared.unwrap_or_else(|error| panic!("{}: {error}", figure.says));
@@ -105,7 +107,7 @@ fn printed(number: usize) -> String {
 
 #[test]
 fn each_lesson_shows_its_run_before_the_answer() {
-    for (shipped, number) in BuiltIn::lessons().zip(1..) {
+    for (shipped, number) in sample(1, BuiltIn::lessons().zip(1..)) {
         let text = printed(number);
         let (_, rest) = text.split_once("\nMake a prediction\n").expect("a question");
         let (before, after) = rest.split_once("\nThe answer\n").expect("an answer");

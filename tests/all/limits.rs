@@ -6,6 +6,8 @@ use std::process::{Command, Output};
 
 use redis_cluster_sim::scenario;
 
+use crate::support::size::sample;
+
 /// A scenario header for a formed cluster of six nodes.
 const CLUSTER: &str = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n";
 
@@ -104,7 +106,7 @@ fn extreme_values_are_accepted_or_briefly_rejected() {
     let words =
         ["''", "'0'", "'0s'", "'18446744073709551615us'", "'1h..0s'", "'-1%'", "'nan'", "'/'"];
     let numbers = ["0", "-1", "65535", "4294967295", "9223372036854775807"];
-    for (table, name) in [
+    let cases = [
         ("", None),
         ("cluster", Some("ClusterTable")),
         ("disk", Some("DiskTable")),
@@ -113,7 +115,8 @@ fn extreme_values_are_accepted_or_briefly_rejected() {
         ("session", Some("SessionTable")),
         ("[workload]", Some("WorkloadTable")),
         ("[node]", Some("NodeTable")),
-    ] {
+    ];
+    for (table, name) in sample(2, cases) {
         let described = name.map_or(&schema, |name| &schema["$defs"][name]);
         for (key, about) in described["properties"].as_object().unwrap() {
             let kind = about["type"].to_string();

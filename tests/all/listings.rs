@@ -17,6 +17,8 @@ use redis_cluster_sim::runner::record::{Ending, Silence};
 use redis_cluster_sim::runner::{self, Options};
 use redis_cluster_sim::scenario::{self, draft};
 
+use crate::support::size::sample;
+
 /// A listing of six masters with one replica each, on six hosts.
 const NODES: &str = include_str!("../../examples/nodes.txt");
 
@@ -209,7 +211,7 @@ fn missing_own_address_is_taken_from_the_prompt() {
 #[test]
 fn truncated_listing_is_rejected() {
     let whole = NODES.trim_end();
-    for end in 0..whole.len() {
+    for end in sample(100, 0..whole.len()) {
         let (left, lost) = whole.split_at(end);
         // Truncation cannot be detected if the only missing lines are whole replica lines.
         let at_end_of_line = left.ends_with('\n') || lost.starts_with('\n');

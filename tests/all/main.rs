@@ -1,8 +1,8 @@
 //! The integration tests, built as one binary so that a change to the simulator needs only one link
 //! step.
 //!
-//! `cargo test --test all scenarios::` runs the tests of one module. Ignored tests are either slow
-//! in a debug build or need a real Redis; their `ignore` reason explains how to run them.
+//! `cargo test --test all scenarios::` runs the tests of one module. CONTRIBUTING.md explains how
+//! to run the ignored tests.
 #![allow(unreachable_pub, reason = "a test program exports nothing")]
 
 // Shared helpers.

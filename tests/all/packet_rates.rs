@@ -44,16 +44,19 @@ fn thirty_nodes_ping_2_50_times_a_second_at_15_s() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn thirty_nodes_ping_8_98_times_a_second_at_5_s() {
     assert_within_a_tenth(ping_rate(15, 1, Millis(5_000)), 8.98);
 }
 
 #[test]
+#[ignore = "slow"]
 fn sixty_nodes_ping_3_93_times_a_second_at_15_s() {
     assert_within_a_tenth(ping_rate(30, 1, Millis(15_000)), 3.93);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_hundred_nodes_ping_5_24_times_a_second_at_15_s() {
     assert_within_a_tenth(ping_rate(50, 1, Millis(15_000)), 5.24);
 }

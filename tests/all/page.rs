@@ -68,7 +68,7 @@ fn left_out(html: &str) -> usize {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all page:: -- --ignored"]
+#[ignore = "slow"]
 fn large_cluster_shows_only_affected_shards() {
     let scenario = file("page-large.toml");
     let text = "[cluster]\nmasters = 101\nreplicas-per-master = 1\nformed = true\n\

@@ -410,7 +410,7 @@ fn random_administration_never_panics() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "slow"]
 #[allow(
     clippy::disallowed_methods,
     reason = "`SEEDS=1000-9000` selects other seeds for a longer run"

@@ -14,6 +14,7 @@ use redis_cluster_sim::scenario::{self, step};
 use redis_cluster_sim::story::why::Question;
 
 use crate::common;
+use crate::support::size::sample;
 
 const CLUSTER: &str = "[config]\ncluster-node-timeout = 1000\n\
     [cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\n";
@@ -261,7 +262,7 @@ fn ordinary_and_quoted_keys_are_still_keys() {
 
 #[test]
 fn no_field_of_info_is_read_as_a_key() {
-    for (version, _) in Version::ALL {
+    for (version, _) in sample(1, Version::ALL) {
         let head = format!("{CLUSTER}version = \"{version}\"\n");
         let info = passes(&load(&text(&head, &["info everything", "info everything on 7003"])));
         let fields = info.lines().filter_map(|line| Some(line.split_once(':')?.0));

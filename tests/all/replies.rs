@@ -26,6 +26,8 @@ use redis_cluster_sim::resp::{Args, args};
 use redis_cluster_sim::rng::Seed;
 use redis_cluster_sim::time::{Span, Wall};
 
+use crate::support::size::sample;
+
 /// A test harness that drives a single node and collects its replies.
 struct ReplyHarness {
     node: Node,
@@ -408,7 +410,7 @@ fn replies_match_later_versions() {
     let compare = |(name, version): &(_, Version)| {
         compare(&recordings_dir().join(name), *version, &mut failures)
     };
-    let commands: usize = versions.map(compare).sum();
+    let commands: usize = sample(1, versions.rev()).into_iter().map(compare).sum();
     assert_none(&failures);
     assert!(commands > 700, "only {commands} commands were compared");
 }

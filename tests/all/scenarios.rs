@@ -7,6 +7,7 @@ use redis_cluster_sim::runner::record::Ending;
 
 use crate::common;
 use crate::support::project::Finished;
+use crate::support::size::sample;
 
 fn names(directory: &str) -> Vec<String> {
     let files = std::fs::read_dir(common::path(directory)).unwrap();
@@ -40,14 +41,14 @@ fn scenarios_match_their_snapshots() {
 }
 
 #[test]
-#[ignore = "includes Redis's own test suite: cargo test --profile ci --test all scenarios:: -- --ignored"]
+#[ignore = "slow"]
 fn sim_test_passes_without_arguments_and_finds_no_stale_snapshot() {
     assert!(names("scenarios/redis-suite").len() >= 25, "scenarios are missing");
     sim_test(&[]).assert(0, &["redis-suite/02-failover.toml ... ok"]).assert_lacks("stale");
 }
 
 #[test]
-#[ignore = "runs each scenario 50 times, which takes minutes in a debug build"]
+#[ignore = "slow"]
 fn every_scenario_passes_with_any_seed() {
     for name in names("scenarios").into_iter().filter(|name| name != "antirez_partitions") {
         for seed in 0..50 {
@@ -61,7 +62,7 @@ fn every_scenario_passes_with_any_seed() {
 #[test]
 fn a_takeover_gets_a_new_epoch_8_5_1() {
     for name in names("tests/data/takeover") {
-        for seed in 1..=5 {
+        for seed in sample(1, 1..=5) {
             assert_passes_with_seed(&format!("tests/data/takeover/{name}.toml"), seed);
         }
     }
@@ -71,7 +72,7 @@ fn a_takeover_gets_a_new_epoch_8_5_1() {
 fn findings_are_short_and_end_in_a_violation() {
     let names = names("scenarios/found");
     assert!(names.len() >= 16, "scenarios are missing");
-    for name in names {
+    for name in sample(3, names) {
         let plan = common::load(&format!("scenarios/found/{name}.toml"), &[]);
         let steps = plan.steps.iter().filter(|step| !step.text.starts_with("expect "));
         assert!(steps.count() <= 8 && plan.roster.len() <= 6, "{name} is too long");

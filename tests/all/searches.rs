@@ -61,6 +61,7 @@ fn assert_exit(output: &Output, codes: &[i32]) -> (String, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn campaign_of_an_earlier_release_resumes() {
     let dir = scratch_dir("earlier-campaign");
     campaign(&dir, "hunt", r#"{"first":4,"part":{"number":0,"of":1},"count":2}"#);

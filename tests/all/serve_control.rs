@@ -79,6 +79,7 @@ fn a_read_only_expectation_does_not_block_clients() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_second_step_is_busy_until_the_waiting_client_disconnects() {
     let mut served = serve(&["--speed", "step"]);
     let requester = served.start_step("wait 8000h");

@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::support::served::{Client, Served, launch, wait_until};
+use crate::support::size::sample;
 
 const SIM: &str = env!("CARGO_BIN_EXE_sim");
 
@@ -44,7 +45,7 @@ fn a_signal_ends_a_long_step_in_every_command() {
     let text = "limit = '8000h'\n[cluster]\nmasters = 3\nformed = true\n\
         [script]\nsteps = ['kill 7000', 'wait 7000h']\n";
     fs::write(dir.path().join("a.toml"), text).unwrap();
-    for line in [
+    let cases = [
         "run a.toml",
         "serve a.toml --set cluster.masters=4",
         "sweep a.toml --seeds 1..2",
@@ -52,7 +53,8 @@ fn a_signal_ends_a_long_step_in_every_command() {
         "why a.toml",
         "timeline a.toml",
         "page a.toml -o a.html",
-    ] {
+    ];
+    for line in sample(1, cases) {
         let mut command = Command::new(SIM);
         command.current_dir(&dir).args(line.split(' '));
         let mut program = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();

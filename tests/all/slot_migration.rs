@@ -3,6 +3,7 @@
 use redis_cluster_sim::scenario;
 
 use crate::common;
+use crate::support::size::sample;
 
 /// Runs the steps under a workload, asserts that no acknowledged write is lost, and returns the
 /// transcript.
@@ -218,7 +219,8 @@ fn crash_in_each_state(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn crash_during_migration_loses_no_write() {
-    for (version, node) in [("redis-8.10", 7000), ("redis-8.10", 7001), ("valkey-9.1", 7001)] {
+    let cases = [("redis-8.10", 7000), ("redis-8.10", 7001), ("valkey-9.1", 7001)];
+    for (version, node) in sample(1, cases) {
         let kill = format!("kill {node} for 200ms");
         assert_crash_loses_no_write(version, ["wait 0ms..1s", &kill], 0..1);
     }
@@ -230,7 +232,7 @@ fn crash_during_migration_loses_no_write() {
 }
 
 #[test]
-#[ignore = "300 runs: cargo test --profile ci --test all slot_migration:: -- --ignored"]
+#[ignore = "slow"]
 fn crash_in_any_migration_state_loses_no_write() {
     crash_in_each_state(0..10);
 }
@@ -238,7 +240,7 @@ fn crash_in_any_migration_state_loses_no_write() {
 /// Kills or fails over a node in the middle of migrating 60,000 keys. The expected outcomes were
 /// observed on real servers.
 #[test]
-#[ignore = "large: cargo test --profile ci --test all slot_migration:: -- --ignored"]
+#[ignore = "slow"]
 fn interrupted_migration_matches_real_servers() {
     for (version, fault, owner, outcome) in [
         ("redis-8.10", "kill 7001", 7000, "failed"),
@@ -277,7 +279,7 @@ fn interrupted_migration_matches_real_servers() {
 
 /// Uses five masters so that a quorum remains after two of them are killed.
 #[test]
-#[ignore = "large: cargo test --profile ci --test all slot_migration:: -- --ignored"]
+#[ignore = "slow"]
 fn source_replica_keeps_the_slots_if_both_sides_die() {
     // The first shard owns 11,993 of the keys; see the test above.
     for (version, synced, kept) in [("redis-8.10", 11_993, 60_000), ("valkey-9.1", 60_000, 11_993)]

@@ -1,6 +1,7 @@
 //! `[test] stable` and `sim test --seeds`.
 
 use crate::support::project::Project;
+use crate::support::size::scaled;
 
 const NOISY: &str = include_str!("../data/first_use/snapshot_noise.toml");
 const SNAPSHOT: &str = "snapshots/a.snap";
@@ -65,7 +66,9 @@ fn the_template_passes_with_many_seeds() {
     project.sim("new a.toml").assert(0, &[]);
     project.sim("test a.toml --seeds 0..1").assert(1, &["does not exist"]);
     project.sim("test a.toml --update").assert(0, &[]);
-    project.sim("test a.toml --seeds 0..49").assert(0, &["with 50 seeds", "1 passed"]);
+    let seeds = scaled(4, 50);
+    let finished = project.sim(&format!("test a.toml --seeds 0..{}", seeds - 1));
+    finished.assert(0, &[&format!("with {seeds} seeds"), "1 passed"]);
 }
 
 #[test]

@@ -24,6 +24,7 @@ use redis_cluster_sim::time::{Span, Wall};
 use redis_cluster_sim::workload::Loss;
 
 use crate::common;
+use crate::support::size::{sample, scaled};
 
 const WHY: &str = include_str!("../../docs/analysis.md");
 
@@ -122,7 +123,7 @@ fn manual_examples_are_current() {
 
 #[test]
 fn recording_events_preserves_the_fingerprint() {
-    for name in ["master_dies", "minority_with_clients", "add_node"] {
+    for name in sample(1, ["master_dies", "minority_with_clients", "add_node"]) {
         let plan = scenario(name);
         let alone = runner::run(&plan, &Options::default(), &mut Silence).summary;
         let attention = Question::parse("cluster ok", &plan).unwrap().recording_options();
@@ -150,11 +151,11 @@ fn shipped(dirs: &[&str]) -> Vec<(String, Plan)> {
 #[test]
 fn every_key_event_traces_back_to_a_step() {
     let explained = explain_all(&[""]);
-    assert!(explained > 500, "{explained}");
+    assert!(explained > scaled(10, 500), "{explained}");
 }
 
 #[test]
-#[ignore = "many scenarios: cargo test --profile ci --test all story:: -- --ignored"]
+#[ignore = "slow"]
 fn every_key_event_traces_back_to_a_step_in_other_scenarios() {
     let explained = explain_all(&["found/", "redis-suite/"]);
     assert!(explained > 500, "{explained}");
@@ -164,7 +165,7 @@ fn every_key_event_traces_back_to_a_step_in_other_scenarios() {
 /// the number of events checked.
 fn explain_all(dirs: &[&str]) -> usize {
     let explained = AtomicUsize::new(0);
-    let gaps = shipped(dirs).into_par_iter().flat_map_iter(|(name, plan)| {
+    let gaps = sample(3, shipped(dirs)).into_par_iter().flat_map_iter(|(name, plan)| {
         let attention = RecordingOptions { refusals: true, ..RecordingOptions::default() };
         let story = Story::with_options(&plan, &Options::default(), &attention, &mut Silence);
         let causes = Causes::of(&story);
@@ -268,7 +269,7 @@ fn unanswerable_questions_get_a_hint() {
         (&["why", file, "lost foo"], "no write to `foo` was lost"),
         (&["why", file, "broken best-replica-wins"], "`best-replica-wins` was not violated"),
     ];
-    for (args, expected) in cases {
+    for (args, expected) in sample(3, cases) {
         let output = sim(args);
         let stderr = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{stderr}");
@@ -299,7 +300,7 @@ fn partial_timeline_keeps_its_origin() {
 
 #[test]
 fn timeline_fits_the_terminal_width() {
-    for name in ["master_dies", "two_masters_die", "partition", "zone_failure"] {
+    for name in sample(1, ["master_dies", "two_masters_die", "partition", "zone_failure"]) {
         let plan = scenario(name);
         let story = Story::of(&plan, &Options::default(), &mut Silence);
         let timeline = Timeline::of(&story);

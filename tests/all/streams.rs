@@ -3,6 +3,7 @@
 
 use crate::support::project::Project;
 use crate::support::served::{Client, Served, assert_error, assert_ok, serve, wait_until};
+use crate::support::size::sample;
 use redis_cluster_sim::resp::Reply;
 
 /// Serves two shards and their replicas. The first one owns the key `b`, and its
@@ -119,11 +120,12 @@ fn a_blocked_reader_is_redirected_when_its_stream_migrates() {
 /// The expected values come from Redis 7.0.15 and 8.10.2, and from Valkey 9.1.2.
 #[test]
 fn eval_keeps_the_500_most_recently_used_scripts() {
-    for (version, expected) in [
+    let cases = [
         ("redis-7.0", [1, 1, 1, 1, 1]),
         ("redis-8.10", [0, 1, 0, 0, 1]),
         ("valkey-9.1", [1, 1, 0, 0, 1]),
-    ] {
+    ];
+    for (version, expected) in sample(1, cases) {
         let served = serve_shards(version, "step");
         let mut client = Client::connect(served.port);
         let text = |number: usize| format!("return {number}");

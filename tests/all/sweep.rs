@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use crate::common;
+use crate::support::size::{sample, scaled};
 
 /// Steps that kill a master and restart it.
 const FAILOVER: &str =
@@ -52,9 +53,20 @@ fn sweep(args: &[&str], code: i32) -> (String, String) {
 #[test]
 fn the_output_is_the_same_for_any_number_of_threads() {
     let path = with_steps("sweep_threads.toml", FAILOVER);
-    for format in ["table", "csv", "json"] {
+    for format in sample(1, ["table", "csv", "json"]) {
         let with = |threads: &str| {
-            sweep(&[&path, "--seeds", "5..16", "--format", format, "--threads", threads], 0)
+            sweep(
+                &[
+                    &path,
+                    "--seeds",
+                    scaled("5..7", "5..16"),
+                    "--format",
+                    format,
+                    "--threads",
+                    threads,
+                ],
+                0,
+            )
         };
         let one = with("1");
         assert!(one.0.len() > 200 && one.1.is_empty(), "{one:?}");
@@ -296,6 +308,7 @@ fn cut_off(name: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn counters_match_the_workload_summary() {
     let path = cut_off("sweep_counts.toml");
     let measures = "lost-writes,workload shop lost,failovers,slot-seconds,up,packets,bytes";
@@ -318,6 +331,7 @@ fn counters_match_the_workload_summary() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn measures_can_start_at_any_event() {
     let path = cut_off("sweep_events.toml");
     let measures = "partition -> fail first,heal -> cleared last";
@@ -337,6 +351,7 @@ fn measures_can_start_at_any_event() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn vary_adds_a_row_or_curve_per_value() {
     let path = with_steps("sweep_vary.toml", FAILOVER);
     let vary = "config.cluster-node-timeout=500,1000";

@@ -122,7 +122,7 @@ fn invalid_settings_are_rejected() {
 }
 
 #[test]
-#[ignore = "long; .ci/run runs it"]
+#[ignore = "slow"]
 fn defaults_show_the_trade_off() {
     let points = records(&stdout("tradeoff --format json"), "point");
     let column =

@@ -4,6 +4,8 @@
 //! between runs are masked: log timestamps and PIDs, the times in CLUSTER NODES, message counters
 //! and the build hash.
 
+use std::sync::LazyLock;
+
 use std::collections::VecDeque;
 
 use crate::common;
@@ -93,37 +95,41 @@ fn first_difference(transcript: &str) -> Option<String> {
     None
 }
 
+static TRANSCRIPT: LazyLock<String> =
+    LazyLock::new(|| common::run(&common::load("scenarios/tutorial.toml", &[])).0);
+
 #[test]
 fn transcript_matches_the_tutorial() {
     assert_eq!(expected().len(), 307);
-    let (text, _) = common::run(&common::load("scenarios/tutorial.toml", &[]));
-    if let Some(difference) = first_difference(&text) {
+    let text = TRANSCRIPT.as_str();
+    if let Some(difference) = first_difference(text) {
         panic!(
             "{difference}\n(the scenario may need a new seed: see the ignored test in this file)\n{text}"
         );
     }
 }
 
-/// Searches for a seed that reproduces the tutorial.
+/// Searches for a seed that reproduces the tutorial, starting with the current one.
 ///
 /// The order of CLUSTER NODES, the duration of the join and the first node to mark a FAIL all
 /// depend on the seed. If a change to the simulator alters its random sequence, run `cargo test
 /// --release --test all tutorial:: -- --ignored --nocapture`.
 #[test]
-#[ignore = "searches for a seed; run it manually"]
+#[ignore = "slow"]
 fn find_a_seed_that_matches_the_tutorial() {
-    let fits = |seed: &u32| {
+    let current = common::load("scenarios/tutorial.toml", &[]).header.seed.0;
+    let fits = |seed: &u64| {
         let plan = common::load("scenarios/tutorial.toml", &[&format!("seed={seed}")]);
         first_difference(&common::try_run(&plan).0).is_none()
     };
-    let found = (1..100_000).find(fits);
+    let found = (current..current + 100_000).find(fits);
     println!("seed = {found:?}");
     assert!(found.is_some());
 }
 
 #[test]
 fn log_timestamps_match_the_tutorial() {
-    let (text, _) = common::run(&common::load("scenarios/tutorial.toml", &[]));
+    let text = TRANSCRIPT.as_str();
     for start in
         ["6653:C 27 May 2021 04:44:38.997 # Redis", "6708:C 27 May 2021 04:47:24.165 # Redis"]
     {

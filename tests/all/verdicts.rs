@@ -100,7 +100,7 @@ fn no_process_outlives_a_signal() {
 }
 
 #[test]
-#[ignore = "takes 30 s of wall-clock time; run with `--ignored verdicts::`"]
+#[ignore = "wall clock"]
 fn a_retrying_client_recovers_from_every_fault() {
     let (code, records) = verdicts("--faults all --timeout 8s", &[&pusher(), "9999"]);
     assert_eq!((code, records.len()), (0, 11), "{records:?}");
@@ -112,7 +112,7 @@ fn a_retrying_client_recovers_from_every_fault() {
 }
 
 #[test]
-#[ignore = "takes 15 s of wall-clock time; run with `--ignored verdicts::`"]
+#[ignore = "wall clock"]
 fn a_client_that_exits_or_hangs_fails() {
     let (code, records) =
         verdicts("--faults kill,failover --as redis-8.10", &[&pusher(), "50", "fragile"]);

@@ -203,37 +203,13 @@ fn scenarios(dir: &str) -> Vec<PathBuf> {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "real servers"]
 fn operator_scenarios_match_real_servers() {
     assert_same(&scenarios("tests/data/verify"), &["--runs=8"], Strictness::Everything, 4);
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
-fn the_wall_clock_backend_matches_the_model() {
-    assert_same_on_the_wall_clock("steps");
-}
-
-#[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
-fn the_wall_clock_backend_matches_the_model_in_a_partition() {
-    assert_same_on_the_wall_clock("partition");
-}
-
-#[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
-fn the_wall_clock_backend_matches_the_model_at_startup() {
-    assert_same_on_the_wall_clock("start");
-}
-
-/// Together, the scenarios cover the proxies, the real redis-cli, timers and workloads.
-fn assert_same_on_the_wall_clock(name: &str) {
-    let file = PathBuf::from(format!("tests/data/verify/{name}.toml"));
-    assert_same(&[file], &["--backend=wall-clock"], Strictness::Everything, 1);
-}
-
-#[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "real servers"]
 fn weaknesses_show_on_real_servers() {
     assert_same(&scenarios("scenarios/found"), &["--runs=1"], Strictness::End, 4);
 }
@@ -252,17 +228,7 @@ fn compare_with_valkey(name: &str, backend: &str) -> Value {
 }
 
 #[test]
-#[ignore = "needs real Valkey (REAL_VALKEY)"]
-fn a_fault_ends_on_time_while_a_step_waits_for_a_real_server() {
-    for backend in ["virtual", "wall-clock"] {
-        let report = compare_with_valkey("valkey/timers", backend);
-        assert_eq!(report["done"]["verdict"], "same", "{report}");
-        assert_eq!(report["done"]["real"], 1, "{report}");
-    }
-}
-
-#[test]
-#[ignore = "needs real Valkey (REAL_VALKEY)"]
+#[ignore = "real servers"]
 fn final_state_matches_real_valkey() {
     for name in ["down", "manual"] {
         let report = compare_with_valkey(name, "virtual");
@@ -271,5 +237,43 @@ fn final_state_matches_real_valkey() {
             report["texts"].as_array().unwrap().iter().filter(|text| text["kind"] == "nodes");
         let same = nodes.filter(|text| text["differences"].as_array().unwrap().is_empty());
         assert_eq!(same.count(), 6, "{report}");
+    }
+}
+
+mod wall_clock {
+    use super::*;
+
+    /// Together, the scenarios cover the proxies, the real redis-cli, timers and workloads.
+    fn assert_same_on_the_wall_clock(name: &str) {
+        let file = PathBuf::from(format!("tests/data/verify/{name}.toml"));
+        assert_same(&[file], &["--backend=wall-clock"], Strictness::Everything, 1);
+    }
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn the_wall_clock_backend_matches_the_model() {
+        assert_same_on_the_wall_clock("steps");
+    }
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn the_wall_clock_backend_matches_the_model_in_a_partition() {
+        assert_same_on_the_wall_clock("partition");
+    }
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn the_wall_clock_backend_matches_the_model_at_startup() {
+        assert_same_on_the_wall_clock("start");
+    }
+
+    #[test]
+    #[ignore = "wall clock"]
+    fn a_fault_ends_on_time_while_a_step_waits_for_a_real_server() {
+        for backend in ["virtual", "wall-clock"] {
+            let report = compare_with_valkey("valkey/timers", backend);
+            assert_eq!(report["done"]["verdict"], "same", "{report}");
+            assert_eq!(report["done"]["real"], 1, "{report}");
+        }
     }
 }

@@ -7,6 +7,7 @@ use redis_cluster_sim::runner::record::Ending;
 use redis_cluster_sim::scenario;
 
 use crate::common;
+use crate::support::size::sample;
 
 /// A test case for a rule: the rule, `[masters, replicas per master]`, and a script that only
 /// passes when the rule is enabled.
@@ -281,7 +282,7 @@ const MISSED_FAILOVER: &[&str] = &[
 #[test]
 fn each_rule_has_its_documented_effect() {
     let mut wrong = Vec::new();
-    for (rule, [masters, replicas], steps) in EXPERIMENTS {
+    for (rule, [masters, replicas], steps) in sample(6, EXPERIMENTS) {
         for enabled in [false, true] {
             let rules = if enabled { format!("[\"+{}\"]", rule.name()) } else { "[]".to_owned() };
             let text = format!(
@@ -329,7 +330,7 @@ const PROPOSED_FIXES: &[(Rule, &str)] = &[
 
 #[test]
 fn each_proposed_fix_prevents_its_violation() {
-    for (rule, name) in PROPOSED_FIXES {
+    for (rule, name) in sample(1, PROPOSED_FIXES) {
         let text = std::fs::read(common::path(&format!("scenarios/{name}.toml"))).unwrap();
         let violates = |rules: &str| {
             let rules = format!("cluster.rules=[{rules}]");
@@ -556,7 +557,7 @@ fn run_whatif(lines: &str, options: &[&str]) -> (String, String) {
 fn whatif_detects_the_version_from_its_input() {
     let info = "# Server\nredis_version:7.2.4\nserver_name:valkey\nvalkey_version:9.1.2\nexecutable:/usr/bin/valkey-server\n";
     let log = "25:M 20 Dec 2026 17:15:21.168 * Redis version=7.4.1, bits=64, commit=00000000, modified=0, pid=25, just started";
-    for (lines, options, version, note) in [
+    let cases = [
         ("", &[][..], "Redis 8.10.2", ""),
         (
             info,
@@ -571,7 +572,8 @@ fn whatif_detects_the_version_from_its_input() {
             "comes from Redis 7.4.1, so the nodes are simulated as `redis-8.2`",
         ),
         (info, &["--as", "redis-7.0"], "Redis 7.0.15", ""),
-    ] {
+    ];
+    for (lines, options, version, note) in sample(1, cases) {
         let (answer, notes) = run_whatif(lines, options);
         assert!(answer.contains(&format!("Assumptions: {version}")), "{answer}{notes}");
         assert!(notes.contains(note) && notes.is_empty() == note.is_empty(), "{notes}");

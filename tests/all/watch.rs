@@ -12,6 +12,8 @@ use sim_runner::story::timeline::Line;
 use sim_runner::story::{Act, Story, StoryEvent, Timeline};
 use sim_store::slot::{Slot, SlotSet};
 
+use crate::support::size::sample;
+
 fn watch(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_sim")).arg("watch").args(args).output().unwrap()
 }
@@ -161,7 +163,7 @@ fn headline_and_picture_show_one_moment() {
 }
 
 #[test]
-#[ignore = "long; .ci/run runs it"]
+#[ignore = "slow"]
 fn headline_and_picture_show_one_moment_in_every_scenario() {
     let is_quick =
         |shipped: &BuiltIn| !shipped.name().contains('/') && !shipped.name().contains("antirez");
@@ -252,7 +254,8 @@ fn terminal_is_restored_on_exit() {
     const FIRST: &str = "q quit";
     const LAST: &str = "5 nodes clear FAIL for 7000";
     let (end, control_c) = ("\u{1b}[F", "\u{3}");
-    for keys in [&[(FIRST, "q")][..], &[(FIRST, control_c)], &[(FIRST, end), (LAST, "q")]] {
+    let cases = [&[(FIRST, "q")][..], &[(FIRST, control_c)], &[(FIRST, end), (LAST, "q")]];
+    for keys in sample(1, cases) {
         let shown = at_a_terminal("watch @master_dies", keys);
         let (picture, after) =
             shown.split_once("\u{1b}[?1049l").expect("the alternate screen was not left");

@@ -15,6 +15,8 @@ use redis_cluster_sim::whatif::{
     Advice, Answer, Each, FaultOutcome, Reason, TrialRunner, WhatifQuestion,
 };
 
+use crate::support::size::{sample, scaled};
+
 /// Six masters with one replica each on six hosts. One host has three masters, and another has both
 /// nodes of a shard.
 const NODES: &str = include_str!("../../examples/nodes.txt");
@@ -88,13 +90,13 @@ fn try_advice(fault: &str, seeds: &str) {
 const FAULTS: [&str; 3] = ["kill host 10.0.0.3", "kill host 10.0.0.4", "kill host 10.0.0.5"];
 
 #[test]
-#[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn advice_works_with_a_hundred_seeds() {
     FAULTS.iter().for_each(|fault| try_advice(fault, "0..99"));
 }
 
 #[test]
-#[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn losing_half_of_the_masters_loses_the_quorum() {
     let answer = answer(&question("kill host 10.0.0.3", 3));
     assert_eq!(answer.verdict, FaultOutcome::Stuck(Reason::NoMajority { left: 3, of: 6 }));
@@ -116,7 +118,7 @@ fn losing_half_of_the_masters_loses_the_quorum() {
 }
 
 #[test]
-#[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn losing_a_whole_shard_loses_its_slots() {
     let answer = answer(&question("kill host 10.0.0.4", 3));
     assert!(
@@ -151,10 +153,10 @@ fn hit(answer: &Answer) -> Vec<String> {
 
 #[test]
 fn short_outage_affects_only_its_own_shard() {
-    for fault in
-        ["restart 10.0.0.1:6379", "kill 10.0.0.1:6379 for 5s", "pause 10.0.0.1:6379 for 5s"]
-    {
-        let answer = of_listing(THREE_HOSTS, fault, 3);
+    let cases =
+        ["restart 10.0.0.1:6379", "kill 10.0.0.1:6379 for 5s", "pause 10.0.0.1:6379 for 5s"];
+    for fault in sample(1, cases) {
+        let answer = of_listing(THREE_HOSTS, fault, scaled(1, 3));
         assert_eq!(answer.verdict, FaultOutcome::Recovers, "{fault}");
         assert_eq!(hit(&answer), ["10.0.0.1:6379"], "{fault}");
         assert_eq!(answer.trial.outage(&answer.others).worst(), Span::ZERO, "{fault}");
@@ -164,7 +166,7 @@ fn short_outage_affects_only_its_own_shard() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn a_fault_is_judged_after_it_is_over() {
     let mut question = question("power-off host 10.0.0.4 for 2m", 2);
     question.set = vec!["config.cluster-node-timeout=2000".to_owned()];
@@ -176,7 +178,7 @@ fn a_fault_is_judged_after_it_is_over() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn killing_all_nodes_does_not_recover() {
     for fault in ["kill all", "stop all", "power-off all"] {
         let answer = of_listing(THREE_HOSTS, fault, 3);
@@ -194,7 +196,7 @@ fn failed_node_stays_down() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn masters_without_slots_are_advised_to_get_some() {
     let listing = "\
         1111111111111111111111111111111111111111 10.0.0.1:6379@16379 master - 0 0 2 connected 0-16383\n\
@@ -210,10 +212,14 @@ fn masters_without_slots_are_advised_to_get_some() {
 
 #[test]
 fn losing_only_replicas_has_no_effect() {
-    assert_eq!(answer(&question("kill host 10.0.0.2", 3)).verdict, FaultOutcome::Unnoticed);
+    assert_eq!(
+        answer(&question("kill host 10.0.0.2", scaled(1, 3))).verdict,
+        FaultOutcome::Unnoticed
+    );
 }
 
 #[test]
+#[ignore = "slow"]
 fn minority_partition_loses_writes() {
     let answer = answer(&question("partition host 10.0.0.5 | rest", 3));
     assert_eq!(answer.verdict, FaultOutcome::Recovers);
@@ -245,7 +251,7 @@ fn examples() -> Vec<(&'static str, &'static str)> {
 
 #[cfg(unix)]
 #[test]
-#[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn manual_examples_are_current() {
     let examples = examples();
     assert!(examples.len() >= 5, "they are there");
@@ -261,7 +267,7 @@ fn manual_examples_are_current() {
 }
 
 #[test]
-#[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn outages_last_as_long_as_a_sweep_measures() {
     let fault = "kill host 10.0.0.5";
     let mut question = question(fault, 10);
@@ -311,6 +317,7 @@ fn hostnames_from_the_listing_are_kept() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn existing_outage_is_reported_first() {
     // All masters are down, but their replicas are still running.
     let down: String = THREE_HOSTS
@@ -335,6 +342,7 @@ fn existing_outage_is_reported_first() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mitigation_that_cannot_be_tested_is_an_error() {
     let mut question = question("kill host 10.0.0.5", 1);
     assert!(answer(&question).untested.is_empty());

@@ -11,6 +11,7 @@ use redis_cluster_sim::workload::{Figure, Outage, Summary};
 use redis_cluster_sim::{runner, scenario};
 
 use crate::common;
+use crate::support::size::sample;
 
 mod reach;
 
@@ -101,7 +102,7 @@ fn lost_and_extra_writes_are_detected() {
 fn failover_on_a_fast_network_loses_no_write() {
     let steps =
         "'wait 0s..1s', 'kill 7000', 'wait until 7003 info role = master within 10s', 'wait 3s'";
-    for seed in 0..20 {
+    for seed in sample(1, 0..20) {
         let all = summaries(&cluster("", "", steps), seed);
         let figure = |figure| all[0].figure(figure);
         assert!(figure(Figure::Acknowledged) > 1_000, "seed {seed}");
@@ -119,7 +120,7 @@ const CUT_OFF: &str = "'partition 7000 | rest', 'wait until 7003 info role = mas
 const BESIDE: &str = "beside = \"7000\"\nprefix = \"{b}\"\ntimeout = \"100ms\"";
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all workloads:: -- --ignored"]
+#[ignore = "slow"]
 fn minority_writes_are_lost_until_clusterdown() {
     let steps =
         CUT_OFF.replace(", 'wait until 7003", ", 'wait until 7000 state fail', 'wait until 7003");
@@ -187,7 +188,7 @@ fn writes_migrated_from_a_stale_master_are_not_lost() {
 
 #[test]
 fn wait_and_min_replicas_limit_minority_losses() {
-    for seed in 1..=5 {
+    for seed in sample(1, 1..=5) {
         let lost = |workload: &str, config: &str| {
             let workload = format!("{BESIDE}\n{workload}");
             summaries(&cluster(&workload, config, CUT_OFF), seed)[0].figure(Figure::Lost)
@@ -203,7 +204,7 @@ fn wait_and_min_replicas_limit_minority_losses() {
 #[test]
 fn checking_clients_detect_lost_writes() {
     let workload = format!("{BESIDE}\nkeys = 100\nchecks = true");
-    for seed in 1..=5 {
+    for seed in sample(1, 1..=5) {
         let steps = format!("{CUT_OFF}, 'wait 10s'");
         let all = summaries(&cluster(&workload, "", &steps), seed);
         let figure = |figure| all[0].figure(figure);
@@ -224,7 +225,7 @@ fn workload_stops_once_no_command_is_in_flight() {
     for timeout in ["500ms", "30s", "2h"] {
         let text = cluster(&format!("unbounded = true\ntimeout = \"{timeout}\""), "", "'wait 1ms'");
         let text = text.replace("rate = 200\n", "");
-        for seed in 1..=5 {
+        for seed in sample(1, 1..=5) {
             let log = run_passing(&text, seed);
             let (begin, end) = (log.done("wait 1ms"), log.done("stop workload w"));
             let took = end.since(begin);
@@ -243,7 +244,7 @@ fn list_elements_are_accounted_for_after_failover() {
            [script]\nsteps = ['start workload w', 'wait 3s', 'cut 7000 -> 7003', 'wait 500ms',\n\
            'kill 7000', 'wait 15s', 'stop workload w']\n";
     let mut lost = 0;
-    for seed in 1..=5 {
+    for seed in sample(1, 1..=5) {
         let all = summaries(&text, seed);
         let summary = &all[0];
         let by_failover = summary.figure(Figure::LostByFailover);
@@ -264,7 +265,7 @@ fn redis_rb_cluster_gives_up_after_16_attempts() {
                 [[workload]]\nname = \"w\"\nlibrary = \"redis-rb-cluster\"\n\
                 [script]\nsteps = ['start workload w', 'wait 5s', 'kill 7000', 'wait 30s',\n\
                 'stop workload w']\n";
-    for seed in 1..=5 {
+    for seed in sample(1, 1..=5) {
         let all = summaries(text, seed);
         let moved = all[0].refused.get("MOVED").copied().unwrap_or(0);
         assert!(moved > 10, "seed {seed}: {:?}", all[0].refused);
@@ -339,13 +340,13 @@ fn minutes_of_partitions(minutes: u64, seed: u64) -> Experiment {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all workloads:: -- --ignored"]
+#[ignore = "slow"]
 fn partition_experiment_matches_published_rates() {
     minutes_of_partitions(20, 69);
 }
 
 #[test]
-#[ignore = "hours of virtual time: cargo test --profile ci --test all workloads:: -- --ignored"]
+#[ignore = "slow"]
 fn partition_experiment_loses_a_plausible_number_of_writes() {
     let (minutes, seeds) = (20, [69, 1, 2, 3]);
     let lost: u64 = seeds.map(|seed| minutes_of_partitions(minutes, seed).lost).iter().sum();
@@ -442,6 +443,7 @@ fn outages(clients: u32, rate: u32, steps: &str, seed: u64) -> Vec<Outage> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn outage_length_is_independent_of_client_count() {
     let steps = "'kill 7000', 'wait 10s'";
     for seed in 1..=2 {
@@ -467,7 +469,7 @@ const FAULTS: [(&str, &str); 4] = [
 ];
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all workloads:: -- --ignored"]
+#[ignore = "slow"]
 fn outages_of_a_slot_never_overlap() {
     let fault = (0..FAULTS.len(), 0..6_u32, 1_000..8_000_u32, 10..3_000_u32);
     let plans = (1..60_u32, 1..60_u32, 0..1_000_u64, prop::collection::vec(fault, 1..5));

@@ -136,7 +136,7 @@ const NARROWER: [&str; 3] = [
 ];
 
 #[test]
-#[ignore = "two thousand runs: cargo test --profile ci --test all catalogue:: -- --ignored"]
+#[ignore = "slow"]
 fn symptoms_follow_the_violation_and_disappear_with_the_fix() {
     let check = |finding: &Finding| {
         let name = finding.name.as_str();

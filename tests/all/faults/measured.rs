@@ -7,6 +7,7 @@ use redis_cluster_sim::runner::record::Ending;
 
 use super::{CLUSTER, assert_passes, run};
 use crate::common;
+use crate::support::size::{IS_FULL, sample};
 
 /// Parses `HH:MM:SS.mmm` into milliseconds since midnight.
 fn millis(time: &str) -> u64 {
@@ -40,7 +41,7 @@ fn peer_with_inbound_traffic_is_never_pfail_6_1() {
     // 7001 announces a bus port that nothing listens on. Its peers cannot connect to it, but still
     // receive its packets.
     let unreachable = "send on 7001 config set cluster-announce-bus-port 17999";
-    for seed in 0..20 {
+    for seed in sample(1, 0..20) {
         let head = format!("seed = {seed}\n{}", *CLUSTER);
         for observer in ["7000", "7002", "7005"] {
             let unconnected = format!("wait until {observer} sees 7001 disconnected within 10s");
@@ -57,7 +58,7 @@ fn peer_with_inbound_traffic_is_never_pfail_6_1() {
 
 #[test]
 fn restarted_master_with_slots_is_ok_after_2s_6_6() {
-    for seed in 0..100 {
+    for seed in sample(5, 0..100) {
         let head = format!("seed = {seed}\n{}", CLUSTER.replace("= 2000", "= 15000"));
         let steps = ["stop 7000", "log 7000", "start 7000", "wait until 7000 state ok", "log 7000"];
         let lines = lines(&assert_passes(&head, &steps));
@@ -132,24 +133,27 @@ fn assert_like_real(flips: &[Flip]) {
 fn stale_packets_take_only_the_healed_master_down_again_3_9_2() {
     let is_replica = ["wait until 7000 info role = slave within 5s"];
     let mut all = Vec::new();
-    for seed in 0..40 {
+    for seed in sample(1, 0..40) {
         let flips = flips_after_a_heal("", seed, "7000", &is_replica);
         assert!(!flips.is_empty(), "seed {seed}: expected at least one flip");
         assert!(flips.iter().all(|flip| flip.healed), "seed {seed}: {flips:?}");
         all.extend(flips);
     }
-    for seed in 0..10 {
+    for seed in sample(1, 0..10) {
         let without = "[network]\norphans = false\n";
         let without = flips_after_a_heal(without, seed, "7000", &is_replica);
         assert!(without.is_empty(), "seed {seed}: without stale packets: {without:?}");
     }
-    assert_like_real(&all);
+    if IS_FULL {
+        assert_like_real(&all);
+    }
 }
 
 /// A partitioned replica is promoted soon after the partition heals. Its delayed packets then
 /// arrive and still describe it as a replica, so its peers unassign its slots until they get a
 /// newer packet. This happened on all five peers in all 12 real runs.
 #[test]
+#[ignore = "slow"]
 fn stale_packets_from_a_new_master_take_its_peers_down_again_3_9_2() {
     let promoted = [
         "wait 2s",
@@ -184,7 +188,7 @@ fn elections(log: &str) -> Vec<(u64, String)> {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all faults:: -- --ignored"]
+#[ignore = "slow"]
 fn loser_of_a_tied_election_retries_after_4_timeouts_8_2() {
     let (mut waits, mut ties) = (Vec::new(), 0);
     for seed in 0..100 {

@@ -41,7 +41,7 @@ fn scenarios(folder: &str) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "runs each scenario dozens of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn every_collected_weakness_has_a_known_cause() {
     for file in scenarios("scenarios/found") {
         let cause = cause(&format!("scenarios/found/{file}"), &[]);
@@ -96,7 +96,7 @@ const CAUSES: &[(&str, &str)] = &[
 ];
 
 #[test]
-#[ignore = "runs each scenario dozens of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn competing_causes_are_told_apart() {
     assert_eq!(Vec::from_iter(CAUSES.iter().map(|it| it.0)), scenarios("tests/data/causes"));
     let named = CAUSES
@@ -107,7 +107,7 @@ fn competing_causes_are_told_apart() {
 }
 
 #[test]
-#[ignore = "runs a scenario hundreds of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn weakness_that_the_release_has_fixed_is_new() {
     let path = "scenarios/found/replica_gets_slots";
     assert_eq!(name(path, &[]), "setslot-to-replica");
@@ -121,14 +121,14 @@ fn weakness_that_the_release_has_fixed_is_new() {
 }
 
 #[test]
-#[ignore = "runs a scenario dozens of times: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn unrelated_defect_does_not_change_a_name() {
     let path = "scenarios/found/restarted_master_is_empty";
     assert_eq!(name(path, &["cluster.defects=[\"pings-introduce\"]"]), "quick-restart-loses-data");
 }
 
 #[test]
-#[ignore = "shrinks a scenario: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn shrinking_keeps_the_harm() {
     // Rounding the restart down to an earlier time would lose only a few writes.
     let steps = r#"script.steps=["after 30s kill 7000 for 100ms", "wait 50s", "expect invariant durability holds"]"#;
@@ -143,7 +143,7 @@ fn shrinking_keeps_the_harm() {
 }
 
 #[test]
-#[ignore = "shrinks test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn enabling_all_fixes_leaves_only_limitations_known() {
     let mut profile = Profile::default();
     let violations = |profile: &Profile| {

@@ -9,7 +9,7 @@ use crate::common;
 /// Checks the defects that the manual lists as found in the first 50 test cases. The others take
 /// minutes, and are measured by `examples/defects.rs`.
 #[test]
-#[ignore = "shrinks a test case per defect: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn common_defects_are_reported_as_new() {
     let manual = std::fs::read_to_string(common::path("docs/invariants.md")).unwrap();
     let mut checked = 0;

@@ -103,7 +103,7 @@ fn invalid_bounds_are_usage_errors() {
 }
 
 #[test]
-#[ignore = "slow: run with --ignored in an optimised build"]
+#[ignore = "slow"]
 fn broken_promise_is_shrunk_to_one_partition() {
     let dir = scratch_dir("exhaustive-promise");
     let search = |quorum: &str, code| {

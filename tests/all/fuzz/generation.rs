@@ -8,6 +8,8 @@ use redis_cluster_sim::fuzz::trial;
 use redis_cluster_sim::report::fuzz::replay;
 use redis_cluster_sim::rng::Seed;
 
+use crate::support::size::sample;
+
 /// The default profile from version 0.1.0, which did not support adding nodes or changing settings.
 const EARLIER_PROFILE: &str = include_str!("../../data/campaign/profile.toml");
 /// The test cases that version 0.1.0 generated from that profile for seeds 0 to 50.
@@ -54,7 +56,7 @@ fn omitted_weights_keep_their_defaults() {
 #[test]
 fn every_generated_test_case_loads() {
     let campaign = campaign("");
-    for seed in (0..300).map(Seed) {
+    for seed in sample(15, (0..300).map(Seed)) {
         if let Err(rejected) = trial::load(&campaign.plan(seed)) {
             panic!("{seed:?}: {}", rejected.render());
         }
@@ -67,7 +69,7 @@ fn permanent_kills_leave_each_shard_a_node() {
     FaultKind::all().for_each(|kind| campaign.profile.set_weight(kind, 0));
     campaign.profile.set_weight(FaultKind::KillForGood, 1);
     let mut most = 0;
-    for seed in (0..200).map(Seed) {
+    for seed in sample(20, (0..200).map(Seed)) {
         let text = replay::text(&campaign.plan(seed));
         let names = text.lines().filter_map(|line| line.split_once(" kill ")?.1.split('"').next());
         let dead: Vec<u32> = names.map(|name| name.parse::<u32>().unwrap() - 7000).collect();

@@ -15,6 +15,8 @@ use sim_scenario::source::Source;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 
+use crate::support::size::sample;
+
 /// Uneven shards on three hosts, with a dead replica and a master without slots.
 const LISTING: &str = "\
 1111111111111111111111111111111111111111 10.0.0.1:6379 master - 0 0 1 connected 0-100 200-5460
@@ -61,7 +63,7 @@ fn shards(base: &BaseScenario) -> Vec<Vec<u32>> {
 fn every_fault_kind_applies_to_a_listing() {
     let mut campaign = campaign(&listed(), "steps = 12\npermanent-cuts = 50");
     assert_eq!(shards(campaign.ground.as_ref().unwrap()), [&[0, 3][..], &[1, 4, 5], &[2], &[6]]);
-    for (kind, seed) in FaultKind::all().zip(0..) {
+    for (kind, seed) in sample(4, FaultKind::all().zip(0..)) {
         FaultKind::all().for_each(|it| campaign.profile.set_weight(it, u32::from(it == kind)));
         let lines = lines(&campaign.plan(Seed(seed)));
         assert!(lines.contains(&"stop workload writers".to_owned()), "{lines:?}");
@@ -143,7 +145,7 @@ fn every_promise_is_evaluated() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn outcome_of_a_scripted_fault_is_not_a_promise() {
     let text = draft::from_listing("nodes.txt", LISTING.as_bytes()).unwrap();
     let Campaign { profile, ground } = campaign(&text, "");
@@ -156,7 +158,7 @@ fn outcome_of_a_scripted_fault_is_not_a_promise() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn shrinking_does_not_break_a_promise_trivially() {
     let steps = [
         "send 3 times via 7000 set {b}:{n} x",
@@ -182,7 +184,7 @@ fn shrinking_does_not_break_a_promise_trivially() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn findings_involve_the_requested_version() {
     let mut profile = Profile::read("profile.toml", b"version = 'valkey-9.1'\nsteps = 3").unwrap();
     FaultKind::all().for_each(|kind| profile.set_weight(kind, 0));
@@ -242,7 +244,7 @@ fn promise_that_fails_without_faults_is_an_error() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn broken_promise_is_a_finding_with_exit_code_1() {
     let settings = "[config]\ncluster-node-timeout = 2000\nappendonly = true\n[cluster]\nmasters = 3\n\
                     replicas-per-master = 1\nformed = true\nversion = 'valkey-9.1'\n[[workload]]\n\

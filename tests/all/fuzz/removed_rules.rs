@@ -7,7 +7,7 @@ use redis_cluster_sim::fuzz::profile::Profile;
 use super::first_new::first_new;
 
 #[test]
-#[ignore = "shrinks test cases: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn removed_fix_is_reported_as_new() {
     for rule in ["-other-id-means-fail", "-refusals-explain"] {
         let mut profile = Profile::default();

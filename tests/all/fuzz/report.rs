@@ -20,6 +20,7 @@ use textwrap::core::display_width;
 
 use crate::common;
 use crate::support::project::Project;
+use crate::support::size::sample;
 
 fn found(name: &str) -> ScenarioFile {
     let bytes = std::fs::read(common::path(&format!("scenarios/found/{name}.toml"))).unwrap();
@@ -95,7 +96,7 @@ fn assert_fits(screen: &str) {
 #[test]
 fn the_screen_fits_and_known_findings_never_displace_new_ones() {
     let promise = Signature::of_promise(&format!("expect on 7000 get {} = 1", "키".repeat(90)));
-    for (known_count, new_count) in [(0, 0), (1, 0), (200, 0), (200, 1), (200, 200)] {
+    for (known_count, new_count) in sample(2, [(0, 0), (1, 0), (200, 0), (200, 1), (200, 200)]) {
         let mut results = Results::new();
         (0..known_count).for_each(|seed| results.add(1_000 + seed, known(), 1_000_000, 600));
         (0..new_count).for_each(|seed| results.add(2_000 + seed, ViolationCause::Unknown, 0, 0));
@@ -241,7 +242,7 @@ fn reaching_the_time_limit_is_a_normal_end() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn a_failed_promise_is_reported_even_if_its_cause_is_known() {
     let scenario = "cluster = { masters = 3, replicas-per-master = 1, formed = true }\n\
                     config.cluster-node-timeout = 2000\n\
@@ -264,7 +265,7 @@ fn show_rejects_what_it_cannot_replay() {
 
 #[cfg(unix)]
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn printed_commands_replay_their_findings() {
     let profile =
         "steps = '1..2'\nmasters = 3\nreplicas-per-master = 1\ndefects = ['pfail-is-fail']\n";
@@ -292,7 +293,7 @@ fn printed_commands_replay_their_findings() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all fuzz:: -- --ignored"]
+#[ignore = "slow"]
 fn shrink_states_the_harm_and_the_known_weakness() {
     let shrunk = Project::with(&[]).sim("fuzz shrink @found/restarted_master_is_empty");
     shrunk.assert(0, &["\n# Harm: ", " keys lost", "\n# Known: "]);

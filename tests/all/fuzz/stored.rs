@@ -49,6 +49,7 @@ fn state(campaign: &Path) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn earlier_shards_merge_with_their_stored_findings() {
     let root = fixtures("earlier-merge");
     let merged = report(&root, "merge shard0 shard1 --out merged");

@@ -59,7 +59,7 @@ fn harmless_step() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 24, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::default() })]
+    #![proptest_config(Config { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..Config::default() })]
 
     #[test]
     fn harmless_fault_elsewhere_keeps_a_violation(
@@ -103,7 +103,7 @@ impl Observer for CheckerPair {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all -- --ignored invariants::"]
+#[ignore = "slow"]
 fn harmless_faults_change_no_verdict_of_a_generated_case() {
     // A harmless value would replace the larger one that these kinds set on the same path or disk.
     let profile = b"[weights]\nslow-path = 0\nlossy-path = 0\nslow-disk = 0";

@@ -24,7 +24,7 @@ fn healthy() -> String {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all listings:: -- --ignored"]
+#[ignore = "slow"]
 fn the_replica_of_a_forgotten_master_takes_over() {
     let findings = diagnosis(FORGOTTEN).findings();
     assert!(matches!(&findings[..], [Finding { trouble: Problem::Forgotten { .. }, .. }]));
@@ -35,6 +35,7 @@ fn the_replica_of_a_forgotten_master_takes_over() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_master_that_only_its_replica_remembers_counts_as_down() {
     let master = "1".repeat(40);
     let own =
@@ -48,6 +49,7 @@ fn a_master_that_only_its_replica_remembers_counts_as_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_count_decides_between_promoting_and_starting() {
     let remedy = diagnosis(STRANGER).findings().remove(0).remedy.unwrap();
     let [promote, start, give_up] = &remedy.steps[0][..] else { panic!("{remedy:?}") };
@@ -72,7 +74,7 @@ fn a_lone_node_gets_no_slots_and_joins_once_a_member_is_listed() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all listings:: -- --ignored"]
+#[ignore = "slow"]
 fn a_replica_with_keys_is_preferred_to_a_master_that_lost_its_identity() {
     let outsider = LONE.replace("connected", "connected 0-5460");
     let both = format!("{STRANGER}$ redis-cli -h 10.1.0.11 cluster nodes\n{outsider}");
@@ -82,7 +84,7 @@ fn a_replica_with_keys_is_preferred_to_a_master_that_lost_its_identity() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all listings:: -- --ignored"]
+#[ignore = "slow"]
 fn a_master_without_its_identity_is_readmitted_after_the_other_repairs() {
     let text = include_str!("../../data/diagnose/lost-identity-and-no-quorum.txt");
     let findings = diagnosis(text).findings();

@@ -189,6 +189,7 @@ fn managed_services_get_a_caveat() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn placement_is_checked_by_worker_and_zone() {
     let (tables, listing) = parts();
     let project =

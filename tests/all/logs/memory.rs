@@ -43,7 +43,7 @@ fn assert_bounded(default_megabytes: usize, chunk: impl Fn(u64) -> String) {
 }
 
 #[test]
-#[ignore = "slow in a debug build"]
+#[ignore = "slow"]
 fn relevant_lines_are_streamed() {
     assert_bounded(60, |index| {
         let at = jiff::Timestamp::from_second(1_600_000_000 + index as i64).unwrap();
@@ -57,7 +57,7 @@ fn relevant_lines_are_streamed() {
 }
 
 #[test]
-#[ignore = "slow in a debug build"]
+#[ignore = "slow"]
 fn one_giant_line_is_streamed() {
     assert_bounded(200, |index| match index {
         0 => "1:M 04 May 2026 03:00:00.000 * ".to_owned(),

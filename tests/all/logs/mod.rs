@@ -11,6 +11,7 @@ use crate::common;
 use crate::logs::collected::Grades;
 use crate::logs::incidents::stage;
 use crate::support::project::Project;
+use crate::support::size::{sample, scaled};
 
 fn read(path: &str) -> String {
     std::fs::read_to_string(common::path(path)).unwrap()
@@ -69,15 +70,15 @@ fn an_excerpt_shows_a_stall_with_its_lines() {
 fn random_simulated_incidents_are_right_or_undecided() {
     let versions = ["6.2.3", "redis-7.0", "redis-7.2", "redis-8.10", "valkey-8.1", "valkey-9.1"];
     let (mut complete, mut partial) = (Grades::default(), Grades::default());
-    for (seed, version) in (0..36).zip(versions.iter().cycle()) {
+    for (seed, version) in (0..scaled(2, 36)).zip(versions.iter().cycle()) {
         let staged = stage(seed);
         let project = Project::with(&[("a.toml", &staged.scenario)]);
         let run = project.sim(&format!("run a.toml --log all --format json --as {version}"));
         complete.add(seed, &staged, &run.stdout, false);
         partial.add(seed, &staged, &run.stdout, true);
     }
-    assert!(complete.wrong.is_empty() && complete.right_causes >= 30, "{complete:#?}");
-    assert!(partial.wrong.is_empty() && partial.right_causes >= 24, "{partial:#?}");
+    assert!(complete.wrong.is_empty() && complete.right_causes >= scaled(1, 30), "{complete:#?}");
+    assert!(partial.wrong.is_empty() && partial.right_causes >= scaled(1, 24), "{partial:#?}");
 }
 
 #[test]
@@ -93,7 +94,7 @@ fn each_missing_step_is_named_and_reproduced() {
         ("", "isolate 7000; wait 9s; heal; wait 9s", "cut-off/promoted"),
         ("", "failover 7003; wait 2s", "manual/promoted"),
     ];
-    for (settings, steps, expected) in cases {
+    for (settings, steps, expected) in sample(1, cases) {
         let project = simulate(settings, &format!("wait 9s; {steps}"));
         let found = verdicts(&project, ALL);
         assert_eq!(found.last().map(String::as_str), Some(expected), "{steps}: {found:?}");
@@ -169,6 +170,7 @@ fn a_listing_beside_logs_is_diagnosed_too() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn foreign_input_is_named() {
     let project = simulate("seed = 1", "wait 9s; kill 7000; wait 9s");
     let failing = simulate("seed = 2", "wait 9s; kill 7001; wait 9s");

@@ -29,6 +29,7 @@ use redis_cluster_sim::resp::args;
 use crate::support::project::Project;
 use crate::support::real::wait_for;
 use crate::support::served::{Served, serve};
+use crate::support::size::scaled;
 use connection::{WireClient, WireValue, shown};
 use generate::{CommandGenerator, CommandTable, RandomCommand};
 use server::{BatchResult, ObservedServer};
@@ -206,7 +207,7 @@ fn compare(port: u16, version: &str, protocol: u8) -> CommandComparison {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "wall clock"]
 fn random_commands_match_real_servers() {
     let programs = std::env::var_os("REAL_SERVERS")
         .expect("set REAL_SERVERS to the paths of servers, separated by colons");
@@ -243,7 +244,7 @@ fn random_commands_leave_a_replica_with_the_same_data() {
         let mut master = ObservedServer::connect(served.port, 2);
         let mut replica = WireClient::connect(served.port + 1, 2);
         let mut generator = CommandGenerator::new(1, TABLES, |name| master.knows(name));
-        for round in 0..15 {
+        for round in 0..scaled(2, 15) {
             let batches = (0..100).flat_map(|_| generator.batch());
             master.send(batches.map(|(words, _)| words).collect());
             let done = master.send(vec![args(["INCR", "round"]), args(["WAIT", "1", "0"])]);

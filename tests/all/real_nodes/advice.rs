@@ -8,7 +8,7 @@ use sim_tools::real_runner::{self, Servers};
 use crate::support::operator::{self, Backend};
 
 #[test]
-#[ignore = "needs REAL_SERVERS; set ADVICE_SEEDS=0..50 for more clusters"]
+#[ignore = "real servers; set ADVICE_SEEDS=0..50 for more clusters"]
 fn advice_recovers_real_clusters_and_announces_every_loss() {
     let servers = super::servers().into_iter().map(|path| Servers::single(&path).unwrap());
     let backend = |servers: Servers| {

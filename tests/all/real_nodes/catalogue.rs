@@ -10,7 +10,7 @@ use crate::support::project::Project;
 const FINDINGS: &str = "slots_become_nobodys,replica_adds_slots,migrated_slots_are_nobodys";
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn recorded_findings_are_reproduced() {
     let series = |server: &str| server.rsplit_once('.').unwrap().0.to_owned();
     let result = |it: &Measurement| (it.ratio().is_some(), !it.reproduced.is_empty());

@@ -25,7 +25,7 @@ fn project(server: &Path, prelude: &str) -> Project {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn nondeterminism_is_reported_on_request_and_after_a_failure() {
     let (server, differs) = (&servers()[0], "the server is not deterministic");
     let clean = project(server, "");
@@ -38,7 +38,7 @@ fn nondeterminism_is_reported_on_request_and_after_a_failure() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn gdb_option_is_checked() {
     let project = project(&servers()[0], "");
     for (value, code, message) in [

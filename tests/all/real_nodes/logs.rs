@@ -12,7 +12,7 @@ use crate::real_nodes::servers;
 use crate::support::project::{Finished, Project};
 
 #[test]
-#[ignore = "needs real servers: set REAL_SERVERS"]
+#[ignore = "real servers"]
 fn causes_of_random_incidents_are_right_or_undecided() {
     let range = std::env::var_os("LOG_INCIDENTS").unwrap_or("0..12".into());
     let (first, end) = range.to_str().unwrap().split_once("..").expect("a range such as 0..200");

@@ -129,7 +129,7 @@ fn with_server(project: &Project, command: &str, server: &Path) -> Finished {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn sweep_does_not_depend_on_the_threads() {
     let project = Project::with(&[("a.toml", FAILOVER)]);
     for server in servers() {
@@ -151,7 +151,7 @@ fn sweep_does_not_depend_on_the_threads() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn failed_run_of_a_sweep_is_replayed_by_its_hint() {
     // The failure shows the node's ID, which depends on the seed.
     let scenario = "cluster = { masters = 1, formed = true }
@@ -172,7 +172,7 @@ fn failed_run_of_a_sweep_is_replayed_by_its_hint() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn verify_uses_virtual_time_and_keeps_the_files() {
     let scenario = "cluster = { masters = 1, formed = true }
         script.steps = ['redis-cli -p 7000 save', 'wait 1m']";
@@ -187,23 +187,27 @@ fn verify_uses_virtual_time_and_keeps_the_files() {
     }
 }
 
-/// Compares only failure detection, because a cluster with replicas idles for up to 12 s on the
-/// wall clock before its script starts.
-#[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
-fn virtual_time_agrees_with_the_wall_clock() {
-    let scenario = "config.cluster-node-timeout = 500
+mod wall_clock {
+    use super::*;
+
+    /// Compares only failure detection, because a cluster with replicas idles for up to 12 s on the
+    /// wall clock before its script starts.
+    #[test]
+    #[ignore = "wall clock"]
+    fn virtual_time_agrees_with_the_wall_clock() {
+        let scenario = "config.cluster-node-timeout = 500
         cluster = { masters = 3, formed = true }
         script.steps = ['kill 7000', 'wait until all sees 7000 fail within 10s', 'wait 100ms']";
-    let project = Project::with(&[("a.toml", scenario)]);
-    let server = servers().pop().unwrap();
-    let command = "verify a.toml --against virtual --seeds 50 --jobs 8 --format json";
-    // A busy machine can delay the servers on the wall clock, so a failure is retried.
-    let mut attempts = (0..3).map(|_| with_server(&project, command, &server));
-    let agreed = attempts.find(|attempt| attempt.code == Some(0));
-    let finished = agreed.unwrap_or_else(|| with_server(&project, command, &server));
-    let report: Value = serde_json::from_str(&finished.assert(0, &[]).stdout).unwrap();
-    assert_eq!((&report["backend"], &report["against"]), (&"wall-clock".into(), &"virtual".into()));
-    let times = report["times"].as_array().unwrap();
-    assert!(times.len() == 3 && times.iter().all(|row| row["verdict"] == "same"), "{report}");
+        let project = Project::with(&[("a.toml", scenario)]);
+        let server = servers().pop().unwrap();
+        let command = "verify a.toml --against virtual --seeds 50 --jobs 8 --format json";
+        let finished = with_server(&project, command, &server);
+        let report: Value = serde_json::from_str(&finished.assert(0, &[]).stdout).unwrap();
+        assert_eq!(
+            (&report["backend"], &report["against"]),
+            (&"wall-clock".into(), &"virtual".into())
+        );
+        let times = report["times"].as_array().unwrap();
+        assert!(times.len() == 3 && times.iter().all(|row| row["verdict"] == "same"), "{report}");
+    }
 }

@@ -48,7 +48,7 @@ fn pod_events(transcript: &str) -> Vec<&str> {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn pod_steps_end_as_in_the_model() {
     let (project, links) = with_real_servers("");
     for (link, server) in links.iter().zip(servers()) {

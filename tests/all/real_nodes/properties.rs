@@ -16,7 +16,7 @@ fn assert_run(steps: &[&str], options: &str, code: i32, texts: &[&str]) {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn a_failover_keeps_all_four_properties() {
     let steps = [
         "wait 1s",
@@ -34,7 +34,7 @@ fn a_failover_keeps_all_four_properties() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn a_lost_write_violates_durability_only_if_a_surviving_replica_had_it() {
     let script = |before: &'static str, after: &'static str| {
         let end =
@@ -50,7 +50,7 @@ fn a_lost_write_violates_durability_only_if_a_surviving_replica_had_it() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn a_shard_that_is_not_failed_over_violates_availability() {
     let steps = [
         "stop workload shop",
@@ -63,7 +63,7 @@ fn a_shard_that_is_not_failed_over_violates_availability() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn an_untested_property_does_not_pass() {
     let steps = ["wait 1s", "expect invariant manual-failovers-lose-nothing holds"];
     assert_run(&steps, "", 1, &["was not tested"]);

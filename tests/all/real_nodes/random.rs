@@ -4,7 +4,7 @@ use crate::real_nodes::servers;
 use crate::support::project::{Finished, Project};
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn the_model_agrees_and_the_report_does_not_depend_on_threads() {
     let project = Project::with(&[]);
     for server in servers() {

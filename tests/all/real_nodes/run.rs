@@ -116,7 +116,7 @@ fn test_skips_an_unsupported_scenario_unless_it_is_named() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn a_seed_gives_the_same_run_in_every_format() {
     let (project, servers) = with_real_servers("");
     let fingerprint = |text: &str| text.rsplit("fingerprint").next().unwrap().trim().to_owned();
@@ -140,7 +140,7 @@ fn a_seed_gives_the_same_run_in_every_format() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn two_builds_share_a_cluster_and_a_node_is_upgraded() {
     let tables = format!("{FORMED}[[node]]\nport = 7001\nmember = true\nserver = 'other'\n");
     let steps = [
@@ -160,7 +160,7 @@ fn two_builds_share_a_cluster_and_a_node_is_upgraded() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn machines_addresses_and_clocks_behave_as_in_the_model() {
     let tables = "[config]\ncluster-node-timeout = 1000\nappendonly = true\n\
         [cluster]\nmasters = 3\nformed = true\n";
@@ -189,7 +189,7 @@ fn machines_addresses_and_clocks_behave_as_in_the_model() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn redis_cli_creates_and_extends_a_cluster() {
     let steps = [
         "start 7000 7001 7002 7003",
@@ -207,7 +207,7 @@ fn redis_cli_creates_and_extends_a_cluster() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn an_unrequested_crash_fails_the_run_with_its_log_and_seed() {
     let (project, servers) = with_real_servers("");
     // The limit makes the server panic when it cannot allocate the value.
@@ -236,7 +236,7 @@ fn an_unrequested_crash_fails_the_run_with_its_log_and_seed() {
 
 /// Most versions refuse to start. Valkey 9.1 panics, and then deadlocks in its crash handler.
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn a_corrupt_nodes_conf_ends_the_start_step() {
     let text = scenario(FORMED, &["kill 7002", "tear nodes.conf 7002", "start 7002"]);
     let (project, servers) = with_real_servers(&text);
@@ -248,7 +248,7 @@ fn a_corrupt_nodes_conf_ends_the_start_step() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn nothing_is_left_after_a_signal_or_a_closed_pipe() {
     let steps = "['note ready', { repeat = 9000, steps = ['wait 3s'] }]";
     let text = format!("limit = '9h'\nscript.steps = {steps}\n{FORMED}");
@@ -277,7 +277,7 @@ fn nothing_is_left_after_a_signal_or_a_closed_pipe() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn overlapping_faults_compose() {
     let tables =
         format!("{FORMED}replicas-per-master = 1\n[config]\ncluster-node-timeout = 2000\n");
@@ -299,7 +299,7 @@ fn overlapping_faults_compose() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn real_servers_match_the_stable_snapshot_of_the_template() {
     let (project, servers) = with_real_servers("");
     project.sim("new first.toml").assert(0, &[]);

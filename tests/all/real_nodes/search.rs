@@ -55,7 +55,7 @@ fn options_that_change_the_model_are_refused() {
 }
 
 #[test]
-#[ignore = "needs REAL_SERVERS"]
+#[ignore = "real servers"]
 fn a_bug_of_the_server_is_found_shrunk_and_replayed_however_the_search_is_split() {
     let (project, servers) = with_real_servers(SMALL);
     write_profile(&project, 1, &["kill-for-good"]);

@@ -15,7 +15,7 @@ fn sim(command: &str, scenario: &str, server: &Path, more: &[&str]) -> Output {
 }
 
 #[test]
-#[ignore = "needs real servers: set REAL_SERVERS"]
+#[ignore = "real servers"]
 fn timeline_and_page_show_a_crash_and_its_failover() {
     let scenario = "scenarios/segfault.toml";
     let directory = tempfile::tempdir().unwrap();
@@ -53,7 +53,7 @@ fn timeline_and_page_show_a_crash_and_its_failover() {
 }
 
 #[test]
-#[ignore = "needs real servers: set REAL_SERVERS"]
+#[ignore = "real servers"]
 fn page_refuses_versions_of_the_model() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("page.html");

@@ -22,7 +22,7 @@ fn versions(case: &Case) -> impl Iterator<Item = Version> {
 /// A case needs a program for each of its versions in `REAL_SERVERS`. To save time, only a sample
 /// of the cases runs unless `ALL_UPSTREAM_CASES` is set.
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn real_servers_behave_as_the_scenarios_expect() {
     let programs = servers();
     let probe = |path| Version::named(Servers::single(path).unwrap().version()).unwrap();

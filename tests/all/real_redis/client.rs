@@ -7,7 +7,7 @@ use crate::support::real::Binaries;
 use crate::support::tcp_host::run_ours;
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn one_command_prints_the_same_18() {
     let binaries = Binaries::find();
     let servers = three_masters(&binaries, 1);
@@ -45,7 +45,7 @@ fn one_command_prints_the_same_18() {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn lines_from_a_pipe_print_the_same_18() {
     let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);

@@ -41,7 +41,7 @@ fn write_keys(servers: &Servers, number: usize, (slot, tag): (u16, &str), keys: 
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn open_slots_are_repaired_alike_12_2() {
     let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
@@ -104,7 +104,7 @@ fn open_slots_are_repaired_alike_12_2() {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn uncovered_slots_are_repaired_alike_12_3() {
     let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
@@ -132,7 +132,7 @@ fn uncovered_slots_are_repaired_alike_12_3() {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn disputed_slots_are_repaired_alike_12_4() {
     let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);

@@ -8,7 +8,7 @@ use crate::support::tcp_host::{run_ours, run_ours_in_second, unix_time};
 use redis_cluster_sim::admin::Shell;
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn creating_a_cluster_prints_the_same_5() {
     let binaries = Binaries::find();
     let servers = Servers::start(&binaries, 7);
@@ -53,7 +53,7 @@ fn creating_a_cluster_prints_the_same_5() {
 
 /// The shuffle depends only on the node IDs and the current Unix time in seconds.
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn replicas_are_shuffled_alike_5_5() {
     let binaries = Binaries::find();
     let servers = Servers::start(&binaries, 10);
@@ -71,7 +71,7 @@ fn replicas_are_shuffled_alike_5_5() {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn add_node_and_del_node_print_the_same_6_7() {
     let binaries = Binaries::find();
     let servers = three_masters(&binaries, 2);
@@ -140,7 +140,7 @@ fn add_node_and_del_node_print_the_same_6_7() {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn backups_and_imports_are_alike_15_16() {
     let binaries = Binaries::find();
     let mut servers = three_masters(&binaries, 0);

@@ -36,7 +36,7 @@ fn is_healthy(servers: &Servers) -> bool {
 }
 
 #[test]
-#[ignore = "needs real servers: see .ci/run"]
+#[ignore = "wall clock"]
 fn outage_after_a_kill_matches_the_prediction() {
     let binaries = Binaries::find();
     let mut servers = Servers::start(&binaries, 0);

@@ -127,7 +127,7 @@ fn shut_down(binaries: &Binaries, servers: &mut Servers, number: usize) {
 }
 
 #[test]
-#[ignore = "needs real servers: see .ci/run"]
+#[ignore = "wall clock"]
 fn a_restart_is_noticed_in_the_slots_of_one_master() {
     let binaries = Binaries::find();
     let mut servers = cluster(&binaries);
@@ -139,7 +139,7 @@ fn a_restart_is_noticed_in_the_slots_of_one_master() {
 }
 
 #[test]
-#[ignore = "needs real servers: see .ci/run"]
+#[ignore = "wall clock"]
 fn a_pause_below_the_node_timeout_is_noticed_in_the_slots_of_one_master() {
     let binaries = Binaries::find();
     let mut servers = cluster(&binaries);
@@ -152,7 +152,7 @@ fn a_pause_below_the_node_timeout_is_noticed_in_the_slots_of_one_master() {
 }
 
 #[test]
-#[ignore = "needs real servers: see .ci/run"]
+#[ignore = "wall clock"]
 fn a_master_that_is_dead_for_five_seconds_is_not_replaced() {
     let binaries = Binaries::find();
     let mut servers = cluster(&binaries);
@@ -165,7 +165,7 @@ fn a_master_that_is_dead_for_five_seconds_is_not_replaced() {
 }
 
 #[test]
-#[ignore = "needs real servers: see .ci/run"]
+#[ignore = "wall clock"]
 fn failover_before_a_stop_avoids_the_outage() {
     let binaries = Binaries::find();
     let mut servers = cluster(&binaries);

@@ -150,7 +150,7 @@ impl Cluster {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn refused_for_ever() {
     // Disable the data age check, which would stop a restarted replica from starting an election.
     let any_age = ["--cluster-replica-validity-factor", "0"];
@@ -171,7 +171,7 @@ fn refused_for_ever() {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn power_loss_undoes_a_move() {
     let mut cluster = Cluster::form(3, 0, "2000", &[]);
     let ids = cluster.ids.clone();

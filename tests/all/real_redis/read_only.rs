@@ -6,7 +6,7 @@ use redis_cluster_sim::real::ports;
 use crate::support::real::Binaries;
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn read_only_commands_print_the_same_2_11_13() {
     let binaries = Binaries::find();
     let mut servers = three_masters(&binaries, 1);
@@ -63,7 +63,7 @@ fn read_only_commands_print_the_same_2_11_13() {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn cluster_problems_are_reported_the_same_4() {
     let binaries = Binaries::find();
     let mut servers = three_masters(&binaries, 0);

@@ -23,7 +23,7 @@ fn fill_slot_0(servers: &Servers, keys: usize) {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn resharding_prints_the_same_9() {
     let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
@@ -86,7 +86,7 @@ fn resharding_prints_the_same_9() {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn existing_target_keys_are_handled_the_same_8_3() {
     let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);
@@ -112,7 +112,7 @@ fn existing_target_keys_are_handled_the_same_8_3() {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn rebalancing_prints_the_same_10() {
     let binaries = Binaries::find();
     let servers = three_masters(&binaries, 0);

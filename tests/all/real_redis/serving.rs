@@ -40,7 +40,7 @@ fn topology(listing: &Reply) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs real Redis (REAL_REDIS_DIR)"]
+#[ignore = "wall clock"]
 fn real_master_joins_votes_and_is_detected_as_failed() {
     let binaries = Binaries::find();
     let mut servers = Servers::start(&binaries, 1);

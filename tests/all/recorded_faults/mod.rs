@@ -11,14 +11,14 @@ mod recorded;
 use cases::{Case, ON_DISK, on_one_host, partition};
 
 #[test]
-#[ignore = "simulates 1,092 partitions; use a release build"]
+#[ignore = "slow"]
 fn partitions_match_real_clusters() {
     let shapes = ["master-alone", "replica-alone", "two-pairs", "deaf", "mute", "pair", "halves"];
     recorded::assert_like_real(shapes.map(partition));
 }
 
 #[test]
-#[ignore = "simulates 1,080 failovers; use a release build"]
+#[ignore = "slow"]
 fn manual_failovers_match_real_clusters() {
     let plain = "send on {r0} cluster failover";
     let failover = |name: &str, steps: &[&str]| {
@@ -38,7 +38,7 @@ fn manual_failovers_match_real_clusters() {
 }
 
 #[test]
-#[ignore = "simulates 576 pauses; use a release build"]
+#[ignore = "slow"]
 fn paused_masters_match_real_clusters() {
     recorded::assert_like_real([1, 2, 4, 8].map(|seconds| {
         let (name, wait) = (format!("pause-{seconds}000"), format!("wait {seconds}s"));
@@ -50,16 +50,21 @@ fn paused_masters_match_real_clusters() {
 }
 
 #[test]
-#[ignore = "simulates 360 crashes; half of real replicas see a reset on a busy host, 3 of 36 on an idle one"]
+#[ignore = "slow"]
 fn master_loss_matches_real_clusters() {
-    recorded::assert_like_real([
+    let differences = recorded::differences([
         on_one_host("kill", "kill", &["kill {m0}", "wait 10s"]),
         on_one_host("term", "stop", &["stop {m0}", "wait 10s"]),
     ]);
+
+    // The one known difference: on the busy host of the recording, half of the replicas of a killed
+    // master logged a connection reset. On an idle host, 3 of 36 did.
+    let [difference] = &differences[..] else { panic!("{differences:#?}") };
+    assert!(difference.starts_with("kill reset:"), "{difference}");
 }
 
 #[test]
-#[ignore = "simulates 384 crashes in large clusters; use a release build"]
+#[ignore = "slow"]
 fn failovers_with_9_to_48_nodes_match_real_clusters() {
     recorded::assert_like_real([(3, 2), (9, 1), (15, 1), (24, 1)].map(|(masters, replicas)| {
         let name = format!("nodes-{}", masters * (1 + replicas));

@@ -63,6 +63,12 @@ fn simulate(case: &Case, runs: usize) -> Vec<Measured> {
 /// Asserts that no measure of these cases differs significantly from the recording.
 #[track_caller]
 pub(crate) fn assert_like_real(cases: impl IntoIterator<Item = Case>) {
+    let wrong = differences(cases);
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// Describes each measure of these cases that differs significantly from the recording.
+pub(crate) fn differences(cases: impl IntoIterator<Item = Case>) -> Vec<String> {
     let mut wrong = Vec::new();
     for case in cases {
         let real = real(&case.name);
@@ -95,7 +101,7 @@ pub(crate) fn assert_like_real(cases: impl IntoIterator<Item = Case>) {
             }
         }
     }
-    assert!(wrong.is_empty(), "{wrong:#?}");
+    wrong
 }
 
 /// Returns the 10th, 50th and 90th percentiles, or an empty vector if there are no values.

@@ -103,11 +103,13 @@ fn redis_6_2_3() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn redis_7_0() {
     check("redis-7.0");
 }
 
 #[test]
+#[ignore = "slow"]
 fn redis_8_2() {
     check("redis-8.2");
 }
@@ -118,11 +120,13 @@ fn redis_8_10() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn valkey_8_1() {
     check("valkey-8.1");
 }
 
 #[test]
+#[ignore = "slow"]
 fn valkey_9_1() {
     check("valkey-9.1");
 }

@@ -9,6 +9,7 @@ use redis_cluster_sim::story::{Story, Timeline};
 
 use super::{plain, scenario as shipped, sim};
 use crate::common;
+use crate::support::size::sample;
 
 const WITHOUT_REPLICAS: &str = "masters = 3\nformed = true";
 
@@ -197,7 +198,7 @@ fn replica_at_its_masters_old_address_connects_to_itself() {
 #[test]
 fn natural_language_questions_are_parsed() {
     let plan = shipped("master_dies");
-    for (questions, claim) in [
+    let cases = [
         (["7000 fail", "why did 7000 fail?"], "7000 is marked as FAIL at 2.627"),
         (["failover", "Why was there a failover?"], "7003 takes over from 7000 at 3.713"),
         (["why did 7003 take over", "why was 7000 replaced?"], "7003 takes over from 7000"),
@@ -205,7 +206,8 @@ fn natural_language_questions_are_parsed() {
         (["why did the cluster go down?", "not cluster ok"], "Not all nodes serve clients from"),
         (["why does 7001 refuse clients?", "7001 state fail"], "7001 refuses clients from 2.627"),
         (["no failover", "why was 7000 not replaced?"], "7003 takes over from 7000 at +3.713s"),
-    ] {
+    ];
+    for (questions, claim) in sample(2, cases) {
         for question in questions {
             let answer = ask(&plan, question);
             assert!(answer.starts_with(claim), "{question}: {answer}");
@@ -228,7 +230,7 @@ fn the_cluster_fails_when_a_node_refuses_clients() {
 
 #[test]
 fn suggested_questions_all_have_answers() {
-    for name in ["master_dies", "replica_too_old", "minority_with_clients"] {
+    for name in sample(1, ["master_dies", "replica_too_old", "minority_with_clients"]) {
         let file = common::path(&format!("scenarios/{name}.toml"));
         let file = file.to_str().unwrap();
         let listed = String::from_utf8(sim(&["why", file, "--format", "json"]).stdout).unwrap();

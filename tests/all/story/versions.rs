@@ -3,6 +3,7 @@
 use redis_cluster_sim::node::rules::{Rule, Version};
 
 use super::questions::{ask, plan_of};
+use crate::support::size::sample;
 
 const FAILOVER: &str = "why was there a failover?";
 const NO_FAILOVER: &str = "why was there no failover?";
@@ -10,7 +11,7 @@ const NO_FAILOVER: &str = "why was there no failover?";
 /// Checks the answer on each version for which `reason` returns a text.
 #[track_caller]
 fn check(steps: &[&str], question: &str, reason: impl Fn(&str, Version) -> Option<&'static str>) {
-    for (name, version) in Version::ALL {
+    for (name, version) in sample(3, Version::ALL) {
         let Some(reason) = reason(name, version) else { continue };
         let cluster =
             format!("masters = 3\nreplicas-per-master = 1\nformed = true\nversion = \"{name}\"");

@@ -6,6 +6,7 @@ pub mod operator;
 pub mod project;
 pub mod real;
 pub mod served;
+pub mod size;
 pub mod tcp_host;
 pub mod terminal_cluster;
 pub mod toy_cluster;

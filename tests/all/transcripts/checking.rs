@@ -3,6 +3,7 @@
 use redis_cluster_sim::slot::Slot;
 
 use super::{as_described, same_output};
+use crate::support::size::sample;
 use crate::support::toy_cluster::ToyCluster;
 
 #[test]
@@ -50,16 +51,18 @@ fn nodes_that_cannot_be_reached_3_3() {
 #[test]
 fn nodes_that_do_not_agree_3_6() {
     // The owner has unassigned the slot, but its peers have not noticed.
-    for (name, owner, slot) in [
+    let cases = [
         ("check-nodes-disagree", 21712, 700),
         ("check-problems-color-xterm", 21726, 16_383),
         ("check-problems-color-xterm-tty", 21726, 16_383),
-    ] {
+    ];
+    for (name, owner, slot) in sample(1, cases) {
         same_output(name, name, |toy| toy.at(owner).stale_slots.insert(Slot::new(slot).unwrap()));
     }
 }
 
 #[test]
+#[ignore = "slow"]
 fn slots_with_several_owners_4() {
     same_output("check-multiple-owners", "check-multiple-owners", |toy| toy.fill(21712, 800, 1));
 }

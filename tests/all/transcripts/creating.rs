@@ -3,13 +3,14 @@
 use redis_cluster_sim::slot::Slot;
 
 use super::same_creation;
+use crate::support::size::sample;
 use crate::support::toy_cluster::ToyCluster;
 
 fn unchanged(_: &mut ToyCluster) {}
 
 #[test]
 fn clusters_are_created_5() {
-    for name in [
+    let cases = [
         "create-3-masters",
         "create-interactive-yes",
         "create-interactive-answer-YES-uppercase",
@@ -27,7 +28,8 @@ fn clusters_are_created_5() {
         "create-err-2-nodes",
         "create-err-3-nodes-replicas-1",
         "create-err-invalid-address",
-    ] {
+    ];
+    for name in sample(4, cases) {
         same_creation(name, unchanged);
     }
     same_creation("create-with-auth", |toy| {
@@ -61,12 +63,13 @@ fn unsuitable_nodes_are_rejected_5_1() {
 /// recorded assignments.
 #[test]
 fn replicas_are_shuffled_5_5() {
-    for (name, second) in [
+    let cases = [
         ("create-6-nodes-replicas-1", 5),
         ("create-7-nodes-replicas-1-extra", 8),
         ("create-9-nodes-2-ips-replicas-2-same-host-replicas-declined", 20),
         ("create-6-nodes-3-ips-perfect-antiaffinity-declined", 2),
-    ] {
+    ];
+    for (name, second) in sample(1, cases) {
         same_creation(name, |toy| {
             toy.second = second;
             toy.depends_on_rng = true;

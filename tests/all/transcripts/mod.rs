@@ -12,6 +12,7 @@ mod rest;
 mod sessions;
 mod wire;
 
+use crate::support::size::sample;
 use crate::support::toy_cluster::ToyCluster;
 use crate::support::transcript::Transcript;
 use redis_cluster_sim::admin::{ExitCode, executor, run};
@@ -45,7 +46,7 @@ fn same_output(
 
 /// Replays each recording against a cluster reconstructed from its output.
 fn as_described(names: &[&str]) {
-    for name in names {
+    for name in sample(3, names) {
         same_output(name, name, |_| {});
     }
 }

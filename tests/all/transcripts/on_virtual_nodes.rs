@@ -3,6 +3,7 @@
 
 use super::compare_texts;
 use crate::support::masking;
+use crate::support::size::IS_FULL;
 use crate::support::terminal_cluster::{TerminalCluster, seed_for_order};
 use crate::support::toy_cluster::ToyCluster;
 use crate::support::transcript::Transcript;
@@ -49,7 +50,7 @@ pub(crate) fn compare(name: &str, transcript: &Transcript, toy: &ToyCluster) {
     let is_scripted =
         toy.nodes.iter().any(|node| !node.scripted.is_empty()) && !toy.scripts_are_realistic;
     let is_exempt = NOT_VIRTUAL.iter().any(|(is_exempt, _)| *is_exempt == name);
-    let too_long = cfg!(debug_assertions) && LONG.contains(&name);
+    let too_long = !IS_FULL && LONG.contains(&name);
     if toy.nodes.is_empty() || is_scripted || is_exempt || too_long {
         return;
     }

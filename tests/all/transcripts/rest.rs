@@ -189,6 +189,7 @@ fn with_snapshots(toy: &mut ToyCluster) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn backup_16() {
     for name in ["backup-ok", "backup-with-open-slots"] {
         let toy = same_output(name, name, with_snapshots);

@@ -20,6 +20,7 @@ use redis_cluster_sim::world::{NodeSetup, ProcessStatus, Setup, World};
 
 use crate::common;
 use crate::support::masking::sort_by_address;
+use crate::support::size::sample;
 
 /// A recorded command and its output.
 struct Section {
@@ -384,7 +385,7 @@ fn differences(name: &str, version: Version) -> String {
 #[test]
 fn recorded_sessions_of_later_versions_replay() {
     let mut report = String::new();
-    for (name, version) in Version::ALL {
+    for (name, version) in sample(2, Version::ALL) {
         if common::path(&format!("tests/data/golden/versions/{name}/transcript.txt")).exists() {
             let differences = differences(name, version);
             if !differences.is_empty() {

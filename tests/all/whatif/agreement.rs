@@ -199,13 +199,13 @@ fn compare_all(clusters: std::ops::Range<u64>, faults: u32) {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn whatif_agrees_with_run() {
     compare_all(0..10, 1);
 }
 
 #[test]
-#[ignore = "long: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn whatif_agrees_with_run_on_many_faults() {
     compare_all(0..100, 3);
 }

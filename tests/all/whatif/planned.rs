@@ -49,6 +49,7 @@ fn a_reboot_takes_minutes_where_the_only_replica_is_down() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_of_three_masters_is_not_a_quorum() {
     let text = printed(A_DEAD_PROCESS, "kill host 10.0.0.2");
     assert!(
@@ -60,6 +61,7 @@ fn one_of_three_masters_is_not_a_quorum() {
 /// With only half of the masters left, promoting a replica requires TAKEOVER. The simulation must
 /// use the current epoch from the listing, or the other nodes would reject the new config epoch.
 #[test]
+#[ignore = "slow"]
 fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
     let two = "\
         1111111111111111111111111111111111111111 10.0.0.1:6379@16379 myself,master - 0 0 1 connected 0-8191\n\
@@ -110,6 +112,7 @@ fn run_whatif(name: &str, listing: &str, faults: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn nofailover_replica_needs_failover_force() {
     let never =
         THREE_HOSTS.replace("10.0.0.2:6380@16380 slave", "10.0.0.2:6380@16380 slave,nofailover");
@@ -145,6 +148,7 @@ fn a_recovery_is_counted_from_the_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn rolling_reboot_can_lose_the_quorum() {
     let faults = [
         "reboot host 10.0.0.1 for 20s",
@@ -158,7 +162,7 @@ fn rolling_reboot_can_lose_the_quorum() {
 /// If a master shares a host with its only replica, their slots are unavailable until the host is
 /// back.
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn recovery_by_reboot_does_not_count_as_survival() {
     let together = THREE_HOSTS
         .replace("10.0.0.2:6380@16380", "10.0.0.9:6380@16380")

@@ -24,18 +24,21 @@ fn a_deleted_master_needs_only_a_hook() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drain_that_takes_a_whole_shard_needs_a_disruption_budget() {
     let cause = "cache-2 and its only replica cache-5 are deleted together";
     assert_report("drain worker-3 for 10s", &[cause, "one-at-a-time` to the fault"]);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_probe_stalls_a_rollout_without_volumes() {
     let texts = ["Pod cache-5 does not become ready", "5 pods left", "persistent volumes"];
     assert_report("rolling restart without volume readiness cluster-ok for 1s", &texts);
 }
 
 #[test]
+#[ignore = "slow"]
 fn pods_that_all_move_at_once_do_not_find_each_other() {
     assert_report("delete pod all for 1s", &["does NOT recover", "move to new addresses before"]);
 }

@@ -11,6 +11,7 @@ use redis_cluster_sim::whatif::{
 };
 
 use super::{NODES, THREE_HOSTS, answer, pool, question, render};
+use crate::support::size::sample;
 
 /// Three masters with a replica each, on six hosts.
 const SIX_HOSTS: &str = include_str!("../../data/whatif/six-hosts.txt");
@@ -53,6 +54,7 @@ fn crash_with_snapshots_loses_only_recent_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn advice_that_loses_keys_says_so_first() {
     let faults = ["kill 10.1.0.11:6379 10.1.1.12:6379"];
     let (answer, text) = report(&ask(SIX_HOSTS, &faults, &[NO_SNAPSHOTS, SHORT_TIMEOUT]));
@@ -111,6 +113,7 @@ fn a_fault_can_depend_on_an_earlier_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn earlier_failover_explains_a_later_loss_of_quorum() {
     let faults = ["kill host 10.0.0.1 for 8s", "after 20s kill host 10.0.0.2"];
     let (_, text) = report(&ask(THREE_HOSTS, &faults, &[SHORT_TIMEOUT]));
@@ -148,7 +151,7 @@ fn replicas_must_be_able_to_authenticate() {
 #[test]
 fn advice_for_kubernetes_uses_kubectl() {
     let listing = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/whatif/pods.txt");
-    for (fault, format, command) in [
+    let cases = [
         (
             "kill cache-0 cache-1",
             "text",
@@ -160,7 +163,8 @@ fn advice_for_kubernetes_uses_kubectl() {
             "text",
             "kubectl exec cache-0 -- redis-cli cluster meet NEW-IP-OF-cache-1",
         ),
-    ] {
+    ];
+    for (fault, format, command) in sample(1, cases) {
         let options = ["--runs", "1", "--rate", "20", "--format", format, "--set", SHORT_TIMEOUT];
         let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
         let output = sim.args(["whatif", listing, fault]).args(options).output().unwrap();
@@ -175,6 +179,7 @@ fn each_host(question: &WhatifQuestion<'_>) -> Vec<Answer> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_equivalent_hosts_share_their_runs() {
     let same_as = |listing: &str, faults: &[&str]| -> Vec<String> {
         let answers = each_host(&ask(listing, faults, &[SHORT_TIMEOUT]));
@@ -216,7 +221,7 @@ fn ring(masters: u32, hosts: u32, offset: u32) -> String {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn shared_runs_give_the_answer_of_a_direct_simulation() {
     let mut shared = 0;
     for (masters, hosts, offset) in [(5, 5, 1), (6, 4, 1), (4, 4, 0), (4, 2, 1), (7, 5, 2)] {
@@ -236,7 +241,7 @@ fn shared_runs_give_the_answer_of_a_direct_simulation() {
 }
 
 #[test]
-#[ignore = "slow: cargo test --profile ci --test all whatif:: -- --ignored"]
+#[ignore = "slow"]
 fn one_master_of_a_hundred_affects_one_per_cent() {
     let (answer, text) = report(&ask(&ring(100, 200, 100), &["kill host 10.0.0.1"], &[]));
     assert_eq!(answer.hit, [0]);

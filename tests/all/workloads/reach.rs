@@ -12,6 +12,7 @@ use redis_cluster_sim::world::Setup;
 
 use super::{cluster, summaries};
 use crate::common;
+use crate::support::size::sample;
 
 /// Runs the steps under a workload and returns its summary.
 #[track_caller]
@@ -53,12 +54,13 @@ fn time_advances_with_zero_timeouts() {
 
 #[test]
 fn clients_follow_a_node_to_its_new_address() {
-    for steps in [
+    let cases = [
         "'stop 7000', 'move 7000 to 10.30.0.9', 'start 7000', 'wait 10s'",
         "'restart 7000 at 10.30.0.9', 'wait 10s'",
         "'restart 7000 at 10.30.0.9:7777 for 1s', 'wait 11s'",
         "'after 1s restart 7000 at 10.30.0.9', 'wait 10s'",
-    ] {
+    ];
+    for steps in sample(1, cases) {
         let summary = summary_of("", steps, 1);
         assert_eq!(summary.refused.get("MOVED"), None, "{steps}: {summary:?}");
         assert!(summary.longest_outage() < Span::secs(4), "{steps}: {summary:?}");
@@ -93,12 +95,13 @@ fn clients_find_the_cluster_after_all_nodes_move() {
 
 #[test]
 fn all_slots_are_out_while_clients_reach_no_node() {
-    for (fault, end) in [
+    let cases = [
         ("kill all", "start all"),
         ("stop all", "start all"),
         ("power-off all", "start all"),
         ("pause all", "resume all"),
-    ] {
+    ];
+    for (fault, end) in sample(1, cases) {
         let summary = summary_of("clients = 3", &format!("'{fault}', 'wait 30s'"), 1);
         let slot_seconds = summary.slot_seconds();
         assert!((480_000..=493_000).contains(&slot_seconds), "{fault}: {slot_seconds}");
