@@ -70,7 +70,7 @@ impl ClusterBuilder {
 
     /// Sets the server version, such as `7.0`, `redis-8.2` or `valkey-9.1`. The default is `6.2.3`,
     /// and `sim versions` lists the others. Any other release uses the nearest model, with a
-    /// [warning](Cluster::warnings), and text that names no release is an error.
+    /// [warning](Cluster::warnings), but an implausible one such as `valkey-99.0` is an error.
     pub fn version(self, version: &str) -> ClusterBuilder {
         self.with("version", "cluster.version", toml::Value::from(version))
     }
