@@ -16,13 +16,61 @@ export let browser;
 
 before(async () => {
   const args = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
-  browser = await chromium.launch({ executablePath: CHROMIUM, args });
+  browser = await chromium.launch({ executablePath: CHROMIUM, args: [...args, "--process-per-site"] });
 });
 after(() => browser?.close());
 
+let sharedContext;
+
+// Creates a tab for `address`. Tabs share a renderer process and its compiled code, which halves
+// the cost of loading a page. They share no state, because the pages only use `sessionStorage`.
+// A tab gets its own context and process if it is `isolated` or emulates a device.
+export async function newTab(address, { isolated = false, viewport = { width: 1600, height: 900 }, ...options }) {
+  const { colorScheme, reducedMotion, ...device } = options;
+  if (isolated || Object.keys(device).length) return browser.newPage({ viewport, ...options });
+
+  if (!sharedContext) {
+    sharedContext = await browser.newContext();
+    // This idle tab keeps the process alive between tests.
+    const idle = await sharedContext.newPage();
+    await idle.emulateMedia({ reducedMotion: "reduce" });
+    await idle.goto(address.split("#")[0]);
+  }
+
+  const page = await sharedContext.newPage();
+  await page.setViewportSize(viewport);
+  await page.emulateMedia({ colorScheme, reducedMotion });
+  return page;
+}
+
+// Stops the playground's timers and animation frames, so that only `page.clock` advances them.
+export async function freezeClock(page) {
+  assert.notEqual(page.context(), sharedContext, "a clock belongs to a context, so the tab must be isolated");
+  // A pending request could no longer cancel its real timeout.
+  await page.evaluate(() => ENGINE.last.then(() => {}));
+  await page.clock.install({ time: 0 });
+  await page.clock.pauseAt(3_600_000);
+}
+
+// Runs a test that compares with the wall clock. A busy machine gets up to three attempts.
+export const withRetries = (body) => async (t) => {
+  for (let attempt = 1; attempt < 3; attempt++) {
+    try {
+      return await body(t);
+    } catch (error) {
+      if (!(error instanceof assert.AssertionError)) throw error;
+      t.diagnostic(`RETRY: ${t.name}`);
+    }
+  }
+  return body(t);
+};
+
+// Evaluates an expression with a large result. JSON is much faster than Playwright's serialisation.
+export const evaluateJson = async (page, expression) => JSON.parse(await page.evaluate(`JSON.stringify(${expression})`));
+
 // Opens an address in a new page. Any console or page error fails the test.
 export async function openPage(t, address, { script, ...options } = {}) {
-  const page = await browser.newPage({ viewport: { width: 1600, height: 900 }, ...options });
+  const page = await newTab(address, options);
   const errors = [];
   page.on("console", (message) => message.type() === "error" && errors.push(message.text()));
   page.on("pageerror", (error) => errors.push(error.stack));
@@ -74,7 +122,7 @@ export async function write(page, text) {
   const before = await page.evaluate(() => (showTool("script"), runCount));
   await page.locator("#text").fill(text);
   await page.waitForFunction((before) => runCount > before, before);
-  await page.evaluate(() => ENGINE.last);
+  await page.evaluate(() => ENGINE.last.then(() => {}));
 }
 
 export const cluster = (page) => page.frameLocator("#view");

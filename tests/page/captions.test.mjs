@@ -35,26 +35,38 @@ async function sim(...args) {
   return Buffer.concat(printed).toString();
 }
 
+// Runs in the viewer's document. Shows the run of another page, and returns its steps as JSON.
+// Every page has the same scripts, and they run much faster if they are not loaded again.
+function stepThrough(html) {
+  const source = new DOMParser().parseFromString(html, "text/html");
+  const main = source.querySelector("main");
+  // Only the captions are read, so skip the layout and the updates of the address bar.
+  main.style.display = "none";
+  history.replaceState = () => {};
+  document.querySelector("main").replaceWith(main);
+  const closing = new AbortController();
+  showRuns([JSON.parse(source.querySelector("[type='application/json']").textContent)], { signal: closing.signal });
+
+  const captions = [];
+  const [next, link, what, why] = ["#next", "#link", ".what", ".why"].map((name) => main.querySelector(name));
+  while (!next.disabled) {
+    next.click();
+    captions.push({ at: Number(/t=(\d+)/.exec(link.href)[1]), what: what.textContent, why: why.textContent });
+  }
+  closing.abort();
+  return JSON.stringify(captions);
+}
+
 // Returns the page's steps as `{ at, what, why }`, together with its embedded logs.
 async function read(page, scenario) {
   const file = join(directory, "page.html");
   rmSync(file, { force: true });
   await sim("page", scenario, "-o", file);
-  await page.goto(pathToFileURL(file).href);
-  // Hide everything except the captions to speed up rendering.
-  await page.addStyleTag({ content: "main { display: none !important; }" });
-  const [, json] = /<script type="application\/json">([^]*?)<\/script>/.exec(readFileSync(file, "utf8"));
+  if (page.url() === "about:blank") await page.goto(pathToFileURL(file).href);
+  const html = readFileSync(file, "utf8");
+  const [, json] = /<script type="application\/json">([^]*?)<\/script>/.exec(html);
   const { nodes, log } = JSON.parse(json);
-  const steps = await page.evaluate(() => {
-    const captions = [];
-    const [next, link] = ["next", "link"].map((id) => document.getElementById(id));
-    while (!next.disabled) {
-      next.click();
-      const [what, why] = [".what", ".why"].map((name) => document.querySelector(name).textContent);
-      captions.push({ at: Number(/t=(\d+)/.exec(link.href)[1]), what, why });
-    }
-    return captions;
-  });
+  const steps = JSON.parse(await page.evaluate(stepThrough, html));
   return { steps, logs: log.map(([at, node, , text]) => ({ at, node: nodes[node].name, text })) };
 }
 

@@ -43,7 +43,7 @@ async function assertFitsAndIsAccessible(page) {
 }
 
 test("the experiment shows the numbers of its command, and opens a false failover", async (t) => {
-  const page = await openPage(t, `${FILE}#experiment`, { viewport: { width: 1280, height: 800 } });
+  const page = await openPage(t, `${FILE}#experiment`, { isolated: true, viewport: { width: 1280, height: 800 } });
   const points = await assertMatchesCommand(page);
   await assertFitsAndIsAccessible(page);
 

@@ -5,6 +5,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
+import { evaluateJson } from "./browser.mjs";
 import { atEveryStep, directory, headline, open, stepTo, write } from "./pages.mjs";
 import { assertOneMoment, momentErrors, readRuns, readScreen } from "./truth.mjs";
 
@@ -31,7 +32,7 @@ const masterDies = write("@master_dies", "master_dies");
 
 // Seeks to each time and returns what the screen shows.
 const screensAt = (page, times) =>
-  page.evaluate(`${JSON.stringify(times)}.map((at) => {
+  evaluateJson(page, `${JSON.stringify(times)}.map((at) => {
     history.replaceState(null, "", "#t=" + at);
     dispatchEvent(new Event("hashchange"));
     return (${readScreen})();
@@ -45,7 +46,7 @@ async function checkMoments(page, name) {
   const steps = await atEveryStep(page, readScreen, 60);
   const between = steps.map(({ at }, index) => Math.ceil((at + (steps[index + 1]?.at ?? at + 60e6)) / 2));
   const screens = [...steps, ...(await screensAt(page, between))];
-  const runs = await page.evaluate(readRuns);
+  const runs = await evaluateJson(page, `(${readRuns})()`);
   assert.deepEqual(
     screens.flatMap((screen) => momentErrors(screen, runs)),
     [],
@@ -160,7 +161,7 @@ test("a frame just before a step does not turn the clock back", async (t) => {
   const page = await open(t, masterDies);
   await stepTo(page, /schedules an election/);
   // A gap plays for 1200 ms. At 60 Hz, that is 72 frames, give or take a rounding error.
-  const frames = await page.evaluate(`(() => {
+  const frames = await evaluateJson(page, `(() => {
     let drawFrame;
     window.requestAnimationFrame = (callback) => ((drawFrame = callback), 1);
     document.getElementById("play").click();

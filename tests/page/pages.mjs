@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { after } from "node:test";
 import { pathToFileURL } from "node:url";
 
-import { browser } from "./browser.mjs";
+import { evaluateJson, newTab } from "./browser.mjs";
 
 export const directory = mkdtempSync(join(tmpdir(), "sim-page-"));
 after(() => rmSync(directory, { recursive: true }));
@@ -26,7 +26,7 @@ export function write(scenario, name, ...options) {
 
 // Opens a page. Any request for another file, console warning or error fails the test.
 export async function open(t, address, options = {}) {
-  const page = await browser.newPage({ viewport: { width: 1600, height: 900 }, ...options });
+  const page = await newTab(address, options);
   const errors = [];
   page.on(
     "request",
@@ -56,7 +56,7 @@ export async function stepTo(page, what) {
 
 // Calls `read` in the page at each of the first `limit` steps, and returns the results.
 export const atEveryStep = (page, read, limit = Infinity) =>
-  page.evaluate(`(() => {
+  evaluateJson(page, `(() => {
     const [read, next, results] = [${read}, document.getElementById("next"), []];
     for (results.push(read()); !next.disabled && results.length <= ${limit}; results.push(read())) next.click();
     return results;

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { card, cluster, open, perform } from "./browser.mjs";
+import { card, cluster, freezeClock, open, perform, withRetries } from "./browser.mjs";
 
 const ringOf = (page, node, about) => card(page, node).locator(".ring").getByText(about, { exact: true }).locator("..");
 
@@ -38,13 +38,14 @@ test("a key is shown on its master and as a copy on the replica", async (t) => {
 });
 
 test("playback slows down during an election but not during a timeout", async (t) => {
-  const page = await open(t);
+  const page = await open(t, undefined, { isolated: true });
   await perform(page, "Kill 7000");
+  await freezeClock(page);
   // Plays for 1.5 seconds starting at `from`, and returns the elapsed virtual time.
   const passes = async (from) => {
     await page.evaluate((from) => seek(from), from);
     await page.locator("#live").click();
-    await page.waitForTimeout(1500);
+    await page.clock.runFor(1500);
     await page.locator("#live").click();
     return (await page.evaluate(() => now)) - from;
   };
@@ -57,17 +58,18 @@ test("playback slows down during an election but not during a timeout", async (t
 });
 
 test("the speed slider slows playback down", async (t) => {
-  const page = await open(t);
+  const page = await open(t, undefined, { isolated: true });
+  await freezeClock(page);
   await page.locator("#speed").fill("0");
   const before = await page.evaluate(() => now);
   await page.locator("#live").click();
-  await page.waitForTimeout(1000);
+  await page.clock.runFor(1000);
   await page.locator("#live").click();
   const passed = (await page.evaluate(() => now)) - before;
   assert.ok(passed > 2_000 && passed < 50_000, `${passed}`);
 });
 
-test("benchmark: frame rate during playback", async (t) => {
+test("benchmark: frame rate during playback", withRetries(async (t) => {
   const page = await open(t, undefined, { viewport: { width: 1280, height: 800 } });
   await page.locator("#live").click();
   const fps = await page.evaluate(async () => {
@@ -80,10 +82,11 @@ test("benchmark: frame rate during playback", async (t) => {
     }
     return count / 3;
   });
+  await page.close();
   t.diagnostic(`${Math.round(fps)} frames per second`);
   // The threshold is low because CI machines are slow and busy.
   assert.ok(fps > 15);
-});
+}));
 
 test("a node in a 30-node cluster can be found by suffix and killed", async (t) => {
   const page = await open(t);

@@ -10,8 +10,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 
-import { FILE, card, clickAction, cluster, headline, open, perform, pick } from "./browser.mjs";
-import { settle, textOf, withTool, write } from "./browser.mjs";
+import { FILE, card, clickAction, cluster, freezeClock, headline, open, perform, pick } from "./browser.mjs";
+import { settle, textOf, withRetries, withTool, write } from "./browser.mjs";
 
 const { SIM, PLAYGROUND } = process.env;
 const directory = mkdtempSync(join(tmpdir(), "sim-playground-"));
@@ -200,9 +200,9 @@ test("the server version can be changed", async (t) => {
   await page.waitForFunction(() => runResult.settings.version === "6.2.3");
 });
 
-test("benchmark: startup and redraw time", async (t) => {
+test("benchmark: startup and redraw time", withRetries(async (t) => {
   const begin = performance.now();
-  const page = await open(t);
+  const page = await open(t, undefined, { isolated: true });
   const opened = performance.now() - begin;
   const redrawn = await page.evaluate(async () => {
     const times = [];
@@ -218,7 +218,7 @@ test("benchmark: startup and redraw time", async (t) => {
   t.diagnostic(`opened in ${Math.round(opened)} ms, an edit redrawn in ${Math.round(redrawn)} ms`);
   // The thresholds are generous because CI machines are slow and busy.
   assert.ok(opened < 6000 && redrawn < 400);
-});
+}));
 
 test("errors are underlined, and the last valid run stays visible", async (t) => {
   const page = await open(t);
@@ -232,14 +232,18 @@ test("errors are underlined, and the last valid run stays visible", async (t) =>
 });
 
 test("the page survives invalid, oversized and endless scenarios", async (t) => {
-  const page = await open(t);
+  const page = await open(t, undefined, { isolated: true });
   const errorText = () => page.locator("#mistakes").textContent();
   await write(page, "What happens if a master dies?");
   assert.match(await errorText(), /Line 1/);
   await write(page, scenario(["wait 1m"]).replace("masters = 3", "masters = 2500"));
   assert.match(await errorText(), /too many nodes for the playground: 5000/);
   const busy = "[[workload]]\nname = 'w'\nclients = 1000\nunbounded = true\nstarted = true";
-  await write(page, scenario(["wait 1000h"], "limit = '2000h'").replace("[script]", `${busy}\n[script]`));
+  const endless = scenario(["wait 1000h"], "limit = '2000h'").replace("[script]", `${busy}\n[script]`);
+  await freezeClock(page);
+  await page.locator("#text").fill(endless);
+  await page.clock.runFor(31_000);
+  await page.clock.resume();
   assert.match(await errorText(), /was stopped after 30 seconds/);
   await Promise.all([write(page, `${await textOf(page)}\n`), page.locator("#computing").click()]);
   assert.match(await errorText(), /the simulation was stopped after \d+ seconds/);

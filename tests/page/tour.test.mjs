@@ -151,7 +151,7 @@ for (const [screen, options] of Object.entries(SCREENS)) {
 
 // The time depends on the machine, so it is only reported.
 test("the first picture does not wait for the playground", async (t) => {
-  const page = await openPage(t, FILE);
+  const page = await openPage(t, FILE, { isolated: true });
   const shown = await page.waitForFunction(() => document.querySelector("#tour-stages .node") && performance.now());
   t.diagnostic(`first picture after ${Math.round(await shown.jsonValue())} ms`);
   assert.equal(await page.evaluate(() => runResult), null);

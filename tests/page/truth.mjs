@@ -5,6 +5,7 @@
 
 import assert from "node:assert/strict";
 
+import { evaluateJson } from "./browser.mjs";
 import { eventClaims, stateClaims } from "./truth/claims.mjs";
 import { pictureErrors } from "./truth/picture.mjs";
 import { replay } from "./truth/replay.mjs";
@@ -113,8 +114,9 @@ export function momentErrors(screen, runs) {
 // Asserts that the viewer shows one moment. `page` is either the output of `sim page` or the
 // playground, and may be playing.
 export async function assertOneMoment(page) {
-  const frame = (await (await page.$("#view"))?.contentFrame()) ?? page;
+  const frame = page.mainFrame().childFrames()[0] ?? page;
   // The log is not needed, and is most of the data.
-  const [screen, runs] = await frame.evaluate(`[(${readScreen})(), (${readRuns})().map(({ log, ...run }) => run)]`);
+  const read = `[(${readScreen})(), (${readRuns})().map(({ log, ...run }) => run)]`;
+  const [screen, runs] = await evaluateJson(frame, read);
   assert.deepEqual(momentErrors(screen, runs), []);
 }
