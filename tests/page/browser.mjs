@@ -22,8 +22,8 @@ after(() => browser?.close());
 
 let sharedContext;
 
-// Creates a tab for `address`. Tabs share a renderer process and its compiled code, which halves
-// the cost of loading a page. They share no state, because the pages only use `sessionStorage`.
+// Creates a tab for `address`. Tabs share a renderer process and its compiled code, which makes
+// pages much cheaper to load. They share no state, because the pages only use `sessionStorage`.
 // A tab gets its own context and process if it is `isolated` or emulates a device.
 export async function newTab(address, { isolated = false, viewport = { width: 1600, height: 900 }, ...options }) {
   const { colorScheme, reducedMotion, ...device } = options;
@@ -52,18 +52,22 @@ export async function freezeClock(page) {
   await page.clock.pauseAt(3_600_000);
 }
 
-// Runs a test that compares with the wall clock. A busy machine gets up to three attempts.
-export const withRetries = (body) => async (t) => {
-  for (let attempt = 1; attempt < 3; attempt++) {
-    try {
-      return await body(t);
-    } catch (error) {
-      if (!(error instanceof assert.AssertionError)) throw error;
-      t.diagnostic(`RETRY: ${t.name}`);
-    }
+// Returns the result of `action` and the CPU time of all the browser's processes during it. Unlike
+// wall-clock time, that does not grow when other programs compete for the machine.
+export async function measureCpu(action) {
+  const session = await browser.newBrowserCDPSession();
+  const processes = async () => (await session.send("SystemInfo.getProcessInfo")).processInfo;
+  const start = new Map((await processes()).map(({ id, cpuTime }) => [id, cpuTime]));
+  const result = await action();
+
+  let cpuMs = 0;
+  for (const { id, cpuTime } of await processes()) {
+    // A process that is exiting may report zero.
+    cpuMs += 1000 * Math.max(0, cpuTime - (start.get(id) ?? 0));
   }
-  return body(t);
-};
+  await session.detach();
+  return { result, cpuMs };
+}
 
 // Evaluates an expression with a large result. JSON is much faster than Playwright's serialisation.
 export const evaluateJson = async (page, expression) => JSON.parse(await page.evaluate(`JSON.stringify(${expression})`));

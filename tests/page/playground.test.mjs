@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 
 import { FILE, card, clickAction, cluster, freezeClock, headline, open, perform, pick } from "./browser.mjs";
-import { settle, textOf, withRetries, withTool, write } from "./browser.mjs";
+import { measureCpu, settle, textOf, withTool, write } from "./browser.mjs";
 
 const { SIM, PLAYGROUND } = process.env;
 const directory = mkdtempSync(join(tmpdir(), "sim-playground-"));
@@ -200,25 +200,21 @@ test("the server version can be changed", async (t) => {
   await page.waitForFunction(() => runResult.settings.version === "6.2.3");
 });
 
-test("benchmark: startup and redraw time", withRetries(async (t) => {
-  const begin = performance.now();
-  const page = await open(t, undefined, { isolated: true });
-  const opened = performance.now() - begin;
-  const redrawn = await page.evaluate(async () => {
-    const times = [];
-    for (let edit = 0; edit < 20; edit++) {
-      TEXT.value = TEXT.value.replace(/^seed = \d+/m, `seed = ${edit + 1}`);
-      const begin = performance.now();
-      await run();
-      FRAME.contentDocument.body.getBoundingClientRect();
-      times.push(performance.now() - begin);
-    }
-    return times.sort((a, b) => a - b)[10];
-  });
-  t.diagnostic(`opened in ${Math.round(opened)} ms, an edit redrawn in ${Math.round(redrawn)} ms`);
+test("benchmark: startup and redraw time", async (t) => {
+  const { result: page, cpuMs: opened } = await measureCpu(() => open(t, undefined, { isolated: true }));
+  async function edit(seed) {
+    TEXT.value = TEXT.value.replace(/^seed = \d+/m, `seed = ${seed}`);
+    await run();
+    FRAME.contentDocument.body.getBoundingClientRect();
+  }
+  const times = [];
+  for (let seed = 1; seed <= 20; seed++) times.push((await measureCpu(() => page.evaluate(edit, seed))).cpuMs);
+  const redrawn = times.sort((a, b) => a - b)[10];
+  t.diagnostic(`CPU time: opened in ${Math.round(opened)} ms, an edit redrawn in ${Math.round(redrawn)} ms`);
+  assert.ok(opened > 0 && redrawn > 0, "the browser should report its CPU time");
   // The thresholds are generous because CI machines are slow and busy.
   assert.ok(opened < 6000 && redrawn < 400);
-}));
+});
 
 test("errors are underlined, and the last valid run stays visible", async (t) => {
   const page = await open(t);
