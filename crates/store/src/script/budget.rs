@@ -97,6 +97,10 @@ impl ScriptBudget {
         if self.is_spent() { Err(ScriptError::plain(self.kill_message.get())) } else { Ok(()) }
     }
 
+    pub(super) fn exhaust(&self) {
+        self.left.set(0);
+    }
+
     pub(super) fn left(&self) -> u64 {
         self.left.get()
     }

@@ -6,6 +6,9 @@
 //! upvalues and registers, so scripts cannot see or replace them, and error messages still name the
 //! script's own variables.
 //!
+//! A jump to itself, as in `while true do end`, is the usual way to make a server busy. It can only
+//! end by exhausting the budget, so it is charged the whole budget at once.
+//!
 //! The input always comes from our own compiler, in the `ldump.c` format. Scripts cannot supply
 //! bytecode.
 
@@ -25,9 +28,11 @@ enum OperandMeter {
     Compare,
     /// Meters all the values in `...`.
     Vararg,
+    /// Exhausts the budget. Only chunks with an empty infinite loop take this function, because
+    /// each meter makes every closure larger.
+    EmptyLoop,
 }
 
-const METERS: u32 = 3;
 /// The number of Lua registers needed to call a metering function with its two arguments.
 const EXTRA_REGISTERS: u8 = 3;
 /// Lua's `MAXSTACK`.
@@ -121,6 +126,10 @@ impl LuaInstruction {
         self.0 >> 14 & 0x1FF
     }
 
+    fn jumps_to_itself(self) -> bool {
+        self.op() == op::JMP && i64::from(self.bx()) == JUMP_BIAS - 1
+    }
+
     fn bx(self) -> u32 {
         self.0 >> 14
     }
@@ -151,30 +160,46 @@ const BOOLEAN: u8 = 1;
 const NUMBER: u8 = 3;
 const STRING: u8 = 4;
 
+/// The result of [`instrument`].
+pub(super) struct InstrumentedChunk {
+    pub(super) bytes: Vec<u8>,
+    /// True if the chunk takes the meter for empty loops.
+    pub(super) has_empty_loop: bool,
+}
+
 /// Instruments the main function of `chunk`. The result is a new chunk that takes the metering
 /// functions as arguments and returns the instrumented function. Returns `None` if a function would
 /// exceed Lua's limits on registers or jump distances.
-pub(super) fn instrument(chunk: &[u8]) -> Option<Vec<u8>> {
+pub(super) fn instrument(chunk: &[u8]) -> Option<InstrumentedChunk> {
     let (header, body) = chunk.split_at_checked(HEADER_BYTES)?;
     let mut main = ChunkReader(body).prototype()?;
-    main.instrument()?;
-    let mut code = vec![LuaInstruction::new(op::CLOSURE, METERS, 0, 0)];
-    code.extend((0..METERS).map(|meter| LuaInstruction::new(op::MOVE, 0, meter, 0)));
-    code.push(LuaInstruction::new(op::RETURN, METERS, 2, 0));
+    let has_empty_loop = main.has_empty_loop();
+    let last_meter = if has_empty_loop { OperandMeter::EmptyLoop } else { OperandMeter::Vararg };
+    let meters = last_meter as u32 + 1;
+    main.instrument(meters)?;
+
+    let mut code = vec![LuaInstruction::new(op::CLOSURE, meters, 0, 0)];
+    code.extend((0..meters).map(|meter| LuaInstruction::new(op::MOVE, 0, meter, 0)));
+    code.push(LuaInstruction::new(op::RETURN, meters, 2, 0));
     let outer = LuaPrototype {
-        parameters: METERS as u8,
-        registers: METERS as u8 + 1,
+        parameters: meters as u8,
+        registers: meters as u8 + 1,
         code,
         children: vec![main],
         ..LuaPrototype::default()
     };
     let mut writer = ChunkWriter(header.to_vec());
     writer.prototype(&outer);
-    Some(writer.0)
+    Some(InstrumentedChunk { bytes: writer.0, has_empty_loop })
 }
 
 impl LuaPrototype<'_> {
-    fn instrument(&mut self) -> Option<()> {
+    fn has_empty_loop(&self) -> bool {
+        self.code.iter().any(|instruction| instruction.jumps_to_itself())
+            || self.children.iter().any(LuaPrototype::has_empty_loop)
+    }
+
+    fn instrument(&mut self, meters: u32) -> Option<()> {
         let (mut code, mut lines) = (Vec::new(), Vec::new());
         // The new position of each original instruction. If metering calls were inserted before the
         // instruction, this is the position of the first call.
@@ -213,7 +238,7 @@ impl LuaPrototype<'_> {
                 code.push(word);
             }
             if instruction.op() == op::CLOSURE {
-                code.extend((0..METERS).map(|meter| self.load_meter(0, meter)));
+                code.extend((0..meters).map(|meter| self.load_meter(0, meter)));
             }
             lines.resize(code.len(), *self.lines.get(at)?);
         }
@@ -229,10 +254,10 @@ impl LuaPrototype<'_> {
         }
         (self.code, self.lines) = (code, lines);
         self.registers = self.registers.checked_add(EXTRA_REGISTERS)?;
-        self.upvalues += METERS as u8;
-        self.upvalue_names.extend([&b"?\0"[..]; METERS as usize]);
+        self.upvalues += meters as u8;
+        self.upvalue_names.extend((0..meters).map(|_| &b"?\0"[..]));
         (self.registers <= REGISTERS_MAX).then_some(())?;
-        self.children.iter_mut().try_for_each(LuaPrototype::instrument)
+        self.children.iter_mut().try_for_each(|child| child.instrument(meters))
     }
 
     /// Emits any metering calls needed before `instruction`.
@@ -263,6 +288,7 @@ impl LuaPrototype<'_> {
             op::LT | op::LE if !self.is_short_constant(b) && !self.is_short_constant(c) => {
                 call(OperandMeter::Compare, &[b, c]);
             }
+            op::JMP if instruction.jumps_to_itself() => call(OperandMeter::EmptyLoop, &[]),
             op::VARARG if b == 0 => call(OperandMeter::Vararg, &[]),
             _ => {}
         }

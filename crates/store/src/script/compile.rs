@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 
 use mlua::chunk::ChunkMode;
-use mlua::{Error, Function, Lua, LuaOptions, Result, StdLib};
+use mlua::{Error, Function, IntoLuaMulti as _, Lua, LuaOptions, Result, StdLib, Value};
 
 use super::budget::{HEAP_MAX, SOURCE_BYTE_COST, ScriptBudget};
 use super::bytecode;
@@ -49,7 +49,17 @@ pub(super) fn metered(
     let Some(chunk) = bytecode::instrument(&chunk) else {
         return Ok(Err("function or expression too complex".to_owned()));
     };
-    let function = lua.load(chunk).set_name(name).set_mode(ChunkMode::Binary).call(meters)?;
+
+    let mut meters = meters.into_lua_multi(lua)?;
+    if chunk.has_empty_loop {
+        // The count hook raises the error, as it does for any other loop.
+        let exhaust = lua.create_function(move |_, ()| {
+            budget.exhaust();
+            Ok(())
+        })?;
+        meters.push_back(Value::Function(exhaust));
+    }
+    let function = lua.load(chunk.bytes).set_name(name).set_mode(ChunkMode::Binary).call(meters)?;
     Ok(Ok(CompiledScript { function, is_isolated }))
 }
 
