@@ -96,6 +96,12 @@ impl Default for SlotSet {
 }
 
 impl SlotSet {
+    /// Returns the set of all slots.
+    #[must_use]
+    pub fn full() -> SlotSet {
+        SlotSet { words: [u64::MAX; SLOTS as usize / 64] }
+    }
+
     pub fn insert(&mut self, slot: Slot) {
         self.words[slot.index() / 64] |= 1 << (slot.index() % 64);
     }
@@ -198,6 +204,12 @@ impl SlotSet {
         let mut rest = self.clone();
         rest.subtract(other);
         rest
+    }
+
+    /// Returns the slots that are in both sets.
+    #[must_use]
+    pub fn intersection(&self, other: &SlotSet) -> SlotSet {
+        SlotSet { words: std::array::from_fn(|at| self.words[at] & other.words[at]) }
     }
 
     /// Returns the 2048-byte slot bitmap used in bus headers (§4.2).

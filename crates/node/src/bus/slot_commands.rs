@@ -1,12 +1,10 @@
 //! Applies already validated slot changes from `CLUSTER` commands and atomic migrations
 //! (§9.7-§9.9).
 
-use std::collections::BTreeSet;
-
 use crate::bus::{Bus, BusCtx, BusLine, PongTo, Todo};
 use crate::table::PeerIx;
 use sim_store::rules::{Defect, Rule, Since};
-use sim_store::slot::Slot;
+use sim_store::slot::{Slot, SlotSet};
 
 /// The releases that save `nodes.conf` before announcing an imported slot.
 ///
@@ -31,13 +29,15 @@ impl Bus {
     }
 
     /// Applies `CLUSTER ADDSLOTS`, or `CLUSTER DELSLOTS` if `owner` is `None` (§9.8).
-    pub(crate) fn set_owner(&mut self, slots: &BTreeSet<Slot>, owner: Option<PeerIx>) {
-        for &slot in slots {
-            self.slots.importing.remove(&slot);
-            match owner {
-                Some(owner) => self.add_slot(slot, owner),
-                None => self.del_slot(slot),
-            };
+    pub(crate) fn set_owner(&mut self, slots: &SlotSet, owner: Option<PeerIx>) {
+        self.slots.importing.retain(|&slot, _| !slots.contains(slot));
+        match owner {
+            Some(owner) => self.take_free_slots(slots, owner),
+            None => {
+                for slot in slots.iter() {
+                    self.del_slot(slot);
+                }
+            }
         }
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }

@@ -1,13 +1,11 @@
 //! Failure and cancellation of Redis migration tasks.
 
-use std::collections::BTreeSet;
-
 use crate::Node;
 use crate::effect::{Ctx, Effect};
 use crate::slot_migration::job::JobSide;
 use crate::slot_migration::task::{TaskSide, TaskState, ranges};
 use sim_store::id::NodeIx;
-use sim_store::slot::Slot;
+use sim_store::slot::{Slot, SlotSet};
 
 /// The number of finished tasks to keep for `CLUSTER MIGRATION STATUS`.
 const MAX_FINISHED_TASKS: usize = 32;
@@ -108,9 +106,9 @@ impl Node {
 
     /// Cancels the current task if it includes any of `slots`. Called when an operator changes the
     /// owner of those slots.
-    pub(crate) fn cancel_migration_of(&mut self, ctx: &mut Ctx<'_>, slots: &BTreeSet<Slot>) {
+    pub(crate) fn cancel_migration_of(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
         let task = self.slot_migration.task.as_ref();
-        if task.is_some_and(|task| slots.iter().any(|slot| task.slots.contains(*slot))) {
+        if task.is_some_and(|task| slots.iter().any(|slot| task.slots.contains(slot))) {
             self.cancel_migration(ctx, "slots configuration updated");
         }
     }

@@ -17,7 +17,8 @@ use crate::listing::{
 };
 use sim_store::id::NodeId;
 use sim_store::rules::majority;
-use sim_store::slot::{SLOTS, Slot, SlotSet};
+use sim_store::slot::owners::Owners;
+use sim_store::slot::{Slot, SlotSet};
 
 /// The merged entries for one node.
 pub(super) struct NodeReports {
@@ -116,11 +117,13 @@ pub(super) fn survey(
         super::addresses::settle(&mut reports, views);
     }
     let owners = owners(&reports)?;
-    for (index, report) in reports.values_mut().enumerate() {
-        let is_owned = |slot: &Slot| owners[slot.index()] == Some(index);
-        report.best.slots = Slot::all().filter(is_owned).collect();
+    reports.values_mut().for_each(|report| report.best.slots = SlotSet::default());
+    let mut owned = SlotSet::default();
+    for run in owners.runs() {
+        reports[run.owner].best.slots.insert_run(run.first, run.last);
+        owned.insert_run(run.first, run.last);
     }
-    let mut unowned: SlotSet = Slot::all().filter(|slot| owners[slot.index()].is_none()).collect();
+    let mut unowned = SlotSet::full().without(&owned);
     let leftovers = remove_stale_entries(&mut reports);
     let missing = absent::add_missing_masters(&mut reports, views);
     if let [(only, _)] = &missing[..]
@@ -314,23 +317,21 @@ fn reports(views: &[NodeListing]) -> IndexMap<NodeId, NodeReports> {
 }
 
 /// Returns the owner of each slot, as an index into `reports`.
-fn owners(
-    reports: &IndexMap<NodeId, NodeReports>,
-) -> Result<Vec<Option<usize>>, Vec<ListingError>> {
-    let mut owners: Vec<Option<usize>> = vec![None; SLOTS.into()];
+fn owners(reports: &IndexMap<NodeId, NodeReports>) -> Result<Owners<usize>, Vec<ListingError>> {
+    let mut owners: Owners<usize> = Owners::new();
     for (index, report) in reports.values().enumerate() {
-        for slot in report.best.slots.iter() {
-            let owner = &mut owners[slot.index()];
-            let Some(other) = owner.map(|owner| &reports[owner]) else {
-                *owner = Some(index);
-                continue;
-            };
-            if other.group != report.group {
-                let see = Some((other.best.span.clone(), "the other node"));
-                return fail_with(ListingErrorKind::TwoClusters, report.best.span.clone(), see);
-            }
-            if report.best.config_epoch > other.best.config_epoch {
-                *owner = Some(index);
+        for (first, last) in report.best.slots.runs() {
+            let rivals: Vec<_> = owners.within(first, last).collect();
+            owners.assign(first, last, Some(index));
+            for rival in rivals {
+                let other = &reports[rival.owner];
+                if other.group != report.group {
+                    let see = Some((other.best.span.clone(), "the other node"));
+                    return fail_with(ListingErrorKind::TwoClusters, report.best.span.clone(), see);
+                }
+                if other.best.config_epoch >= report.best.config_epoch {
+                    owners.assign(rival.first, rival.last, Some(rival.owner));
+                }
             }
         }
     }

@@ -50,6 +50,17 @@ impl<T: Copy + Eq> Owners<T> {
         (run.first <= slot).then_some(run.owner)
     }
 
+    /// Returns the owned parts of `first..=last` in ascending order.
+    pub fn within(&self, first: Slot, last: Slot) -> impl Iterator<Item = OwnedRun<T>> {
+        let ahead = &self.runs[self.runs.partition_point(|run| run.last < first)..];
+        let touched = ahead.iter().take_while(move |run| run.first <= last);
+        touched.map(move |run| OwnedRun {
+            first: run.first.max(first),
+            last: run.last.min(last),
+            owner: run.owner,
+        })
+    }
+
     /// Assigns the slots in `first..=last` to an owner, or unassigns them if `to` is `None`.
     pub fn assign(&mut self, first: Slot, last: Slot, to: Option<T>) {
         debug_assert!(first.0 <= last.0, "the slot range is reversed");
@@ -139,6 +150,18 @@ mod tests {
             plain[first..=last].fill(to);
         }
         (owners, plain)
+    }
+
+    #[test]
+    fn within_clips_ranges_and_skips_gaps() {
+        let mut owners = Owners::new();
+        for (first, last, owner) in [(0, 4, 'a'), (5, 9, 'b'), (20, 29, 'c'), (30, 39, 'd')] {
+            owners.assign(slot(first), slot(last), Some(owner));
+        }
+        let parts =
+            owners.within(slot(9), slot(20)).map(|run| (run.first.0, run.last.0, run.owner));
+        assert_eq!(parts.collect::<Vec<_>>(), [(9, 9, 'b'), (20, 20, 'c')]);
+        assert_eq!(owners.within(slot(10), slot(19)).count(), 0);
     }
 
     proptest! {

@@ -110,7 +110,7 @@ impl Diagnosis {
             scale_down(&mut cluster, involved);
         }
         cluster.nodes.iter_mut().for_each(|node| node.is_up = true);
-        let mut unowned: SlotSet = Slot::all().collect();
+        let mut unowned = SlotSet::full();
         cluster.nodes.iter().filter_map(ListedNode::slots).for_each(|it| unowned.subtract(it));
         assign(&mut cluster, &unowned, involved);
 

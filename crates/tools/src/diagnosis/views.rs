@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::diagnosis::{Diagnosis, Problem};
 use sim_scenario::listing::NodeListing;
 use sim_store::id::NodeId;
-use sim_store::slot::{SLOTS, Slot, SlotSet};
+use sim_store::slot::SlotSet;
 
 impl Diagnosis {
     /// Finds nodes with missing peers, and slots whose owner differs between listings.
@@ -73,27 +73,29 @@ impl Diagnosis {
     }
 
     fn two_owners(&self) -> Vec<Problem> {
+        let mut listed: BTreeMap<NodeId, SlotSet> = BTreeMap::new();
+        for entry in self.views.iter().flat_map(|view| &view.entries) {
+            listed.entry(entry.id).or_default().union_with(&entry.slots);
+        }
+        let mut seen = SlotSet::default();
+        let mut contested = SlotSet::default();
+        for slots in listed.values() {
+            contested.union_with(&seen.intersection(slots));
+            seen.union_with(slots);
+        }
+
         // Report one problem for each set of competing owners.
         let mut disputed: BTreeMap<Vec<NodeId>, SlotSet> = BTreeMap::new();
-        let mut owners: Vec<Vec<NodeId>> = vec![Vec::new(); SLOTS.into()];
-        for entry in self.views.iter().flat_map(|view| &view.entries) {
-            for slot in entry.slots.iter() {
-                let owners = &mut owners[slot.index()];
-                if !owners.contains(&entry.id) {
-                    owners.push(entry.id);
-                }
-            }
-        }
-        for (slot, owners) in Slot::all().zip(&mut owners).filter(|(_, owners)| owners.len() > 1) {
-            owners.sort_unstable();
-            disputed.entry(owners.clone()).or_default().insert(slot);
+        for slot in contested.iter() {
+            let owners = listed.iter().filter(|(_, slots)| slots.contains(slot));
+            disputed.entry(owners.map(|(id, _)| *id).collect()).or_default().insert(slot);
         }
         let claims = |owners: Vec<NodeId>, slots: &SlotSet| {
             let supporters = |owner: NodeId| {
                 let views = self.views.iter().enumerate();
                 let lists_owner = |view: &NodeListing| {
                     let mut entries = view.entries.iter().filter(|entry| entry.id == owner);
-                    entries.any(|entry| slots.iter().any(|slot| entry.slots.contains(slot)))
+                    entries.any(|entry| !slots.intersection(&entry.slots).is_empty())
                 };
                 views
                     .filter(|(_, view)| lists_owner(view))

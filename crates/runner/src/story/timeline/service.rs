@@ -2,18 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use sim_store::slot::{SLOTS, Slot, SlotSet};
+use sim_store::slot::SlotSet;
+use sim_store::slot::owners::Owners;
 use sim_store::time::{Span, Time};
 
 /// Accumulates the downtime of every slot.
 #[derive(Debug)]
 pub(super) struct SlotOutages {
-    all: SlotSet,
     since: Time,
     out: SlotSet,
     /// True if writes have so far only been paused, never refused.
     only_held: bool,
-    times: Vec<Span>,
+    /// The downtime so far of the slots that have had any.
+    times: Owners<Span>,
 }
 
 /// A group of slots with approximately the same downtime.
@@ -35,21 +36,22 @@ fn is_alike(longer: Span, shorter: Span) -> bool {
 
 impl SlotOutages {
     pub(super) fn new(now: Time) -> SlotOutages {
-        let times = vec![Span::ZERO; usize::from(SLOTS)];
-        let mut all = SlotSet::default();
-        Slot::all().for_each(|slot| all.insert(slot));
-        SlotOutages { all, since: now, out: SlotSet::default(), only_held: true, times }
+        SlotOutages { since: now, out: SlotSet::default(), only_held: true, times: Owners::new() }
     }
 
     /// Records the slots that are served from `now` on. `held` is true if some slots are
     /// unavailable because their master has paused writes.
     pub(super) fn change(&mut self, now: Time, served: &SlotSet, held: bool) {
         let passed = now.since(self.since);
-        for slot in self.out.iter().filter(|_| passed > Span::ZERO) {
-            self.times[slot.index()] = self.times[slot.index()] + passed;
+        for (first, last) in self.out.runs().filter(|_| passed > Span::ZERO) {
+            let earlier: Vec<_> = self.times.within(first, last).collect();
+            self.times.assign(first, last, Some(passed));
+            for run in earlier {
+                self.times.assign(run.first, run.last, Some(run.owner + passed));
+            }
         }
         self.since = now;
-        self.out = self.all.without(served);
+        self.out = SlotSet::full().without(served);
         self.only_held &= self.out.is_empty() || held;
     }
 
@@ -59,13 +61,13 @@ impl SlotOutages {
         let lasting = self.out.clone();
         self.change(now, &SlotSet::default(), true);
         let mut all: BTreeMap<(Span, bool), SlotSet> = BTreeMap::new();
-        for slot in Slot::all() {
-            let key = (self.times[slot.index()], lasting.contains(slot));
-            all.entry(key).or_default().insert(slot);
+        for (slots, lasts) in [(SlotSet::full().without(&lasting), false), (lasting, true)] {
+            for run in slots.runs().flat_map(|(first, last)| self.times.within(first, last)) {
+                all.entry((run.owner, lasts)).or_default().insert_run(run.first, run.last);
+            }
         }
-        let out = all.into_iter().rev().filter(|((time, _), _)| *time > Span::ZERO);
         let mut outages: Vec<SlotsOutage> = Vec::new();
-        for ((time, lasts), slots) in out {
+        for ((time, lasts), slots) in all.into_iter().rev() {
             match outages.last_mut() {
                 Some(longer) if longer.lasts == lasts && is_alike(longer.time, time) => {
                     longer.slots.union_with(&slots);

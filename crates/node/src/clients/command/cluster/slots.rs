@@ -1,14 +1,12 @@
 //! Subcommands that assign slots (ADDSLOTS, DELSLOTS, FLUSHSLOTS) or inspect their keys (§9.7,
 //! §9.8, §9.12-§9.14).
 
-use std::collections::BTreeSet;
-
 use crate::clients::command::error::CommandResult;
 use crate::clients::command::{CommandCall, CommandError};
 use sim_store::commands::cluster_scan;
 use sim_store::resp3::Reply;
 use sim_store::rules::{Rule, Since};
-use sim_store::slot::Slot;
+use sim_store::slot::{Slot, SlotSet};
 use sim_store::text::number;
 
 const PARSES_ALL_SLOTS_FIRST: Since = Since::redis(7, 0);
@@ -60,33 +58,30 @@ pub(super) fn delete_keys(call: &mut CommandCall<'_, '_>) -> CommandResult {
 
 /// Parses a command's slot arguments. The boolean says whether the slots must be assigned (true) or
 /// unassigned (false).
-type SlotArgsParser = fn(&CommandCall<'_, '_>, bool) -> Result<BTreeSet<Slot>, CommandError>;
+type SlotArgsParser = fn(&CommandCall<'_, '_>, bool) -> Result<SlotSet, CommandError>;
 
 /// Parses the slot arguments of ADDSLOTS or DELSLOTS. Every slot is validated before any change is
 /// made.
-pub(super) fn listed(
-    call: &CommandCall<'_, '_>,
-    assigned: bool,
-) -> Result<BTreeSet<Slot>, CommandError> {
-    if PARSES_ALL_SLOTS_FIRST.is_in(call.release()) {
-        call.args[2..].iter().try_for_each(|argument| parse(argument).map(drop))?;
-    }
-    let mut slots = BTreeSet::new();
-    for argument in &call.args[2..] {
-        take(call, &mut slots, parse(argument)?, assigned)?;
+pub(super) fn listed(call: &CommandCall<'_, '_>, assigned: bool) -> Result<SlotSet, CommandError> {
+    let mut slots = SlotSet::default();
+    let mut arguments = call.args[2..].iter();
+    while let Some(argument) = arguments.next() {
+        let Err(conflict) = take(call, &mut slots, parse(argument)?, assigned) else { continue };
+        // An invalid number later in the list takes precedence.
+        if PARSES_ALL_SLOTS_FIRST.is_in(call.release()) {
+            arguments.try_for_each(|argument| parse(argument).map(drop))?;
+        }
+        return Err(conflict);
     }
     Ok(slots)
 }
 
 /// Parses the slot ranges of ADDSLOTSRANGE or DELSLOTSRANGE.
-pub(super) fn ranged(
-    call: &CommandCall<'_, '_>,
-    assigned: bool,
-) -> Result<BTreeSet<Slot>, CommandError> {
-    let mut slots = BTreeSet::new();
+pub(super) fn ranged(call: &CommandCall<'_, '_>, assigned: bool) -> Result<SlotSet, CommandError> {
+    let mut slots = SlotSet::default();
     for bounds in call.args[2..].chunks(2) {
         let (first, last) = parse_range(bounds)?;
-        for slot in Slot::all().filter(|slot| (first..=last).contains(slot)) {
+        for slot in first.up_to(last) {
             take(call, &mut slots, slot, assigned)?;
         }
     }
@@ -97,7 +92,7 @@ pub(super) fn ranged(
 /// and must be unassigned otherwise.
 fn take(
     call: &CommandCall<'_, '_>,
-    slots: &mut BTreeSet<Slot>,
+    slots: &mut SlotSet,
     slot: Slot,
     assigned: bool,
 ) -> Result<(), CommandError> {
@@ -106,9 +101,10 @@ fn take(
         let state = if assigned { "unassigned" } else { "busy" };
         return Err(CommandError::err(format_args!("Slot {slot} is already {state}")));
     }
-    if !slots.insert(slot) {
+    if slots.contains(slot) {
         return Err(CommandError::err(format_args!("Slot {slot} specified multiple times")));
     }
+    slots.insert(slot);
     Ok(())
 }
 
