@@ -52,6 +52,9 @@ pub(super) fn is_invisible(c: char) -> bool {
 
 /// Returns the name of a lookalike character and its suggested replacement.
 pub(super) fn describe(c: char) -> Option<(&'static str, &'static str)> {
+    if c.is_ascii() {
+        return None;
+    }
     let (_, name, replacement) = NAMES.iter().find(|(range, ..)| range.contains(&c))?;
     Some((name, replacement))
 }

@@ -27,13 +27,16 @@
 //! the file.
 
 mod conditions;
+mod pattern;
 mod steps;
 
 use std::net::Ipv4Addr;
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use crate::condition::fields;
 use crate::diagnostic::{Diagnostic, Topic};
+use crate::phrases::pattern::PatternToken;
 use crate::step;
 use crate::units;
 use crate::words::{Cursor, Line, Word};
@@ -49,9 +52,24 @@ type Synonym = (&'static str, &'static str);
 /// A pattern for an ambiguous phrase, followed by the error label and the hint to report for it.
 type Advice = (&'static str, &'static str, &'static str);
 
+/// A synonym whose pattern has been parsed.
+struct ParsedSynonym {
+    pattern: Vec<PatternToken>,
+    replacement: &'static str,
+}
+
+static STEP_SYNONYMS: LazyLock<Vec<ParsedSynonym>> = LazyLock::new(|| parse_all(steps::SYNONYMS));
+static CONDITION_SYNONYMS: LazyLock<Vec<ParsedSynonym>> =
+    LazyLock::new(|| parse_all(conditions::SYNONYMS));
+
+fn parse_all(synonyms: &[Synonym]) -> Vec<ParsedSynonym> {
+    let parse = |&(text, replacement)| ParsedSynonym { pattern: pattern::parse(text), replacement };
+    synonyms.iter().map(parse).collect()
+}
+
 /// Rewrites a step to its canonical wording. No pattern matches a canonical step.
 pub(super) fn normalise_step(line: Line) -> Line {
-    rewrite(&line, steps::SYNONYMS).unwrap_or(line)
+    rewrite(&line, &STEP_SYNONYMS).unwrap_or(line)
 }
 
 /// Replaces a generic parse error with a specific one if the line matches a known ambiguous phrase.
@@ -77,7 +95,7 @@ pub fn parse_condition<T>(
     cursor.rest_words();
     let Some(written) = rest.rest_of_line() else { return Err(error) };
     let line = separate_operators(written.clone());
-    let line = rewrite(&line, conditions::SYNONYMS).unwrap_or(line);
+    let line = rewrite(&line, &CONDITION_SYNONYMS).unwrap_or(line);
     let outcome = match line.text == written.text {
         true => Err(error),
         false => whole(&mut Cursor::new(&line, &line.words()?, cursor.roster())),
@@ -110,13 +128,13 @@ fn separate_operators(mut line: Line) -> Line {
 
 /// Repeatedly applies the first synonym that changes the line. Returns `None` if the line is
 /// unchanged.
-fn rewrite(line: &Line, synonyms: &[Synonym]) -> Option<Line> {
+fn rewrite(line: &Line, synonyms: &[ParsedSynonym]) -> Option<Line> {
     let mut rewritten: Option<Line> = None;
     for _ in 0..PASSES_MAX {
         let line = rewritten.as_ref().unwrap_or(line);
         let Ok(words) = line.words() else { break };
         let next = starts(&words).find_map(|start| {
-            synonyms.iter().find_map(|(pattern, replacement)| {
+            synonyms.iter().find_map(|ParsedSynonym { pattern, replacement }| {
                 let found = PhraseMatch::find(pattern, line, &words, start)?;
                 Some(found.replace(replacement)).filter(|next| next.text != line.text)
             })
@@ -133,7 +151,7 @@ fn advise(line: &Line, advice: &[Advice]) -> Option<Diagnostic> {
     let words = line.words().ok()?;
     let start = starts(&words).last()?;
     advice.iter().find_map(|(pattern, problem, hint)| {
-        let found = PhraseMatch::find(pattern, line, &words, start)?;
+        let found = PhraseMatch::find(&pattern::parse(pattern), line, &words, start)?;
         let phrase = found.part(start..found.end)?;
         let message = format!("cannot interpret `{}`", phrase.text);
         let error = Diagnostic::new(message, phrase.span, found.fill(problem));
@@ -159,7 +177,7 @@ struct PhraseMatch<'a> {
 
 impl<'a> PhraseMatch<'a> {
     fn find(
-        pattern: &'static str,
+        pattern: &[PatternToken],
         line: &'a Line,
         words: &'a [Word],
         start: usize,
@@ -169,29 +187,24 @@ impl<'a> PhraseMatch<'a> {
     }
 
     /// Matches the tokens of `pattern` against the words starting at index `at`.
-    fn extend(&mut self, pattern: &'static str, at: usize) -> bool {
-        if pattern.is_empty() {
+    fn extend(&mut self, pattern: &[PatternToken], at: usize) -> bool {
+        let [token, rest @ ..] = pattern else {
             self.end = at;
             return true;
-        }
-        let (token, rest) = pattern.split_once(' ').unwrap_or((pattern, ""));
-        let optional = token.strip_prefix('[').and_then(|token| token.strip_suffix(']'));
-        let token = optional.unwrap_or(token);
-        let is_named = token.starts_with(|first: char| first.is_ascii_uppercase());
-        let (name, choices) = match token.split_once('=') {
-            _ if !is_named => ("", Some(token)),
-            Some((name, choices)) => (name, Some(choices)),
-            None => (token, None),
         };
         let ahead = &self.words[at..];
-        let lengths = match choices {
-            Some(choices) => is_one_of(ahead.first(), choices).then_some(1..2),
-            None if name == "ANY" => Some(0..ahead.len() + 1),
-            None => length_of(name, ahead).map(|length| length..length + 1),
+        let lengths = match &token.keywords {
+            Some(keywords) if ahead.first().is_some_and(|word| keywords.matches(word)) => 1..2,
+            Some(_) => 0..0,
+            None if token.name == "ANY" => 0..ahead.len() + 1,
+            None => length_of(token.name, ahead).map_or(0..0, |length| length..length + 1),
         };
-        for length in lengths.into_iter().flatten().chain(optional.map(|_| 0)) {
+        if lengths.is_empty() && !token.is_optional {
+            return false;
+        }
+        for length in lengths.chain(token.is_optional.then_some(0)) {
             if self.extend(rest, at + length) {
-                self.captures.push((name, at..at + length));
+                self.captures.push((token.name, at..at + length));
                 return true;
             }
         }
@@ -240,22 +253,20 @@ impl<'a> PhraseMatch<'a> {
     }
 }
 
-fn is_one_of(word: Option<&Word>, choices: &str) -> bool {
-    let quotable = choices.strip_prefix('\'');
-    let mut choices = quotable.unwrap_or(choices).split('|');
-    let word = word.filter(|word| !word.quoted || quotable.is_some());
-    word.is_some_and(|word| choices.any(|choice| word.text.eq_ignore_ascii_case(choice)))
+fn is_one_of(word: Option<&Word>, choices: &[&str]) -> bool {
+    let Some(word) = word else { return false };
+    !word.quoted && choices.iter().any(|choice| word.text.eq_ignore_ascii_case(choice))
 }
 
 /// Returns the number of words matched by an uppercase token such as `NODES`, or `None` if there is
 /// no match.
 fn length_of(token: &str, words: &[Word]) -> Option<usize> {
-    let not = |at: usize| usize::from(is_one_of(words.get(at), "not"));
+    let not = |at: usize| usize::from(is_one_of(words.get(at), &["not"]));
     match token {
         "END" => {
             let first = words.first();
             let is_pipe = first.is_some_and(|word| !word.quoted && word.text == "|");
-            (first.is_none() || is_pipe || is_one_of(first, "for|within")).then_some(0)
+            (first.is_none() || is_pipe || is_one_of(first, &["for", "within"])).then_some(0)
         }
         "EOL" => words.is_empty().then_some(0),
         "NOT" => Some(not(0)),
@@ -263,7 +274,7 @@ fn length_of(token: &str, words: &[Word]) -> Option<usize> {
         "PORTS" => node_list(words).filter(|_| !is_ip(&words[0].text)),
         "SUBJECT" => {
             let subject = &words[not(0)..];
-            let length = is_one_of(subject.first(), "all|others").then_some(1);
+            let length = is_one_of(subject.first(), &["all", "others"]).then_some(1);
             let end = not(0) + length.or_else(|| node_list(subject))?;
             Some(end + not(end))
         }
@@ -320,8 +331,8 @@ fn node_list(words: &[Word]) -> Option<usize> {
     };
     let mut length = 0;
     loop {
-        let is_group = is_one_of(words.get(length), "zone|host") && length + 1 < words.len();
-        let is_and = length > 0 && is_one_of(words.get(length), "and") && is_nodes(length + 1);
+        let is_group = is_one_of(words.get(length), &["zone", "host"]) && length + 1 < words.len();
+        let is_and = length > 0 && is_one_of(words.get(length), &["and"]) && is_nodes(length + 1);
         length += match () {
             () if is_nodes(length) => 1,
             () if is_group || is_and => 2,

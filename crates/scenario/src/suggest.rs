@@ -14,9 +14,10 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
         .into_iter()
         // The length difference is a lower bound on the edit distance, and much cheaper to compute.
         .filter(|candidate| candidate.chars().count().abs_diff(letters) <= max_distance)
-        .filter(|candidate| !differ_in_meaning(&word, &candidate.to_lowercase()))
-        .map(|candidate| (strsim::osa_distance(&word, &candidate.to_lowercase()), candidate))
-        .filter(|&(distance, _)| distance <= max_distance)
+        .filter_map(|candidate| {
+            let distance = typo_distance(&word, &candidate.to_lowercase(), max_distance)?;
+            Some((distance, candidate))
+        })
         .collect();
     near.sort_by_key(|&(distance, _)| distance);
     let is_numeric = word.starts_with(|c: char| c.is_ascii_digit());
@@ -26,6 +27,18 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
         [(best, _), (next, _), ..] if is_numeric && best == next => None,
         _ => near.first().map(|&(_, candidate)| candidate),
     }
+}
+
+/// Returns the edit distance between two lowercase words, if one could be a typo of the other.
+fn typo_distance(word: &str, candidate: &str, max_distance: usize) -> Option<usize> {
+    // Each letter that the candidate lacks takes an edit. This rules out most candidates without
+    // the quadratic algorithm.
+    let mut missing = word.chars().filter(|&letter| !candidate.contains(letter));
+    if missing.nth(max_distance).is_some() {
+        return None;
+    }
+    let distance = strsim::osa_distance(word, candidate);
+    (distance <= max_distance && !differ_in_meaning(word, candidate)).then_some(distance)
 }
 
 fn differ_in_meaning(one: &str, other: &str) -> bool {

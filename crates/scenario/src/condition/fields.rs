@@ -1,12 +1,14 @@
 //! The names of the fields in CLUSTER INFO and INFO.
 
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use sim_node::wire::packet::COUNTERS;
 use sim_store::slot::SLOTS;
 
 /// The INFO fields of all modelled versions. A test checks this list against the nodes' output.
-const INFO_FIELDS: &str = include_str!("info_fields.txt");
+static INFO_FIELDS: LazyLock<BTreeSet<&str>> =
+    LazyLock::new(|| include_str!("info_fields.txt").split_ascii_whitespace().collect());
 
 /// Terms from CLUSTER NODES and the cluster specification that are not fields of INFO or CLUSTER
 /// INFO.
@@ -52,7 +54,7 @@ pub(crate) fn is_short_counter(name: &str) -> bool {
 pub(crate) fn is_info_field(name: &str) -> bool {
     // A master has a line for each replica: `slave0`, `slave1`.
     let is_replica = name.strip_prefix("slave").is_some_and(|number| number.parse::<u8>().is_ok());
-    is_replica || name == "cluster_enabled" || INFO_FIELDS.split_whitespace().any(|it| it == name)
+    is_replica || name == "cluster_enabled" || INFO_FIELDS.contains(name)
 }
 
 /// Returns true if `name` looks like a node field, and therefore must be quoted to be used as a

@@ -52,9 +52,9 @@ impl Target {
 
 /// Parses a kubectl command. Also returns the pod if the command is `kubectl exec`.
 pub(super) fn kubectl(line: &str) -> Option<(Kubernetes, Option<String>)> {
-    let words: Vec<&str> = line.split_whitespace().take_while(|word| *word != "--").collect();
-    let is_program = |word: &&str| word.ends_with("kubectl") || matches!(*word, "k" | "oc");
-    let words = &words[words.iter().position(is_program)? + 1..];
+    let mut words = line.split_whitespace().take_while(|word| *word != "--");
+    words.find(|word| word.ends_with("kubectl") || matches!(*word, "k" | "oc"))?;
+    let words: Vec<&str> = words.collect();
     // Old versions of kubectl do not require `--` before the command.
     let words = words.split(|word| word.ends_with("-cli")).next()?;
     let is_value = |at: usize| at > 0 && VALUE_OPTIONS.contains(&words[at - 1]);

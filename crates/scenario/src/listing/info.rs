@@ -22,6 +22,11 @@ const KEY_FIELDS: [&str; 4] = ["redis_version", "role", "loading", "db0"];
 
 /// Returns the INFO replies in a text.
 pub(super) fn replies(text: &str) -> Vec<InfoReply> {
+    // Most inputs are plain listings, whose lines need not be classified.
+    if !text.contains("# Keyspace") && !KEY_FIELDS.iter().any(|name| text.contains(name)) {
+        return Vec::new();
+    }
+
     let (mut replies, mut reply) = (Vec::new(), InfoReply::default());
     for line in lines(text) {
         let text = line.text.trim();

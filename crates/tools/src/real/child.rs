@@ -230,6 +230,23 @@ pub fn is_ignored(signal: Signal) -> Option<bool> {
 
 /// Returns the children of this process. The list is empty if Linux's `/proc` is not available.
 fn children() -> Vec<Pid> {
+    listed_children().unwrap_or_else(|_| scan_for_children())
+}
+
+/// Reads the kernel's list of children for each thread. Fails without `CONFIG_PROC_CHILDREN`, or if
+/// a thread exits meanwhile. The lists can only skip an entry while a child is being reaped, which
+/// no other thread does.
+fn listed_children() -> io::Result<Vec<Pid>> {
+    let mut children = Vec::new();
+    for thread in fs::read_dir("/proc/self/task")? {
+        let list = fs::read_to_string(thread?.path().join("children"))?;
+        children.extend(list.split_whitespace().filter_map(|pid| Pid::from_raw(pid.parse().ok()?)));
+    }
+    Ok(children)
+}
+
+/// Finds the children by reading the parent of every process on the machine.
+fn scan_for_children() -> Vec<Pid> {
     let own = process::getpid().as_raw_pid().to_string();
     let child = |entry: fs::DirEntry| {
         let pid = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;

@@ -1,7 +1,7 @@
 //! Writes keys to every shard, and finds out which of them survive.
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, Mutex, PoisonError};
 
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ClientNo, FormedMaster, World};
@@ -44,18 +44,29 @@ impl KeyCount {
 /// with the keys that the trial writes.
 #[must_use]
 pub fn key_in(slot: Slot) -> String {
-    static TAGS: LazyLock<Vec<u32>> = LazyLock::new(|| {
-        let (mut tags, mut missing, mut tag) = (vec![0; SLOTS.into()], SLOTS, 0_u32);
-        while missing > 0 {
-            tag += 1;
-            let known = &mut tags[usize::from(Slot::of_key(tag.to_string().as_bytes()).number())];
-            if *known == 0 {
-                (*known, missing) = (tag, missing - 1);
+    static TAGS: LazyLock<Mutex<SlotTags>> =
+        LazyLock::new(|| Mutex::new(SlotTags { lowest: vec![None; SLOTS.into()], tried: 0 }));
+    let tag = TAGS.lock().unwrap_or_else(PoisonError::into_inner).find(slot);
+    format!("{PREFIX}{{{tag}}}")
+}
+
+/// The lowest positive number that hashes to each slot, searched only as far as needed.
+struct SlotTags {
+    lowest: Vec<Option<u32>>,
+    tried: u32,
+}
+
+impl SlotTags {
+    fn find(&mut self, slot: Slot) -> u32 {
+        loop {
+            if let Some(tag) = self.lowest[slot.index()] {
+                return tag;
             }
+            self.tried += 1;
+            let hit = Slot::of_key(self.tried.to_string().as_bytes());
+            self.lowest[hit.index()].get_or_insert(self.tried);
         }
-        tags
-    });
-    format!("{PREFIX}{{{}}}", TAGS[usize::from(slot.number())])
+    }
 }
 
 /// Sends the keys of each shard to its master. Returns the connections.

@@ -135,7 +135,12 @@ fn totals(tally: &Tally, list_lines: usize) -> Vec<String> {
 
 /// Returns the text that names the most of `count` items within `limit` lines.
 fn longest_list(count: usize, limit: usize, text: impl Fn(usize) -> String) -> Vec<String> {
-    let fits = |&named: &usize| wrapped(&text(named), usize::MAX).len() <= limit;
+    let fits = |&named: &usize| {
+        // Wrapping is slow, so skip texts that are too long however they are broken. The items are
+        // ASCII names, and each line break replaces a space.
+        let text = text(named);
+        text.len() <= limit.saturating_mul(COLUMNS + 1) && wrapped(&text, usize::MAX).len() <= limit
+    };
     wrapped(&text((1..=count).rev().find(fits).unwrap_or(0)), limit)
 }
 

@@ -46,7 +46,7 @@ pub(super) fn names(release: Release) -> impl Iterator<Item = &'static str> {
 /// Returns the COMMAND INFO entry for `name`, or `None` if the command does not exist in `release`.
 pub(super) fn describe(release: Release, name: &str) -> Option<Reply> {
     let (name, fields) = lines(release).find(|(own, _)| own.eq_ignore_ascii_case(name))?;
-    Some(description(release, name, fields))
+    Some(description(release, name, fields, &subcommands(release)))
 }
 
 /// The recorded properties of a command or subcommand.
@@ -113,16 +113,30 @@ impl RecordedCommand {
 
 /// Returns the COMMAND INFO entry of every command, with subcommands nested under their parent.
 pub(super) fn describe_all(release: Release) -> Vec<Reply> {
+    let subcommands = subcommands(release);
     let commands = lines(release).filter(|(name, _)| !name.contains('|'));
-    commands.map(|(name, fields)| description(release, name, fields)).collect()
+    commands.map(|(name, fields)| description(release, name, fields, &subcommands)).collect()
 }
 
-fn description(release: Release, name: &str, fields: &str) -> Reply {
+/// The full name and unparsed fields of each subcommand, by the name of its command.
+type SubcommandLines = BTreeMap<&'static str, Vec<(&'static str, &'static str)>>;
+
+fn subcommands(release: Release) -> SubcommandLines {
+    let mut subcommands = SubcommandLines::new();
+    for (name, fields) in lines(release) {
+        if let Some((command, _)) = name.split_once('|') {
+            subcommands.entry(command).or_default().push((name, fields));
+        }
+    }
+    subcommands
+}
+
+fn description(release: Release, name: &str, fields: &str, subcommands: &SubcommandLines) -> Reply {
     let mut elements = vec![Reply::bulk(name)];
     elements.extend(list(&mut fields.chars().peekable(), false));
-    let is_own = |sub: &&str| sub.split_once('|').is_some_and(|(command, _)| command == name);
-    let own = lines(release).filter(|(sub, _)| is_own(sub));
-    let own: Vec<Reply> = own.map(|(sub, fields)| description(release, sub, fields)).collect();
+    let own = subcommands.get(name).into_iter().flatten();
+    let own: Vec<Reply> =
+        own.map(|(sub, fields)| description(release, sub, fields, subcommands)).collect();
     let is_set = own.is_empty() && !LISTS_NO_SUBCOMMANDS_AS_ARRAY.is_in(release);
     elements.push(if is_set { Reply::Set(own) } else { Reply::Array(own) });
     Reply::Array(elements)
