@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "slow: cargo test --lib shipped:: -- --ignored"]
+    #[ignore = "slow"]
     fn reserialised_scenarios_keep_their_fingerprint() {
         let mut count = 0;
         for shipped in BuiltIn::all() {

@@ -164,15 +164,25 @@ fn oversized_cluster_is_rejected() {
     );
 }
 
-#[test]
-fn all_built_in_scenarios_open() {
+fn open_built_in_scenarios(stride: usize) {
     let library = ask(&json!({ "ask": "library" }));
-    for scenario in library["scenarios"].as_array().unwrap() {
+    for scenario in library["scenarios"].as_array().unwrap().iter().step_by(stride) {
         text(&ask(&json!({ "ask": "open", "name": scenario["name"] })));
     }
     assert_eq!(library["lessons"].as_array().unwrap().len(), 13);
     let lesson = ask(&json!({ "ask": "open", "name": "lessons/01-kill-a-master" }));
     assert_eq!(lesson["lesson"]["predict"]["choices"].as_array().unwrap().len(), 3);
+}
+
+#[test]
+fn built_in_scenarios_open() {
+    open_built_in_scenarios(20);
+}
+
+#[test]
+#[ignore = "slow"]
+fn all_built_in_scenarios_open() {
+    open_built_in_scenarios(1);
 }
 
 #[test]

@@ -339,14 +339,24 @@ mod tests {
         assert!(plan.is_ok(), "{}", plan.unwrap_err().render());
     }
 
-    #[test]
-    fn deep_nesting_never_panics() {
+    fn load_nested(depth: usize) {
         for (open, close) in [("[", "]"), ("{a=", "}"), ("a.", "")] {
-            let text = format!("a={}1{}", open.repeat(100_000), close.repeat(100_000));
+            let text = format!("a={}1{}", open.repeat(depth), close.repeat(depth));
             load_and_render(text.as_bytes());
         }
-        load_and_render(format!("{}a=1", "a.".repeat(100_000)).as_bytes());
-        load_and_render(format!("[{}a]", "a.".repeat(100_000)).as_bytes());
+        load_and_render(format!("{}a=1", "a.".repeat(depth)).as_bytes());
+        load_and_render(format!("[{}a]", "a.".repeat(depth)).as_bytes());
+    }
+
+    #[test]
+    fn deep_nesting_never_panics() {
+        load_nested(2_000);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn very_deep_nesting_never_panics() {
+        load_nested(100_000);
     }
 
     proptest! {

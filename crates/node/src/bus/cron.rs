@@ -210,6 +210,7 @@ mod tests {
     use super::*;
     use crate::lab::{Lab, endpoint, id, ip};
     use proptest::prelude::*;
+    use proptest::test_runner::TestRunner;
     use sim_store::rules::Version;
 
     #[test]
@@ -280,6 +281,7 @@ mod tests {
     /// Runs a small cluster through `faults` and returns a trace of all packets and log lines.
     fn trace(naive: bool, timeout: i64, faults: &[(usize, u8, u64)]) -> Vec<String> {
         let mut lab = Lab::formed(4, 1, timeout);
+        lab.record_debug_lines();
         for node in 0..5 {
             lab.node(node).bus.naive = naive;
         }
@@ -322,17 +324,31 @@ mod tests {
         events
     }
 
-    proptest! {
-        #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
-        #[test]
-        fn lazy_peer_scan_matches_full_scan_7_4(
-            timeout in prop::sample::select(vec![300_i64, 1_000, 2_001, 5_000]),
-            faults in prop::collection::vec((0..5_usize, 0..8_u8, 100..6_000_u64), 1..6),
-        ) {
+    fn compare_peer_scans(cases: u32) {
+        let inputs = (
+            prop::sample::select(vec![300_i64, 1_000, 2_001, 5_000]),
+            prop::collection::vec((0..5_usize, 0..8_u8, 100..6_000_u64), 1..6),
+        );
+        let config =
+            ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
+        let outcome = TestRunner::new(config).run(&inputs, |(timeout, faults)| {
             let lazy = trace(false, timeout, &faults);
             prop_assert!(!lazy.is_empty());
             prop_assert_eq!(lazy, trace(true, timeout, &faults));
-        }
+            Ok(())
+        });
+        outcome.unwrap();
+    }
+
+    #[test]
+    fn lazy_peer_scan_matches_full_scan_7_4() {
+        compare_peer_scans(2);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn lazy_peer_scan_matches_full_scan_on_many_schedules_7_4() {
+        compare_peer_scans(24);
     }
 
     #[test]
@@ -429,6 +445,7 @@ mod tests {
     #[test]
     fn random_ping_every_tenth_cron_7_3() {
         let mut lab = Lab::formed(6, 0, 1_000_000);
+        lab.record_debug_lines();
         lab.run(901);
         lab.clear_records();
         lab.run(10_000);

@@ -553,6 +553,7 @@ mod tests {
     #[test]
     fn gossip_is_logged_at_debug_level_5_9_1() {
         let mut lab = Lab::formed(3, 0, 15_000);
+        lab.record_debug_lines();
         lab.run(400);
         let mut ping = lab.message(1, MessageType::Ping);
         let entry = lab.gossip(2, Flags::MASTER);

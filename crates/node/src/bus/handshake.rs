@@ -195,6 +195,7 @@ mod tests {
     #[test]
     fn two_nodes_meet_and_know_each_other_3_8() {
         let mut lab = Lab::alone(2);
+        lab.record_debug_lines();
         meet(&mut lab, 0, 1);
         assert_eq!(lab.find(0, 1), None, "the ID should not be known yet");
         lab.run(250);
@@ -375,6 +376,7 @@ mod tests {
     #[test]
     fn meet_receiver_connects_back_and_learns_id_3_8_5() {
         let mut lab = Lab::alone(2);
+        lab.record_debug_lines();
         meet(&mut lab, 0, 1);
         lab.run_until(200, |lab| lab.count(0, 1, MessageType::Meet) == 1);
         assert_eq!(lab.find(1, 0), None, "the node should still have a temporary ID");
@@ -389,6 +391,7 @@ mod tests {
     #[test]
     fn gossiped_node_skips_handshake_3_8_8() {
         let mut lab = Lab::alone(3);
+        lab.record_debug_lines();
         meet(&mut lab, 0, 1);
         meet(&mut lab, 1, 2);
         lab.run_until(5_000, |lab| lab.find(0, 2).is_some() && lab.find(2, 0).is_some());

@@ -188,6 +188,7 @@ mod tests {
     fn new_inbound_link_closes_the_old_one() {
         for (version, is_closed) in [("6.2.3", false), ("redis-7.0", true), ("valkey-9.1", true)] {
             let mut lab = Lab::formed(2, 0, 2_000);
+            lab.record_debug_lines();
             lab.set_version(Version::named(version).unwrap());
             lab.run(1_500);
             lab.clear_records();
@@ -206,6 +207,7 @@ mod tests {
     #[test]
     fn forgotten_live_node_flaps_until_ban_expires_2_9() {
         let mut lab = Lab::formed(4, 0, 2_000);
+        lab.record_debug_lines();
         lab.set_version(Version::named("valkey-9.1").unwrap());
         lab.run(4_000);
         lab.ask(0, &format!("CLUSTER FORGET {}", id(3)));

@@ -125,6 +125,7 @@ mod tests {
     #[test]
     fn missing_address_counts_as_pending_ping_3_1_2() {
         let mut lab = Lab::formed(2, 0, 3_000);
+        lab.record_debug_lines();
         let peer = lab.peer(0, 1);
         lab.node(0).bus.table.set_endpoint(peer, Ids::NOWHERE);
         lab.run(100);
@@ -147,6 +148,7 @@ mod tests {
     #[test]
     fn a_lost_link_is_opened_again_by_the_next_cron_3_6() {
         let mut lab = Lab::formed(2, 0, 3_000);
+        lab.record_debug_lines();
         lab.run(300);
         let peer = lab.peer(0, 1);
         let end = lab.outbound(0, peer, 1);
@@ -160,6 +162,7 @@ mod tests {
     #[test]
     fn a_fresh_link_carries_a_ping_at_once_3_2() {
         let mut lab = Lab::formed(2, 0, 3_000);
+        lab.record_debug_lines();
         lab.run(101);
         assert!(lab.count(0, 1, MessageType::Ping) >= 1);
         assert!(lab.logged(0, &format!("Connecting with Node {} at 10.0.0.2:17000", id(1))));

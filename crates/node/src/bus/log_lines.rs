@@ -465,6 +465,7 @@ mod tests {
             [("redis-7.0", ""), ("redis-8.2", " ()"), ("valkey-9.1", " (10.0.0.2:7000)")]
         {
             let mut lab = Lab::formed(3, 0, 3_000);
+            lab.record_debug_lines();
             lab.set_version(Version::named(version).unwrap());
             lab.on_bus(0, |bus, ctx| bus.log(ctx, BusLine::MarkedFailing { node: id(1) }));
             let expected = format!("Marking node {}{name} as failing (quorum reached).", id(1));

@@ -360,6 +360,7 @@ mod tests {
     #[test]
     fn replicas_skip_key_verification_12_4() {
         let mut lab = Lab::formed(3, 1, 15_000);
+        lab.record_debug_lines();
         lab.clear_records();
         lab.node(3).keys.insert_string(b"foo", b"");
         lab.act(3, |node, ctx| node.verify_keys(ctx));

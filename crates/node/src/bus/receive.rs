@@ -486,6 +486,7 @@ mod tests {
     #[test]
     fn packets_are_logged_at_debug_level_13_2() {
         let mut lab = Lab::formed(2, 0, 15_000);
+        lab.record_debug_lines();
         lab.run(300);
         lab.clear_records();
         let ping = lab.message(1, MessageType::Ping);

@@ -257,6 +257,7 @@ mod tests {
     #[test]
     fn non_voters_ignore_requests_silently_8_4_1() {
         let (mut lab, request) = failed_master_and_request();
+        lab.record_debug_lines();
         lab.act(1, |node, _| node.bus.del_node_slots(node.bus.myself));
         assert_eq!(ask(&mut lab, &request), "");
         let from = lab.peer(4, 3);

@@ -146,6 +146,7 @@ mod tests {
     #[test]
     fn connections_are_logged_at_verbose_level() {
         let mut lab = Lab::alone(1);
+        lab.record_debug_lines();
         lab.ask(0, "CONFIG SET loglevel debug");
         lab.node(0).keys.insert_string(b"{b}1", b"v");
         lab.clear_records();

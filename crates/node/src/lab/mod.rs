@@ -95,8 +95,10 @@ pub(crate) fn id(node: usize) -> NodeId {
 /// Splits the slots into `parts` equal ranges and returns the range at index `of`.
 pub(crate) fn share(of: usize, parts: usize) -> Arc<SlotSet> {
     let slots = usize::from(SLOTS);
-    let range = (of * slots / parts) as u16..((of + 1) * slots / parts) as u16;
-    Arc::new(range.filter_map(Slot::new).collect())
+    let mut share = SlotSet::default();
+    share
+        .insert_run(slot((of * slots / parts) as u16), slot(((of + 1) * slots / parts - 1) as u16));
+    Arc::new(share)
 }
 
 pub(crate) fn slot(number: u16) -> Slot {
@@ -153,7 +155,7 @@ impl Lab {
             ids: Ids::new(),
             out: Outbox {
                 frames: true,
-                log_level: Some(Level::Debug),
+                log_level: Some(Level::Verbose),
                 notices: true,
                 ..Outbox::default()
             },
@@ -330,6 +332,11 @@ impl Lab {
             .node_line(&self.ids, peer)
     }
 
+    /// Also records debug lines from now on. Each packet logs several, which slows down a long run.
+    pub(crate) fn record_debug_lines(&mut self) {
+        self.out.log_level = Some(Level::Debug);
+    }
+
     /// Clears the recorded log lines, packets, notices and saves.
     pub(crate) fn clear_records(&mut self) {
         self.lines.clear();
@@ -427,6 +434,9 @@ impl Lab {
     }
 
     fn end_running(&mut self) {
+        if self.running.is_empty() {
+            return;
+        }
         let now = self.now;
         for (_, node, what) in
             self.running.extract_if(.., |(end, ..)| *end <= now).collect::<Vec<_>>()

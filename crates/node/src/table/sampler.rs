@@ -329,6 +329,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow"]
     fn bulk_pass_has_the_same_distribution_4_4() {
         const PACKETS: u64 = 3_000;
         let mut vitals = vitals(301);

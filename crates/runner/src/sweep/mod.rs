@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    #[ignore = "slow: cargo test --lib sweep:: -- --ignored"]
+    #[ignore = "slow"]
     fn ending_early_does_not_change_measurements() {
         let scripts = [
             r#"["wait 5s..6s", "kill 7000", "wait 60s", "expect cluster ok", "expect nodes agree"]"#,

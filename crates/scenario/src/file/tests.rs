@@ -195,8 +195,6 @@ fn file() -> impl Strategy<Value = ScenarioFile> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 8))]
-
     #[test]
     fn generated_files_round_trip(file in file()) {
         let text = file.to_toml().unwrap();

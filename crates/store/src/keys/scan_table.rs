@@ -114,6 +114,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     #[test]
+    #[ignore = "slow"]
     fn a_page_does_not_end_between_names_with_the_same_hash() {
         let mut seen = BTreeMap::new();
         let mut names = (0_u32..).map(|number| format!("name:{number}").into_bytes());

@@ -402,6 +402,7 @@ fn in_named_class(name: u8, byte: u8) -> bool {
 mod tests {
     use proptest::prelude::*;
     use proptest::sample::select;
+    use proptest::test_runner::TestRunner;
 
     use super::*;
 
@@ -410,15 +411,13 @@ mod tests {
         ")", "()", "*", "+", "-", "?", "%1", "%2", "%b()", "%b", "%f[%a]", "%f", "%z",
     ];
 
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(3_000))]
-        /// The cost estimate is only correct if the Rust matcher takes the same path as the C
-        /// matcher.
-        #[test]
-        fn the_search_agrees_with_the_c_matcher(
-            items in prop::collection::vec(select(ITEMS), 0..7),
-            text in "[ab1 ()\\]\\x00-]{0,8}",
-        ) {
+    /// The cost estimate is only correct if the Rust matcher takes the same path as the C
+    /// matcher.
+    fn compare_with_the_c_matcher(cases: u32) {
+        let inputs = (prop::collection::vec(select(ITEMS), 0..7), "[ab1 ()\\]\\x00-]{0,8}");
+        let config =
+            ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
+        let outcome = TestRunner::new(config).run(&inputs, |(items, text)| {
             // The `?` disables the plain-text fast path in `find`.
             let pattern = items.concat() + "z?";
             let mut search = PatternSearch {
@@ -440,6 +439,19 @@ mod tests {
                 }
                 Err(_) => prop_assert!(matches!(ours, Err(SearchStop::Malformed))),
             }
-        }
+            Ok(())
+        });
+        outcome.unwrap();
+    }
+
+    #[test]
+    fn the_search_agrees_with_the_c_matcher() {
+        compare_with_the_c_matcher(100);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn the_search_agrees_with_the_c_matcher_on_many_patterns() {
+        compare_with_the_c_matcher(3_000);
     }
 }

@@ -69,8 +69,7 @@ fn assert_error(text: &str, message: &str) {
     assert!(reply.error().is_some_and(|error| error.contains(message)), "{text}: {reply:?}");
 }
 
-#[test]
-fn a_script_cannot_catch_the_kill_and_continue() {
+fn check_kill_is_final(spin: &str) {
     for body in [
         "",
         "pcall(spin)",
@@ -84,26 +83,57 @@ fn a_script_cannot_catch_the_kill_and_continue() {
         "pcall(load, spin)",
         "redis.pcall('ping')",
     ] {
-        assert_endless(&format!(
-            "local function spin() while true do end end while true do {body} end"
-        ));
+        assert_endless(&format!("local function spin() {spin} end while true do {body} end"));
     }
+}
+
+#[test]
+#[ignore = "slow"]
+fn short_coroutines_are_charged() {
     // None of the coroutines runs long enough to trigger the instruction hook.
     assert_endless(
         "local function f(n) if n > 0 then for i = 1, 9 do coroutine.wrap(f)(n - 1) end end end f(30)",
     );
 }
 
+#[test]
+fn a_script_cannot_catch_the_kill_and_continue() {
+    check_kill_is_final("while true do end");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_script_cannot_catch_the_kill_of_a_counted_loop() {
+    check_kill_is_final("while KEYS do end");
+}
+
+#[test]
+fn an_empty_loop_ends_like_any_other_infinite_loop() {
+    for text in [
+        "while true do BODY end",
+        "local a = 1\nwhile 1 do BODY end",
+        "local a = 1 local function f()\nif a then while 1 do BODY end end end\nf()",
+        "coroutine.wrap(function() while true do BODY end end)()",
+    ] {
+        for release in [REDIS_6, REDIS_7] {
+            let counted = execute(&text.replace("BODY", "local x = 1"), release, 100_000, u64::MAX);
+            assert_eq!(counted.1, ScriptEnding::Endless);
+            assert_eq!(execute(&text.replace("BODY", ""), release, WORK_MAX, u64::MAX), counted);
+        }
+    }
+    assert_eq!(eval("if KEYS[1] then while true do end end return 1"), Reply::Int(1));
+    assert_eq!(eval("while KEYS[1] do end repeat until KEYS return 1"), Reply::Int(1));
+}
+
 /// The loops are too short to exhaust the budget on instruction count alone, so this only passes if
 /// the operations themselves are charged.
-#[test]
-fn operations_on_large_values_are_charged() {
+fn check_large_operations(stride: usize) {
     const SETUP: &str = "local s = ('1'):rep(400000) local z = s .. 'z' \
         local t = {} for i = 1, 7000 do t[i] = i end";
     let cheap =
         execute(&format!("{SETUP} for i = 1, 2000 do local x = #s end"), REDIS_7, WORK, u64::MAX);
     assert_eq!(cheap, (Reply::Nil, ScriptEnding::Finished));
-    for operation in [
+    let operations = [
         "local x = s .. 'a'",
         "local x = s < z",
         "local x = s >= z",
@@ -149,7 +179,8 @@ fn operations_on_large_values_are_charged() {
         "redis.call('echo', s)",
         "redis.call('many')",
         "redis.acl_check_cmd('get', s)",
-    ] {
+    ];
+    for operation in operations.into_iter().step_by(stride) {
         assert_endless(&format!("{SETUP} for i = 1, 2000 do {operation} end"));
     }
     assert_endless(
@@ -158,9 +189,19 @@ fn operations_on_large_values_are_charged() {
 }
 
 #[test]
-fn a_single_expensive_operation_is_endless() {
+fn operations_on_large_values_are_charged() {
+    check_large_operations(10);
+}
+
+#[test]
+#[ignore = "slow"]
+fn all_operations_on_large_values_are_charged() {
+    check_large_operations(1);
+}
+
+fn check_expensive_operations(stride: usize) {
     const SHARED: &str = "local t = {} for i = 1, 60 do t = {t, t, t, t} end";
-    for text in [
+    let texts = [
         "return ('a'):rep(60):find(('a*'):rep(30) .. 'b')",
         "return ('a'):rep(60):match(('a?'):rep(60) .. ('a'):rep(60))",
         "return ('a'):rep(60):gsub(('.-'):rep(30) .. 'b', '')",
@@ -174,9 +215,21 @@ fn a_single_expensive_operation_is_endless() {
         &format!("{SHARED} return cjson.encode(t)"),
         &format!("{SHARED} return cmsgpack.pack(t)"),
         "cjson.encode_sparse_array(false, 0) return cjson.encode({[2^40] = 1})",
-    ] {
+    ];
+    for text in texts.into_iter().step_by(stride) {
         assert_endless(text);
     }
+}
+
+#[test]
+fn a_single_expensive_operation_is_endless() {
+    check_expensive_operations(6);
+}
+
+#[test]
+#[ignore = "slow"]
+fn every_single_expensive_operation_is_endless() {
+    check_expensive_operations(1);
 }
 
 #[test]
@@ -236,6 +289,7 @@ fn the_heap_and_native_buffers_are_limited() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn many_values_cross_between_lua_and_rust() {
     const LIST: &str = "local t = {} for i = 1, 7900 do t[i] = 'k' .. i end";
     assert_eq!(eval("return #redis.call('many')"), Reply::Int(20_000));

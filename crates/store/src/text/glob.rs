@@ -77,6 +77,7 @@ pub fn matches_ignoring_case(pattern: &[u8], text: &[u8]) -> bool {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use proptest::test_runner::TestRunner;
 
     /// A reference implementation that tries every length for each `*`.
     fn matches_by_trying_all(pattern: &[u8], text: &[u8]) -> bool {
@@ -92,16 +93,27 @@ mod tests {
         }
     }
 
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(2_000))]
-        #[test]
-        fn matches_agrees_with_reference(
-            pattern in "[ab*?\\[\\]^\\\\-]{0,9}",
-            text in "[ab*\\]-]{0,9}",
-        ) {
+    fn compare_with_reference(cases: u32) {
+        let inputs = ("[ab*?\\[\\]^\\\\-]{0,9}", "[ab*\\]-]{0,9}");
+        let config =
+            ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() };
+        let outcome = TestRunner::new(config).run(&inputs, |(pattern, text)| {
             let (pattern, text) = (pattern.as_bytes(), text.as_bytes());
             prop_assert_eq!(matches(pattern, text), matches_by_trying_all(pattern, text));
-        }
+            Ok(())
+        });
+        outcome.unwrap();
+    }
+
+    #[test]
+    fn matches_agrees_with_reference() {
+        compare_with_reference(200);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn matches_agrees_with_reference_on_many_patterns() {
+        compare_with_reference(2_000);
     }
 
     #[test]

@@ -239,9 +239,9 @@ mod tests {
     use crate::fuzz::profile::Profile;
     use sim_store::rng::Seed;
 
-    #[test]
-    fn generated_case_runs_like_its_text() {
-        for (version, seed) in ["6.2.3", "redis-8.10", "valkey-9.1"].into_iter().cycle().zip(0..12)
+    fn compare_with_text(seeds: u64) {
+        for (version, seed) in
+            ["6.2.3", "redis-8.10", "valkey-9.1"].into_iter().cycle().zip(0..seeds)
         {
             let mut profile = Profile::default();
             profile.version = Some(version);
@@ -255,10 +255,20 @@ mod tests {
     }
 
     #[test]
-    fn targeted_run_agrees_with_full_run() {
+    fn generated_case_runs_like_its_text() {
+        compare_with_text(1);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn generated_case_runs_like_its_text_with_many_seeds() {
+        compare_with_text(12);
+    }
+
+    fn compare_targeted_runs(seeds: std::ops::Range<u64>) {
         let campaign = Campaign { profile: Profile::default(), ground: None };
         let mut checked = 0;
-        for seed in 0..8 {
+        for seed in seeds {
             let plan = load(&campaign.plan(Seed(seed))).unwrap();
             let (early, whole) = (judge(&plan).broken, judge_to_the_end(&plan).broken);
             for target in early.union(&whole) {
@@ -274,5 +284,17 @@ mod tests {
             }
         }
         assert!(checked > 0);
+    }
+
+    #[test]
+    fn targeted_run_agrees_with_full_run() {
+        // This seed generates a short case that has a violation.
+        compare_targeted_runs(19..20);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn targeted_run_agrees_with_full_run_with_many_seeds() {
+        compare_targeted_runs(0..8);
     }
 }

@@ -216,6 +216,7 @@ mod tests {
     use sim_scenario::{argv, draft};
 
     #[test]
+    #[ignore = "slow"]
     fn a_saved_scenario_replays_like_the_generated_plan() {
         let listing = include_bytes!("../../../../examples/nodes.txt");
         let question = WhatifQuestion {

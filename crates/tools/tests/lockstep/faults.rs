@@ -12,7 +12,7 @@ use sim_tools::real::lockstep::{ClientState, LockstepError, MachineStatus};
 const NODE: NodeNo = NodeNo(0);
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn power_failure_loses_unsynced_writes_and_closes_nothing() {
     for_each_server(|server| {
         for (policy, keys) in [("always", 2), ("everysec", 1), ("no", 0)] {
@@ -39,7 +39,7 @@ fn power_failure_loses_unsynced_writes_and_closes_nothing() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn disk_faults_change_the_identity_of_a_node() {
     for_each_server(|server| {
         let c = &mut standalone(server, 1, CLUSTER);
@@ -66,7 +66,7 @@ fn disk_faults_change_the_identity_of_a_node() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn slow_disk_drift_and_move() {
     for_each_server(|server| {
         let c = &mut standalone(server, 1, "appendonly yes\nappendfsync always\n");
@@ -91,7 +91,7 @@ fn slow_disk_drift_and_move() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn paused_replica_overflows_its_output_buffer() {
     for_each_server(|server| {
         let config = "client-output-buffer-limit replica 2mb 0 0\nrepl-diskless-sync-delay 0\n";
@@ -110,7 +110,7 @@ fn paused_replica_overflows_its_output_buffer() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn keepalive_drops_the_connection_of_a_dead_host() {
     for_each_server(|server| {
         let c = &mut standalone(server, 2, "tcp-keepalive 6\n");

@@ -1,4 +1,4 @@
-/* A stand-in for a server. BEHAVIOUR names the function that it runs. */
+/* A stand-in for a server. The linker defines `behaviour` as one of the functions below. */
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
@@ -177,9 +177,11 @@ void use_everything(void) {
     printf("%d %d %lx\n", getpid(), child, random);
 }
 
+void behaviour(void);
+
 int main(int argc, char **argv) {
     if (argc > 1 && strcmp(argv[1], "--version") == 0) puts("Redis server v=7.0.0");
-    else if (getenv("NO_PORT")) BEHAVIOUR();
-    else open_port(), BEHAVIOUR();
+    else if (getenv("NO_PORT")) behaviour();
+    else open_port(), behaviour();
     return 0;
 }

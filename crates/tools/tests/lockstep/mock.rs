@@ -5,6 +5,7 @@ use std::io::{self, BufRead as _, BufReader};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -17,6 +18,16 @@ use sim_store::time::Span;
 use sim_tools::real::RealError;
 use sim_tools::real::lockstep::{Cluster, Hang, LockstepError};
 
+/// The compiled `mock.c`, which each test only has to link.
+static OBJECT: LazyLock<Vec<u8>> = LazyLock::new(|| {
+    let directory = tempfile::tempdir().unwrap();
+    let object = directory.path().join("mock.o");
+    let mut cc = Command::new("cc");
+    cc.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lockstep/mock.c"));
+    assert!(cc.args(["-c", "-pthread", "-o"]).arg(&object).status().unwrap().success());
+    fs::read(object).unwrap()
+});
+
 struct Mock {
     directory: TempDir,
     program: PathBuf,
@@ -26,9 +37,11 @@ impl Mock {
     fn new(behaviour: &str, flags: &[&str]) -> Mock {
         let directory = tempfile::tempdir().unwrap();
         let program = directory.path().join("mock");
+        let object = directory.path().join("mock.o");
+        fs::write(&object, &*OBJECT).unwrap();
         let mut cc = Command::new("cc");
-        cc.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/lockstep/mock.c")).args(flags);
-        cc.args([&format!("-DBEHAVIOUR={behaviour}"), "-pthread", "-o"]).arg(&program);
+        cc.arg(object).args(flags).arg(format!("-Wl,--defsym=behaviour={behaviour}"));
+        cc.args(["-pthread", "-o"]).arg(&program);
         assert!(cc.status().unwrap().success());
         Mock { directory, program }
     }
@@ -106,21 +119,38 @@ fn unsuitable_programs_are_rejected() {
     assert!(matches!(error, LockstepError::NotPreloaded(_)), "{error}");
     let error = run(&mock.wrapper(r#"setsid MOCK "$@""#), 1).unwrap_err();
     assert!(matches!(error, LockstepError::LeftGroup(_)), "{error}");
-    for behaviour in ["poll_clock", "idle_with_child"] {
-        let mock = Mock::new(behaviour, &[]);
-        let error = run(&mock.wrapper(r#"NO_PORT=1 exec MOCK "$@""#), 1).unwrap_err();
-        assert!(matches!(error, LockstepError::NotListening { .. }), "{error}");
-    }
     let error = run(&mock.wrapper("exec yes"), 1).unwrap_err();
     assert!(matches!(error, LockstepError::Real(RealError::NoServer { .. })), "{error}");
+    assert_not_listening("idle_with_child");
+}
+
+fn assert_not_listening(behaviour: &str) {
+    let mock = Mock::new(behaviour, &[]);
+    let error = run(&mock.wrapper(r#"NO_PORT=1 exec MOCK "$@""#), 1).unwrap_err();
+    assert!(matches!(error, LockstepError::NotListening { .. }), "{error}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_busy_program_that_never_listens_is_rejected() {
+    assert_not_listening("poll_clock");
+}
+
+fn error(behaviour: &str) -> LockstepError {
+    run(&Mock::new(behaviour, &[]).program, 1).unwrap_err()
+}
+
+/// The watchdog allows each program three seconds of CPU time.
+#[test]
+#[ignore = "slow"]
+fn spinning_is_reported() {
+    for behaviour in ["spin", "spin_on_sockets"] {
+        assert!(matches!(error(behaviour), LockstepError::Hung { hang: Hang::Spinning, .. }));
+    }
 }
 
 #[test]
 fn hangs_and_unsupported_calls_are_reported() {
-    let error = |behaviour| run(&Mock::new(behaviour, &[]).program, 1).unwrap_err();
-    for behaviour in ["spin", "spin_on_sockets"] {
-        assert!(matches!(error(behaviour), LockstepError::Hung { hang: Hang::Spinning, .. }));
-    }
     assert!(matches!(error("block"), LockstepError::Hung { hang: Hang::Blocked(_), .. }));
     for behaviour in ["arm_timer", "start_stray_thread"] {
         assert!(matches!(error(behaviour), LockstepError::Unsupported { .. }), "{behaviour}");

@@ -18,7 +18,7 @@ fn echoes(cluster: &mut Cluster) -> bool {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn peek_takes_no_time_and_ignores_the_network() {
     for_each_server(|server| {
         let c = &mut standalone(server, 1, "");
@@ -34,7 +34,7 @@ fn peek_takes_no_time_and_ignores_the_network() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn peek_recovers_from_an_unavailable_server() {
     for_each_server(|server| {
         let c = &mut standalone(server, 1, "");
@@ -64,7 +64,7 @@ fn peek_recovers_from_an_unavailable_server() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn peek_authenticates() {
     for_each_server(|server| {
         assert!(echoes(&mut standalone(server, 1, "requirepass \"two words\"\n")));
@@ -77,7 +77,7 @@ fn peek_authenticates() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn peek_sees_a_loading_server() {
     for_each_server(|server| {
         let c = &mut standalone(server, 1, "key-load-delay 1000\n");

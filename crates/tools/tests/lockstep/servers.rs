@@ -45,7 +45,7 @@ fn fail_over(server: &Path, seed: u64) -> (u64, Vec<String>) {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn equal_seeds_give_equal_runs() {
     let seeds = std::env::var("REAL_SEEDS").map_or(2, |count| count.parse().unwrap());
     for_each_server(|server| {
@@ -63,7 +63,7 @@ fn equal_seeds_give_equal_runs() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn pause_clock_jump_and_sigterm() {
     for_each_server(|server| {
         let (c, node) = (&mut standalone(server, 1, "save 3600 1\n"), NodeNo(0));
@@ -94,7 +94,7 @@ fn pause_clock_jump_and_sigterm() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn crash_is_a_result_with_a_repeatable_report() {
     for_each_server(|server| {
         for command in [None, Some("SEGFAULT"), Some("ASSERT"), Some("PANIC")] {
@@ -116,7 +116,7 @@ fn crash_is_a_result_with_a_repeatable_report() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn large_values_survive_forks_and_a_slow_path() {
     for_each_server(|server| {
         for diskless in ["yes", "no"] {
@@ -144,7 +144,7 @@ fn large_values_survive_forks_and_a_slow_path() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn migrate_blocks_on_virtual_time() {
     for_each_server(|server| {
         let c = &mut standalone(server, 2, "");
@@ -161,7 +161,7 @@ fn migrate_blocks_on_virtual_time() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn rejected_configuration_is_a_result() {
     for_each_server(|server| {
         let c = standalone(server, 1, "hz many\n");
@@ -171,7 +171,7 @@ fn rejected_configuration_is_a_result() {
 }
 
 #[test]
-#[ignore = "needs real servers (REAL_SERVERS)"]
+#[ignore = "real servers"]
 fn io_threads_work_or_are_reported() {
     for_each_server(|server| {
         let run = || -> Result<u64, LockstepError> {

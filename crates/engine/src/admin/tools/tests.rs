@@ -122,7 +122,8 @@ fn repl_echoes_input_and_prompts_again_18_4() {
     let tool = harness.start("-c -p 7000", &["moved 1 127.0.0.1:7001"], None);
     let question = "127.0.0.1:7000> ".to_owned();
     // The second server redirects to itself, so the client loops forever without prompting.
-    assert_eq!(harness.run(tool), Status::Running);
+    let limit = harness.world.now() + Span::secs(1);
+    assert_eq!(harness.tools.run_tool(&mut harness.world, tool, limit).unwrap(), Status::Running);
     harness.tools.interrupt(&mut harness.world, tool);
     assert_eq!(harness.tools.status(tool), Status::Interrupted);
 

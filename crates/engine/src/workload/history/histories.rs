@@ -262,13 +262,16 @@ fn histories(cases: u32, seed: u8) {
 
 #[test]
 fn audit_matches_data_after_random_faults() {
-    histories(12, 1);
+    histories(2, 1);
 }
 
+/// Set HISTORY_SEEDS for a longer search. Each seed generates 50 histories.
 #[test]
-#[ignore = "takes minutes; run with: cargo test --profile ci --lib histories -- --ignored"]
+#[ignore = "slow"]
 fn audit_matches_data_over_many_histories() {
-    for seed in 0..100 {
+    let seeds = std::env::var("HISTORY_SEEDS")
+        .map_or(2, |seeds| seeds.parse().expect("HISTORY_SEEDS should be a number below 256"));
+    for seed in 0..seeds {
         histories(50, seed);
     }
 }

@@ -52,9 +52,8 @@ fn observable_state(world: &World) -> (u64, Vec<Option<String>>) {
     (world.fingerprint(), nodes.map(|node| world.nodes_conf(node)).collect())
 }
 
-#[test]
-fn clone_is_identical_and_independent() {
-    for seed in 0..8 {
+fn check_clones(seeds: u64) {
+    for seed in 0..seeds {
         let mut world = cluster(seed);
         (0..10).for_each(|round| disturb(&mut world, seed, round));
         let mut copy = world.clone();
@@ -65,4 +64,15 @@ fn clone_is_identical_and_independent() {
         assert_eq!(observable_state(&world), observable_state(&copy), "seed {seed}");
         assert_ne!(observable_state(&world), before, "seed {seed}");
     }
+}
+
+#[test]
+fn clone_is_identical_and_independent() {
+    check_clones(1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn clone_is_identical_and_independent_with_many_seeds() {
+    check_clones(8);
 }

@@ -77,7 +77,7 @@ fn pings(world: &mut World, seconds: u64) -> u64 {
 }
 
 #[test]
-#[ignore = "slow: cargo test --lib settled:: -- --ignored"]
+#[ignore = "slow"]
 fn settled_cluster_starts_at_steady_ping_rate() {
     for nodes in [6, 60] {
         let mut world = cluster(Formation::even(nodes, 0).settled());

@@ -137,14 +137,13 @@ fn watch(world: &mut World) -> Rc<RefCell<View>> {
     view
 }
 
-#[test]
-fn view_matches_nodes_after_every_event() {
-    for seed in 0..4 {
+fn compare_view_with_nodes(seeds: u64, faults: u32) {
+    for seed in 0..seeds {
         let mut world = cluster(seed);
         let view = watch(&mut world);
         let mut rng = Seed(seed).small_stream(Purpose::Schedule, 0, 0);
         let (mut compared, mut events) = (0, 0);
-        for _ in 0..60 {
+        for _ in 0..faults {
             let until = world.now() + rng.span(Span::ZERO, Span::secs(3));
             while world.step_until(until).unwrap() {
                 // Check one node per event. A mismatch persists long enough to be caught.
@@ -154,8 +153,19 @@ fn view_matches_nodes_after_every_event() {
             world.run_until(until).unwrap();
             disturb(&mut world, &mut rng);
         }
-        assert!(compared > 5_000, "{compared} of {events}");
+        assert!(compared > 5_000 * faults / 60, "{compared} of {events}");
     }
+}
+
+#[test]
+fn view_matches_nodes_after_every_event() {
+    compare_view_with_nodes(1, 15);
+}
+
+#[test]
+#[ignore = "slow"]
+fn view_matches_nodes_after_every_event_with_many_seeds() {
+    compare_view_with_nodes(4, 60);
 }
 
 #[test]

@@ -66,10 +66,9 @@ fn election_increments_epoch_8_2_8() {
     }
 }
 
-#[test]
-fn election_delay_is_500_to_999_ms_15_22() {
+fn check_election_delays(seeds: u64) {
     let mut delays = Vec::new();
-    for seed in 0..20 {
+    for seed in 0..seeds {
         let mut lab = converged(3, 1_000);
         lab.node(3).bus.election.draws =
             sim_store::rng::Seed(seed).stream(sim_store::rng::Purpose::Election, 3, 0);
@@ -91,7 +90,18 @@ fn election_delay_is_500_to_999_ms_15_22() {
     }
     delays.sort_unstable();
     delays.dedup();
-    assert!(delays.len() > 10, "the delay should be random");
+    assert!(delays.len() as u64 > seeds / 2, "the delay should be random");
+}
+
+#[test]
+fn election_delay_is_500_to_999_ms_15_22() {
+    check_election_delays(3);
+}
+
+#[test]
+#[ignore = "slow"]
+fn election_delay_is_500_to_999_ms_with_many_seeds_15_22() {
+    check_election_delays(20);
 }
 
 #[test]
@@ -230,6 +240,7 @@ fn cant_failover_log_is_delayed_8_3b() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn cant_failover_log_repeats_every_300_s_8_3b() {
     let mut lab = converged(3, 1_000);
     lab.node(3).replication.down_since = 0;

@@ -23,6 +23,7 @@ fn suspect(lab: &mut Lab, at: usize, about: usize) -> PeerIx {
 #[test]
 fn a_silent_node_is_suspected_after_a_timeout_6_1() {
     let mut lab = Lab::formed(3, 0, 3_000);
+    lab.record_debug_lines();
     lab.run(2_000);
     lab.isolate(2);
     let pinged = lab.run_until(3_000, |lab| {

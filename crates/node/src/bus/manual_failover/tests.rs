@@ -294,6 +294,8 @@ fn paused_flag_on_winner_pong_depends_on_version_8_5_8() {
     ] {
         let mut lab = converged();
         lab.set_version(Version::named(name).unwrap());
+        // Some versions log every slot that moves.
+        lab.out.log_level = None;
         lab.clear_records();
         fail_over(&mut lab, 4, FailoverMode::Agreed);
         lab.run(200);

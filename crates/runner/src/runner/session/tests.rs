@@ -26,6 +26,15 @@ const CLUSTER: &str = r#"
         steps = ["wait until cluster ok"]
     "#;
 
+/// A cluster with little traffic, for tests in which minutes pass.
+const QUIET_CLUSTER: &str = r#"
+        [cluster]
+        masters = 3
+        formed = true
+        [script]
+        steps = ["wait until cluster ok"]
+    "#;
+
 fn read(text: &str) -> Result<Plan, Box<Rejected>> {
     sim_scenario::load("session", text.as_bytes(), &[])
 }
@@ -195,9 +204,8 @@ fn step_with_client(
     session.finish_step(finished)
 }
 
-#[test]
-fn clients_that_act_during_steps_are_replayed_identically() {
-    for period in [5, 7, 40] {
+fn replay_with_clients(periods: &[u32]) {
+    for &period in periods {
         let mut session = begin();
         for line in [
             "wait 3s",
@@ -222,8 +230,20 @@ fn clients_that_act_during_steps_are_replayed_identically() {
 }
 
 #[test]
+fn clients_that_act_during_steps_are_replayed_identically() {
+    replay_with_clients(&[40]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn busy_clients_are_replayed_identically() {
+    replay_with_clients(&[5, 7]);
+}
+
+#[test]
 fn a_wait_without_a_bound_times_out_in_the_session_and_in_its_replay() {
-    let mut session = begin();
+    let file = sim_scenario::parse("session", QUIET_CLUSTER.as_bytes(), &[]).unwrap();
+    let mut session = LiveSession::begin(&file, &read).unwrap();
     let begin = session.now();
     assert!(session.step("wait until cluster fail").unwrap_err().is_unmet);
     assert_eq!(session.now().since(begin), Span::secs(300));
@@ -242,7 +262,8 @@ fn the_replay_of_an_interrupted_step_stops_at_the_same_time() {
 #[test]
 fn the_limit_of_a_scenario_bounds_its_script_and_not_the_session() {
     let begin = |step: &str| {
-        let text = format!("limit = '1m'\n{}", CLUSTER.replace("wait until cluster ok", step));
+        let text =
+            format!("limit = '1m'\n{}", QUIET_CLUSTER.replace("wait until cluster ok", step));
         LiveSession::begin(&sim_scenario::parse("session", text.as_bytes(), &[]).unwrap(), &read)
     };
     for endless in ["wait until cluster fail", "redis-cli -p 7000 blpop b 0"] {
@@ -279,7 +300,6 @@ fn actions() -> impl Strategy<Value = SessionAction> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(24))]
     #[test]
     fn session_replays_identically(deeds in prop::collection::vec(actions(), 0..20)) {
         let mut session = begin();

@@ -149,10 +149,8 @@ fn only_short_isolated_scripts_use_the_kept_interpreter() {
     }
 }
 
-#[test]
-fn results_do_not_depend_on_earlier_calls() {
-    let texts = SHORT.into_iter().chain(INVASIVE).chain(LONG);
-    let cases = texts.flat_map(|text| RELEASES.map(|release| (text, release)));
+fn check_independence(texts: &[&str]) {
+    let cases = texts.iter().flat_map(|&text| RELEASES.map(|release| (text, release)));
     let cases: Vec<_> = cases
         .map(|(text, release)| (text, release, with_call(text, release, observe_new)))
         .collect();
@@ -167,6 +165,17 @@ fn results_do_not_depend_on_earlier_calls() {
             scope.spawn(move || check(stride));
         }
     });
+}
+
+#[test]
+fn results_do_not_depend_on_earlier_calls() {
+    check_independence(&[&SHORT[..], &INVASIVE[..4]].concat());
+}
+
+#[test]
+#[ignore = "slow"]
+fn results_do_not_depend_on_any_kind_of_earlier_call() {
+    check_independence(&[&SHORT[..], &INVASIVE, &LONG].concat());
 }
 
 #[test]

@@ -178,8 +178,7 @@ mod tests {
     use crate::fuzz::trial;
     use sim_scenario::plan::Plan;
 
-    #[test]
-    fn generated_steps_match_the_loaded_file() {
+    fn compare_with_loaded_files(seeds: u64) {
         let text = "[cluster]\nmasters = 3\nreplicas-per-master = 1\nformed = true\nversion = 'valkey-9.1'\n\
                     [[node]]\nport = 7006\n[[node]]\nport = 7001\nmember = true\n[script]\nsteps = []";
         let base =
@@ -189,7 +188,7 @@ mod tests {
             let steps = plan.steps.into_iter();
             steps.map(|it| (it.lines(), it.lasts, (!it.has_names).then_some(it.step))).collect()
         };
-        for (seed, ground) in (0..200).zip([None, Some(&base)].into_iter().cycle()) {
+        for (seed, ground) in (0..seeds).zip([None, Some(&base)].into_iter().cycle()) {
             let case = case(Seed(seed), &Profile::default(), ground);
             let typed = case.plan().unwrap_or_else(|rejected| panic!("{}", rejected.render()));
             assert_eq!(steps(typed), steps(trial::load(&case.into_file()).unwrap()), "{seed}");
@@ -197,20 +196,45 @@ mod tests {
     }
 
     #[test]
-    fn every_kind_generates_valid_recognisable_steps() {
+    fn generated_steps_match_the_loaded_file() {
+        compare_with_loaded_files(8);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn generated_steps_match_the_loaded_file_with_many_seeds() {
+        compare_with_loaded_files(200);
+    }
+
+    fn check_every_kind(min_seeds: u64) {
         for kind in FaultKind::all() {
             let mut profile = Profile::default();
             profile.version = (kind == FaultKind::MoveSlots).then_some("redis-8.10");
             FaultKind::all().for_each(|other| profile.set_weight(other, u32::from(other == kind)));
             let mut seen = Kinds::default();
+            let expected: Kinds = [kind.in_a_script()].into_iter().collect();
             for seed in (0..20).map(Seed) {
+                if seed.0 >= min_seeds && seen.include(expected) {
+                    break;
+                }
                 let file = case(seed, &profile, None).into_file();
                 if let Err(rejected) = trial::load(&file) {
                     panic!("{kind}: {}", rejected.render());
                 }
                 seen = seen.iter().chain(Kinds::of(&file).iter()).collect();
             }
-            assert!(seen.include([kind.in_a_script()].into_iter().collect()), "{kind}: {seen}");
+            assert!(seen.include(expected), "{kind}: {seen}");
         }
+    }
+
+    #[test]
+    fn every_kind_generates_valid_recognisable_steps() {
+        check_every_kind(1);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn every_kind_generates_valid_recognisable_steps_with_many_seeds() {
+        check_every_kind(20);
     }
 }

@@ -231,18 +231,28 @@ impl FuzzedServer {
 mod tests {
     use super::*;
 
-    #[test]
-    fn no_test_case_contains_an_unsupported_fault() {
+    fn check_faults_are_supported(seeds: u64) {
         for version in ["redis-8.10", "valkey-9.1"] {
             let mut profile = Profile::default();
             profile.version = Some(version);
             FuzzedServer::UNSUPPORTED.into_iter().for_each(|kind| profile.set_weight(kind, 0));
             let campaign = Campaign { profile, ground: None };
-            for seed in (0..100).map(Seed) {
+            for seed in (0..seeds).map(Seed) {
                 let kinds = Kinds::of(&campaign.plan(seed));
                 let unsupported = kinds.iter().find(|it| FuzzedServer::UNSUPPORTED.contains(it));
                 assert_eq!(unsupported, None, "{version}, {seed:?}");
             }
         }
+    }
+
+    #[test]
+    fn no_test_case_contains_an_unsupported_fault() {
+        check_faults_are_supported(5);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn no_test_case_contains_an_unsupported_fault_with_many_seeds() {
+        check_faults_are_supported(100);
     }
 }

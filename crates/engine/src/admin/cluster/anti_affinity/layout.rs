@@ -247,18 +247,28 @@ mod tests {
         Layout::new((0..hosts).map(at).collect(), names.iter().zip(masters))
     }
 
-    #[test]
-    fn swap_within_one_host_keeps_the_cached_order() {
+    fn swap_within_one_host(swaps: usize) {
         let replicas: Vec<(usize, usize)> = (0..300).map(|node| (0, node % 10)).collect();
         let mut layout = layout(&replicas, 1);
         assert_eq!(layout.count_offenders(), 10);
-        for number in 0..150_000 {
+        for number in 0..swaps {
             let first = layout.offender(number % 10);
             let second = layout.other_replica(first, number % 299);
             layout.swap_unless_worse(first, second);
             assert!(layout.hosts[0].offending.is_some(), "the cached order should still be valid");
         }
         assert_eq!(layout.cost(), 300 * SAME_AS_MASTER);
+    }
+
+    #[test]
+    fn swap_within_one_host_keeps_the_cached_order() {
+        swap_within_one_host(3_000);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn many_swaps_within_one_host_keep_the_cached_order() {
+        swap_within_one_host(150_000);
     }
 
     /// A naive reference implementation that computes the cost and finds the badly placed replicas

@@ -174,8 +174,6 @@ fn pod_step() -> impl Strategy<Value = crate::step::PodStep> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases / 4))]
-
     #[test]
     fn every_kind_of_step_round_trips(
         (roster, steps) in rosters().prop_flat_map(|roster| (Just(roster.clone()), kinds(&roster)))

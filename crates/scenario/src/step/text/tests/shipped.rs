@@ -13,7 +13,8 @@ fn shipped() -> Vec<(String, Vec<u8>)> {
     let files = directories.iter().flat_map(|dir| dir.read_dir().unwrap());
     let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "toml"));
-    paths.push(root.join("crates/scenario/tests/data/rich.toml"));
+    paths.sort();
+    paths.insert(0, root.join("crates/scenario/tests/data/rich.toml"));
     let read = |path: &std::path::PathBuf| (path.display().to_string(), std::fs::read(path));
     paths.iter().map(read).map(|(name, bytes)| (name, bytes.unwrap())).collect()
 }
@@ -42,10 +43,9 @@ fn without_span(
     (planned.lines(), planned.at, planned.after, planned.lasts, without_input(&planned.step))
 }
 
-#[test]
-fn shipped_steps_can_be_written() {
+fn write_steps(stride: usize) {
     let mut count = 0;
-    for (name, bytes) in shipped() {
+    for (name, bytes) in shipped().into_iter().step_by(stride) {
         let plan = plan(&name, &bytes);
         let roster = roster_of(&plan);
         // Skip steps with placeholders, which are only resolved at run time.
@@ -58,13 +58,23 @@ fn shipped_steps_can_be_written() {
             count += 1;
         }
     }
-    assert!(count > 1_000, "{count}");
+    assert!(count > 1_000 / stride, "{count}");
 }
 
 #[test]
-fn plan_lines_reload_as_the_same_steps() {
+fn shipped_steps_can_be_written() {
+    write_steps(12);
+}
+
+#[test]
+#[ignore = "slow"]
+fn all_shipped_steps_can_be_written() {
+    write_steps(1);
+}
+
+fn reload_plans(stride: usize) {
     let mut count = 0;
-    for (name, bytes) in shipped() {
+    for (name, bytes) in shipped().into_iter().step_by(stride) {
         let before = plan(&name, &bytes);
         if before.steps.iter().any(|planned| planned.round.is_some()) {
             continue;
@@ -78,5 +88,16 @@ fn plan_lines_reload_as_the_same_steps() {
         assert_eq!(both[0], both[1], "{name}");
         count += 1;
     }
-    assert!(count > 40, "{count}");
+    assert!(count > 40 / stride, "{count}");
+}
+
+#[test]
+fn plan_lines_reload_as_the_same_steps() {
+    reload_plans(12);
+}
+
+#[test]
+#[ignore = "slow"]
+fn all_plan_lines_reload_as_the_same_steps() {
+    reload_plans(1);
 }
