@@ -65,26 +65,26 @@ impl Cluster {
     /// # Errors
     /// Returns an error if a step fails.
     pub fn from_plan(plan: &Plan) -> Result<Cluster> {
-        let failed = |halt| Error::from_halt(halt, &plan.source);
-        let mut cluster = Cluster::new(plan.clone()).map_err(failed)?;
-        cluster.run.run_script().map_err(failed)?;
+        let mut cluster = Cluster::new(plan.clone())?;
+        cluster.run.run_script().map_err(|halt| Error::from_halt(halt, &plan.source))?;
         Ok(cluster)
     }
 
-    fn new(plan: Plan) -> Result<Cluster, Halt> {
+    fn new(plan: Plan) -> Result<Cluster> {
         let view = Rc::new(RefCell::new(View::default()));
         let stable = Rc::new(RefCell::new(StableOutput::new(&plan)));
         let observers: Vec<Box<dyn Observer>> =
             vec![Box::new(Rc::clone(&view)), Box::new(Rc::clone(&stable))];
-        Ok(Cluster { run: OpenRun::new(plan, observers)?, view, stable })
+
+        let source = plan.source.clone();
+        let run = OpenRun::new(plan, observers).map_err(|halt| Error::from_halt(halt, &source))?;
+        Ok(Cluster { run, view, stable })
     }
 
     pub(super) fn start_quiescent(plan: Plan) -> Result<Cluster, ClusterError> {
-        let source = plan.source.clone();
         let nodes = plan.nodes.len();
-        let mut cluster = Cluster::new(plan).map_err(|halt| {
-            ClusterError::invalid("nodes", nodes, Error::from_halt(halt, &source))
-        })?;
+        let mut cluster =
+            Cluster::new(plan).map_err(|error| ClusterError::invalid("nodes", nodes, error))?;
 
         if cluster.run.plan().formation.is_some() {
             let is_quiescent = cluster.stage().run_until_quiescent(Time::ZERO + TIME_LIMIT)?;

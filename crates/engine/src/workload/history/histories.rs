@@ -269,6 +269,7 @@ fn audit_matches_data_after_random_faults() {
 #[test]
 #[ignore = "slow"]
 fn audit_matches_data_over_many_histories() {
+    #[expect(clippy::disallowed_methods, reason = "the variable only sets the size of this test")]
     let seeds = std::env::var("HISTORY_SEEDS")
         .map_or(2, |seeds| seeds.parse().expect("HISTORY_SEEDS should be a number below 256"));
     for seed in 0..seeds {
