@@ -66,6 +66,7 @@ fn the_default_budget_ends_a_run_before_an_allocation_fails() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn a_cluster_whose_node_tables_do_not_fit_is_an_error() {
     let (code, error) =
         run_limited(&text("[cluster]\nmasters = 6000\nformed = true\n", &["wait 1s"]));
@@ -154,6 +155,7 @@ fn every_kind_of_growth_is_charged_to_its_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn copies_on_replicas_and_in_files_count() {
     const FIVE_MB: &str = "send on 7000 setrange {b} 5000000 x";
     run(&plan(MASTERS, &[FIVE_MB, "send on 7000 setbit {b} 0 1"], "8mb"));

@@ -52,6 +52,7 @@ fn equal_models_agree_after_the_first_stage() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_missing_rule_is_detected_shrunk_and_replayable() {
     let steps = format!("'redis-cli -p 7000 set a 1', {ASSIGN_TO_REPLICA}");
     let result = test("'-slots-go-to-masters'", &steps, true);

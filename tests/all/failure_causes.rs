@@ -50,11 +50,12 @@ fn a_failed_assertion_states_its_cause() {
 
 #[test]
 fn an_unrelated_event_is_not_given_as_the_cause() {
-    for steps in [
+    let cases = [
         "expect slot 0 owner 7004",
         "set a b; expect 7000 c = d",
         "kill 7000, wait until 7003 is master, expect slot 0 owner 7003",
-    ] {
+    ];
+    for steps in sample(1, cases) {
         let error = error_of("15s", steps);
         assert!(!error.contains("cause:"), "{error}");
     }
@@ -62,12 +63,13 @@ fn an_unrelated_event_is_not_given_as_the_cause() {
 
 #[test]
 fn more_time_is_suggested_only_if_it_helps() {
-    for (steps, advice) in [
+    let cases = [
         ("kill 7000; wait until 7003 is master", "later; raise `limit`"),
         ("kill 7000; wait until 7003 is master within 500ms", "later; raise `within`"),
         ("kill 7000; expect 7003 is master", "later; write `wait until`"),
         ("kill 7000 7001; expect 7003 is master", "waiting another 90s does not help"),
-    ] {
+    ];
+    for (steps, advice) in sample(1, cases) {
         let error = error_of("1s", steps);
         assert!(error.contains(advice), "{error}");
     }

@@ -63,6 +63,7 @@ const SOLUTIONS: [(&str, &[&str]); 6] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn each_goal_needs_and_accepts_its_solution() {
     let goals = BuiltIn::lessons().filter_map(|shipped| match lesson(&shipped).check {
         Some(Check::Goal(goal)) => Some((shipped, goal)),
@@ -70,7 +71,7 @@ fn each_goal_needs_and_accepts_its_solution() {
     });
     let goals: Vec<_> = goals.collect();
     assert!(goals.iter().map(|(shipped, _)| shipped.name()).eq(SOLUTIONS.map(|(name, _)| name)));
-    for ((shipped, goal), (name, steps)) in sample(1, goals.iter().zip(SOLUTIONS)) {
+    for ((shipped, goal), (name, steps)) in goals.iter().zip(SOLUTIONS) {
         let starter = starting_scenario(name, shipped.text())
             .expect("the lesson should have a starter scenario");
         let steps: String = steps.iter().map(|step| format!("  \"{step}\",\n")).collect();

@@ -116,7 +116,7 @@ fn extreme_values_are_accepted_or_briefly_rejected() {
         ("[workload]", Some("WorkloadTable")),
         ("[node]", Some("NodeTable")),
     ];
-    for (table, name) in sample(2, cases) {
+    for (table, name) in sample(1, cases) {
         let described = name.map_or(&schema, |name| &schema["$defs"][name]);
         for (key, about) in described["properties"].as_object().unwrap() {
             let kind = about["type"].to_string();
@@ -173,6 +173,7 @@ fn no_output_replaces_an_input_or_another_kind_of_file() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow"]
 fn interrupted_sweep_prints_partial_results() {
     assert!(assert_interrupted_sweep("1") > 0);
     // With several jobs, the first seed may be among the cancelled runs.

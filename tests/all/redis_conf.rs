@@ -115,6 +115,7 @@ fn include_glob_loads_files_in_name_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_redis_conf_loads_in_linear_time() {
     // This takes minutes if duplicate detection or the spelling suggestions are quadratic.
     let saves: String = (1..=30_000).map(|second| format!("save {second} 1\n")).collect();

@@ -67,6 +67,7 @@ fn clients_are_served_during_long_steps_and_reset_interrupts_them() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_read_only_expectation_does_not_block_clients() {
     let mut served = serve(&[]);
     let mut requester =

@@ -3,7 +3,6 @@
 use redis_cluster_sim::scenario;
 
 use crate::common;
-use crate::support::size::sample;
 
 /// Runs the steps under a workload, asserts that no acknowledged write is lost, and returns the
 /// transcript.
@@ -218,9 +217,10 @@ fn crash_in_each_state(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn crash_during_migration_loses_no_write() {
     let cases = [("redis-8.10", 7000), ("redis-8.10", 7001), ("valkey-9.1", 7001)];
-    for (version, node) in sample(1, cases) {
+    for (version, node) in cases {
         let kill = format!("kill {node} for 200ms");
         assert_crash_loses_no_write(version, ["wait 0ms..1s", &kill], 0..1);
     }

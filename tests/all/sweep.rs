@@ -149,7 +149,8 @@ fn expectations_that_fail_are_counted_and_can_be_replayed() {
     let first = seeds.split(' ').next().unwrap();
     assert!(err.contains("this expectation is not met"), "{err}");
     assert!(err.contains(&format!("{count} of 20 runs failed, the first with seed {first}")));
-    assert!(err.contains(&format!("run `sim run {path} --seed {first}` to reproduce it")), "{err}");
+    let command = err.split_once("run `").unwrap().1.split_once("` to reproduce it").unwrap().0;
+    assert_eq!(shlex::split(command).unwrap(), ["sim", "run", &path, "--seed", first]);
     assert_eq!(sim(&["run", &path, "--seed", first]).status.code(), Some(1));
     let (csv, _) = sweep(&[&args[..], &["--format", "csv"]].concat(), 1);
     let failed = csv.lines().filter(|line| line.contains(",unexpected")).count();

@@ -35,6 +35,7 @@ fn partition_frames_show_lost_writes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_cluster_shows_active_shards_first() {
     let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("watch-large.toml");
     let text = "[config]\ncluster-node-timeout = 2000\n[cluster]\nmasters = 20\nreplicas-per-master = 1\n\

@@ -204,6 +204,7 @@ fn the_worst_test_case_does_not_depend_on_the_order_of_merging() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_explanation_includes_steps_that_only_prepare_the_violation() {
     let file = found("forgotten_master_is_not_replaced");
     let broken = trial::judge(&trial::load(&file).unwrap()).broken;

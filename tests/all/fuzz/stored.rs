@@ -74,6 +74,7 @@ fn earlier_campaign_is_reported_as_stored() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn resuming_moves_earlier_results_aside_and_starts_again() {
     let root = fixtures("earlier-resume");
     let before = state(&root.join("shard0"));

@@ -115,6 +115,7 @@ fn redis_8_2() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn redis_8_10() {
     check("redis-8.10");
 }

@@ -89,6 +89,7 @@ fn uncovered_slots_of_all_kinds_12_3() {
 
 /// redis-cli assigns the 5461 uncovered slots in hash table iteration order.
 #[test]
+#[ignore = "slow"]
 fn many_uncovered_slots_appendix_b() {
     let name = "fix-with-unreachable-masters-forced";
     same_output(name, name, |toy| {

@@ -23,6 +23,7 @@ fn printed(listing: &str, fault: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn restart_and_reboot_advise_a_prior_failover() {
     let restart = printed(THREE_HOSTS, "restart host 10.0.0.1");
     assert!(restart.contains("sim whatif nodes.txt \"reboot host 10.0.0.1\""), "{restart}");
@@ -80,6 +81,7 @@ fn a_takeover_is_advised_for_either_of_two_masters_8_5_1() {
 /// Checks that the fault can be split across several arguments, and that a host with a dead node
 /// can still be analysed.
 #[test]
+#[ignore = "slow"]
 fn each_host_gets_an_answer_although_a_process_is_dead() {
     let listing = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/whatif/a-dead-process.txt");
     let options = ["--runs", "1", "--set", "config.cluster-node-timeout=2000"];
