@@ -1,6 +1,6 @@
 //! Scales tests to the build.
 //!
-//! A debug build simulates about ten times more slowly, so there a long test runs only some of its
+//! A debug build simulates about ten times more slowly, so it runs only a sample of a long test's
 //! seeds or cases. An optimised build runs all of them, and CI runs both builds.
 
 /// Whether tests run at their full size.
