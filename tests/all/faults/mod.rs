@@ -4,6 +4,7 @@ mod background;
 mod composed;
 mod disks;
 mod intervals;
+mod loading;
 mod measured;
 mod pods;
 mod reboot;

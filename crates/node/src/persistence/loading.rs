@@ -81,6 +81,16 @@ impl Loading {
         matches!(self.purpose, LoadPurpose::Synchronize { link: master_link, .. } if master_link == link)
     }
 
+    /// Records that the connection to the master has ended.
+    fn disconnect(&mut self) {
+        if let LoadPurpose::Synchronize { link, .. } = &mut self.purpose {
+            *link = LinkId::ENDED;
+        }
+        if let LoadSource::Connection { cut, .. } = &mut self.source {
+            *cut = true;
+        }
+    }
+
     /// Returns true if this is the load at startup.
     pub(crate) fn is_at_start(&self) -> bool {
         self.purpose == LoadPurpose::Start
@@ -281,6 +291,7 @@ impl Node {
         let now = self.unix_now();
         let Some(loading) = &mut self.loading else { return };
         if let LoadPurpose::Synchronize { link, .. } = loading.purpose
+            && link != LinkId::ENDED
             && loading.newline_at != now
             && self.replication.upstream.link() == Some(link)
         {
@@ -314,35 +325,26 @@ impl Node {
         None
     }
 
-    /// Handles the loss of the connection to the master during a load. Returns false if the node is
-    /// not loading from that connection.
-    pub(crate) fn cut_while_loading(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        end: LinkEnd,
-        loss: LinkLoss,
-    ) -> bool {
-        let Some(loading) = self.loading.as_mut().filter(|loading| loading.is_from(end.id)) else {
-            return false;
-        };
-        match &mut loading.source {
-            LoadSource::Connection { cut, reading, .. } => {
-                *cut = true;
-                if std::mem::take(reading) {
-                    self.load_next_part(ctx);
-                }
-            }
-            LoadSource::File => loading.unread.push(Unread::Lost(end, loss)),
-        }
-        true
+    pub(crate) fn is_loading_from(&self, link: LinkId) -> bool {
+        self.loading.as_ref().is_some_and(|loading| loading.is_from(link))
     }
 
-    /// Stops a diskless load from waiting for more data after this node closes `link`.
+    /// Handles the loss of the connection to the master during a load.
+    pub(crate) fn cut_while_loading(&mut self, ctx: &mut Ctx<'_>, end: LinkEnd, loss: LinkLoss) {
+        let Some(loading) = &mut self.loading else { return };
+        loading.disconnect();
+        loading.unread.push(Unread::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
+
+        if let LoadSource::Connection { reading: reading @ true, .. } = &mut loading.source {
+            *reading = false;
+            self.load_next_part(ctx);
+        }
+    }
+
+    /// Detaches a load from `link`, which this node is closing.
     pub(crate) fn stop_reading_from(&mut self, link: LinkId) {
-        if let Some(loading) = self.loading.as_mut().filter(|loading| loading.is_from(link))
-            && let LoadSource::Connection { cut, .. } = &mut loading.source
-        {
-            *cut = true;
+        if let Some(loading) = self.loading.as_mut().filter(|loading| loading.is_from(link)) {
+            loading.disconnect();
         }
     }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use crate::Node;
-use crate::effect::{Ctx, LinkId};
+use crate::effect::Ctx;
 use crate::persistence::loading::Unread;
 use crate::wire::replication::Position;
 use sim_store::keys::dump::Dump;
@@ -17,7 +17,6 @@ const DOWNLOADS_IN_A_THREAD: Since = Since::valkey(9, 1);
 /// An RDB that has been received completely, but whose load has not started.
 #[derive(Debug, Clone)]
 pub(super) struct FinishedDownload {
-    link: LinkId,
     goal: Position,
     dump: Arc<Dump>,
     /// The events on the master's connection since the end of the transfer.
@@ -31,14 +30,9 @@ impl Node {
     }
 
     /// Keeps a received RDB until the next replication cron.
-    pub(super) fn finish_download(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        (link, goal): (LinkId, Position),
-        dump: Arc<Dump>,
-    ) {
+    pub(super) fn finish_download(&mut self, ctx: &mut Ctx<'_>, goal: Position, dump: Arc<Dump>) {
         notice!(self, ctx, "Replica bio thread: Done downloading RDB");
-        self.replication.download = Some(FinishedDownload { link, goal, dump, unread: Vec::new() });
+        self.replication.download = Some(FinishedDownload { goal, dump, unread: Vec::new() });
     }
 
     /// Returns the queue for events on the master's connection, if a download awaits its load.
@@ -49,7 +43,8 @@ impl Node {
     /// Starts loading a finished download (`handleBioThreadFinishedRDBDownload`).
     pub(super) fn load_download(&mut self, ctx: &mut Ctx<'_>) {
         let Some(download) = self.replication.download.take() else { return };
-        let FinishedDownload { link, goal, dump, unread } = download;
+        let Some(link) = self.replication.upstream.link() else { return };
+        let FinishedDownload { goal, dump, unread } = download;
         notice!(self, ctx, "Replica main thread detected RDB download completion in Bio thread");
         notice!(self, ctx, "Loading the RDB and finalizing primary-replica sync...");
         self.load_from_master(ctx, (link, goal), dump, None);

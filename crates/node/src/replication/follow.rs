@@ -183,6 +183,9 @@ impl Node {
     /// Sends `REPLCONF ACK` with the current offset to the master.
     pub(crate) fn acknowledge(&self, ctx: &mut Ctx<'_>, link: LinkId) {
         let Upstream::Connected { known, .. } = self.replication.upstream else { return };
+        if link == LinkId::ENDED {
+            return;
+        }
         let message = match self.fsynced_offset() {
             Some(fsynced) if REPORTS_FSYNCS.is_in(self.config.version.release()) => {
                 ReplMessage::AckAndFsync(known.offset, fsynced)

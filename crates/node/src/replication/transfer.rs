@@ -58,7 +58,7 @@ impl Node {
                 if self.loads_from_connection() {
                     self.load_from_master(ctx, (link, goal), dump, Some(part + 1));
                 } else if dump.is_last(part) && self.downloads_in_a_thread() {
-                    self.finish_download(ctx, (link, goal), dump);
+                    self.finish_download(ctx, goal, dump);
                 } else if dump.is_last(part) {
                     self.load_from_master(ctx, (link, goal), dump, None);
                 }

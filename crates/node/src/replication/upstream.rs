@@ -243,7 +243,9 @@ impl Node {
             }
             self.stop_reading_from(link);
             self.replication.download = None;
-            ctx.out.effects.push(Effect::ReplClose(link));
+            if link != LinkId::ENDED {
+                ctx.out.effects.push(Effect::ReplClose(link));
+            }
             if !self.replication.upstream.is_connected() {
                 self.replication.upstream = Upstream::Waiting;
             }
@@ -299,14 +301,21 @@ impl Node {
 
     /// Handles a failed or lost connection to the master.
     pub(crate) fn upstream_lost(&mut self, ctx: &mut Ctx<'_>, end: LinkEnd, loss: LinkLoss) {
-        if self.replication.upstream.link() != Some(end.id)
-            || self.cut_while_loading(ctx, end, loss)
-        {
+        if self.replication.upstream.link() != Some(end.id) {
             return;
         }
-        if let Some(unread) = self.unread_after_download() {
-            return unread.push(Unread::Lost(end, loss));
+
+        // A replica that is loading, or about to load, notices the loss only afterwards.
+        if let Upstream::Transfer { link, .. } = &mut self.replication.upstream {
+            *link = LinkId::ENDED;
         }
+        if self.is_loading_from(end.id) {
+            return self.cut_while_loading(ctx, end, loss);
+        }
+        if let Some(unread) = self.unread_after_download() {
+            return unread.push(Unread::Lost(LinkEnd { id: LinkId::ENDED, ..end }, loss));
+        }
+
         let why = loss_text(loss);
         match self.replication.upstream {
             Upstream::Connecting { .. } => {
