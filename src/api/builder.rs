@@ -86,7 +86,7 @@ impl ClusterBuilder {
     }
 
     /// Sets a redis.conf directive on every node. It takes precedence over any
-    /// [`option`](ClusterBuilder::option).
+    /// [`option`](ClusterBuilder::option). `{port}` in the value stands for the node's port.
     pub fn set(mut self, directive: &str, value: &str) -> ClusterBuilder {
         if directive.eq_ignore_ascii_case("port") {
             return self.with("port", "cluster.first-port", value);
@@ -166,8 +166,9 @@ impl ClusterBuilder {
         }
         for node in &mut plan.nodes {
             for (directive, value) in &self.directives {
-                node.config.set(directive, value)?;
-                node.config.lines.extend(rewrite::lines(directive, value));
+                let value = value.replace("{port}", &node.config.port.to_string());
+                node.config.set(directive, &value)?;
+                node.config.lines.extend(rewrite::lines(directive, &value));
             }
         }
         plan.directives

@@ -220,7 +220,8 @@ impl Cluster {
     /// Nodes report `ok` until they detect a fault, so first wait for an effect of the fault.
     ///
     /// # Errors
-    /// Returns an error if the condition is invalid or does not hold within the time limit.
+    /// Returns an error if the condition is invalid or does not hold within the time limit, which
+    /// must not be zero. To check a condition without waiting, use the step `expect CONDITION`.
     pub fn wait_until(&mut self, timeout: Span, condition: &str) -> Result<Span> {
         let start = self.now();
         let timeout = timeout.min(END_OF_TIME.since(start));

@@ -126,7 +126,8 @@ pub enum ClusterError {
     /// The condition did not become true within the time limit. See [`ClusterError::is_timeout`].
     #[error("timed out after {0}")]
     TooLate(Span),
-    /// `redis-cli`, or a step that was scheduled earlier, could not run to completion.
+    /// `redis-cli`, or a step that was scheduled earlier, could not run to completion. The text has
+    /// the reason, and the kind is always [`ErrorKind::Impossible`].
     #[error("a command or scheduled step did not finish: {0}")]
     Tool(String),
     /// The simulation reached its limit on the number of events.
