@@ -96,7 +96,7 @@ fn assert_fits(screen: &str) {
 #[test]
 fn the_screen_fits_and_known_findings_never_displace_new_ones() {
     let promise = Signature::of_promise(&format!("expect on 7000 get {} = 1", "키".repeat(90)));
-    for (known_count, new_count) in sample(2, [(0, 0), (1, 0), (200, 0), (200, 1), (200, 200)]) {
+    for (known_count, new_count) in sample(2, [(200, 200), (200, 1), (200, 0), (1, 0), (0, 0)]) {
         let mut results = Results::new();
         (0..known_count).for_each(|seed| results.add(1_000 + seed, known(), 1_000_000, 600));
         (0..new_count).for_each(|seed| results.add(2_000 + seed, ViolationCause::Unknown, 0, 0));
