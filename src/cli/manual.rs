@@ -33,6 +33,7 @@ const PAGES: &[(&str, &str)] = pages![
     "clients",
     "verdicts",
     "analysis",
+    "outcomes",
     "fuzzing",
     "lockstep",
     "teaching",

@@ -36,7 +36,12 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
     ),
     (
         "crates/engine/src",
-        &[&["network", "codec"], &["world"], &["admin", "workload"], &["stage", "invariants"]],
+        &[
+            &["network", "codec"],
+            &["world"],
+            &["admin", "service", "workload"],
+            &["stage", "invariants"],
+        ],
     ),
     ("crates/runner/src", &[&["runner"], &["story"], &["sweep"], &["lesson"], &["report"]]),
     (

@@ -8,6 +8,7 @@ pub mod codec;
 mod compat;
 pub mod invariants;
 pub mod network;
+pub mod service;
 pub mod stage;
 pub mod workload;
 pub mod world;

@@ -7,6 +7,7 @@
 //!
 //! This module defines the inputs and effects but contains no protocol logic.
 
+pub mod admission;
 pub mod end;
 pub mod memory;
 pub mod notice;
@@ -193,6 +194,8 @@ pub enum Effect {
     /// Report the new state of an atomic slot migration, so that a scenario can inject a crash at
     /// that point.
     Milestone(Milestone),
+    /// Report to observers that the node treats commands differently from now on.
+    Admission(Box<admission::Admission>),
     /// Report to observers that a client's current command has changed the dataset.
     Wrote {
         client: LinkId,

@@ -145,6 +145,9 @@ impl Node {
         }
         if ctx.out.beliefs {
             self.publish_view(ctx, !keeps_reading);
+        } else if cfg!(debug_assertions) {
+            // A copy of an observed node no longer publishes, which the audit must allow for.
+            self.clients.admission.is_stale = true;
         }
     }
 
@@ -154,8 +157,12 @@ impl Node {
     pub(crate) fn publish_view(&mut self, ctx: &mut Ctx<'_>, ends_batch: bool) {
         let master_link = self.replication.upstream.is_connected();
         if self.bus.is_view_published(ctx, &self.config, master_link) {
+            if self.clients.admission.is_stale {
+                self.publish_admission(ctx);
+            }
             return;
         }
+        self.publish_admission(ctx);
         self.bus.publish_view(ctx, &self.config, master_link);
         if ends_batch {
             self.bus.end_notice_batch(ctx);
@@ -203,6 +210,11 @@ impl Node {
         }
     }
 
+    /// Returns true if clients can connect.
+    pub(crate) fn is_listening(&self) -> bool {
+        self.process.stage == BootStage::Running || self.process.listens && self.is_loading()
+    }
+
     /// Returns true if cluster mode is enabled.
     #[inline]
     pub(crate) fn in_cluster_mode(&self) -> bool {
@@ -234,6 +246,7 @@ impl Node {
         if self.try_peers_only_cron(ctx) {
             return;
         }
+        self.clients.admission.is_stale = true;
         let stall = ctx.now.millis() - self.process.cached_time;
         if stall > STALL_THRESHOLD {
             self.bus.note_stall(ctx.now.millis());

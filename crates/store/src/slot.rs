@@ -13,6 +13,8 @@ pub const SLOTS: u16 = 16_384;
 pub struct Slot(u16);
 
 impl Slot {
+    /// The lowest slot.
+    pub const FIRST: Slot = Slot(0);
     /// The highest slot.
     pub const LAST: Slot = Slot(SLOTS - 1);
 

@@ -29,6 +29,7 @@ pub use report::{Harm, Report, Violation, WritesDone};
 use crate::invariants::safety::{EventContext, SafetyChecks};
 use crate::network::NodeNo;
 use crate::workload::{AuditedWrites, ClientGroups};
+use crate::world::RecordPayload;
 use crate::world::observe::{Observer, Record, Wants};
 use crate::world::{ProcessStatus, Program, View, World};
 use sim_store::id::Ids;
@@ -136,6 +137,11 @@ impl Observer for InvariantChecker {
     }
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        // This only describes the result of other events, and must not delay the end of a run.
+        if let RecordPayload::Service(..) = record.what {
+            return self.properties.record(record.at, &record.what);
+        }
+
         self.last_event_at = record.at;
         self.stable_until = Time::ZERO;
         let epoch_before = safety::epoch_before(&self.properties.state.view, &record.what);

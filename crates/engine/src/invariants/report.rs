@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::{Exemption, Invariant, InvariantKind, violation_id, violation_property};
 use crate::network::NodeNo;
+use crate::service::{Obstacle, ServiceLog, ServiceRecord};
 use crate::world::observe::Record;
 use sim_store::time::{EventId, Span, Time};
 
@@ -106,6 +107,8 @@ pub struct Report {
     exemptions: BTreeSet<Exemption>,
     pub(super) writes: WritesDone,
     pub(super) harm: Harm,
+    /// The log of service, and the time at which it ends.
+    service: Option<Box<(ServiceLog, Time)>>,
     /// The number of keys with lost writes, for each kind of violation.
     pub(super) lost_keys: BTreeMap<ViolationKind, u64>,
 }
@@ -164,8 +167,35 @@ impl Report {
         self.exemptions.append(&mut other.exemptions);
         self.writes.add(&other.writes);
         self.harm = self.harm.max(other.harm);
+        self.service = other.service.take().or(self.service.take());
         self.lost_keys.append(&mut other.lost_keys);
         self.add_violations_of(other);
+    }
+
+    /// Adds the downtime of a run that ends at `end`.
+    pub(super) fn set_service(&mut self, log: ServiceLog, end: Time) {
+        use Obstacle::{ClusterDown, Frozen, Stopped, Unclaimed, Unreachable};
+
+        let downtime = log.clients(end).downtime();
+        self.harm.downtime = downtime.total();
+        self.harm.is_down = downtime.lasts();
+        self.service = Some(Box::new((log, end)));
+
+        // The availability check judges failovers and cluster states. It is no evidence that slots
+        // are served if their master turns clients away for another reason.
+        let ongoing = downtime.periods().iter().filter(|period| period.lasts);
+        let is_judged =
+            |why| matches!(why, ClusterDown(_) | Frozen | Stopped | Unclaimed | Unreachable);
+        if !ongoing.filter_map(|period| period.service.access.obstacle()).all(is_judged) {
+            self.checked.resize(Invariant::ALL.len(), 0);
+            self.checked[Invariant::Availability as usize] = 0;
+        }
+    }
+
+    /// Returns the record of service.
+    #[must_use]
+    pub fn service(&self) -> ServiceRecord {
+        self.service.as_deref().map(|(log, end)| log.to_record(*end)).unwrap_or_default()
     }
 
     /// Marks the violated invariants as undecided, because the cluster still has time to recover.

@@ -29,6 +29,7 @@ impl<P: Program> World<P> {
             replies: Vec::new(),
         };
         self.make_busy(node, Busy::Calling(call));
+        self.report_stall(node, true);
         let (kind, from) = (Kind::Call, Site::Node(node));
         self.dial(Dial { link, kind, from, to_ip, to_port: to.port });
         for request in requests {
@@ -110,6 +111,7 @@ impl<P: Program> World<P> {
 
         let input = ProcessInput::CallDone(CallResult { replies, error });
         running.inbox.push_front(Pending { id: self.current, cause: self.cause, input });
+        self.report_stall(node, false);
         self.wake(node);
     }
 }

@@ -7,6 +7,7 @@ use crate::network::{Dial, NodeNo, Site};
 use crate::world::event::{ProcessTimer, WorldEvent};
 use crate::world::interception::MessageMatch;
 use crate::world::machine::Busy;
+use crate::world::observe::{LONG_STALL, ServiceUpdate};
 use crate::world::points::{DeathKind, write_before_sending};
 use crate::world::{ClientOwner, Program, RecordPayload, World};
 use sim_node::effect::{Effect, Exit, LinkId, Notice};
@@ -124,6 +125,9 @@ impl<P: Program> World<P> {
                 return self.wait(node, busy, takes);
             }
             Effect::Milestone(_) => {}
+            Effect::Admission(admission) => {
+                self.record(RecordPayload::Service(node, ServiceUpdate::Admission(&admission)));
+            }
             Effect::Wrote { client, offset } => self.record_write(node, client, offset),
             Effect::PassEnds => self.pass = self.pass.saturating_add(1),
             Effect::Log { level, role, text } => {
@@ -163,6 +167,9 @@ impl<P: Program> World<P> {
             return EffectFlow::Continue;
         }
         self.make_busy(node, busy);
+        if span >= LONG_STALL {
+            self.report_stall(node, true);
+        }
         self.set_timer(node, span, ProcessTimer::Awake);
         EffectFlow::Defer
     }
@@ -250,6 +257,18 @@ impl<P: Program> World<P> {
         if let Some(running) = &mut self.machines[node.index()].running {
             running.busy = busy;
         }
+    }
+
+    /// Reports the start or the end of a stall to observers.
+    #[inline]
+    pub(super) fn report_stall(&mut self, node: NodeNo, is_stalled: bool) {
+        let Some(running) = &mut self.machines[node.index()].running else { return };
+        if running.is_stalled == is_stalled {
+            return;
+        }
+        running.is_stalled = is_stalled;
+        let update = if is_stalled { ServiceUpdate::Blocked } else { ServiceUpdate::Unblocked };
+        self.record(RecordPayload::Service(node, update));
     }
 
     fn listen(&mut self, node: NodeNo) {

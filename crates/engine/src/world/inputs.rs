@@ -319,6 +319,7 @@ impl<P: Program> World<P> {
                     running.busy
                 );
                 running.busy = Busy::No;
+                self.report_stall(node, false);
                 self.wake(node);
             }
             ProcessTimer::ReadTimeout(number) => self.read_timeout(node, number),

@@ -89,6 +89,7 @@ impl<P: Program> World<P> {
             listening: false,
             paused: false,
             busy: Busy::No,
+            is_stalled: false,
             deferred: Vec::new(),
             inbox: Default::default(),
             before_sleep_pending: false,

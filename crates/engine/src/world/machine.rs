@@ -56,6 +56,8 @@ pub(crate) struct RunningProcess<P> {
     pub(crate) listening: bool,
     pub(crate) paused: bool,
     pub(crate) busy: Busy,
+    /// Whether observers have been told that the process is busy.
+    pub(crate) is_stalled: bool,
     /// The effects to execute once the process is no longer busy.
     pub(crate) deferred: Vec<Effect>,
     /// The inputs waiting to be read.

@@ -22,6 +22,7 @@ use crate::world::interception::{Interception, MessageFilter};
 use crate::world::queue::EventId;
 use crate::world::traffic::TrafficRecord;
 use sim_node::config::Mode;
+use sim_node::effect::admission::Admission;
 use sim_node::effect::{Exit, LinkId, LinkLoss, Notice};
 use sim_node::wire::packet::Packet;
 use sim_store::id::Ids;
@@ -129,6 +130,7 @@ impl Wants {
             | RecordPayload::ClientSends { .. }
             | RecordPayload::Traffic(_)
             | RecordPayload::ClientHears { .. } => self.commands,
+            RecordPayload::Service(..) => self.beliefs,
             RecordPayload::Saved { .. } => self.disk,
         }
     }
@@ -257,6 +259,8 @@ pub enum RecordPayload<'a> {
     ClientHears { client: ClientNo, event: &'a ClientEvent },
     /// A detail that the audit of client traffic needs.
     Traffic(TrafficRecord<'a>),
+    /// A node changed its treatment of clients.
+    Service(NodeNo, ServiceUpdate<'a>),
     /// A node wrote its nodes.conf.
     Saved {
         node: NodeNo,
@@ -265,6 +269,20 @@ pub enum RecordPayload<'a> {
         /// The duration of the write, including any `fsync`.
         takes: Span,
     },
+}
+
+/// The shortest stall that counts as an outage. Even a healthy node delays its replies while it
+/// saves nodes.conf or migrates a key.
+pub const LONG_STALL: Span = Span::millis(100);
+
+/// A change in a node's treatment of clients.
+#[derive(Debug, Clone, Copy)]
+pub enum ServiceUpdate<'a> {
+    Admission(&'a Admission),
+    /// The process stops reading commands. A stall that is known to be shorter than [`LONG_STALL`]
+    /// need not be reported.
+    Blocked,
+    Unblocked,
 }
 
 /// The observers registered with a world.

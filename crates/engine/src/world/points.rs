@@ -112,7 +112,10 @@ pub(super) fn write_before_sending(effects: &mut [Effect], save_first: bool) {
             || save_first
                 && matches!(
                     effect,
-                    Effect::SaveConfig { .. } | Effect::Log { .. } | Effect::Notice(_)
+                    Effect::SaveConfig { .. }
+                        | Effect::Log { .. }
+                        | Effect::Notice(_)
+                        | Effect::Admission(_)
                 )
     };
     let end = effects.iter().position(is_end).unwrap_or(effects.len());

@@ -82,6 +82,7 @@ use crate::bus::bytes::BusBytes;
 use crate::bus::election::Election;
 use crate::bus::host_names::HostNames;
 use crate::bus::manual_failover::ManualFailover;
+use crate::effect::admission::DownReason;
 use crate::table::{PeerIx, Table};
 use crate::wire::packet::{COUNTERS, Epoch};
 use sim_store::id::NodeIx;
@@ -121,6 +122,8 @@ pub struct Bus {
     pub last_vote_epoch: Epoch,
     /// True if `cluster_state` is `ok`.
     pub state_ok: bool,
+    /// The reason why the last state update left `state_ok` false. Only observers use it.
+    pub(crate) down_reason: DownReason,
     /// The number of masters with at least one slot, as of the last state update (§6.6). Quorums
     /// are computed from this value.
     pub size: u32,
@@ -210,6 +213,7 @@ impl Bus {
             current_epoch: Epoch(0),
             last_vote_epoch: Epoch(0),
             state_ok: false,
+            down_reason: DownReason::Delay,
             // CLUSTER INFO shows this initial value until the first state update.
             size: if rules.version.release().logs_node_names() { 0 } else { 1 },
             slots: SlotMap::default(),

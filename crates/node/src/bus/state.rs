@@ -8,6 +8,7 @@
 use crate::bus::{Bus, BusCtx, BusLine, Todo};
 use crate::config::Config;
 use crate::effect::Notice;
+use crate::effect::admission::DownReason;
 use crate::effect::notice::Coverage;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
@@ -125,7 +126,15 @@ impl Bus {
             self.among_minority = now;
         }
         let may_serve = majority || self.rules.defects.has(Defect::MinoritiesServe);
-        may_serve && (covered || !config.require_full_coverage)
+        let lacks_coverage = !covered && config.require_full_coverage;
+        self.down_reason = if !may_serve {
+            DownReason::Minority
+        } else if lacks_coverage {
+            DownReason::Coverage
+        } else {
+            DownReason::Delay
+        };
+        may_serve && !lacks_coverage
     }
 
     /// Recomputes the cluster state and logs any change (§6.6).

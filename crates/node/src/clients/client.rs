@@ -9,6 +9,7 @@ use crate::clients::pubsub::{self, Subscriptions};
 use crate::clients::slot_traffic::SlotTraffics;
 use crate::clients::tracking::{ClientTracking, TrackedKeys};
 use crate::effect::LinkId;
+use crate::effect::admission::PauseReason;
 use sim_store::commands::blocking::{KeyWait, ListPop, SortedSetPop, StreamReadRequest};
 use sim_store::connection_map::ConnectionMap;
 use sim_store::keys::footprint::{Footprint, MemoryTally};
@@ -44,6 +45,9 @@ pub struct Clients {
     /// The end time of the latest pause. Before Redis 6.2.6, unpausing does not reset it, so a new,
     /// shorter pause inherits the old deadline.
     pause_end: Millis,
+    /// The origin of the pause that ends last.
+    paused_by: PauseReason,
+    pub(crate) admission: crate::clients::command::PublishedAdmission,
     pub(crate) slot_traffic: SlotTraffics,
     pub(crate) acl: AclUsers,
     /// The source ports of real clients connected from outside the simulation.
@@ -464,7 +468,11 @@ impl Clients {
 
     /// Pauses clients until the given time. A new pause never weakens or shortens an existing one
     /// (§8.5.3).
-    pub(crate) fn pause(&mut self, until: Millis, kind: Pause) {
+    pub(crate) fn pause(&mut self, until: Millis, kind: Pause, reason: PauseReason) {
+        if self.pause.is_none() || until > self.pause_end {
+            self.paused_by = reason;
+        }
+        self.admission.is_stale = true;
         self.pause = self.pause.max(Some(kind));
         self.pause_end = self.pause_end.max(until);
     }
@@ -478,6 +486,17 @@ impl Clients {
     pub(crate) fn effective_pause(&self) -> Option<Pause> {
         self.pause
             .max((self.paused_for_migration || self.paused_for_shutdown).then_some(Pause::Writes))
+    }
+
+    /// Returns the reason for the pause in effect.
+    pub(crate) fn pause_reason(&self) -> PauseReason {
+        if self.pause.is_some() {
+            self.paused_by
+        } else if self.paused_for_shutdown {
+            PauseReason::Shutdown
+        } else {
+            PauseReason::Migration
+        }
     }
 
     /// Ends the pause early and resets its deadline.

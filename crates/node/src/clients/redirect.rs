@@ -70,6 +70,25 @@ struct KeySummary<'a> {
     present: bool,
 }
 
+impl KeySummary<'_> {
+    /// Looks up the owner and the migration state of the first key's slot, and returns the owner.
+    #[inline]
+    fn set_slot(&mut self, node: &Node, slot: Slot) -> Result<PeerIx, Redirect> {
+        let bus = &node.bus;
+        let owner = bus.slots.owner(slot).ok_or(Redirect::NotServed)?;
+        self.target = Some((slot, owner));
+
+        // Only Valkey replicas have open slots. They apply them to READONLY clients.
+        if self.readonly || bus.is_master() {
+            if owner == bus.myself || Some(owner) == bus.my_master() {
+                self.migrating = bus.slots.migrating.get(&slot).copied();
+            }
+            self.importing = self.migrating.is_none() && bus.slots.importing.contains_key(&slot);
+        }
+        Ok(owner)
+    }
+}
+
 impl Redirect {
     /// Returns the error reply for this redirect (§11.2-§11.8).
     pub(crate) fn text(self, node: &Node, ctx: &Ctx<'_>) -> String {
@@ -190,18 +209,8 @@ fn collect_keys<'a>(
         let slot = key.slot;
         match keys.target {
             None => {
-                let owner = node.bus.slots.owner(slot).ok_or(Redirect::NotServed)?;
-                keys.target = Some((slot, owner));
+                keys.set_slot(node, slot)?;
                 keys.first = key.bytes;
-                // Only Valkey replicas have open slots. They apply them to READONLY clients.
-                let bus = &node.bus;
-                if keys.readonly || bus.is_master() {
-                    if owner == bus.myself || Some(owner) == bus.my_master() {
-                        keys.migrating = bus.slots.migrating.get(&slot).copied();
-                    }
-                    keys.importing =
-                        keys.migrating.is_none() && bus.slots.importing.contains_key(&slot);
-                }
             }
             Some((first, _)) if first != slot => return Err(Redirect::CrossSlot),
             // Repeating the first key does not count as a multi-key request.
@@ -237,6 +246,39 @@ fn crosses_databases(node: &Node, spec: &Spec, args: &[Vec<u8>]) -> bool {
     crosses && !node.config.forbids_select()
 }
 
+/// Routes a read of a key that this node does not have.
+pub(crate) fn for_missing_key(
+    node: &Node,
+    spec: &Spec,
+    slot: Slot,
+    asking: bool,
+) -> Result<(), Redirect> {
+    let mut keys = KeySummary { missing: true, ..KeySummary::default() };
+    let owner = keys.set_slot(node, slot)?;
+    let flags = ClientFlags { asking, ..ClientFlags::default() };
+    decide(node, flags, spec, &keys, (slot, owner), (|| false, || false))
+}
+
+/// Rejects a command that the cluster state does not allow (§11.3).
+#[inline]
+pub(crate) fn check_state(
+    node: &Node,
+    is_channel: bool,
+    writes: impl Fn() -> bool,
+) -> Result<(), Redirect> {
+    if node.bus.state_ok {
+        return Ok(());
+    }
+    if is_channel {
+        let setting = node.config.get("cluster-allow-pubsubshard-when-down");
+        return if setting.as_deref() == Some("no") { Err(Redirect::Down) } else { Ok(()) };
+    }
+    if !node.config.allow_reads_when_down {
+        return Err(Redirect::Down);
+    }
+    if writes() { Err(Redirect::DownForWrites) } else { Ok(()) }
+}
+
 /// Applies the redirect rules once the slot and its owner are known (§11.3-§11.8). The closures
 /// return true if the command itself writes, and if a command in its transaction does.
 fn decide(
@@ -248,19 +290,7 @@ fn decide(
     (writes, transaction_writes): (impl Fn() -> bool, impl Fn() -> bool),
 ) -> Result<(), Redirect> {
     let is_channel = keys.has_channels;
-    let setting = || node.config.get("cluster-allow-pubsubshard-when-down");
-    if !node.bus.state_ok && is_channel {
-        if setting().as_deref() == Some("no") {
-            return Err(Redirect::Down);
-        }
-    } else if !node.bus.state_ok {
-        if !node.config.allow_reads_when_down {
-            return Err(Redirect::Down);
-        }
-        if writes() {
-            return Err(Redirect::DownForWrites);
-        }
-    }
+    check_state(node, is_channel, &writes)?;
     if (keys.migrating.is_some() || keys.importing)
         && spec.name == "migrate"
         && node.bus.is_master()

@@ -138,6 +138,7 @@ impl Lab {
                 | Effect::ReadFrom(..)
                 | Effect::PassEnds
                 | Effect::Wrote { .. }
+                | Effect::Admission(_)
                 | Effect::Milestone(_) => {}
                 Effect::LoadFor(span) => {
                     self.running.push((self.now + span, node, LabJob::Load));

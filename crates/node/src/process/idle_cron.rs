@@ -113,7 +113,10 @@ impl Node {
             {
                 quiet.needs_recheck = true;
             }
-            _ => quiet.until = 0,
+            _ => {
+                quiet.until = 0;
+                self.clients.admission.is_stale = true;
+            }
         }
     }
 

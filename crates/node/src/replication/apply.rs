@@ -3,6 +3,7 @@
 use crate::Node;
 use crate::clients::client::{Client, Pause};
 use crate::clients::command::{Spec, redirect_blocked_clients};
+use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, Effect, Input, LinkId, LinkLoss};
 use crate::replication::upstream::loss_text;
 use crate::wire::replication::Position;
@@ -82,7 +83,7 @@ impl Node {
 
     /// Pauses writes until the given time.
     pub(crate) fn pause_writes(&mut self, until: Millis) {
-        self.clients.pause(until, Pause::Writes);
+        self.clients.pause(until, Pause::Writes, PauseReason::Failover);
     }
 
     /// Restores the replication position from an RDB file, so that a partial resync is possible

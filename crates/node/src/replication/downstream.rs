@@ -486,6 +486,7 @@ impl Node {
 
     /// Recounts the replicas whose last acknowledgement is within `min-replicas-max-lag`.
     pub(crate) fn count_good_replicas(&mut self) {
+        self.clients.admission.is_stale = true;
         let (unix_now, max_lag) = (self.unix_now(), self.config.min_replicas_max_lag);
         let good = self.replication.online().filter(|one| unix_now - one.ack_time <= max_lag);
         self.replication.good_replicas = good.count() as u32;

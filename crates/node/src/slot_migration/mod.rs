@@ -122,6 +122,10 @@ impl SlotMigrations {
         self.trims.iter().any(|slots| slots.contains(slot))
     }
 
+    pub(crate) fn trimming_slots(&self) -> impl Iterator<Item = Slot> {
+        self.trims.iter().flat_map(SlotSet::iter)
+    }
+
     /// Returns the number of active tasks, for `CLUSTER INFO`.
     pub(crate) fn active_tasks(&self) -> usize {
         let counts = self

@@ -2,7 +2,10 @@
 
 use std::fmt;
 
+use crate::report::width::Width;
 use crate::runner::describe_violation;
+use crate::story::narration::Names;
+use crate::story::service_text;
 use sim_engine::invariants::{Harm, Invariant, Report};
 use sim_scenario::plan::Plan;
 use sim_scenario::units::human;
@@ -27,7 +30,9 @@ impl fmt::Display for ViolationReport<'_> {
                 writeln!(f, "    part of {property}: {}", property.description())?;
             }
         }
-        if report.is_clean() {
+        if report.is_clean() && report.harm().is_down {
+            writeln!(f, "some slots are not served, although no invariant was violated")?;
+        } else if report.is_clean() {
             writeln!(f, "no invariant was violated")?;
         }
         let Harm { lost_keys, lost_writes, is_down, downtime, .. } = report.harm();
@@ -35,8 +40,11 @@ impl fmt::Display for ViolationReport<'_> {
             writeln!(f, "acknowledged writes lost: {lost_writes}, in {lost_keys} of the keys")?;
         }
         if downtime > Span::ZERO {
-            let end = if is_down { ", and still are" } else { "" };
-            writeln!(f, "some slots were down for {}{end}", human(downtime))?;
+            let end = if is_down { ", and still are not" } else { "" };
+            writeln!(f, "some slots were not served for {}{end}", human(downtime))?;
+        }
+        for detail in service_text::details(&report.service(), &Names::of(&plan.roster)) {
+            write!(f, "{}", Width::default().hanging("- ", &detail))?;
         }
         for exemption in report.exemptions() {
             writeln!(f, "exemption {}: {}", exemption.name(), exemption.description())?;

@@ -5,6 +5,7 @@
 pub mod invariants;
 pub mod json;
 pub mod lesson;
+mod service_json;
 pub mod snapshot;
 mod stable;
 pub mod stats;

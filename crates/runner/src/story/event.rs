@@ -2,7 +2,7 @@
 
 use crate::story::Observation;
 use sim_engine::network::NodeNo;
-use sim_engine::world::{Fault, RecordPayload, View, served};
+use sim_engine::world::{Fault, RecordPayload, View};
 use sim_node::config::Mode;
 use sim_node::effect::{Exit, Notice};
 use sim_store::time::{EventId, Time};
@@ -99,19 +99,6 @@ impl Act {
             | Act::Astray { node, .. }
             | Act::Notice(node, _)
             | Act::Observed(node, _) => Some(node),
-        }
-    }
-
-    /// Returns true if the event may change the set of served slots.
-    pub(crate) fn may_change_service(&self) -> bool {
-        self.ends_pause().is_some() || self.payload().is_some_and(|what| served::may_change(&what))
-    }
-
-    /// Returns the master that resumes writes because its manual failover timed out, if any.
-    pub(super) fn ends_pause(&self) -> Option<NodeNo> {
-        match self {
-            Act::Observed(node, observation) if observation.ends_pause() => Some(*node),
-            _ => None,
         }
     }
 

@@ -20,6 +20,7 @@ mod observation;
 pub mod observed;
 pub mod playback;
 mod recorder;
+pub mod service_text;
 mod stale_addresses;
 pub mod timeline;
 pub mod why;
@@ -42,6 +43,7 @@ use crate::story::deliveries::{Deliveries, WithDeliveries};
 use crate::story::recorder::{Recorder, ScriptRecorder};
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
+use sim_engine::service::ServiceRecord;
 use sim_engine::workload;
 use sim_engine::world::{Observer, Record, View, Wants, World};
 use sim_scenario::condition::Condition;
@@ -61,6 +63,8 @@ pub struct Story<'a> {
     pub ended: Time,
     /// The events, in chronological order.
     pub turns: Vec<StoryEvent>,
+    /// The slots that clients could read and write, over time.
+    pub service: ServiceRecord,
     /// The results of the workloads.
     pub workloads: Vec<workload::Summary>,
     /// The traffic of other clients, or `None` if it was not audited.
@@ -213,6 +217,7 @@ impl<'a> Story<'a> {
             ended,
             summary,
             turns: recorder.events,
+            service: recorder.service.to_record(ended),
             workloads: recorder.workloads,
             clients: None,
             changes: Vec::new(),

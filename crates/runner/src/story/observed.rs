@@ -86,6 +86,7 @@ impl<'a> ObservedStory<'a> {
         ended: Time,
     ) -> Story<'a> {
         self.script.iter().for_each(|record| self.recorder.script(record));
+        self.recorder.expire_pauses(ended);
         let story = Story::recorded(self.plan, self.recorder, summary, began, ended);
         Story { real_servers: Some(servers), ..story }
     }

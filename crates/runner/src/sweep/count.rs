@@ -138,8 +138,8 @@ impl Count {
                 Some(writes.0.iter().map(|summary| summary.losses.len() as u64).sum())
             }
             Count::Total(Total::Failovers) => Some(service.failovers()),
-            Count::Total(Total::SlotSeconds) => service.slot_seconds(),
-            Count::Total(Total::Up) => service.up(),
+            Count::Total(Total::SlotSeconds) => service.slot_seconds(stats.time),
+            Count::Total(Total::Up) => service.up(stats.time),
             Count::Total(Total::Packets) => Some(stats.packets()),
             Count::Total(Total::Bytes) => Some(stats.bytes),
             Count::Workload(name, figure) => writes

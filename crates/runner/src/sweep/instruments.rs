@@ -43,9 +43,6 @@ impl Instruments {
         stats: &Stats,
     ) -> Vec<Option<u64>> {
         let mut times = self.clocks.read().into_iter();
-        if let Some(service) = &mut self.service {
-            service.count_until(stats.time);
-        }
         let count = |count: &Count| count.read(writes, self.service.as_ref()?, stats);
         let value = |measure: &Measure| match &measure.quantity {
             Quantity::Time(_) => times.next().flatten().map(Span::as_micros),

@@ -38,6 +38,12 @@ fn slot(index: usize) -> Slot {
 }
 
 impl<T: Copy + Eq> Owners<T> {
+    /// Returns a map in which `owner` has every slot.
+    #[must_use]
+    pub fn full(owner: T) -> Owners<T> {
+        Owners { runs: vec![OwnedRun { first: Slot::FIRST, last: Slot::LAST, owner }] }
+    }
+
     /// Returns the owned ranges in ascending order.
     #[must_use]
     pub fn runs(&self) -> &[OwnedRun<T>] {

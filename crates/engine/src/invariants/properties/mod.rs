@@ -19,6 +19,7 @@ use crate::invariants::state::ObservedState;
 use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use crate::network::graph::Paths;
+use crate::service::ServiceLog;
 use crate::workload::AuditedWrites;
 use crate::world::observe::RecordPayload;
 use sim_node::config::Config;
@@ -57,6 +58,7 @@ fn handover_bound(node_timeout: Span) -> Span {
 pub struct PropertyChecker {
     pub(super) state: ObservedState,
     service: SlotAvailability,
+    service_log: ServiceLog,
     failovers: FailoverLog,
     /// The start of the current quiet period.
     quiet_since: Time,
@@ -84,6 +86,7 @@ impl PropertyChecker {
         PropertyChecker {
             state: ObservedState::new(paths, configs),
             service: SlotAvailability::default(),
+            service_log: ServiceLog::default(),
             failovers: FailoverLog::default(),
             quiet_since: now,
             last_change: now,
@@ -95,6 +98,11 @@ impl PropertyChecker {
 
     /// Processes a record. Each batch of a node's notices must end with [`Notice::AllTold`].
     pub fn record(&mut self, at: Time, what: &RecordPayload<'_>) {
+        self.service_log.absorb(at, what);
+        if let RecordPayload::Service(..) = what {
+            return;
+        }
+
         if let RecordPayload::Notice { node, notice: Notice::Stalled(stall) } = *what {
             self.handle_stall(at, node, stall.span());
         }
@@ -256,7 +264,8 @@ impl PropertyChecker {
         let mut report = self.history.clone();
         report.merge(writes);
         report.merge(current);
-        self.service.add_harm(now, &mut report.harm);
+        report.harm.served_twice = self.service.longest_overlap(now);
+        report.set_service(self.service_log.clone(), now);
         report
     }
 }

@@ -1,5 +1,5 @@
-//! Tracks which masters serve each slot. This measures downtime and checks the single owner
-//! property.
+//! Tracks which nodes act as the master of each slot, and checks the single owner property. For the
+//! service that clients get, see [`crate::service`].
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use crate::invariants::messages::ViolationKind;
 use crate::invariants::properties::core::Core;
 use crate::invariants::properties::handover_bound;
 use crate::invariants::state::ObservedState;
-use crate::invariants::{Harm, Invariant, Report};
+use crate::invariants::{Invariant, Report};
 use crate::network::NodeNo;
 use sim_store::rules::majority;
 use sim_store::slot::Slot;
@@ -18,10 +18,8 @@ use sim_store::time::{Span, Time};
 pub(super) struct SlotAvailability {
     served: Owners<()>,
     changed_at: Time,
-    /// Whether all assigned slots have ever been served. Startup does not count as downtime.
+    /// Whether all assigned slots have ever been served.
     has_started: bool,
-    down_since: Option<Time>,
-    downtime: Span,
     /// The pairs of masters that serve a common slot.
     overlaps: BTreeMap<(NodeNo, NodeNo), SplitBrainPeriod>,
     longest_overlap: Span,
@@ -66,11 +64,11 @@ impl SlotAvailability {
             self.longest_overlap = self.longest_overlap.max(elapsed(overlap.since, at));
             check_overlap(pair, overlap, at, state, report);
         }
-        let assigned = state.ownership.assigned().runs();
-        let is_down = !assigned.iter().all(|run| self.is_served(run.first, run.last));
-        self.has_started |= !is_down && !assigned.is_empty();
-        self.downtime = self.downtime + self.down_since.map_or(Span::ZERO, |since| at.since(since));
-        self.down_since = (is_down && self.has_started).then_some(at);
+        if !self.has_started {
+            let assigned = state.ownership.assigned().runs();
+            self.has_started = !assigned.is_empty()
+                && assigned.iter().all(|run| self.is_served(run.first, run.last));
+        }
         self.changed_at = at;
     }
 
@@ -113,12 +111,9 @@ impl SlotAvailability {
         is_pending
     }
 
-    pub(super) fn add_harm(&self, now: Time, harm: &mut Harm) {
-        harm.is_down = self.down_since.is_some();
-        harm.downtime =
-            self.downtime + self.down_since.map_or(Span::ZERO, |since| elapsed(since, now));
+    pub(super) fn longest_overlap(&self, now: Time) -> Span {
         let ongoing = self.overlaps.values().map(|overlap| elapsed(overlap.since, now));
-        harm.served_twice = ongoing.fold(self.longest_overlap, Span::max);
+        ongoing.fold(self.longest_overlap, Span::max)
     }
 }
 

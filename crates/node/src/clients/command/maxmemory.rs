@@ -3,11 +3,11 @@
 //! Without a limit, nothing is tracked and INFO measures the keys on demand. With a limit, the size
 //! of each key is remembered, and only modified keys are measured again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::Node;
 use crate::clients::client::ClientFlags;
-use crate::clients::command::{CommandError, CommandFlags, Spec, catalog, script, transaction};
+use crate::clients::command::{CommandFlags, Spec, catalog, script, transaction};
 use crate::effect::LinkId;
 use sim_store::keys::allocated::allocated_bytes;
 use sim_store::keys::keyspace::Keyspace;
@@ -35,6 +35,14 @@ pub(crate) struct MemoryLimit {
     is_exceeded: bool,
 }
 
+/// The size of the dataset when observers last needed it.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct MeasuredMemory {
+    /// The number of unsaved changes and of keys at that time.
+    version: Option<(u64, usize)>,
+    bytes: u64,
+}
+
 impl MemoryLimit {
     /// Records a modified key. If no command ever checks the limit, as on a replica, the sizes are
     /// eventually dropped instead, so that the list stays bounded.
@@ -46,6 +54,23 @@ impl MemoryLimit {
         if !self.sizes.is_empty() {
             self.modified.push((database, key.to_vec()));
         }
+    }
+
+    /// Returns the total that `measure` would find, unless it would have to measure all keys.
+    fn predict(&self, keys: &Keyspace) -> Option<u64> {
+        let mut total = self.total;
+        let mut count = self.sizes.len();
+        for key in BTreeSet::from_iter(&self.modified) {
+            if let Some(entry) = keys.database(key.0).and_then(|keys| keys.get(&key.1)) {
+                total += allocated_bytes(&key.1, entry);
+                count += 1;
+            }
+            if let Some(before) = self.sizes.get(key) {
+                total -= before;
+                count -= 1;
+            }
+        }
+        (count == keys.total_len()).then_some(total)
     }
 
     /// Brings the sizes up to date.
@@ -96,37 +121,56 @@ impl Node {
             || self.is_loading()
             || self.replication.master.is_some() && ignores())
     }
+
+    /// Measures the modified keys before a command, and returns true if `maxmemory` is exceeded.
+    pub(super) fn update_memory_limit(&mut self) -> bool {
+        if !self.enforces_maxmemory() {
+            self.clients.memory_limit = None;
+            return false;
+        }
+        let mut limit = self.clients.memory_limit.take().unwrap_or_default();
+        limit.measure(&self.keys);
+        limit.is_exceeded = self.exceeds_maxmemory(limit.total);
+        self.clients.memory_limit.insert(limit).is_exceeded
+    }
+
+    /// Predicts the result of [`update_memory_limit`](Node::update_memory_limit).
+    #[cold]
+    pub(super) fn would_exceed_maxmemory(&self, cache: &mut MeasuredMemory) -> bool {
+        if !self.enforces_maxmemory() {
+            return false;
+        }
+        let version = Some((self.server.storage.dirty, self.keys.total_len()));
+        let predicted = self.clients.memory_limit.as_ref().and_then(|it| it.predict(&self.keys));
+        if predicted.is_some() || cache.version != version {
+            let bytes = predicted.unwrap_or_else(|| self.dataset_memory());
+            *cache = MeasuredMemory { version, bytes };
+        }
+        self.exceeds_maxmemory(cache.bytes)
+    }
+
+    fn exceeds_maxmemory(&self, dataset: u64) -> bool {
+        // As in Redis, a paused command is postponed rather than rejected.
+        EMPTY_SERVER + dataset > self.config.maxmemory && self.clients.effective_pause().is_none()
+    }
 }
 
-/// Rejects a command that may allocate memory if `maxmemory` is exceeded.
-pub(super) fn check(
-    node: &mut Node,
+/// Returns true if a command is rejected while `maxmemory` is exceeded.
+pub(super) fn is_denied(
+    node: &Node,
     client: LinkId,
     flags: ClientFlags,
     spec: &Spec,
     args: &[Vec<u8>],
-) -> Result<(), CommandError> {
-    if !node.enforces_maxmemory() {
-        node.clients.memory_limit = None;
-        return Ok(());
-    }
-    // As in Redis, a paused command is postponed rather than rejected.
-    let is_paused = node.clients.effective_pause().is_some();
-    let limit = node.clients.memory_limit.get_or_insert_default();
-    limit.measure(&node.keys);
-    limit.is_exceeded = EMPTY_SERVER + limit.total > node.config.maxmemory && !is_paused;
-    if !limit.is_exceeded {
-        return Ok(());
-    }
+) -> bool {
     let release = node.config.version.release();
     let allocates = |spec: &Spec, args: &[Vec<u8>]| {
         catalog::has_flag(release, spec, args, CommandFlags::DENYOOM)
             || script::declares_allocations(node, spec, args)
     };
-    let is_denied = match spec.name {
+    match spec.name {
         "exec" => transaction::queue(node, client).iter().any(|(it, args)| allocates(it, args)),
         "discard" | "reset" => false,
         _ => flags.in_transaction && !QUEUES_WHEN_FULL.is_in(release) || allocates(spec, args),
-    };
-    if is_denied { Err(CommandError::fixed(&OUT_OF_MEMORY[1..])) } else { Ok(()) }
+    }
 }

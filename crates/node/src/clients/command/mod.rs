@@ -18,8 +18,10 @@ mod databases;
 mod db;
 mod debug;
 mod diagnostics;
+mod dry_run;
 mod flush;
 mod function;
+mod gate;
 mod help;
 mod lookup;
 mod maxmemory;
@@ -52,6 +54,7 @@ pub(crate) use acl::{AclUsers, DEFAULT as DEFAULT_USER, DenialReason, may_read_k
 pub(crate) use blocking::redirect_clients as redirect_blocked_clients;
 pub(crate) use call::CommandCall;
 pub(crate) use client_list::{client_address, ephemeral_port};
+pub(crate) use dry_run::PublishedAdmission;
 pub(crate) use error::{BAD_PASSWORD, CommandError, NO_PASSWORD_CONFIGURED, NOT_AUTHENTICATED};
 pub use lookup::{is_later_and_not_modelled, is_modelled, is_query, later, names, spec_of};
 pub(crate) use lookup::{known, sorted};
@@ -78,13 +81,12 @@ use sim_store::keys::footprint::Footprint;
 use sim_store::resp::Args;
 use sim_store::resp3::Reply;
 use sim_store::rules::Rule;
-use sim_store::rules::{ByRelease, Since};
+use sim_store::rules::Since;
 use sim_store::slot::Slot;
 use sim_store::text::log::Level;
 
 /// Since Valkey 9.0, an unauthenticated client gets NOAUTH even for an unknown command.
 const AUTH_PRECEDES_LOOKUP: Since = Since::valkey(9, 0);
-const SUBSCRIBE_PREFIXES: ByRelease<&str> = ByRelease("P", &[(Since::redis(7, 0), "P|S")]);
 
 /// The error returned while the dataset is loading (§9.0.2).
 pub(crate) const LOADING: &str = "LOADING Redis is loading the dataset in memory";
@@ -233,60 +235,15 @@ fn check(
             transaction::redirected(node, client, spec, error)
         })?;
     }
-    if node.config.maxmemory != 0
-        && let Err(error) = maxmemory::check(node, client, flags, spec, args)
-    {
-        return Err(reject(node, client, Some(spec), error));
-    }
-    let traits = transaction::traits(node, client, spec, args);
-    if let Err(error) = check_role(node, client, flags, spec, args, traits) {
-        return Err(reject(node, client, Some(spec), error));
-    }
-    if let Some(error) = script::refusal(node, spec, args) {
-        return Err(reject(node, client, Some(spec), error));
-    }
-    if node.clients.effective_pause().is_some() && wait::is_paused(node, client, spec, args) {
-        return Err(CommandOutcome::Blocked(Block::Paused(Arc::clone(args))));
-    }
-    Ok(slot)
-}
 
-/// Applies the checks that depend on replication state, loading and subscriber mode.
-fn check_role(
-    node: &Node,
-    client: LinkId,
-    flags: ClientFlags,
-    spec: &Spec,
-    args: &[Vec<u8>],
-    traits: CommandFlags,
-) -> Result<(), CommandError> {
-    let config = &node.config;
-    let is_replica = node.replication.master.is_some();
-    let writes = traits.any(CommandFlags::WRITE);
-    if writes && node.lacks_good_replicas() {
-        return Err(CommandError::NO_REPLICAS);
+    let is_full = node.config.maxmemory != 0 && node.update_memory_limit();
+    let Err(refusal) = gate::check(node, client, flags, spec, args, is_full) else {
+        return Ok(slot);
+    };
+    match refusal.into_error(node, spec, args) {
+        Some(error) => Err(reject(node, client, Some(spec), error)),
+        None => Err(CommandOutcome::Blocked(Block::Paused(Arc::clone(args)))),
     }
-    if writes && is_replica && config.replica_read_only {
-        return Err(CommandError::fixed(READONLY));
-    }
-    if flags.is_subscriber && !publish::is_allowed_in_subscriber_mode(spec) {
-        let kinds = SUBSCRIBE_PREFIXES.get(config.version.release());
-        return Err(CommandError::err(format_args!(
-            "Can't execute '{}': only ({kinds})SUBSCRIBE / ({kinds})UNSUBSCRIBE / PING / QUIT / RESET \
-             are allowed in this context",
-            spec.full_name(args, config.version.release())
-        )));
-    }
-    if node.refuses_stale_reads()
-        && !transaction::all_have(node, client, spec, args, CommandFlags::STALE)
-    {
-        return Err(MASTER_DOWN);
-    }
-    if node.is_loading() && !transaction::all_have(node, client, spec, args, CommandFlags::LOADING)
-    {
-        return Err(CommandError::fixed(LOADING));
-    }
-    Ok(())
 }
 
 impl Node {

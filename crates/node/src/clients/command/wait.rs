@@ -8,6 +8,7 @@ use crate::clients::command::{
     CommandCall, CommandError, CommandFlags, ControlResult, Spec, catalog, process, script, state,
     transaction,
 };
+use crate::effect::admission::PauseReason;
 use crate::effect::{Ctx, LinkId};
 use sim_store::commands::blocking::{ListPop, SortedSetPop, StreamReadRequest, deadline_in_millis};
 use sim_store::resp3::Reply;
@@ -164,7 +165,7 @@ pub(crate) fn pause(call: &mut CommandCall<'_, '_>) -> Result<Reply, CommandErro
         Some(_) => return Err(CommandError::fixed("ERR CLIENT PAUSE mode must be WRITE or ALL")),
     };
     let until = deadline_in_millis(call.arg(2), call.now())?.unwrap_or(Millis::NEVER);
-    call.node.clients.pause(until, kind);
+    call.node.clients.pause(until, kind, PauseReason::Command);
     Ok(Reply::ok())
 }
 

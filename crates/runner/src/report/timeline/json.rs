@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use serde::Serialize;
 
 use crate::report::json::VERSION;
+use crate::report::service_json::ServiceJson;
 use crate::report::stats::fingerprint;
 use crate::report::timeline::TimelineReport;
 use crate::report::write_json_line;
@@ -30,6 +31,7 @@ enum Object<'a> {
         zero_clock: String,
         nodes: Vec<String>,
         not_served: Vec<OutageRecord>,
+        service: Box<ServiceJson>,
     },
     Turn {
         v: u32,
@@ -90,6 +92,7 @@ impl TimelineReport<'_> {
             ),
             nodes: plan.roster.names(),
             not_served: outages.collect(),
+            service: Box::new(ServiceJson::new(&self.story.service, plan)),
         };
         write_json_line(out, &first)?;
         let lines = self.lines();

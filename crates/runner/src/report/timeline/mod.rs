@@ -11,9 +11,9 @@ use std::io::{self, Write};
 use crate::report::stats::fingerprint;
 use crate::report::timeline::columns::{TimelineColumn, columns, total_width};
 use crate::report::width::Width;
-use crate::story::Story;
-use crate::story::narration::{count, duration, slots, the_slots};
-use crate::story::timeline::{Cell, Line, NodeSymbol, SlotsOutage, Timeline};
+use crate::story::narration::{count, duration};
+use crate::story::timeline::{Cell, Line, NodeSymbol, Timeline};
+use crate::story::{Story, service_text};
 use sim_engine::workload;
 use sim_scenario::visible::Visible;
 use sim_store::slot::SLOTS;
@@ -25,11 +25,6 @@ const TIME: usize = 9;
 const SHARE: usize = 6;
 /// Rows that are at least this far apart are separated by a blank line.
 const BLANK_LINE_GAP: Span = Span::secs(10);
-/// The maximum number of outages listed in the heading.
-const OUTAGES_MAX: usize = 3;
-/// Outages shorter than this are treated as negligible, because even a healthy master delays its
-/// replies while it saves nodes.conf.
-const NEGLIGIBLE_OUTAGE: Span = Span::millis(100);
 
 /// A printable timeline, optionally limited to a time range.
 #[derive(Debug)]
@@ -59,7 +54,10 @@ impl TimelineReport<'_> {
 
     /// Writes the timeline as text, wrapped to `width`.
     pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
-        write!(out, "{}", width.paragraph(&self.heading()))?;
+        for line in self.heading().lines() {
+            let bullet = if line.starts_with("- ") { "- " } else { "" };
+            write!(out, "{}", width.hanging(bullet, &line[bullet.len()..]))?;
+        }
         let lines = self.lines();
         if lines.is_empty() {
             return write!(out, "\n{}", width.paragraph(self.nothing()));
@@ -92,11 +90,11 @@ impl TimelineReport<'_> {
             title => format!("{}\n", Visible(title)),
         };
         let (clock, seed) = (clock(header.start + Span(zero.0)), header.seed.0);
-        let mut heading = format!(
-            "{title}{}\nSeconds since {clock} UTC. Seed {seed}{}.",
-            self.availability_summary(),
-            self.timeout()
-        );
+        let mut heading = title + &service_text::summary(&self.story.service.clients);
+        for detail in service_text::details(&self.story.service, names) {
+            heading += &format!("\n- {detail}");
+        }
+        heading += &format!("\nSeconds since {clock} UTC. Seed {seed}{}.", self.timeout());
         if self.story.is_real() {
             heading += &format!(
                 "\nRun on {}, fingerprint {}. Events come from the logs and from polling \
@@ -115,39 +113,6 @@ impl TimelineReport<'_> {
         match self.timeline.lines.is_empty() {
             true => "No faults were injected, and the cluster's state did not change.",
             false => "No events in this time range.",
-        }
-    }
-
-    /// Summarises which slots were unavailable, and for how long.
-    fn availability_summary(&self) -> String {
-        let Timeline { outages, only_held, .. } = self.timeline;
-        let mut out = sim_store::slot::SlotSet::default();
-        outages.iter().for_each(|outage| out.union_with(&outage.slots));
-        let is_all = out.len() == SLOTS;
-        let one = |(at, outage): (usize, &SlotsOutage)| {
-            let is_rest = is_all && at > 0 && at + 1 == outages.len();
-            let slots = if is_rest { "all others".to_owned() } else { the_slots(&outage.slots) };
-            let lasts = if outage.lasts { " (until the end of the run)" } else { "" };
-            format!("{slots} for {}{lasts}", duration(outage.time))
-        };
-        match outages.as_slice() {
-            [] => "All slots were served throughout.".to_owned(),
-            [first, ..] if *only_held => {
-                let time = duration(first.time);
-                format!("Writes to {} were delayed for {time}; none were refused.", slots(&out))
-            }
-            [first, ..] if first.time < NEGLIGIBLE_OUTAGE && !first.lasts => {
-                format!("No slot was unavailable for more than {}.", duration(first.time))
-            }
-            some if some.len() <= OUTAGES_MAX => {
-                let some: Vec<String> = some.iter().enumerate().map(one).collect();
-                let rest = if is_all { "" } else { "; all others were served" };
-                format!("Not served: {}{rest}.", some.join(", "))
-            }
-            [first, ..] => {
-                let others = out.len() - first.slots.len();
-                format!("Not served: {}, and {others} more for a shorter time.", one((0, first)))
-            }
         }
     }
 

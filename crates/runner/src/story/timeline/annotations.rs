@@ -3,10 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::story::{Act, Story};
+use crate::story::{Act, Story, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
-use sim_engine::world::served::{PausedMasters, served};
 use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
@@ -39,7 +38,6 @@ impl Hindsight {
         let mut hindsight = Hindsight::default();
         let mut reports = Reports::new();
         let mut view = story.initial_view().clone();
-        let mut begun = story.plan.formation.map(|_| 0);
         for (at, event) in story.turns.iter().enumerate() {
             hindsight.commands.extend(event.typed);
             if matches!(&event.act, Act::Typed(text) if text.starts_with("pod ")) {
@@ -67,16 +65,8 @@ impl Hindsight {
                 }
             }
             event.act.apply_to(&mut view);
-            let may_serve = matches!(
-                event.act,
-                Act::Notice(_, Notice::State { ok: true, .. } | Notice::Slots { .. })
-            );
-            if begun.is_none() && may_serve {
-                let all = served(&view, &PausedMasters::new(), event.at).len() == SLOTS;
-                begun = all.then_some(at + 1);
-            }
         }
-        hindsight.first = hindsight.first_action(story, begun.unwrap_or(0));
+        hindsight.first = hindsight.first_action(story, end_of_startup(story));
         hindsight
     }
 
@@ -90,7 +80,7 @@ impl Hindsight {
             Act::Typed(_) => self.commands.contains(at),
             Act::Fault(_) | Act::Started(..) | Act::Crashed(_) | Act::Ended(..) => true,
             Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => false,
-            Act::Notice(_, notice) => matches!(notice, Notice::Ordered(_)),
+            Act::Notice(_, notice) => matches!(notice, Notice::Ordered(_) | Notice::Asleep(_)),
         };
         let Some(first) = (begun..story.turns.len()).find(is_action) else {
             return story.turns.len();
@@ -100,6 +90,22 @@ impl Hindsight {
             |&typed: &usize| story.turns[typed..first].iter().all(|it| it.typed != Some(typed));
         story.turns[first].typed.filter(is_first_effect).unwrap_or(first)
     }
+}
+
+/// Returns the index of the first event after the cluster has started to serve all slots, or zero
+/// if the story does not include such a startup.
+fn end_of_startup(story: &Story<'_>) -> usize {
+    if story.plan.formation.is_some() {
+        return 0;
+    }
+    let clients = &story.service.clients;
+    let start = clients.start();
+    // A fault at the same instant hides that all slots were served.
+    let has_fault = |event: &StoryEvent| event.at == start && matches!(event.act, Act::Fault(_));
+    if clients.cursor().seek(start).served_count() < SLOTS && !story.turns.iter().any(has_fault) {
+        return 0;
+    }
+    story.turns.partition_point(|event| event.at < start)
 }
 
 /// Returns the slots assigned to `owner` in a node's view.

@@ -7,7 +7,6 @@ use crate::story::timeline::cuts::Cuts;
 use crate::story::timeline::row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
 use crate::story::{Act, Observation, Story, StoryEvent};
 use sim_engine::network::NodeNo;
-use sim_engine::world::served::PausedMasters;
 use sim_engine::world::{Fault, View};
 use sim_node::config::Mode;
 use sim_node::effect::notice::{Denial, NodeRole, Notice};
@@ -46,7 +45,6 @@ pub(in crate::story) struct TimelineBuilder<'s> {
     pub(super) story: &'s Story<'s>,
     pub(super) hindsight: &'s Hindsight,
     pub(super) view: View,
-    pub(super) holding: PausedMasters,
     pub(in crate::story) drafts: Vec<Draft>,
     /// The masters whose failure appears in the timeline.
     pub(super) failures: BTreeSet<NodeIx>,
@@ -81,7 +79,6 @@ impl<'s> TimelineBuilder<'s> {
             story,
             hindsight,
             view: story.initial_view().clone(),
-            holding: PausedMasters::new(),
             failed_migrations: BTreeSet::new(),
             drafts: Vec::new(),
             failures: BTreeSet::new(),
@@ -105,14 +102,6 @@ impl<'s> TimelineBuilder<'s> {
                     last.events.push(at);
                 }
             }
-        }
-        if let Act::Notice(node, Notice::Role { of, .. }) = event.act
-            && self.story.node(of) == Some(node)
-        {
-            self.holding.remove(&node);
-        }
-        if let Some(node) = event.act.ends_pause() {
-            self.holding.remove(&node);
         }
         event.act.apply_to(&mut self.view);
     }
@@ -337,10 +326,7 @@ impl<'s> TimelineBuilder<'s> {
                 let is_new = is_self(of) && node_view.role() == NodeRole::Master && !is_promotion;
                 is_new.then_some(RowContent::Epoch(node, epoch))
             }
-            Notice::Yields(to) => {
-                self.holding.insert(node, event.at);
-                Some(RowContent::Yields(node, find(to)?))
-            }
+            Notice::Yields(to) => Some(RowContent::Yields(node, find(to)?)),
             Notice::SlotMigration { from, to, slots, begins } => {
                 let is_new = match begins {
                     true => {

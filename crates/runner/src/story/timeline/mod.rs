@@ -14,24 +14,22 @@ mod faults;
 mod fold;
 mod row;
 pub(super) mod sentence;
-mod service;
 
 pub use cells::{Activity, Cell, NodeSymbol};
 pub use row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
 pub use sentence::was_never_linked;
-pub use service::SlotsOutage;
+pub use sim_engine::service::SlotsOutage;
 
 use crate::story::Story;
 use crate::story::narration::Names;
+use crate::story::service_text::is_only_held;
 use crate::story::timeline::annotations::Hindsight;
 use crate::story::timeline::builder::TimelineBuilder;
 use crate::story::timeline::sentence::RowFormatter;
-use crate::story::timeline::service::SlotOutages;
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
-use sim_engine::world::served::{PausedMasters, served, served_by};
 use sim_node::effect::notice::NodeRole;
-use sim_store::time::Time;
+use sim_store::time::{Span, Time};
 
 /// The timeline of a run.
 #[derive(Debug)]
@@ -91,48 +89,45 @@ impl Timeline {
         let hindsight = Hindsight::of(story);
         let mut builder = TimelineBuilder::new(story, &hindsight, None);
         let mut opening = None;
-        let mut outages = SlotOutages::new(Time::ZERO);
         for (at, event) in story.turns.iter().enumerate() {
             if at == hindsight.first {
                 opening = Some(builder.view.clone());
-                outages = SlotOutages::new(event.at);
             }
-            expire_pauses(&mut builder, &mut outages, event.at);
             builder.push(at, event);
-            if at >= hindsight.first && event.act.may_change_service() {
-                update_outages(&builder, &mut outages, event.at);
-            }
         }
-        expire_pauses(&mut builder, &mut outages, story.ended);
         let opening = opening.unwrap_or_else(|| builder.view.clone());
         // Without a fault, times count from the first row about clients.
         let first_row = story.clients.as_ref().and_then(|clients| clients.rows.first());
         let first_row = first_row.filter(|_| hindsight.first >= story.turns.len());
         let zero = first_row.map_or_else(|| hindsight.zero(story), |row| row.at);
-        let (outages, only_held) = outages.end(story.ended);
+        let downtime = story.service.clients.downtime();
+        let outages = downtime.by_slots();
+        let only_held = is_only_held(&downtime);
         let names = Names::of(&story.plan.roster);
         let shards = shards(story, &opening);
         let mut lines = lines(story, &names, opening, &builder);
         insert_client_lines(story, &builder, &mut lines);
+        count_served_slots(story, &mut lines);
         Timeline { names, zero, shards, lines, outages, only_held }
     }
 }
 
-fn update_outages(builder: &TimelineBuilder<'_>, outages: &mut SlotOutages, at: Time) {
-    let now = served(&builder.view, &builder.holding, at);
-    outages.change(at, &now, served_by(&builder.view).len() > now.len());
-}
+/// Sets the number of slots that are served once each row's events have taken effect.
+fn count_served_slots(story: &Story<'_>, lines: &mut [Line]) {
+    /// A node acts on a decision only after saving nodes.conf, and a command needs time to arrive.
+    const TAKES_EFFECT: Span = Span::millis(20);
 
-/// Ends the write pauses that have expired by `now`. No event marks the end of such a pause.
-fn expire_pauses(builder: &mut TimelineBuilder<'_>, outages: &mut SlotOutages, now: Time) {
-    loop {
-        let end = |(&node, &since): (&NodeNo, &Time)| {
-            (since + builder.view.node(node).timing().failover_pause().span(), node)
-        };
-        let first = builder.holding.iter().map(end).min();
-        let Some((at, node)) = first.filter(|&(at, _)| at <= now) else { return };
-        builder.holding.remove(&node);
-        update_outages(builder, outages, at);
+    let mut cursor = story.service.clients.cursor();
+    let mut now = Time::ZERO;
+    for index in 0..lines.len() {
+        let line = &lines[index];
+        let is_about_clients = matches!(line.plot, RowContent::Clients(..));
+        let mut at = if is_about_clients { line.at } else { line.until + TAKES_EFFECT };
+        if let Some(next) = lines.get(index + 1) {
+            at = at.min(Time(next.at.0.saturating_sub(1))).max(line.at);
+        }
+        now = now.max(at);
+        lines[index].served = cursor.seek(now).served_count();
     }
 }
 
@@ -144,21 +139,8 @@ fn lines(
     builder: &TimelineBuilder<'_>,
 ) -> Vec<Line> {
     let formatter = RowFormatter::new(names, story);
-    let mut holding = PausedMasters::new();
     let line = |draft: &builder::Draft| {
-        match draft.content {
-            RowContent::Yields(node, _) => {
-                holding.insert(node, draft.at);
-            }
-            RowContent::Wins { .. } => holding.clear(),
-            RowContent::Observed(node, ref it) if it.ends_pause() => drop(holding.remove(&node)),
-            _ => {}
-        }
-        let (described, meanwhile): (Vec<usize>, Vec<usize>) =
-            draft.events.iter().partition(|&&at| story.turns[at].at <= draft.until);
-        described.iter().for_each(|&at| story.turns[at].act.apply_to(&mut view));
-        let then = served(&view, &holding, draft.until).len();
-        meanwhile.iter().for_each(|&at| story.turns[at].act.apply_to(&mut view));
+        draft.events.iter().for_each(|&at| story.turns[at].act.apply_to(&mut view));
         let sign = |node| Cell::Sign(NodeSymbol::of(view.node(node), &builder.failures));
         let mut cells: Vec<Cell> = story.plan.roster.all().map(sign).collect();
         for (node, word) in cells::words(&draft.content) {
@@ -172,9 +154,7 @@ fn lines(
             text: formatter.sentence(&draft.content),
             plot: draft.content.clone(),
             cells,
-            // Notices can be delayed while the node saves nodes.conf, so use the higher of the two
-            // counts.
-            served: served(&view, &holding, draft.until).len().max(then),
+            served: 0,
             told: draft.described.clone(),
             turns: draft.events.clone(),
         }
@@ -197,7 +177,7 @@ fn insert_client_lines(story: &Story<'_>, builder: &TimelineBuilder<'_>, lines: 
             plot: RowContent::Clients(row.kind, row.text.clone()),
             text: row.text.clone(),
             cells: story.plan.roster.all().map(sign).collect(),
-            served: served_by(&view).len(),
+            served: 0,
             told: Vec::new(),
             turns: Vec::new(),
         };

@@ -1,0 +1,228 @@
+//! The state of all nodes at one instant, and the node that a client would use for a slot.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use crate::network::NodeNo;
+use crate::service::log::NodeChange;
+use crate::service::{FailoverVeto, SlotService};
+use sim_node::effect::admission::{Access, Obstacle, SlotRoute};
+use sim_node::wire::packet::Epoch;
+use sim_store::id::NodeIx;
+use sim_store::slot::Slot;
+use sim_store::slot::owners::{OwnedRun, Owners};
+
+pub(super) struct ServingNodes<'a> {
+    pub(super) nodes: Vec<ServingNode>,
+    pub(super) routes: BTreeMap<(Slot, NodeNo), SlotRoute>,
+    names: &'a BTreeMap<NodeIx, NodeNo>,
+    /// The claimants of every slot, as an index into `groups`.
+    claimants: Owners<usize>,
+    groups: Vec<Vec<NodeNo>>,
+    group_indexes: BTreeMap<Vec<NodeNo>, usize>,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct ServingNode {
+    /// `None` while the node does not listen.
+    admitted: Option<Access>,
+    pub(super) holds_writes: bool,
+    is_frozen: bool,
+    is_blocked: bool,
+    pub(super) epoch: Epoch,
+    veto: Option<FailoverVeto>,
+    /// The slots that the node considers its own, or did when it stopped.
+    pub(super) claims: Owners<()>,
+}
+
+/// The state of a client that keeps using one slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct SlotClient {
+    /// The node that last served the client.
+    pub(super) home: Option<NodeNo>,
+    pub(super) service: SlotService,
+}
+
+impl ServingNode {
+    pub(super) fn apply(&mut self, change: NodeChange) {
+        match change {
+            NodeChange::Stopped => {
+                self.admitted = None;
+                self.holds_writes = false;
+                self.is_frozen = false;
+            }
+            NodeChange::Admission { access, holds_writes } => {
+                self.admitted = Some(access);
+                self.holds_writes = holds_writes;
+            }
+            NodeChange::Frozen(is_frozen) => self.is_frozen = is_frozen,
+            NodeChange::Blocked(is_blocked) => self.is_blocked = is_blocked,
+            NodeChange::Epoch(epoch) => self.epoch = epoch,
+            NodeChange::Veto(veto) => self.veto = veto,
+        }
+    }
+
+    pub(super) fn access(&self) -> Access {
+        match self.admitted {
+            None => Access::Down(Obstacle::Stopped),
+            Some(_) if self.is_frozen => Access::Down(Obstacle::Frozen),
+            Some(loading @ Access::Down(Obstacle::Loading)) => loading,
+            Some(_) if self.is_blocked => Access::Down(Obstacle::Blocked),
+            Some(access) => access,
+        }
+    }
+}
+
+impl<'a> ServingNodes<'a> {
+    pub(super) fn new(count: usize, names: &'a BTreeMap<NodeIx, NodeNo>) -> Self {
+        ServingNodes {
+            nodes: vec![ServingNode::default(); count],
+            routes: BTreeMap::new(),
+            names,
+            claimants: Owners::full(0),
+            groups: vec![Vec::new()],
+            group_indexes: BTreeMap::from([(Vec::new(), 0)]),
+        }
+    }
+
+    pub(super) fn claim(&mut self, node: NodeNo, first: Slot, last: Slot, is_owner: bool) {
+        self.nodes[node.index()].claims.assign(first, last, is_owner.then_some(()));
+
+        let changes = |run: &OwnedRun<usize>| self.groups[run.owner].contains(&node) != is_owner;
+        let runs: Vec<_> = self.claimants.within(first, last).filter(changes).collect();
+        for run in runs {
+            let mut group = self.groups[run.owner].clone();
+            match group.binary_search(&node) {
+                Ok(position) => drop(group.remove(position)),
+                Err(position) => group.insert(position, node),
+            }
+            let index = *self.group_indexes.entry(group.clone()).or_insert(self.groups.len());
+            if index == self.groups.len() {
+                self.groups.push(group);
+            }
+            self.claimants.assign(run.first, run.last, Some(index));
+        }
+    }
+
+    /// Returns the claimants of `first`, and the last slot up to `limit` that is treated alike.
+    pub(super) fn claimants(&self, first: Slot, limit: Slot) -> (&[NodeNo], Slot) {
+        let run = self.claimants.within(first, limit).next().expect("the map covers all slots");
+        let last = match self.routes.range((first, NodeNo(0))..).next() {
+            Some((&(open, _), _)) if open == first => first,
+            Some((&(open, _), _)) => {
+                Slot::new(open.number() - 1).map_or(first, |it| it.min(run.last))
+            }
+            None => run.last,
+        };
+        (&self.groups[run.owner], last)
+    }
+
+    /// Returns the next state of a client that reaches the nodes marked in `reach`.
+    ///
+    /// The client stays with its node as long as that node responds and does not redirect it.
+    /// Otherwise it finds the best node at once.
+    pub(super) fn serve(
+        &self,
+        client: SlotClient,
+        slot: Slot,
+        claimants: &[NodeNo],
+        reach: &[bool],
+    ) -> SlotClient {
+        let rank = |&(node, service): &(NodeNo, SlotService)| {
+            let is_down = matches!(service.access, Access::Down(_));
+            let epoch = Reverse(self.nodes[node.index()].epoch);
+            (!service.is_served(), is_down, !service.access.is_responsive(), epoch)
+        };
+        let offers = claimants.iter().map(|&node| (node, self.request(node, slot, reach)));
+        let best = offers.min_by_key(rank);
+        let serving = best.filter(|(_, service)| service.is_served()).map(|(node, _)| node);
+
+        if let Some(mut service) = self.service_at_home(client, slot, claimants, reach) {
+            service.served_by = serving.filter(|_| !service.is_served());
+            return SlotClient { service, ..client };
+        }
+        SlotClient {
+            home: serving.or(client.home),
+            service: best.map_or(SlotService::UNCLAIMED, |(_, service)| service),
+        }
+    }
+
+    /// Returns the service of a client that has no reason to look for another node.
+    fn service_at_home(
+        &self,
+        client: SlotClient,
+        slot: Slot,
+        claimants: &[NodeNo],
+        reach: &[bool],
+    ) -> Option<SlotService> {
+        let home = client.home.filter(|&home| self.access(home, reach).is_responsive())?;
+        if claimants.contains(&home) {
+            return Some(self.request(home, slot, reach));
+        }
+
+        // A postponed write is not redirected until the pause ends (§8.5.4).
+        let is_waiting = matches!(client.service.access, Access::WritesHeld(_))
+            && client.service.node == Some(home)
+            && self.nodes[home.index()].holds_writes;
+        is_waiting.then_some(client.service)
+    }
+
+    fn access(&self, node: NodeNo, reach: &[bool]) -> Access {
+        if reach[node.index()] {
+            self.nodes[node.index()].access()
+        } else {
+            Access::Down(Obstacle::Unreachable)
+        }
+    }
+
+    /// Returns the result of sending a command to an owner of `slot` and following ASK.
+    fn request(&self, owner: NodeNo, slot: Slot, reach: &[bool]) -> SlotService {
+        let access = self.access(owner, reach);
+        let veto =
+            self.nodes[owner.index()].veto.filter(|_| access == Access::Down(Obstacle::Stopped));
+        let at_owner = SlotService { access, node: Some(owner), veto, ..SlotService::UNCLAIMED };
+        if matches!(access, Access::Down(_)) {
+            return at_owner;
+        }
+
+        match self.routes.get(&(slot, owner)) {
+            Some(SlotRoute::Trimming) => {
+                SlotService { access: Access::Down(Obstacle::Trimming), ..at_owner }
+            }
+            Some(&SlotRoute::Migrating(target)) => {
+                let (node, after_ask) = self.follow_ask(target, slot, reach);
+                if after_ask <= access {
+                    return at_owner;
+                }
+                SlotService { access: after_ask, node, asked_by: Some(owner), ..at_owner }
+            }
+            Some(SlotRoute::Importing) | None => at_owner,
+        }
+    }
+
+    /// Returns the node at which a chain of ASK redirects ends, and the result there.
+    fn follow_ask(
+        &self,
+        mut target: NodeIx,
+        slot: Slot,
+        reach: &[bool],
+    ) -> (Option<NodeNo>, Access) {
+        let first = self.names.get(&target).copied();
+        for _ in &self.nodes {
+            let Some(&node) = self.names.get(&target) else {
+                return (None, Access::Down(Obstacle::Stopped));
+            };
+            let access = self.access(node, reach);
+            let is_owner = self.nodes[node.index()].claims.owner(slot).is_some();
+            match self.routes.get(&(slot, node)) {
+                _ if matches!(access, Access::Down(_)) => return (Some(node), access),
+                Some(&SlotRoute::Migrating(next)) => target = next,
+                Some(SlotRoute::Trimming) => return (Some(node), Access::Down(Obstacle::Trimming)),
+                Some(SlotRoute::Importing) => return (Some(node), access),
+                None if is_owner => return (Some(node), access),
+                None => break,
+            }
+        }
+        (first, Access::Down(Obstacle::RedirectLoop))
+    }
+}

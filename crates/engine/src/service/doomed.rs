@@ -1,0 +1,170 @@
+//! Finds the periods in which a master accepted writes that its successor never received.
+
+use std::collections::BTreeMap;
+
+use crate::network::NodeNo;
+use crate::network::graph::Paths;
+use crate::service::Access;
+use crate::service::cluster::ServingNodes;
+use crate::service::log::ServiceChange;
+use sim_store::slot::{Slot, SlotSet};
+use sim_store::time::{Span, Time};
+
+/// A period in which a master accepted writes although it had been replaced, or was cut off from
+/// the replica that went on to replace it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DoomedWrites {
+    pub node: NodeNo,
+    pub successor: NodeNo,
+    pub slots: SlotSet,
+    pub from: Time,
+    pub to: Time,
+}
+
+impl DoomedWrites {
+    #[must_use]
+    pub fn length(&self) -> Span {
+        self.to.since(self.from)
+    }
+}
+
+/// A promotion whose old master has not given up its slots yet.
+struct Takeover {
+    old: NodeNo,
+    new: NodeNo,
+    slots: SlotSet,
+    first: Slot,
+    promoted_at: Time,
+    /// The time from which nothing passed from the old master to the new one.
+    diverged_at: Time,
+}
+
+pub(super) struct Takeovers {
+    /// The start and end of each period in which a node accepted writes.
+    writable: Vec<Vec<(Time, Option<Time>)>>,
+    closed_since: BTreeMap<(NodeNo, NodeNo), Time>,
+    /// The new and old master of each promotion whose slots have not been announced yet.
+    promotions: BTreeMap<NodeNo, NodeNo>,
+    contested: Vec<Takeover>,
+    doomed: Vec<DoomedWrites>,
+}
+
+impl Takeovers {
+    pub(super) fn new(nodes: usize) -> Takeovers {
+        Takeovers {
+            writable: vec![Vec::new(); nodes],
+            closed_since: BTreeMap::new(),
+            promotions: BTreeMap::new(),
+            contested: Vec::new(),
+            doomed: Vec::new(),
+        }
+    }
+
+    pub(super) fn set_paths(&mut self, at: Time, paths: &Paths) {
+        let closed = paths.impaired().filter(|(.., path)| path.is_closed());
+        let pairs = closed.filter_map(|(from, to, _)| from.node().zip(to.node()));
+        let since = |pair| (pair, self.closed_since.get(&pair).copied().unwrap_or(at));
+        self.closed_since = pairs.map(since).collect();
+    }
+
+    /// Processes the changes of one instant, which `cluster` already reflects.
+    pub(super) fn update(&mut self, instant: &[(Time, ServiceChange)], cluster: &ServingNodes<'_>) {
+        let at = instant[0].0;
+        for (_, change) in instant {
+            match *change {
+                ServiceChange::Node(node, _) => {
+                    let is_writable = cluster.nodes[node.index()].access() == Access::Served;
+                    self.set_writable(at, node, is_writable);
+                }
+                ServiceChange::Promoted { new, old } => {
+                    self.promotions.insert(new, old);
+                }
+                _ => {}
+            }
+        }
+
+        for (new, old) in std::mem::take(&mut self.promotions) {
+            self.contest(at, new, old, cluster);
+        }
+
+        for takeover in std::mem::take(&mut self.contested) {
+            let (claimants, _) = cluster.claimants(takeover.first, takeover.first);
+            if !claimants.contains(&takeover.old) {
+                self.decide(at, &takeover, takeover.new);
+            } else if claimants == [takeover.old] {
+                self.decide(at, &takeover, takeover.old);
+            } else {
+                self.contested.push(takeover);
+            }
+        }
+    }
+
+    pub(super) fn finish(mut self, end: Time, cluster: &ServingNodes<'_>) -> Vec<DoomedWrites> {
+        for takeover in std::mem::take(&mut self.contested) {
+            // The higher config epoch will win (§7.1). A tie is still undecided.
+            let epoch = |node: NodeNo| cluster.nodes[node.index()].epoch;
+            if epoch(takeover.new) != epoch(takeover.old) {
+                let winner = std::cmp::max_by_key(takeover.old, takeover.new, |&node| epoch(node));
+                self.decide(end, &takeover, winner);
+            }
+        }
+        self.doomed.sort_by_key(|period| period.from);
+        self.doomed
+    }
+
+    fn set_writable(&mut self, at: Time, node: NodeNo, is_writable: bool) {
+        let periods = &mut self.writable[node.index()];
+        match periods.last_mut() {
+            Some((_, end @ None)) if !is_writable => *end = Some(at),
+            Some((_, Some(_))) | None if is_writable => periods.push((at, None)),
+            _ => {}
+        }
+    }
+
+    fn contest(&mut self, at: Time, new: NodeNo, old: NodeNo, cluster: &ServingNodes<'_>) {
+        let claims = cluster.nodes[new.index()].claims.runs();
+        if claims.is_empty() {
+            self.promotions.insert(new, old);
+            return;
+        }
+
+        let mut slots = SlotSet::default();
+        for claim in claims {
+            for run in cluster.nodes[old.index()].claims.within(claim.first, claim.last) {
+                slots.insert_run(run.first, run.last);
+            }
+        }
+        let Some(first) = slots.first_from(0) else { return };
+
+        // If two replicas replace the same master, its writes must not be counted twice.
+        let rival = self.contested.iter().find(|takeover| takeover.old == old);
+        let (old, diverged_at) = match rival {
+            Some(rival) => (rival.new, rival.promoted_at),
+            None => (old, self.closed_since.get(&(old, new)).copied().unwrap_or(at)),
+        };
+        if old != new && cluster.nodes[old.index()].claims.owner(first).is_some() {
+            self.contested.push(Takeover { old, new, slots, first, promoted_at: at, diverged_at });
+        }
+    }
+
+    /// Records the writes of the master that has lost a takeover.
+    fn decide(&mut self, at: Time, takeover: &Takeover, successor: NodeNo) {
+        let (node, since) = if successor == takeover.new {
+            (takeover.old, takeover.diverged_at)
+        } else {
+            (takeover.new, takeover.promoted_at)
+        };
+        for &(start, end) in self.writable[node.index()].iter().rev() {
+            let from = start.max(since);
+            let to = end.unwrap_or(at);
+            if to <= since {
+                break;
+            }
+            if from < to {
+                let slots = takeover.slots.clone();
+                self.doomed.push(DoomedWrites { node, successor, slots, from, to });
+            }
+        }
+    }
+}

@@ -1,0 +1,331 @@
+//! Collects the changes that matter to clients from the records of a run.
+
+use std::collections::BTreeMap;
+
+use crate::network::NodeNo;
+use crate::service::replay::{Detail, replay};
+use crate::service::{FailoverVeto, ServiceHistory, ServiceRecord};
+use crate::world::observe::{LONG_STALL, ServiceUpdate};
+use crate::world::{Fault, Observer, Record, RecordPayload, View, Wants};
+use sim_node::effect::Notice;
+use sim_node::effect::admission::{
+    Access, Admission, DownReason, Obstacle, PauseReason, SlotRoute,
+};
+use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_node::wire::packet::Epoch;
+use sim_store::id::{Ids, NodeIx};
+use sim_store::slot::Slot;
+use sim_store::time::Time;
+
+/// An observer from which the [`ServiceRecord`] is built.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ServiceLog {
+    pub(super) changes: Vec<(Time, ServiceChange)>,
+    /// The node that has or had each ID.
+    pub(super) names: BTreeMap<NodeIx, NodeNo>,
+    nodes: Vec<LoggedNode>,
+    has_claims: bool,
+    /// The first fault or failover command after a slot was assigned.
+    pub(super) first_disturbance: Option<Time>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum ServiceChange {
+    Node(NodeNo, NodeChange),
+    /// A node starts or ceases to consider itself the owner of a slot range.
+    Claim {
+        node: NodeNo,
+        first: Slot,
+        last: Slot,
+        is_owner: bool,
+    },
+    Route(NodeNo, Slot, Option<SlotRoute>),
+    Network(Box<Fault>),
+    Promoted {
+        new: NodeNo,
+        old: NodeNo,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NodeChange {
+    Stopped,
+    Admission { access: Access, holds_writes: bool },
+    Frozen(bool),
+    Blocked(bool),
+    Epoch(Epoch),
+    Veto(Option<FailoverVeto>),
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct LoggedNode {
+    name: Option<NodeIx>,
+    admission: Option<Admission>,
+    /// The index of the change that began the current stall.
+    stall: Option<usize>,
+    master: Option<NodeIx>,
+    never_fails_over: bool,
+    has_old_data: bool,
+    has_yielded: bool,
+    /// The setting that keeps this node's replicas from replacing it.
+    veto: Option<FailoverVeto>,
+}
+
+impl ServiceLog {
+    /// Returns the record of a run that ends at `end`.
+    #[must_use]
+    pub fn to_record(&self, end: Time) -> ServiceRecord {
+        replay(self, end, Detail::Everything)
+    }
+
+    /// Returns only [`ServiceRecord::clients`], which costs less.
+    #[must_use]
+    pub fn clients(&self, end: Time) -> ServiceHistory {
+        replay(self, end, Detail::Clients).clients
+    }
+
+    /// Processes a record of the run.
+    #[inline]
+    pub fn absorb(&mut self, at: Time, what: &RecordPayload<'_>) {
+        match *what {
+            RecordPayload::Notice { node, notice } => self.notice(at, node, notice),
+            RecordPayload::Service(node, ServiceUpdate::Admission(admission)) => {
+                self.admission(at, node, admission);
+            }
+            RecordPayload::Service(node, ServiceUpdate::Blocked) => self.begin_stall(at, node),
+            RecordPayload::Service(node, ServiceUpdate::Unblocked) => self.end_stall(at, node),
+            RecordPayload::Crashed { node } | RecordPayload::Ended { node, .. } => {
+                self.stop(at, node);
+            }
+            RecordPayload::Fault(fault) => self.fault(at, fault),
+            _ => {}
+        }
+    }
+
+    pub(super) fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// Returns the nodes that have run in cluster mode.
+    pub(super) fn members(&self) -> Vec<NodeNo> {
+        let nodes = (0..).map(NodeNo).zip(&self.nodes);
+        nodes.filter(|(_, state)| state.name.is_some()).map(|(node, _)| node).collect()
+    }
+
+    fn node(&mut self, node: NodeNo) -> &mut LoggedNode {
+        if node.index() >= self.nodes.len() {
+            self.nodes.resize_with(node.index() + 1, LoggedNode::default);
+        }
+        &mut self.nodes[node.index()]
+    }
+
+    fn push(&mut self, at: Time, node: NodeNo, change: NodeChange) {
+        self.changes.push((at, ServiceChange::Node(node, change)));
+    }
+
+    fn note_disturbance(&mut self, at: Time) {
+        if self.has_claims {
+            self.first_disturbance.get_or_insert(at);
+        }
+    }
+
+    fn fault(&mut self, at: Time, fault: &Fault) {
+        if let Some(highest) = fault.nodes().into_iter().max() {
+            self.node(highest);
+        }
+        match *fault {
+            Fault::Pause(node) => self.push(at, node, NodeChange::Frozen(true)),
+            Fault::Resume(node) => self.push(at, node, NodeChange::Frozen(false)),
+            Fault::Partition(_)
+            | Fault::Heal
+            | Fault::Cut(_)
+            | Fault::Mend(_)
+            | Fault::Loss(..) => {
+                self.changes.push((at, ServiceChange::Network(Box::new(fault.clone()))));
+            }
+            _ => return,
+        }
+        self.note_disturbance(at);
+    }
+
+    fn stop(&mut self, at: Time, node: NodeNo) {
+        self.note_disturbance(at);
+        self.end_stall(at, node);
+        if let Some(admission) = self.node(node).admission.take() {
+            self.routes(at, node, &admission.open_slots, &[]);
+        }
+        self.push(at, node, NodeChange::Stopped);
+        self.set_master(at, node, None);
+    }
+
+    fn notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
+        let name = self.node(node).name;
+        if self.node(node).admission.is_none() {
+            self.infer_access(at, node, notice);
+        }
+        match notice {
+            // The node's whole view follows.
+            Notice::Myself(name) => {
+                self.node(node).name = Some(name);
+                self.names.insert(name, node);
+                let (first, last) = (Slot::FIRST, Slot::LAST);
+                self.changes
+                    .push((at, ServiceChange::Claim { node, first, last, is_owner: false }));
+            }
+            Notice::Slots { first, last, from, to } if from == name || to == name => {
+                let is_owner = to == name;
+                self.has_claims = true;
+                self.changes.push((at, ServiceChange::Claim { node, first, last, is_owner }));
+            }
+            Notice::ConfigEpoch { of, epoch } if Some(of) == name => {
+                self.push(at, node, NodeChange::Epoch(epoch));
+            }
+            Notice::Promoted { over, .. } => {
+                if let Some(&old) = self.names.get(&over) {
+                    self.changes.push((at, ServiceChange::Promoted { new: node, old }));
+                }
+            }
+            Notice::Ordered(AdminCommand::ForceFailOver | AdminCommand::TakeOver) => {
+                self.note_disturbance(at);
+            }
+            Notice::Role { of, role } if Some(of) == name => {
+                let master = if let NodeRole::Replica(master) = role { master } else { None };
+                self.set_master(at, node, master);
+            }
+            Notice::Settings(settings) => {
+                self.node(node).never_fails_over = settings.replica_no_failover;
+                self.update_veto(at, self.nodes[node.index()].master);
+            }
+            Notice::DataTooOld { .. }
+            | Notice::Candidate { .. }
+            | Notice::MasterLink { up: true } => {
+                self.node(node).has_old_data = matches!(notice, Notice::DataTooOld { .. });
+                self.update_veto(at, self.nodes[node.index()].master);
+            }
+            _ => {}
+        }
+    }
+
+    /// Estimates the access to a server that reveals only its cluster state and its log.
+    fn infer_access(&mut self, at: Time, node: NodeNo, notice: Notice) {
+        let state = self.node(node);
+        let access = match notice {
+            Notice::State { ok: true, .. } => Access::Served,
+            Notice::State { .. } => Access::Down(Obstacle::ClusterDown(DownReason::Unknown)),
+            Notice::Yields(_) => Access::WritesHeld(Obstacle::Pause(PauseReason::Failover)),
+            Notice::Role { of, .. } if state.has_yielded && Some(of) == state.name => {
+                Access::Served
+            }
+            _ => return,
+        };
+        state.has_yielded = matches!(notice, Notice::Yields(_));
+        self.push(at, node, NodeChange::Admission { access, holds_writes: false });
+    }
+
+    /// Ends a write pause that was inferred from a server's log.
+    pub fn end_inferred_pause(&mut self, at: Time, node: NodeNo) {
+        if self.node(node).has_yielded {
+            self.node(node).has_yielded = false;
+            self.push(
+                at,
+                node,
+                NodeChange::Admission { access: Access::Served, holds_writes: false },
+            );
+        }
+    }
+
+    fn set_master(&mut self, at: Time, node: NodeNo, master: Option<NodeIx>) {
+        let state = self.node(node);
+        state.has_old_data = false;
+        let previous = std::mem::replace(&mut state.master, master);
+        self.update_veto(at, previous);
+        self.update_veto(at, master);
+    }
+
+    /// Records whether settings keep all running replicas of a master from replacing it.
+    fn update_veto(&mut self, at: Time, master: Option<NodeIx>) {
+        let Some(&node) = master.and_then(|name| self.names.get(&name)) else { return };
+        let replicas = self.nodes.iter().filter(|replica| replica.master == master);
+        // `None` sorts first, so one eligible replica lifts the veto.
+        let veto = replicas.map(LoggedNode::own_veto).min().flatten();
+        if self.node(node).veto != veto {
+            self.node(node).veto = veto;
+            self.push(at, node, NodeChange::Veto(veto));
+        }
+    }
+
+    fn admission(&mut self, at: Time, node: NodeNo, admission: &Admission) {
+        let Admission { access, holds_writes, ref open_slots } = *admission;
+        let previous = self.node(node).admission.replace(admission.clone());
+        if previous.is_none() {
+            // The replicas may have started before their master's ID was known.
+            self.update_veto(at, self.nodes[node.index()].name);
+        }
+        if previous.as_ref().is_none_or(|it| (it.access, it.holds_writes) != (access, holds_writes))
+        {
+            self.push(at, node, NodeChange::Admission { access, holds_writes });
+        }
+        self.routes(at, node, &previous.map(|it| it.open_slots).unwrap_or_default(), open_slots);
+    }
+
+    /// Records the differences between two sorted lists of open slots.
+    fn routes(
+        &mut self,
+        at: Time,
+        node: NodeNo,
+        old: &[(Slot, SlotRoute)],
+        new: &[(Slot, SlotRoute)],
+    ) {
+        let mut old = old.iter().peekable();
+        for &(slot, route) in new {
+            while let Some(&(closed, _)) = old.next_if(|entry| entry.0 < slot) {
+                self.changes.push((at, ServiceChange::Route(node, closed, None)));
+            }
+            let previous = old.next_if(|entry| entry.0 == slot);
+            if previous != Some(&(slot, route)) {
+                self.changes.push((at, ServiceChange::Route(node, slot, Some(route))));
+            }
+        }
+        for &(closed, _) in old {
+            self.changes.push((at, ServiceChange::Route(node, closed, None)));
+        }
+    }
+
+    fn begin_stall(&mut self, at: Time, node: NodeNo) {
+        if self.node(node).stall.is_none() {
+            self.node(node).stall = Some(self.changes.len());
+            self.push(at, node, NodeChange::Blocked(true));
+        }
+    }
+
+    /// Ends a stall. A short one is only latency, and is struck from the log.
+    fn end_stall(&mut self, at: Time, node: NodeNo) {
+        let Some(index) = self.node(node).stall.take() else { return };
+        if at.since(self.changes[index].0) >= LONG_STALL {
+            self.push(at, node, NodeChange::Blocked(false));
+        } else if index + 1 == self.changes.len() {
+            self.changes.pop();
+        } else {
+            self.changes[index].1 = ServiceChange::Node(node, NodeChange::Blocked(false));
+        }
+    }
+}
+
+impl LoggedNode {
+    fn own_veto(&self) -> Option<FailoverVeto> {
+        if self.never_fails_over {
+            return Some(FailoverVeto::NoFailover);
+        }
+        self.has_old_data.then_some(FailoverVeto::DataTooOld)
+    }
+}
+
+impl Observer for ServiceLog {
+    fn wants(&self) -> Wants {
+        View::FULL
+    }
+
+    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        self.absorb(record.at, &record.what);
+    }
+}

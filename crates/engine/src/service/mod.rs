@@ -1,0 +1,42 @@
+//! The record of service: which slots clients could read and write, over time.
+//!
+//! Every report takes its downtime from here. `docs/outcomes.md` defines the terms.
+//!
+//! 1. Each node publishes its [`Admission`](sim_node::effect::admission::Admission).
+//! 2. A [`ServiceLog`] observes the run, and keeps the changes that matter to clients.
+//! 3. [`ServiceLog::to_record`] replays them for the scenario's clients and for each side of each
+//!    partition. This needs hindsight, for example to tell that a master's writes were doomed.
+
+mod cluster;
+mod doomed;
+mod downtime;
+mod history;
+mod log;
+mod replay;
+
+pub use doomed::DoomedWrites;
+pub use downtime::{Downtime, OutageCause, SlotsOutage};
+pub use history::{FailoverVeto, OutagePeriod, ServiceCursor, ServiceHistory, SlotService};
+pub use log::ServiceLog;
+pub use sim_node::effect::admission::{Access, DownReason, Obstacle, PauseReason};
+
+use crate::network::NodeNo;
+
+/// The service of a whole run.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ServiceRecord {
+    /// The service for the scenario's clients, which reach every node unless a step cuts them off.
+    pub clients: ServiceHistory,
+    /// The sides of all partitions, in the order in which they formed.
+    pub sides: Vec<SideService>,
+    pub doomed: Vec<DoomedWrites>,
+}
+
+/// The service for a client that reaches only one side of a partition, while that side exists.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SideService {
+    pub nodes: Vec<NodeNo>,
+    pub history: ServiceHistory,
+}

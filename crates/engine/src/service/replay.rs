@@ -1,0 +1,210 @@
+//! Replays a [`ServiceLog`] for the scenario's clients and for each side of each partition.
+
+use crate::network::graph::Paths;
+use crate::network::{NodeNo, Site};
+use crate::service::cluster::{ServingNodes, SlotClient};
+use crate::service::doomed::Takeovers;
+use crate::service::log::ServiceChange;
+use crate::service::{ServiceHistory, ServiceLog, ServiceRecord, SideService, SlotService};
+use sim_store::slot::Slot;
+use sim_store::slot::owners::{OwnedRun, Owners};
+use sim_store::time::Time;
+
+const ALL_SLOTS: (Slot, Slot) = (Slot::FIRST, Slot::LAST);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    Clients,
+    Everything,
+}
+
+/// The clients at one place in the network.
+struct Viewpoint {
+    /// Whether each node is reachable.
+    reach: Vec<bool>,
+    clients: Owners<SlotClient>,
+    history: ServiceHistory,
+}
+
+struct ServiceReplay<'a> {
+    cluster: ServingNodes<'a>,
+    paths: Paths,
+    clients: Viewpoint,
+    sides: Vec<(Vec<NodeNo>, Viewpoint)>,
+    past_sides: Vec<SideService>,
+    /// The slot ranges that the changes of the current instant may have affected.
+    affected: Vec<(Slot, Slot)>,
+}
+
+pub(super) fn replay(log: &ServiceLog, end: Time, detail: Detail) -> ServiceRecord {
+    let count = log.node_count();
+    let members = log.members();
+    let mut takeovers = Takeovers::new(count);
+    let mut replay = ServiceReplay {
+        cluster: ServingNodes::new(count, &log.names),
+        paths: Paths::new(count as u32),
+        clients: Viewpoint::new(Time::ZERO, vec![true; count]),
+        sides: Vec::new(),
+        past_sides: Vec::new(),
+        affected: Vec::new(),
+    };
+
+    // The state between two changes of the same instant may be inconsistent.
+    for instant in log.changes.chunk_by(|one, other| one.0 == other.0) {
+        let at = instant[0].0;
+        let mut has_network_changed = false;
+        for (_, change) in instant {
+            replay.apply(change);
+            has_network_changed |= matches!(change, ServiceChange::Network(_));
+        }
+
+        if has_network_changed {
+            for (node, reaches) in (0..).map(NodeNo).zip(&mut replay.clients.reach) {
+                *reaches = is_connected(&replay.paths, Site::Clients, node.into());
+            }
+        }
+        if detail == Detail::Everything {
+            if has_network_changed {
+                replay.set_sides(at, sides(&replay.paths, &members));
+                takeovers.set_paths(at, &replay.paths);
+            }
+            takeovers.update(instant, &replay.cluster);
+        }
+        replay.evaluate(at);
+    }
+
+    replay.set_sides(end, Vec::new());
+    let mut clients = replay.clients.history;
+    clients.end = end;
+    clients.skip_startup(log.first_disturbance);
+
+    let mut sides = replay.past_sides;
+    for side in &mut sides {
+        side.history.start = side.history.start.max(clients.start);
+    }
+    sides.retain(|side| side.history.start < side.history.end);
+    sides.sort_by_key(|side| (side.history.start, side.nodes[0]));
+    ServiceRecord { clients, sides, doomed: takeovers.finish(end, &replay.cluster) }
+}
+
+impl ServiceReplay<'_> {
+    fn apply(&mut self, change: &ServiceChange) {
+        match *change {
+            ServiceChange::Node(node, change) => {
+                let state = &mut self.cluster.nodes[node.index()];
+                // Held writes and ASK redirects tie clients to nodes that do not own their slots.
+                if state.holds_writes || !self.cluster.routes.is_empty() {
+                    self.affected.push(ALL_SLOTS);
+                } else {
+                    self.affected
+                        .extend(state.claims.runs().iter().map(|run| (run.first, run.last)));
+                }
+                state.apply(change);
+            }
+            ServiceChange::Claim { node, first, last, is_owner } => {
+                if is_owner || !self.cluster.nodes[node.index()].claims.runs().is_empty() {
+                    self.cluster.claim(node, first, last, is_owner);
+                    self.affected.push((first, last));
+                }
+            }
+            ServiceChange::Route(node, slot, route) => {
+                match route {
+                    Some(route) => self.cluster.routes.insert((slot, node), route),
+                    None => self.cluster.routes.remove(&(slot, node)),
+                };
+                self.affected.push((slot, slot));
+            }
+            ServiceChange::Network(ref fault) => {
+                fault.change_paths(&mut self.paths);
+                self.affected.push(ALL_SLOTS);
+            }
+            ServiceChange::Promoted { .. } => {}
+        }
+    }
+
+    fn evaluate(&mut self, at: Time) {
+        if self.affected.contains(&ALL_SLOTS) {
+            self.affected.clear();
+            self.affected.push(ALL_SLOTS);
+        }
+        self.affected.dedup();
+
+        for range in self.affected.drain(..) {
+            self.clients.evaluate(at, range, &self.cluster);
+            for (_, side) in &mut self.sides {
+                side.evaluate(at, range, &self.cluster);
+            }
+        }
+    }
+
+    /// Ends the sides that no longer exist, and starts the new ones.
+    fn set_sides(&mut self, at: Time, sides: Vec<Vec<NodeNo>>) {
+        for (nodes, side) in self.sides.extract_if(.., |(nodes, _)| !sides.contains(nodes)) {
+            let history = ServiceHistory { end: at, ..side.history };
+            self.past_sides.push(SideService { nodes, history });
+        }
+
+        for nodes in sides {
+            if self.sides.iter().any(|(known, _)| *known == nodes) {
+                continue;
+            }
+            let mut reach = vec![false; self.cluster.nodes.len()];
+            for node in &nodes {
+                reach[node.index()] = true;
+            }
+            self.sides.push((nodes, Viewpoint::new(at, reach)));
+        }
+    }
+}
+
+impl Viewpoint {
+    fn new(start: Time, reach: Vec<bool>) -> Viewpoint {
+        let clients = Owners::full(SlotClient { home: None, service: SlotService::UNCLAIMED });
+        Viewpoint { reach, clients, history: ServiceHistory { start, ..ServiceHistory::default() } }
+    }
+
+    fn evaluate(&mut self, at: Time, (from, to): (Slot, Slot), cluster: &ServingNodes<'_>) {
+        let mut next = Some(from);
+        while let Some(first) = next {
+            let before = self.clients.within(first, to).next().expect("the map covers all slots");
+            let (claimants, last) = cluster.claimants(first, before.last);
+            let client = cluster.serve(before.owner, first, claimants, &self.reach);
+
+            if client != before.owner {
+                self.clients.assign(first, last, Some(client));
+            }
+            if client.service != before.owner.service {
+                self.history.changes.push((at, OwnedRun { first, last, owner: client.service }));
+            }
+            next = Slot::new(last.number() + 1).filter(|&slot| slot <= to);
+        }
+    }
+}
+
+/// Returns true if TCP works between two sites, which needs both directions.
+fn is_connected(paths: &Paths, one: Site, other: Site) -> bool {
+    !paths.between(one, other).is_closed() && !paths.between(other, one).is_closed()
+}
+
+/// Returns the connected groups of `members`, or nothing if there is only one.
+fn sides(paths: &Paths, members: &[NodeNo]) -> Vec<Vec<NodeNo>> {
+    let mut sides = Vec::new();
+    let mut remaining = members.to_vec();
+    while let Some(start) = remaining.pop() {
+        let mut side = vec![start];
+        let mut visited = 0;
+        while let Some(&node) = side.get(visited) {
+            side.extend(
+                remaining.extract_if(.., |&mut peer| is_connected(paths, node.into(), peer.into())),
+            );
+            visited += 1;
+        }
+        side.sort_unstable();
+        sides.push(side);
+    }
+
+    if sides.len() == 1 {
+        sides.clear();
+    }
+    sides
+}

@@ -1,0 +1,138 @@
+//! Publishes a node's [`Admission`]. It is the result of passing a GET and a SET through the same
+//! routing and checks as a client's command, without executing them.
+
+use std::sync::LazyLock;
+
+use crate::Node;
+use crate::clients::client::ClientFlags;
+use crate::clients::command::gate::{self, GateRefusal};
+use crate::clients::command::maxmemory::MeasuredMemory;
+use crate::clients::command::{Spec, known};
+use crate::clients::redirect::{self, Redirect};
+use crate::effect::admission::{Access, Admission, Obstacle, SlotRoute};
+use crate::effect::{Ctx, Effect, LinkId};
+use sim_store::resp::{Args, args};
+use sim_store::slot::Slot;
+
+struct SampleCommand {
+    spec: &'static Spec,
+    args: Args,
+}
+
+static READ: LazyLock<SampleCommand> =
+    LazyLock::new(|| SampleCommand { spec: known("get"), args: args(["GET", "key"]) });
+static WRITE: LazyLock<SampleCommand> =
+    LazyLock::new(|| SampleCommand { spec: known("set"), args: args(["SET", "key", "value"]) });
+
+/// The admission that observers last received.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct PublishedAdmission {
+    last: Option<Admission>,
+    audience: u32,
+    /// True if an input may have changed the admission.
+    pub(crate) is_stale: bool,
+    memory: MeasuredMemory,
+}
+
+impl Node {
+    /// Emits [`Effect::Admission`] if the admission has changed, or if a new observer has attached.
+    #[inline(never)]
+    pub(crate) fn publish_admission(&mut self, ctx: &mut Ctx<'_>) {
+        if self.bus.table.is_empty() || !self.is_listening() {
+            return;
+        }
+
+        let mut memory = self.clients.admission.memory;
+        let admission = self.admission(&mut memory);
+        // In these states, even a heartbeat or a simple write can change the admission.
+        let is_volatile =
+            admission.holds_writes || self.config.maxmemory != 0 || !self.slot_migration.is_idle();
+
+        let published = &mut self.clients.admission;
+        published.memory = memory;
+        published.is_stale = is_volatile;
+        if published.audience == ctx.out.audience && published.last.as_ref() == Some(&admission) {
+            return;
+        }
+        published.audience = ctx.out.audience;
+        published.last = Some(admission.clone());
+        ctx.out.effects.push(Effect::Admission(Box::new(admission)));
+    }
+
+    /// Asserts that no change of the admission has gone unnoticed.
+    pub(crate) fn audit_admission(&self) {
+        let published = &self.clients.admission;
+        if let Some(last) = &published.last
+            && !published.is_stale
+        {
+            assert_eq!(*last, self.admission(&mut MeasuredMemory::default()), "stale admission");
+        }
+    }
+
+    #[inline(always)]
+    fn admission(&self, memory: &mut MeasuredMemory) -> Admission {
+        let is_full = self.config.maxmemory != 0 && self.would_exceed_maxmemory(memory);
+        let access = match self.obstacle_to(&WRITE, is_full) {
+            None => Access::Served,
+            Some(to_writes) => match (self.obstacle_to(&READ, is_full), to_writes) {
+                (Some(to_reads), _) => Access::Down(to_reads),
+                (None, Obstacle::Pause(_)) => Access::WritesHeld(to_writes),
+                (None, _) => Access::WritesRefused(to_writes),
+            },
+        };
+        let holds_writes = self.clients.effective_pause().is_some();
+
+        let slots = &self.bus.slots;
+        let is_stable = slots.migrating.is_empty()
+            && slots.importing.is_empty()
+            && self.slot_migration.is_idle();
+        let open_slots = if is_stable { Vec::new() } else { self.slot_routes() };
+        Admission { access, holds_writes, open_slots }
+    }
+
+    /// Returns the reason why a command would fail even if this node owned its key.
+    #[inline(always)]
+    fn obstacle_to(&self, command: &SampleCommand, is_full: bool) -> Option<Obstacle> {
+        let SampleCommand { spec, args } = command;
+        if redirect::check_state(self, false, || spec.flags.any(super::CommandFlags::WRITE))
+            .is_err()
+        {
+            return Some(Obstacle::ClusterDown(self.bus.down_reason));
+        }
+
+        let flags = ClientFlags::default();
+        Some(match gate::check(self, LinkId::ENDED, flags, spec, args, is_full).err()? {
+            GateRefusal::OutOfMemory => Obstacle::OutOfMemory,
+            GateRefusal::NoReplicas => Obstacle::NoReplicas,
+            GateRefusal::ReadOnly => Obstacle::ReadOnly,
+            GateRefusal::MasterDown => Obstacle::MasterDown,
+            GateRefusal::Loading => Obstacle::Loading,
+            GateRefusal::BusyScript(_) => Obstacle::BusyScript,
+            GateRefusal::Paused => Obstacle::Pause(self.clients.pause_reason()),
+            GateRefusal::Subscribed => unreachable!("the default client has no subscriptions"),
+        })
+    }
+
+    #[cold]
+    fn slot_routes(&self) -> Vec<(Slot, SlotRoute)> {
+        let slots = &self.bus.slots;
+        let open = slots.migrating.keys().chain(slots.importing.keys()).copied();
+        let mut candidates: Vec<Slot> = open.chain(self.slot_migration.trimming_slots()).collect();
+        candidates.sort();
+        candidates.dedup();
+
+        let mut routes = Vec::new();
+        for slot in candidates {
+            let route = match redirect::for_missing_key(self, READ.spec, slot, false) {
+                Err(Redirect::Ask(_, target)) => SlotRoute::Migrating(self.bus.table.node(target)),
+                Err(Redirect::Trimming) => SlotRoute::Trimming,
+                Err(_) if redirect::for_missing_key(self, READ.spec, slot, true).is_ok() => {
+                    SlotRoute::Importing
+                }
+                _ => continue,
+            };
+            routes.push((slot, route));
+        }
+        routes
+    }
+}

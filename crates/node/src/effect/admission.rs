@@ -1,0 +1,173 @@
+//! Describes to observers how a node would treat a client's next read and write.
+
+use sim_store::id::NodeIx;
+use sim_store::slot::Slot;
+
+/// The treatment of single-key commands by one node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Admission {
+    /// The treatment of a command that the node does not redirect.
+    pub access: Access,
+    /// True if the node keeps postponed writes waiting. This can outlast its ownership of their
+    /// slots (§8.5.4).
+    pub holds_writes: bool,
+    /// The slots that are not routed by ownership alone, in ascending order.
+    pub open_slots: Vec<(Slot, SlotRoute)>,
+}
+
+/// An exception to routing by ownership.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SlotRoute {
+    /// The node replies ASK for keys that it does not have.
+    Migrating(NodeIx),
+    /// The node accepts commands that follow ASKING.
+    Importing,
+    /// The node owns the slot, but replies TRYAGAIN.
+    Trimming,
+}
+
+/// The commands that succeed, from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    Served,
+    /// Reads succeed, and writes wait.
+    WritesHeld(Obstacle),
+    /// Reads succeed, and writes get an error.
+    WritesRefused(Obstacle),
+    /// Neither reads nor writes succeed.
+    Down(Obstacle),
+}
+
+/// The reason why a command does not succeed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Obstacle {
+    /// Clients are paused.
+    Pause(PauseReason),
+    /// NOREPLICAS.
+    NoReplicas,
+    /// OOM.
+    OutOfMemory,
+    /// READONLY, from a replica that owns slots.
+    ReadOnly,
+    /// MASTERDOWN, from a replica that owns slots.
+    MasterDown,
+    /// CLUSTERDOWN.
+    ClusterDown(DownReason),
+    /// LOADING.
+    Loading,
+    /// BUSY.
+    BusyScript,
+    /// TRYAGAIN, until the keys that an atomic migration left behind are deleted.
+    Trimming,
+    /// The source of a migration replies ASK, and the target redirects the client again.
+    RedirectLoop,
+    /// The process is in a long system call or command.
+    Blocked,
+    /// The process has received SIGSTOP.
+    Frozen,
+    /// The process has crashed or exited, or does not listen yet.
+    Stopped,
+    /// The network does not connect the client with the node.
+    Unreachable,
+    /// No node considers itself the owner.
+    Unclaimed,
+}
+
+/// The reason why clients are paused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+pub enum PauseReason {
+    Failover,
+    /// `CLIENT PAUSE`.
+    Command,
+    /// The last step of an atomic slot migration.
+    Migration,
+    /// A shutdown is waiting for replicas.
+    Shutdown,
+    #[default]
+    Unknown,
+}
+
+/// The reason for `cluster_state:fail` (§6.6).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DownReason {
+    Minority,
+    /// A slot is unassigned or its owner has failed, and full coverage is required.
+    Coverage,
+    /// The node waits after starting or after leaving a minority.
+    Delay,
+    Unknown,
+}
+
+impl Access {
+    #[must_use]
+    pub const fn obstacle(self) -> Option<Obstacle> {
+        match self {
+            Access::Served => None,
+            Access::WritesHeld(why) | Access::WritesRefused(why) | Access::Down(why) => Some(why),
+        }
+    }
+
+    /// Returns true if a read gets a reply, even an error.
+    #[must_use]
+    pub const fn is_responsive(self) -> bool {
+        use Obstacle::{Blocked, Frozen, Pause, Stopped, Unclaimed, Unreachable};
+        !matches!(
+            self,
+            Access::Down(Pause(_) | Blocked | Frozen | Stopped | Unreachable | Unclaimed)
+        )
+    }
+
+    /// Returns the name in JSON output.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Access::Served => "served",
+            Access::WritesHeld(_) => "writes-held",
+            Access::WritesRefused(_) => "writes-refused",
+            Access::Down(_) => "down",
+        }
+    }
+}
+
+impl Obstacle {
+    /// Returns the name in JSON output.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Obstacle::Pause(PauseReason::Failover) => "failover-pause",
+            Obstacle::Pause(PauseReason::Command) => "client-pause",
+            Obstacle::Pause(PauseReason::Migration) => "migration-pause",
+            Obstacle::Pause(PauseReason::Shutdown) => "shutdown-pause",
+            Obstacle::Pause(PauseReason::Unknown) => "pause",
+            Obstacle::NoReplicas => "no-replicas",
+            Obstacle::OutOfMemory => "out-of-memory",
+            Obstacle::ReadOnly => "read-only",
+            Obstacle::MasterDown => "master-down",
+            Obstacle::ClusterDown(DownReason::Minority) => "minority",
+            Obstacle::ClusterDown(DownReason::Coverage) => "coverage",
+            Obstacle::ClusterDown(DownReason::Delay) => "rejoin-delay",
+            Obstacle::ClusterDown(DownReason::Unknown) => "cluster-down",
+            Obstacle::Loading => "loading",
+            Obstacle::BusyScript => "busy-script",
+            Obstacle::Trimming => "trimming",
+            Obstacle::RedirectLoop => "redirect-loop",
+            Obstacle::Blocked => "blocked",
+            Obstacle::Frozen => "frozen",
+            Obstacle::Stopped => "stopped",
+            Obstacle::Unreachable => "unreachable",
+            Obstacle::Unclaimed => "unclaimed",
+        }
+    }
+
+    /// Returns the redis.conf directive that asks for this refusal.
+    #[must_use]
+    pub const fn setting(self) -> Option<&'static str> {
+        match self {
+            Obstacle::NoReplicas => Some("min-replicas-to-write"),
+            Obstacle::OutOfMemory => Some("maxmemory"),
+            Obstacle::MasterDown => Some("replica-serve-stale-data"),
+            Obstacle::ClusterDown(DownReason::Coverage) => Some("cluster-require-full-coverage"),
+            _ => None,
+        }
+    }
+}

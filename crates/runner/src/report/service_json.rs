@@ -1,0 +1,101 @@
+//! The record of service in JSON output.
+
+use serde::Serialize;
+
+use sim_engine::network::NodeNo;
+use sim_engine::service::{DoomedWrites, Obstacle, OutagePeriod, ServiceHistory, ServiceRecord};
+use sim_scenario::plan::Plan;
+
+#[derive(Serialize)]
+pub(super) struct ServiceJson {
+    clients: HistoryJson,
+    sides: Vec<HistoryJson>,
+    doomed: Vec<DoomedJson>,
+}
+
+#[derive(Serialize)]
+struct HistoryJson {
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    nodes: Vec<String>,
+    from_us: u64,
+    to_us: u64,
+    downtime_us: u64,
+    outages: Vec<PeriodJson>,
+}
+
+#[derive(Serialize)]
+struct PeriodJson {
+    slots: (u16, u16),
+    from_us: u64,
+    to_us: u64,
+    lasts: bool,
+    state: &'static str,
+    cause: Option<&'static str>,
+    node: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    setting: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    served_by: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    asked_by: Option<String>,
+}
+
+#[derive(Serialize)]
+struct DoomedJson {
+    node: String,
+    successor: String,
+    slots: Vec<(u16, u16)>,
+    from_us: u64,
+    to_us: u64,
+}
+
+impl ServiceJson {
+    pub(super) fn new(record: &ServiceRecord, plan: &Plan) -> ServiceJson {
+        ServiceJson {
+            clients: history(&[], &record.clients, plan),
+            sides: record
+                .sides
+                .iter()
+                .map(|side| history(&side.nodes, &side.history, plan))
+                .collect(),
+            doomed: record.doomed.iter().map(|writes| doomed(writes, plan)).collect(),
+        }
+    }
+}
+
+fn history(nodes: &[NodeNo], history: &ServiceHistory, plan: &Plan) -> HistoryJson {
+    let downtime = history.downtime();
+    HistoryJson {
+        nodes: nodes.iter().map(|&node| plan.name(node)).collect(),
+        from_us: history.start().0,
+        to_us: history.end().0,
+        downtime_us: downtime.total().as_micros(),
+        outages: downtime.periods().iter().map(|outage| period(outage, plan)).collect(),
+    }
+}
+
+fn period(outage: &OutagePeriod, plan: &Plan) -> PeriodJson {
+    let service = outage.service;
+    PeriodJson {
+        slots: (outage.first.number(), outage.last.number()),
+        from_us: outage.from.0,
+        to_us: outage.to.0,
+        lasts: outage.lasts,
+        state: service.access.name(),
+        cause: service.access.obstacle().map(Obstacle::name),
+        node: service.node.map(|node| plan.name(node)),
+        setting: service.setting(),
+        served_by: service.served_by.map(|node| plan.name(node)),
+        asked_by: service.asked_by.map(|node| plan.name(node)),
+    }
+}
+
+fn doomed(writes: &DoomedWrites, plan: &Plan) -> DoomedJson {
+    DoomedJson {
+        node: plan.name(writes.node),
+        successor: plan.name(writes.successor),
+        slots: writes.slots.runs().map(|(first, last)| (first.number(), last.number())).collect(),
+        from_us: writes.from.0,
+        to_us: writes.to.0,
+    }
+}

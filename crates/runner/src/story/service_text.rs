@@ -1,0 +1,238 @@
+//! Describes a record of service. All reports use these sentences.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::story::narration::{Names, duration, slots, the_slots};
+use sim_engine::network::NodeNo;
+use sim_engine::service::{
+    Access, DownReason, Downtime, Obstacle, OutageCause, PauseReason, ServiceHistory,
+    ServiceRecord, SlotService,
+};
+use sim_engine::world::observe::LONG_STALL;
+use sim_store::slot::{SLOTS, SlotSet};
+use sim_store::time::Span;
+
+/// The maximum number of slot groups in a sentence.
+const GROUPS_MAX: usize = 3;
+/// The maximum number of causes, of sides and of doomed masters that are listed.
+const ITEMS_MAX: usize = 4;
+
+/// Returns one sentence on which slots were not served, and for how long.
+#[must_use]
+pub fn summary(clients: &ServiceHistory) -> String {
+    if clients.is_empty() {
+        return "No slots were assigned.".to_owned();
+    }
+    let downtime = clients.downtime();
+    let groups = downtime.by_slots();
+    let Some(longest) = groups.first() else {
+        return "All slots were served throughout.".to_owned();
+    };
+
+    let time = duration(longest.time);
+    if is_only_held(&downtime) {
+        let ongoing = if downtime.lasts() { " (until the end of the run)" } else { "" };
+        let up_to = if groups.len() > 1 { "up to " } else { "" };
+        let slots = slots(&downtime.slots());
+        return format!(
+            "Writes to {slots} were delayed for {up_to}{time}{ongoing}; none were refused."
+        );
+    }
+    if !downtime.lasts() && longest.time < LONG_STALL {
+        return format!("No slot was unavailable for more than {time}.");
+    }
+    format!("Not served: {}.", slot_times(&downtime, " (until the end of the run)"))
+}
+
+/// Returns a sentence for each cause of downtime, each master that accepted doomed writes, and each
+/// side of a partition.
+#[must_use]
+pub fn details(record: &ServiceRecord, names: &Names) -> Vec<String> {
+    let mut causes = record.clients.downtime().by_cause();
+    causes.retain(|cause| cause.downtime.lasts() || cause.downtime.total() >= LONG_STALL);
+    let causes = causes.iter().map(|it| cause(it, names)).collect();
+
+    let mut sentences = shortened(causes, "causes");
+    sentences.extend(shortened(doomed_writes(record, names), "failovers with doomed writes"));
+    sentences.extend(shortened(sides(record, names), "sides of partitions"));
+    sentences
+}
+
+/// Returns true if reads always succeeded, and writes were only delayed.
+#[must_use]
+pub fn is_only_held(downtime: &Downtime) -> bool {
+    downtime.periods().iter().all(|period| matches!(period.service.access, Access::WritesHeld(_)))
+}
+
+/// Describes the outages of one cause.
+#[must_use]
+pub fn cause(cause: &OutageCause, names: &Names) -> String {
+    let OutageCause { service, nodes, downtime, .. } = cause;
+    let state = match service.access {
+        Access::Served => "Served",
+        Access::WritesHeld(_) => "Writes held",
+        Access::WritesRefused(_) => "Writes refused",
+        Access::Down(_) => "Down",
+    };
+    let groups = downtime.by_slots();
+    let up_to = if groups.len() > 1 { "up to " } else { "" };
+    let time = duration(groups.first().map_or(Span::ZERO, |longest| longest.time));
+    let ongoing = match groups.iter().filter(|group| group.lasts).count() {
+        0 => "",
+        lasting if lasting == groups.len() => ", ongoing",
+        _ => ", partly ongoing",
+    };
+    let slots = the_slots(&downtime.slots());
+    let mut text =
+        format!("{state} for {up_to}{time}{ongoing} ({slots}): {}.", reason(service, nodes, names));
+
+    let others: BTreeSet<NodeNo> =
+        downtime.periods().iter().filter_map(|it| it.service.served_by).collect();
+    if !others.is_empty() {
+        let unavoidable = downtime.filter(|period| period.service.served_by.is_none()).by_slots();
+        let wait = match unavoidable.first() {
+            Some(longest) => format!("affected for {up_to}{}", duration(longest.time)),
+            None => "not affected".to_owned(),
+        };
+        let others = names.list(&Vec::from_iter(others));
+        text += &format!(" A client that switched to {others} at once was {wait}.");
+    }
+    text
+}
+
+/// Returns the reason for a slot's state as a clause in the past tense, with `nodes` as its subject.
+#[must_use]
+pub fn reason(service: &SlotService, nodes: &[NodeNo], names: &Names) -> String {
+    let who = if nodes.is_empty() { "the target".to_owned() } else { names.list(nodes) };
+    let was = if nodes.len() > 1 { "were" } else { "was" };
+    let mut text = match service.access.obstacle() {
+        Some(obstacle) => obstacle_clause(obstacle, &who, was),
+        None => format!("{who} accepted reads and writes"),
+    };
+
+    match service.setting() {
+        Some(setting) if service.veto.is_some() => {
+            text += &format!(", and {setting} ruled out an automatic failover");
+        }
+        Some(setting) => text += &format!(" because of {setting}"),
+        None => {}
+    }
+    if let Some(source) = service.asked_by {
+        text = format!("{} replied ASK for keys that it lacked, and {text}", names.of_node(source));
+    }
+    if let Some(other) = service.served_by {
+        text += &format!("; clients that switched to {} were served", names.of_node(other));
+    }
+    text
+}
+
+fn obstacle_clause(obstacle: Obstacle, who: &str, was: &str) -> String {
+    let predicate = match obstacle {
+        Obstacle::Unclaimed => return "no master claimed ownership".to_owned(),
+        Obstacle::Pause(PauseReason::Failover) => "paused writes for a manual failover",
+        Obstacle::Pause(PauseReason::Command) => "had received CLIENT PAUSE",
+        Obstacle::Pause(PauseReason::Migration) => "paused writes to finish a slot migration",
+        Obstacle::Pause(PauseReason::Shutdown) => "waited for replicas before shutting down",
+        Obstacle::Pause(PauseReason::Unknown) => "paused clients",
+        Obstacle::NoReplicas => "replied NOREPLICAS",
+        Obstacle::OutOfMemory => "replied OOM",
+        Obstacle::ReadOnly => "replied READONLY",
+        Obstacle::MasterDown => "replied MASTERDOWN",
+        Obstacle::ClusterDown(DownReason::Minority) => {
+            "saw no majority of masters and replied CLUSTERDOWN"
+        }
+        Obstacle::ClusterDown(DownReason::Delay) => {
+            "replied CLUSTERDOWN during the delay after starting or rejoining"
+        }
+        Obstacle::ClusterDown(DownReason::Coverage | DownReason::Unknown) => "replied CLUSTERDOWN",
+        Obstacle::Loading => "replied LOADING",
+        Obstacle::BusyScript => "ran a script and replied BUSY",
+        Obstacle::Trimming => "replied TRYAGAIN while deleting migrated keys",
+        Obstacle::RedirectLoop => "redirected them again (a redirect loop)",
+        Obstacle::Blocked => &format!("{was} blocked in a command or on the disk"),
+        Obstacle::Frozen => &format!("{was} paused"),
+        Obstacle::Stopped => &format!("{was} down"),
+        Obstacle::Unreachable => &format!("{was} cut off from the clients"),
+    };
+    format!("{who} {predicate}")
+}
+
+/// Lists the downtime of each group of slots. `ongoing` follows an outage that has not ended.
+fn slot_times(downtime: &Downtime, ongoing: &str) -> String {
+    let groups = downtime.by_slots();
+    let affected = downtime.slots().len();
+    let mut parts = Vec::new();
+    for (index, group) in groups.iter().enumerate() {
+        let is_rest = affected == SLOTS && index > 0 && index + 1 == groups.len();
+        let slots = if is_rest { "all others".to_owned() } else { the_slots(&group.slots) };
+        let ongoing = if group.lasts { ongoing } else { "" };
+        parts.push(format!("{slots} for {}{ongoing}", duration(group.time)));
+    }
+
+    if groups.len() > GROUPS_MAX {
+        let others = affected - groups[0].slots.len();
+        return format!("{}, and {others} more for a shorter time", parts[0]);
+    }
+    let rest = if affected == SLOTS { "" } else { "; all others were served" };
+    format!("{}{rest}", parts.join(", "))
+}
+
+fn doomed_writes(record: &ServiceRecord, names: &Names) -> Vec<String> {
+    let mut totals: BTreeMap<(NodeNo, NodeNo), (Span, SlotSet)> = BTreeMap::new();
+    for period in &record.doomed {
+        let (time, slots) = totals.entry((period.node, period.successor)).or_default();
+        *time = *time + period.length();
+        slots.union_with(&period.slots);
+    }
+
+    let mut totals = Vec::from_iter(&totals);
+    totals.sort_by_key(|(_, (time, _))| std::cmp::Reverse(*time));
+    let mut sentences = Vec::new();
+    for (&(node, successor), (time, slots)) in totals {
+        sentences.push(format!(
+            "Writes doomed for {} ({}): any that {} accepted never reached its successor {}.",
+            duration(*time),
+            the_slots(slots),
+            names.of_node(node),
+            names.of_node(successor)
+        ));
+    }
+    sentences
+}
+
+/// Describes each side, longest first. The times of a side that formed repeatedly are added up.
+fn sides(record: &ServiceRecord, names: &Names) -> Vec<String> {
+    let mut histories: BTreeMap<&[NodeNo], Vec<&ServiceHistory>> = BTreeMap::new();
+    for side in &record.sides {
+        histories.entry(&side.nodes).or_default().push(&side.history);
+    }
+
+    let mut sentences = Vec::new();
+    for (nodes, histories) in histories {
+        let length = Span(histories.iter().map(|it| it.end().since(it.start()).0).sum());
+        let downtime: Downtime = histories.iter().flat_map(|it| it.outages()).collect();
+        let outcome = if downtime.periods().is_empty() {
+            "all slots were served".to_owned()
+        } else {
+            format!("not served: {}", slot_times(&downtime, ""))
+        };
+        let side = match nodes {
+            [first, others @ ..] if others.len() > 2 => {
+                format!("{} and {} others", names.of_node(*first), others.len())
+            }
+            _ => names.list(nodes),
+        };
+        let text = format!("On the side of {side} (split for {}), {outcome}.", duration(length));
+        sentences.push((length, text));
+    }
+    sentences.sort_by_key(|(length, _)| std::cmp::Reverse(*length));
+    sentences.into_iter().map(|(_, text)| text).collect()
+}
+
+fn shortened(mut sentences: Vec<String>, plural: &str) -> Vec<String> {
+    if sentences.len() > ITEMS_MAX + 1 {
+        let omitted = sentences.split_off(ITEMS_MAX).len();
+        sentences.push(format!("{omitted} more {plural} are in `sim timeline --format json`."));
+    }
+    sentences
+}
