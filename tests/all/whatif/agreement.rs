@@ -169,11 +169,7 @@ fn compare(cluster: &RandomCluster, fault: &str) {
         if is_over {
             let predicted = answer.trial.outage(&[shard]).worst();
             let late = lasted.as_millis() as i64 - predicted.as_millis() as i64;
-            // A client that reaches a partitioned master gets CLUSTERDOWN instead of MOVED, and may
-            // not find the new master before the partition heals.
-            let is_stale = fault.starts_with("partition") && answer.trial.promoted(shard).is_some();
-            let limit = CLIENT_LAG.end + if is_stale { 6_000 } else { 0 };
-            let is_close = (CLIENT_LAG.start..limit).contains(&late);
+            let is_close = CLIENT_LAG.contains(&late);
             assert!(is_close, "slot {first}: {predicted:?}, {:?}: {shown}", observed.outages);
         }
         missed.push((shard, lasted));

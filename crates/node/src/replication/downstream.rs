@@ -493,7 +493,8 @@ impl Node {
     }
 
     /// Returns true if writes must be rejected because of `min-replicas-to-write`.
-    pub(crate) fn lacks_good_replicas(&self) -> bool {
+    #[must_use]
+    pub fn lacks_good_replicas(&self) -> bool {
         self.replication.master.is_none()
             && self.config.min_replicas_max_lag > 0
             && self.replication.good_replicas < self.config.min_replicas_to_write

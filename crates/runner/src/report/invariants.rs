@@ -43,7 +43,7 @@ impl fmt::Display for ViolationReport<'_> {
             let end = if is_down { ", and still are not" } else { "" };
             writeln!(f, "some slots were not served for {}{end}", human(downtime))?;
         }
-        for detail in service_text::details(&report.service(), &Names::of(&plan.roster)) {
+        for detail in service_text::details(&report.service(), &Names::in_full(&plan.roster)) {
             write!(f, "{}", Width::default().hanging("- ", &detail))?;
         }
         for exemption in report.exemptions() {

@@ -34,6 +34,12 @@ impl Names {
         Names { names, shared }
     }
 
+    /// Returns the names with their prefix, for a report that does not state it.
+    #[must_use]
+    pub fn in_full(roster: &Roster) -> Names {
+        Names { names: roster.names(), shared: String::new() }
+    }
+
     #[must_use]
     pub fn of_node(&self, node: NodeNo) -> &str {
         self.names.get(node.index()).map_or("?", String::as_str)

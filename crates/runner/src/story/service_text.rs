@@ -126,7 +126,9 @@ pub fn reason(service: &SlotService, nodes: &[NodeNo], names: &Names) -> String 
     text
 }
 
-fn obstacle_clause(obstacle: Obstacle, who: &str, was: &str) -> String {
+/// Describes an obstacle as a clause with the subject `who`, which agrees with the verb `was`.
+#[must_use]
+pub fn obstacle_clause(obstacle: Obstacle, who: &str, was: &str) -> String {
     let predicate = match obstacle {
         Obstacle::Unclaimed => return "no master claimed ownership".to_owned(),
         Obstacle::Pause(PauseReason::Failover) => "paused writes for a manual failover",

@@ -1,171 +1,87 @@
-//! Tracks which shards accept writes, from the state of their masters.
+//! Reads the outages of each shard from the record of service.
 
-use crate::trial::Outage;
-use sim_engine::network::{NodeNo, Site};
-use sim_engine::world::{FormedMaster, ProcessStatus, World};
-use sim_node::Node;
+use crate::trial::{Outage, OutageDetails, ShardOutcome};
+use sim_engine::service::{Downtime, OutagePeriod, ServiceHistory, ServiceRecord};
+use sim_engine::world::FormedMaster;
 use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
 
 /// Shorter interruptions, such as the write pause of a manual failover, only delay a request.
 const MIN_OUTAGE: Span = Span::millis(150);
 
-/// The part of a node's state that determines availability.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct NodeService {
-    pid: Option<u32>,
-    is_present: bool,
-    /// A version number of the slot map, if the node is a master that claims slots.
-    claims: Option<u64>,
-    accepts_writes: bool,
+/// The outages of a run from its fault on.
+pub(super) struct TrialDowntime<'a> {
+    record: &'a ServiceRecord,
+    fault: Time,
+    clients: Downtime,
+    sides: Vec<Downtime>,
 }
 
-/// The availability of one shard since the fault.
-#[derive(Debug, Clone, Default)]
-pub(super) struct ShardHistory {
-    outages: Vec<Outage>,
-    down_since: Option<Span>,
-    pub(super) is_split: bool,
-    pub(super) successors: Vec<(Span, NodeNo)>,
-}
-
-/// The availability of every shard since the fault.
-#[derive(Debug)]
-pub(super) struct ShardAvailability<'a> {
-    masters: &'a [FormedMaster],
-    services: Vec<NodeService>,
-    pub(super) shards: Vec<ShardHistory>,
-    pub(super) absences: Vec<(Span, Vec<NodeNo>)>,
-}
-
-impl<'a> ShardAvailability<'a> {
-    pub(super) fn new(masters: &'a [FormedMaster]) -> ShardAvailability<'a> {
-        let shards = vec![ShardHistory::default(); masters.len()];
-        ShardAvailability { masters, services: Vec::new(), shards, absences: Vec::new() }
+impl<'a> TrialDowntime<'a> {
+    pub(super) fn new(record: &'a ServiceRecord, fault: Time) -> TrialDowntime<'a> {
+        let clients = since_fault(&record.clients, fault);
+        let sides = record.sides.iter().map(|side| since_fault(&side.history, fault)).collect();
+        TrialDowntime { record, fault, clients, sides }
     }
 
-    pub(super) fn serves_all(&self) -> bool {
-        self.shards.iter().all(ShardHistory::is_served)
+    /// Returns true if all slots of `masters` were served just before the fault.
+    pub(super) fn started_healthy(&self, masters: &[FormedMaster]) -> bool {
+        let mut cursor = self.record.clients.cursor();
+        let before = cursor.seek(Time(self.fault.0.saturating_sub(1)));
+        let down = before.slots_where(|slot| !slot.is_served() && slot.asked_by.is_none());
+        masters.iter().all(|master| master.slots.intersection(&down).is_empty())
     }
 
-    /// Discards the outages so far. An ongoing outage is counted from time zero.
-    pub(super) fn restart_clock(&mut self) {
-        for shard in &mut self.shards {
-            shard.outages.clear();
-            shard.successors.iter_mut().for_each(|(since, _)| *since = Span::ZERO);
-            shard.down_since = shard.down_since.map(|_| Span::ZERO);
-        }
-        self.absences = self.absences.pop().map(|it| (Span::ZERO, it.1)).into_iter().collect();
-    }
+    /// Returns the availability of a master's slots. The other fields have their defaults.
+    pub(super) fn of_shard(&self, master: &FormedMaster) -> ShardOutcome {
+        let is_own = |period: &OutagePeriod| master.slots.touches(period.first, period.last);
+        let downtime = self.clients.filter(is_own);
 
-    /// Records the state of `world`. `draining` are the nodes that hold back writes while they shut
-    /// down.
-    pub(super) fn update(&mut self, world: &World, origin: Time, draining: &[NodeNo]) {
-        let mut has_changed = self.services.is_empty();
-        self.services.resize(world.node_count(), NodeService::default());
-        let is_intact = world.graph().all_intact();
-        for (node, known) in (0..).map(NodeNo).zip(&mut self.services) {
-            let mut service = NodeService::of(world, node);
-            // A restart can take less time than the sampling interval.
-            service.is_present &= known.pid.is_none() || known.pid == service.pid;
-            service.accepts_writes = service.accepts_writes
-                && !draining.contains(&node)
-                && (is_intact || clients_reach(world, node));
-            has_changed |= std::mem::replace(known, service) != service;
-        }
-        if has_changed {
-            self.record(world, world.now().since(origin));
-        }
-    }
-
-    fn record(&mut self, world: &World, now: Span) {
-        let (mut served, mut claimed, mut contested) =
-            (SlotSet::default(), SlotSet::default(), SlotSet::default());
-        let mut owners = vec![None; self.masters.len()];
-        let nodes = || (0..).map(NodeNo).zip(&self.services);
-        for (node, service) in nodes().filter(|(_, service)| service.claims.is_some()) {
-            let Some(bus) = world.node(node).and_then(Node::cluster) else { continue };
-            for (first, last, _) in bus.slots.runs().filter(|run| run.2 == bus.myself) {
-                if claimed.touches(first, last) {
-                    let twice = first.up_to(last).filter(|&slot| claimed.contains(slot));
-                    twice.for_each(|slot| contested.insert(slot));
-                }
-                claimed.insert_run(first, last);
-                if service.accepts_writes {
-                    served.insert_run(first, last);
-                }
-                let epoch = bus.table.peer(bus.myself).config_epoch;
-                for (master, owner) in self.masters.iter().zip(&mut owners) {
-                    let is_member = master.node == node || master.replicas.contains(&node);
-                    if is_member && master.slots.touches(first, last) {
-                        *owner = (*owner).max(Some((epoch, node)));
-                    }
-                }
-            }
-        }
-        for ((master, shard), owner) in self.masters.iter().zip(&mut self.shards).zip(owners) {
-            let known = shard.successors.last().map_or(master.node, |it| it.1);
-            shard.successors.extend(owner.filter(|it| it.1 != known).map(|it| (now, it.1)));
-            shard.is_split = !contested.is_empty()
-                && master.slots.runs().any(|(first, last)| contested.touches(first, last));
-            match master.slots.without(&served).is_empty() {
-                true => shard.end_outage(now),
-                false => shard.down_since = shard.down_since.or(Some(now)),
-            }
-        }
-        let absent: Vec<NodeNo> = nodes().filter(|it| !it.1.is_present).map(|it| it.0).collect();
-        if self.absences.last().is_none_or(|(_, known)| *known != absent) {
-            self.absences.push((now, absent));
-        }
-    }
-}
-
-impl ShardHistory {
-    pub(super) fn is_served(&self) -> bool {
-        self.down_since.is_none()
-    }
-
-    fn end_outage(&mut self, to: Span) {
-        let outage = self.down_since.take().map(|from| Outage { from, to });
-        self.outages.extend(outage.filter(|outage| outage.length() >= MIN_OUTAGE));
-    }
-
-    /// Returns all outages, including one that is still going on at `end`.
-    pub(super) fn outages(&self, end: Span) -> Vec<Outage> {
-        let ongoing = self.down_since.map(|from| Outage { from, to: end });
-        self.outages.iter().copied().chain(ongoing).collect()
-    }
-}
-
-impl NodeService {
-    fn of(world: &World, node: NodeNo) -> NodeService {
-        let Some(process) = world.node(node) else { return NodeService::default() };
-        let is_present = world.status(node) == ProcessStatus::Running && !process.is_loading();
-        let owner = process.cluster().filter(|bus| {
-            !bus.table.is_empty() && bus.is_master() && bus.table.peer(bus.myself).slot_count > 0
+        let doomed = self.record.doomed.iter().filter(|writes| {
+            writes.from >= self.fault && !writes.slots.intersection(&master.slots).is_empty()
         });
-        let accepts_writes = is_present
-            && owner.is_some_and(|bus| bus.state_ok && !bus.manual_failover.in_progress())
-            && !lacks_replicas(process);
-        NodeService {
-            pid: world.pid(node),
-            is_present,
-            claims: owner.map(|bus| bus.slots.changes()),
-            accepts_writes,
+        let mut details = OutageDetails {
+            cause: downtime.by_cause().first().map(|cause| cause.service.access),
+            if_switching: self.longest(&downtime.filter(|it| it.service.served_by.is_none())),
+            doomed: Span(doomed.map(|writes| writes.length().0).sum()),
+            ..OutageDetails::default()
+        };
+        for (side, downtime) in self.record.sides.iter().zip(&self.sides) {
+            let longest = if side.nodes.contains(&master.node) {
+                &mut details.on_own_side
+            } else {
+                &mut details.on_other_side
+            };
+            *longest = (*longest).max(Some(self.longest(&downtime.filter(is_own))));
         }
+
+        let outages = self.outages(&downtime);
+        ShardOutcome { outages, served: !downtime.lasts(), details, ..ShardOutcome::default() }
+    }
+
+    fn outages(&self, downtime: &Downtime) -> Vec<Outage> {
+        let mut outages = Vec::new();
+        for (from, to) in downtime.intervals() {
+            let outage =
+                Outage { from: from.max(self.fault).since(self.fault), to: to.since(self.fault) };
+            if outage.length() >= MIN_OUTAGE || to == self.record.clients.end() {
+                outages.push(outage);
+            }
+        }
+        outages
+    }
+
+    fn longest(&self, downtime: &Downtime) -> Span {
+        self.outages(downtime).into_iter().map(Outage::length).max().unwrap_or_default()
     }
 }
 
-/// Returns true if a master replies NOREPLICAS to writes.
-pub(super) fn lacks_replicas(master: &Node) -> bool {
-    master.config.min_replicas_max_lag > 0
-        && master.replication.good_replicas < master.config.min_replicas_to_write
-}
-
-fn clients_reach(world: &World, node: NodeNo) -> bool {
-    let is_open = |from, to| {
-        let path = world.graph().between(from, to);
-        !path.cut && path.loss_per_mille < 1_000
-    };
-    is_open(Site::Clients, Site::Node(node)) && is_open(Site::Node(node), Site::Clients)
+/// Returns the outages that end after the fault. A migration that was broken before the fault is left
+/// out, because one such slot would hide the effect of the fault on its whole shard.
+pub(super) fn since_fault(history: &ServiceHistory, fault: Time) -> Downtime {
+    let downtime = history.downtime().filter(|period| period.to > fault || period.lasts);
+    let is_migrating = |period: &OutagePeriod| period.service.asked_by.is_some();
+    let broken: SlotSet =
+        downtime.filter(|period| is_migrating(period) && period.from < fault).slots();
+    downtime.filter(|period| !(is_migrating(period) && broken.contains(period.first)))
 }

@@ -13,11 +13,12 @@ mod keys;
 mod outcome;
 mod probe;
 mod results;
+mod roles;
 mod script;
 mod settling;
 
 pub use keys::{KEYS_PER_SHARD, KeyCount, key_in};
-pub use outcome::{NodeState, Outage, Run, ShardOutcome};
+pub use outcome::{NodeState, Outage, OutageDetails, Run, ShardOutcome};
 pub use probe::run;
 pub use results::{SortedSample, Trial, TrialRunner};
 pub use script::{begin, finish, mark_fault, mark_remedy};

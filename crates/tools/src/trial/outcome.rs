@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use crate::trial::KeyCount;
 use sim_engine::network::NodeNo;
+use sim_engine::service::Access;
 use sim_engine::world::World;
 use sim_runner::runner::WorldView;
 use sim_runner::runner::interpreter::ClusterView as _;
@@ -29,6 +30,8 @@ pub struct Run {
     pub pods: Vec<sim_runner::runner::record::PodEvent>,
     /// Whether all slots were available before the fault.
     pub started_healthy: bool,
+    /// Whether a fault cut the clients off from a node.
+    pub cuts_clients: bool,
     /// The error that ended the run early, if any.
     pub failure: Option<Diagnostic>,
 }
@@ -50,6 +53,23 @@ pub struct ShardOutcome {
     /// The time from the remedy to recovery. `None` if there was no remedy or no recovery.
     pub mitigated_after: Option<Span>,
     pub keys: KeyCount,
+    pub details: OutageDetails,
+}
+
+/// The cause of a shard's outage, and its length for other clients than the scenario's.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct OutageDetails {
+    /// The state at the end if the shard is not served, and otherwise the longest state of outage.
+    pub cause: Option<Access>,
+    /// The longest outage for a client that switches to a serving master at once.
+    pub if_switching: Span,
+    /// The longest outage on a side of a partition that contains the shard's original master.
+    pub on_own_side: Option<Span>,
+    /// The longest outage on any other side.
+    pub on_other_side: Option<Span>,
+    /// The time during which a master accepted doomed writes.
+    pub doomed: Span,
 }
 
 /// A period in which some slots of a shard do not accept writes. Times are relative to the fault.
@@ -124,7 +144,7 @@ impl NodeState {
             is_master,
             is_stranger: myself.is_some() && first_id.is_some() && id != first_id,
             is_synced: !is_master && process.is_some_and(|it| !it.replication.lacks_master()),
-            lacks_replicas: is_master && process.is_some_and(super::availability::lacks_replicas),
+            lacks_replicas: is_master && process.is_some_and(sim_node::Node::lacks_good_replicas),
         }
     }
 }

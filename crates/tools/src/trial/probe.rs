@@ -4,8 +4,9 @@ use std::cell::RefCell;
 use std::ops::ControlFlow;
 use std::rc::Rc;
 
-use crate::trial::availability::ShardAvailability;
+use crate::trial::availability::TrialDowntime;
 use crate::trial::keys::{self, KeyCensus};
+use crate::trial::roles::ShardRoles;
 use crate::trial::script::PhaseTimes;
 use crate::trial::settling::ActivityWatch;
 use crate::trial::{NodeState, Run, ShardOutcome};
@@ -19,7 +20,7 @@ use sim_store::id::NodeId;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
 
-/// The sampling interval, which is the resolution of all reported times.
+/// The interval at which roles are sampled.
 const INTERVAL: Span = Span::millis(20);
 /// The interval between the more expensive checks.
 const SLOW_INTERVAL: Span = Span::millis(500);
@@ -41,14 +42,13 @@ struct TrialProbe<'a> {
     plan: &'a Plan,
     marks: &'a PhaseTimes,
     activity: Rc<RefCell<ActivityWatch>>,
-    availability: ShardAvailability<'a>,
+    roles: ShardRoles<'a>,
     filling: Filling,
     connections: Vec<ClientNo>,
     census: KeyCensus,
     /// The ID of each node at the start.
     first_ids: Vec<Option<NodeId>>,
-    /// Whether all shards were available at the fault, once the script has reached it.
-    started_healthy: Option<bool>,
+    has_reached_fault: bool,
     /// The longest delay of a step in the script.
     last_delay: Span,
     writes_until: Time,
@@ -66,12 +66,12 @@ pub fn run(plan: &Plan, seed: Seed) -> (Run, World) {
         plan,
         marks: &marks,
         activity: Rc::default(),
-        availability: ShardAvailability::new(&plan.masters),
+        roles: ShardRoles::new(&plan.masters),
         filling: Filling::Empty,
         connections: Vec::new(),
         census: KeyCensus::default(),
         first_ids: vec![None; plan.nodes.len()],
-        started_healthy: None,
+        has_reached_fault: false,
         last_delay: plan.steps.iter().filter_map(|step| step.after).max().unwrap_or_default(),
         writes_until: Time::ZERO,
         lost_writes: 0,
@@ -96,14 +96,13 @@ impl Sampler for TrialProbe<'_> {
         }
         self.next_sample = now + INTERVAL;
         let fault = self.marks.fault.get();
-        if fault.is_some() && self.started_healthy.is_none() {
-            self.started_healthy = Some(self.availability.serves_all());
-            self.availability.restart_clock();
+        if fault.is_some() && !self.has_reached_fault {
+            self.has_reached_fault = true;
+            self.roles.restart_clock();
             // The script may have added keys since the trial wrote its own.
             self.census.collect(&stage.world);
         }
-        let draining = self.activity.borrow().draining(now);
-        self.availability.update(&stage.world, fault.unwrap_or(Time::ZERO), &draining);
+        self.roles.update(&stage.world, fault.unwrap_or(Time::ZERO));
         let Some(fault) = fault else {
             self.fill(&mut stage.world);
             return ControlFlow::Continue(());
@@ -115,8 +114,7 @@ impl Sampler for TrialProbe<'_> {
             return ControlFlow::Continue(());
         }
         self.next_slow_check = now + SLOW_INTERVAL;
-        let serves_all = self.availability.serves_all();
-        let has_settled = is_idle && self.activity.borrow().has_settled(stage, finish, serves_all);
+        let has_settled = is_idle && self.activity.borrow_mut().has_settled(stage, fault, finish);
         if !is_last && !has_settled {
             return ControlFlow::Continue(());
         }
@@ -167,8 +165,8 @@ impl TrialProbe<'_> {
         }
         let now = world.now();
         let is_at_risk = !world.graph().all_intact()
-            || self.availability.shards.iter().any(|shard| shard.is_split)
-            || self.availability.absences.last().is_some_and(|(_, nodes)| {
+            || self.roles.shards.iter().any(|shard| shard.is_split)
+            || self.roles.absences.last().is_some_and(|(_, nodes)| {
                 nodes.iter().any(|&node| world.status(node) != ProcessStatus::Down)
             });
         let last_risk = match is_at_risk {
@@ -188,24 +186,34 @@ impl TrialProbe<'_> {
 
     fn result(mut self, world: &World) -> Run {
         let fault = self.marks.fault.get().unwrap_or(Time::ZERO);
-        let end = world.now().since(fault);
         let remedy = self.marks.remedy.get().map(|at| at.since(fault));
-        self.availability.update(world, fault, &[]);
+        self.roles.update(world, fault);
         let counts = self.census.count(&self.plan.masters, world);
-        let shards = self.availability.shards.iter().zip(counts).map(|(history, keys)| {
-            let (outages, served) = (history.outages(end), history.is_served());
-            let recovered = outages.last().map_or(Span::ZERO, |outage| outage.to);
-            let mitigated_after =
-                remedy.filter(|_| served).map(|at| Span(recovered.0.saturating_sub(at.0)));
-            let (is_split, successors) = (history.is_split, history.successors.clone());
-            let promoted = successors.first().map(|it| it.1);
-            ShardOutcome { outages, served, is_split, promoted, successors, mitigated_after, keys }
-        });
+        let record = self.activity.borrow().service.to_record(world.now());
+        let downtime = TrialDowntime::new(&record, fault);
+
+        let mut shards = Vec::new();
+        for ((master, history), keys) in self.plan.masters.iter().zip(self.roles.shards).zip(counts)
+        {
+            let outcome = downtime.of_shard(master);
+            let recovered = outcome.recovered_after();
+            shards.push(ShardOutcome {
+                is_split: history.is_split,
+                promoted: history.successors.first().map(|it| it.1),
+                successors: history.successors,
+                mitigated_after: remedy
+                    .filter(|_| outcome.served)
+                    .map(|at| Span(recovered.0.saturating_sub(at.0))),
+                keys,
+                ..outcome
+            });
+        }
+
         let is_down = |&node: &NodeNo| {
             !matches!(world.status(node), ProcessStatus::Running | ProcessStatus::Blocked)
         };
         Run {
-            shards: shards.collect(),
+            shards,
             lost_writes: self.lost_writes,
             down: self.plan.roster.all().filter(is_down).collect(),
             nodes: self
@@ -214,8 +222,10 @@ impl TrialProbe<'_> {
                 .all()
                 .map(|node| NodeState::of(world, node, self.first_ids[node.index()]))
                 .collect(),
-            absences: self.availability.absences,
-            started_healthy: self.started_healthy.unwrap_or(true),
+            absences: self.roles.absences,
+            started_healthy: !self.has_reached_fault
+                || downtime.started_healthy(&self.plan.masters),
+            cuts_clients: self.activity.borrow().cuts_clients,
             pods: self.marks.pods.take(),
             failure: None,
         }

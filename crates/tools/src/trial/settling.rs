@@ -1,6 +1,8 @@
 //! Decides when the rest of a run can no longer change its outcome.
 
-use sim_engine::network::NodeNo;
+use crate::trial::availability::since_fault;
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::service::{Downtime, Obstacle, ServiceLog};
 use sim_engine::stage::Stage;
 use sim_engine::world::{Fault, Observer, Record, RecordPayload, View, Wants, World};
 use sim_node::bus::Bus;
@@ -12,8 +14,6 @@ use sim_store::time::{Millis, Span, Time};
 const QUIESCENT_FOR: Span = Span::secs(2);
 /// A ping that has been unanswered for this long may still lead to a PFAIL flag.
 const OVERDUE_PING: Millis = Millis(500);
-/// A shutdown that takes longer than this is waiting for replicas, with writes paused.
-const PROMPT_SHUTDOWN: Span = Span::millis(250);
 
 /// An observer of faults and protocol events.
 #[derive(Debug, Default)]
@@ -21,47 +21,65 @@ pub(super) struct ActivityWatch {
     last_event: Time,
     /// The time of the last fault, apart from starting a process.
     pub(super) last_fault: Time,
-    /// The processes that have received SIGTERM, and when.
-    terminating: Vec<(NodeNo, Time)>,
+    /// The processes that have received SIGTERM.
+    terminating: Vec<NodeNo>,
+    pub(super) service: ServiceLog,
+    /// The outages that are going on, unless a record has arrived since they were computed.
+    ongoing: Option<Downtime>,
+    pub(super) cuts_clients: bool,
 }
 
 impl Observer for ActivityWatch {
     fn wants(&self) -> Wants {
-        View::BRIEF
+        View::FULL
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        self.last_event = record.at;
+        self.service.absorb(record.at, &record.what);
+        self.ongoing = None;
+        if View::BRIEF.covers(&record.what) {
+            self.last_event = record.at;
+        }
+
         match record.what {
             RecordPayload::Fault(Fault::Start(_)) => {}
             RecordPayload::Fault(fault) => {
                 self.last_fault = record.at;
                 if let Fault::Terminate(node) = fault {
-                    self.terminating.push((*node, record.at));
+                    self.terminating.push(*node);
+                }
+                if let Fault::Cut(paths) = fault {
+                    self.cuts_clients |= paths
+                        .iter()
+                        .any(|&(from, to)| from == Site::Clients || to == Site::Clients);
                 }
             }
-            RecordPayload::Ended { node, .. } => self.terminating.retain(|it| it.0 != node),
+            RecordPayload::Ended { node, .. } => self.terminating.retain(|&it| it != node),
             _ => {}
         }
     }
 }
 
 impl ActivityWatch {
-    /// Returns the nodes whose shutdown is waiting for replicas.
-    pub(super) fn draining(&self, now: Time) -> Vec<NodeNo> {
-        let slow = self.terminating.iter().filter(|it| now.since(it.1) > PROMPT_SHUTDOWN);
-        slow.map(|it| it.0).collect()
-    }
-
     /// Returns true if the cluster has been quiet for long enough to rule out further changes.
     /// Time before `since` does not count.
-    pub(super) fn has_settled(&self, stage: &Stage, since: Time, serves_all: bool) -> bool {
+    pub(super) fn has_settled(&mut self, stage: &Stage, fault: Time, since: Time) -> bool {
         let quiet_for = stage.now().since(self.last_event.max(since));
         if quiet_for < QUIESCENT_FOR || !self.terminating.is_empty() {
             return false;
         }
+
+        let ongoing = self.ongoing.get_or_insert_with(|| {
+            since_fault(&self.service.clients(stage.now()), fault).filter(|period| period.lasts)
+        });
+        // A pause or a stall ends without any further event.
+        let mut obstacles = ongoing.periods().iter().filter_map(|it| it.service.access.obstacle());
+        if obstacles.any(|why| matches!(why, Obstacle::Pause(_) | Obstacle::Blocked)) {
+            return false;
+        }
+
         let world = &stage.world;
-        if serves_all && stage.is_quiescent_ignoring_workloads() && !awaits_pong(world) {
+        if !ongoing.lasts() && stage.is_quiescent_ignoring_workloads() && !awaits_pong(world) {
             return true;
         }
         // A FAIL flag is cleared two node timeouts after it was set, at the next pong (§6.5).

@@ -12,6 +12,7 @@ pub(super) mod cuts;
 mod failure;
 mod faults;
 mod fold;
+mod outages;
 mod row;
 pub(super) mod sentence;
 
@@ -21,6 +22,7 @@ pub use sentence::was_never_linked;
 pub use sim_engine::service::SlotsOutage;
 
 use crate::story::Story;
+use crate::story::clients::ClientRow;
 use crate::story::narration::Names;
 use crate::story::service_text::is_only_held;
 use crate::story::timeline::annotations::Hindsight;
@@ -96,17 +98,23 @@ impl Timeline {
             builder.push(at, event);
         }
         let opening = opening.unwrap_or_else(|| builder.view.clone());
+        let names = Names::of(&story.plan.roster);
+        let mut client_rows = outages::rows(story, &names);
+        let first_outage = client_rows.iter().map(|row| row.at).min();
+        client_rows.extend(story.clients.iter().flat_map(|clients| clients.rows.iter().cloned()));
+        client_rows.sort_by_key(|row| row.at);
+
         // Without a fault, times count from the first row about clients.
-        let first_row = story.clients.as_ref().and_then(|clients| clients.rows.first());
-        let first_row = first_row.filter(|_| hindsight.first >= story.turns.len());
+        let first_row = client_rows.first().filter(|_| hindsight.first >= story.turns.len());
         let zero = first_row.map_or_else(|| hindsight.zero(story), |row| row.at);
+        let zero = first_outage.map_or(zero, |at| at.min(zero));
+
         let downtime = story.service.clients.downtime();
         let outages = downtime.by_slots();
         let only_held = is_only_held(&downtime);
-        let names = Names::of(&story.plan.roster);
         let shards = shards(story, &opening);
         let mut lines = lines(story, &names, opening, &builder);
-        insert_client_lines(story, &builder, &mut lines);
+        insert_client_lines(story, &builder, &client_rows, &mut lines);
         count_served_slots(story, &mut lines);
         Timeline { names, zero, shards, lines, outages, only_held }
     }
@@ -162,11 +170,16 @@ fn lines(
     builder.drafts.iter().map(line).collect()
 }
 
-/// Inserts the rows about real clients, each with the cluster's state at its start.
-fn insert_client_lines(story: &Story<'_>, builder: &TimelineBuilder<'_>, lines: &mut Vec<Line>) {
-    let Some(clients) = &story.clients else { return };
+/// Inserts the rows about clients, each with the cluster's state at its start.
+fn insert_client_lines(
+    story: &Story<'_>,
+    builder: &TimelineBuilder<'_>,
+    rows: &[ClientRow],
+    lines: &mut Vec<Line>,
+) {
+    let mut others = std::mem::take(lines).into_iter().peekable();
     let (mut view, mut events) = (story.initial_view().clone(), story.turns.iter().peekable());
-    for row in &clients.rows {
+    for row in rows {
         while let Some(event) = events.next_if(|event| event.at <= row.at) {
             event.act.apply_to(&mut view);
         }
@@ -181,8 +194,10 @@ fn insert_client_lines(story: &Story<'_>, builder: &TimelineBuilder<'_>, lines: 
             told: Vec::new(),
             turns: Vec::new(),
         };
-        lines.insert(lines.iter().position(|it| it.at > row.at).unwrap_or(lines.len()), line);
+        lines.extend(std::iter::from_fn(|| others.next_if(|other| other.at <= row.at)));
+        lines.push(line);
     }
+    lines.extend(others);
 }
 
 /// Groups nodes into shards. A node without a known master forms its own shard.

@@ -6,6 +6,7 @@ mod cases;
 mod losses;
 mod pods;
 mod records;
+mod sides;
 mod stuck;
 mod varied;
 mod why;
@@ -68,6 +69,7 @@ impl WhatifReport<'_> {
         }
         self.pod_problems(out)?;
         self.why(out)?;
+        self.why_writes_fail(out)?;
         self.why_keys_are_lost(out)?;
         self.reboot(listing, out)?;
         self.advice(out)?;
@@ -201,6 +203,14 @@ impl WhatifReport<'_> {
                 rows.push((name, spans(&outage), note));
             }
         }
+        for figure in sides::figures(self.answer) {
+            // An indented label refers to the row above it.
+            if rows.is_empty() && figure.label.starts_with(' ') {
+                let name = format!("{} unavailable", slots_of(plan, hit));
+                rows.push((name, spans(&trial.outage(hit)), String::new()));
+            }
+            rows.push((figure.label.to_owned(), spans(&figure.times), String::new()));
+        }
         let outage = trial.outage(others);
         if outage.worst() > Span::ZERO {
             let begins = approx_duration(trial.begins_after(others).median());
@@ -260,8 +270,11 @@ impl WhatifReport<'_> {
         if self.answer.has_restarts() {
             assumed.push("data loads instantly".to_owned());
         }
-        if let Some(cut) = self.answer.cut {
+        if sides::is_partitioned(self.answer) && !trial.results().iter().any(|run| run.cuts_clients)
+        {
             assumed.push("clients reach both sides".to_owned());
+        }
+        if let Some(cut) = self.answer.cut {
             assumed.push(format!("the partition lasts {}", approx_duration(cut)));
         }
         assumed.extend(pods::assumptions(plan));

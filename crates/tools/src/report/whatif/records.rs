@@ -18,7 +18,7 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
     for WhatifCaseResult { name, answer } in tried {
         let trial = &answer.trial;
         let advice: Vec<Value> = answer.advice.iter().map(|one| advice(answer, one)).collect();
-        let record = object!({
+        let mut record = object!({
             "v": VERSION,
             "type": "whatif",
             "case": name,
@@ -37,6 +37,9 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
             "same_as": answer.same_as,
             "advice": advice,
         });
+        for figure in super::sides::figures(answer) {
+            record[figure.field] = spans(&figure.times);
+        }
         write_json_line(out, &record)?;
     }
     Ok(())

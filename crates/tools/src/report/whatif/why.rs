@@ -8,11 +8,13 @@ use crate::report::whatif::stuck::{earlier_failovers, explain_no_failover};
 use crate::report::whatif::words::{
     WrappingWriter, approx_duration, paragraph, with_verb, wrapped, write_command,
 };
-use crate::report::whatif::{WhatifReport, display_names};
+use crate::report::whatif::{WhatifReport, display_names, sides};
 use crate::trial::Run;
 use crate::whatif::{Answer, FaultOutcome, Reason, names, roles_at};
 use sim_engine::network::NodeNo;
+use sim_engine::service::{Access, DownReason, Obstacle};
 use sim_runner::report::width::Width;
+use sim_runner::story::service_text;
 use sim_scenario::step;
 use sim_store::rules::majority;
 use sim_store::time::Span;
@@ -28,11 +30,16 @@ impl WhatifReport<'_> {
                 explain_no_failover(&lead, &after, &Reason::of_trial(plan, trial), down, out)
             }
             FaultOutcome::DownAlready => self.down_already(out),
-            FaultOutcome::Recovers if self.answer.cut.is_some() && trial.lost().median() > 0 => {
-                let text = "A partitioned master keeps accepting writes until it detects the partition. \
-                    Meanwhile a replica is promoted without those writes, and they are discarded \
-                    when the partition heals.";
-                wrapped(out, "Why", text)
+            FaultOutcome::Recovers if sides::dooms_writes(self.answer) => {
+                let mut text = "A partitioned master keeps accepting writes until it detects the \
+                    partition. Meanwhile a replica is promoted without those writes, and they are \
+                    discarded when the partition heals."
+                    .to_owned();
+                let minority = Some(Obstacle::ClusterDown(DownReason::Minority));
+                if self.main_cause(run).and_then(Access::obstacle) == minority {
+                    text += " The old master replies CLUSTERDOWN, not MOVED, so its clients stay with it.";
+                }
+                wrapped(out, "Why", &text)
             }
             FaultOutcome::Recovers => match self.explain_long_outage(run, out)? {
                 true => Ok(()),
@@ -40,6 +47,26 @@ impl WhatifReport<'_> {
             },
             FaultOutcome::Unnoticed => Ok(()),
         }
+    }
+
+    /// Returns the state of the shard that took longest to recover.
+    fn main_cause(&self, run: &Run) -> Option<Access> {
+        let shards = self.answer.most_affected().into_iter().map(|shard| &run.shards[shard]);
+        shards.max_by_key(|shard| shard.recovered_after())?.details.cause
+    }
+
+    /// Points out that a temporary outage mostly affected writes alone.
+    pub(super) fn why_writes_fail(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
+        let run = self.answer.trial.witness().filter(|run| run.has_recovered());
+        let run = run.filter(|run| run.shards.iter().any(|shard| !shard.outages.is_empty()));
+        let Some(Access::WritesHeld(why) | Access::WritesRefused(why)) =
+            run.and_then(|run| self.main_cause(run))
+        else {
+            return Ok(());
+        };
+        let reason = service_text::obstacle_clause(why, "the master", "was");
+        let setting = why.setting().map(|name| format!(" because of {name}")).unwrap_or_default();
+        wrapped(out, "Note", &format!("Reads still worked while {reason}{setting}."))
     }
 
     /// Explains what prevents a failover during the longest outage, if it lasts longer than a
@@ -105,7 +132,9 @@ impl WhatifReport<'_> {
             return wrapped(out, "Why", &text);
         }
         let is_short = trial.outage(hit).worst() <= self.answer.node_timeout();
-        if hit.is_empty() || trial.replaced() > 0 || !is_short {
+        let cause = trial.witness().and_then(|run| self.main_cause(run));
+        let was_away = matches!(cause, Some(Access::Down(_)));
+        if hit.is_empty() || trial.replaced() > 0 || !is_short || !was_away {
             return Ok(());
         }
         let masters: Vec<NodeNo> = hit.iter().map(|&shard| plan.masters[shard].node).collect();

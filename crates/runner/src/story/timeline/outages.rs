@@ -1,0 +1,67 @@
+//! The rows for outages that no protocol event announces, such as refused writes.
+
+use std::collections::BTreeMap;
+
+use crate::story::Story;
+use crate::story::clients::ClientRow;
+use crate::story::narration::{Names, the_slots};
+use crate::story::service_text;
+use sim_engine::service::{Access, Downtime, Obstacle, OutagePeriod, PauseReason, SlotService};
+use sim_engine::world::observe::LONG_STALL;
+
+/// Returns a row for the start of each such outage, and one for its end if service resumes then.
+pub(super) fn rows(story: &Story<'_>, names: &Names) -> Vec<ClientRow> {
+    let mut groups: BTreeMap<SlotService, Vec<OutagePeriod>> = BTreeMap::new();
+    for period in story.service.clients.outages() {
+        if !has_own_rows(&period.service) {
+            let mut service = period.service;
+            service.served_by = None;
+            groups.entry(service).or_default().push(period);
+        }
+    }
+
+    let mut rows = Vec::new();
+    let mut ends = Vec::new();
+    for (service, periods) in groups {
+        let mut remaining = periods.as_slice();
+        for (from, to) in Downtime::from_iter(periods.iter().copied()).intervals() {
+            let (current, later) =
+                remaining.split_at(remaining.partition_point(|it| it.from <= to));
+            remaining = later;
+            let outage = Downtime::from_iter(current.iter().copied());
+            if to.since(from) < LONG_STALL && !outage.lasts() {
+                continue;
+            }
+
+            // The start of a failover pause is a protocol event.
+            if service.access != Access::WritesHeld(Obstacle::Pause(PauseReason::Failover)) {
+                let slots = the_slots(&outage.filter(|period| period.from == from).slots());
+                let reason = service_text::reason(&service, service.node.as_slice(), names);
+                let text = format!("{slots} not served: {reason}");
+                rows.push(ClientRow { at: from, until: from, kind: "outage-starts", text });
+            }
+            ends.push((to, outage.filter(|period| period.to == to)));
+        }
+    }
+
+    ends.sort_by_key(|(at, _)| *at);
+    let mut cursor = story.service.clients.cursor();
+    for (at, outage) in ends {
+        let slots =
+            cursor.seek(at).slots_where(SlotService::is_served).intersection(&outage.slots());
+        if !slots.is_empty() {
+            let text = format!("{} served again", the_slots(&slots));
+            rows.push(ClientRow { at, until: at, kind: "outage-ends", text });
+        }
+    }
+    rows
+}
+
+/// Returns true if faults and protocol events mark the start and the end of an outage.
+fn has_own_rows(service: &SlotService) -> bool {
+    use Obstacle::{ClusterDown, Frozen, Loading, Stopped, Unclaimed, Unreachable};
+    matches!(
+        service.access.obstacle(),
+        Some(ClusterDown(_) | Frozen | Loading | Stopped | Unclaimed | Unreachable)
+    )
+}
