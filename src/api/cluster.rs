@@ -12,6 +12,7 @@ use sim_engine::admin::tools::{Invocation, Status, TextSource};
 use sim_engine::codec::split_args;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::stage::Stage;
+use sim_engine::world::served::served_by;
 use sim_engine::world::{Fault, FaultError, Observer, View, World};
 use sim_node::bus::Bus;
 use sim_runner::report::StableOutput;
@@ -21,6 +22,7 @@ use sim_scenario::plan::continuation::END_OF_TIME;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_store::resp::{Args, Reply, args};
 use sim_store::rng::Seed;
+use sim_store::slot::SLOTS;
 use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
 
@@ -88,7 +90,8 @@ impl Cluster {
 
         if cluster.run.plan().formation.is_some() {
             let is_quiescent = cluster.stage().run_until_quiescent(Time::ZERO + TIME_LIMIT)?;
-            if !is_quiescent || !cluster.view().serves_all_slots() {
+            // A cluster has started even if a setting makes it refuse writes.
+            if !is_quiescent || served_by(&cluster.view()).len() < SLOTS {
                 return Err(ClusterError::TooLate(TIME_LIMIT));
             }
         }

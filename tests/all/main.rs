@@ -49,6 +49,7 @@ mod limits;
 mod listings;
 mod logs;
 mod notifications;
+mod outcomes;
 mod packet_rates;
 mod page;
 mod pasted;

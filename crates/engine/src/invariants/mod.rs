@@ -48,6 +48,10 @@ pub struct InvariantChecker {
     last_event_at: Time,
     /// The time until which the cluster is known not to change.
     stable_until: Time,
+    /// The virtual time that the run has skipped by ending early.
+    skipped: Span,
+    /// Whether an outage is going on, unless a record has arrived since this was computed.
+    has_outage: Option<bool>,
 }
 
 impl InvariantChecker {
@@ -64,6 +68,8 @@ impl InvariantChecker {
             audits: None,
             last_event_at: world.now(),
             stable_until: Time::ZERO,
+            skipped: Span::ZERO,
+            has_outage: None,
         }
     }
 
@@ -81,6 +87,7 @@ impl InvariantChecker {
         self.report = self.safety_report.clone();
         safety::check_key_copies(world, &mut self.report);
         self.report.merge(self.properties.report_unless_stalled(now, audits, is_stalled));
+        self.report.set_service(self.properties.service_log.clone(), world.now() + self.skipped);
         &self.report
     }
 
@@ -100,6 +107,21 @@ impl InvariantChecker {
     #[must_use]
     pub fn has_settled(&self, now: Time) -> bool {
         self.properties.last_deadline() <= now
+    }
+
+    /// Returns true if all deadlines have passed and all slots are served. A cluster that is still
+    /// down may yet recover, which would change its downtime.
+    pub fn has_recovered(&mut self, now: Time) -> bool {
+        if !self.has_settled(now) {
+            return false;
+        }
+        let log = &self.properties.service_log;
+        !*self.has_outage.get_or_insert_with(|| log.clients(now).downtime().lasts())
+    }
+
+    /// Extends the ongoing outages over time that is not simulated, because nothing would change.
+    pub fn skip(&mut self, span: Span) {
+        self.skipped = self.skipped + span;
     }
 
     /// Returns true if the cluster has already recovered and converged. A quiescent cluster in this
@@ -137,6 +159,7 @@ impl Observer for InvariantChecker {
     }
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
+        self.has_outage = None;
         // This only describes the result of other events, and must not delay the end of a run.
         if let RecordPayload::Service(..) = record.what {
             return self.properties.record(record.at, &record.what);

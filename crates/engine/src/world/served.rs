@@ -1,8 +1,10 @@
-//! Slot availability, computed from each master's own view.
+//! The slots that have an acting master at one instant, for the Rust API. Reports use
+//! [`crate::service`] instead.
 
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
+use crate::world::view::NodeView;
 use crate::world::{Fault, RecordPayload, View};
 use sim_node::effect::Notice;
 use sim_node::effect::notice::NodeRole;
@@ -20,13 +22,18 @@ pub fn served_by(view: &View) -> SlotSet {
 /// Returns the slots that are being served. A master serves its slots if it is responsive, its
 /// cluster state is OK and it is not paused for a failover.
 pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
+    slots_of_acting_masters(view, |node, node_view| {
+        let pause = node_view.timing().failover_pause().span();
+        paused.get(&node).is_none_or(|&since| now >= since + pause)
+    })
+}
+
+fn slots_of_acting_masters(view: &View, counts: impl Fn(NodeNo, &NodeView) -> bool) -> SlotSet {
     let mut served = SlotSet::default();
     for (node, node_view) in view.nodes() {
-        let pause = node_view.timing().failover_pause().span();
-        let is_paused = paused.get(&node).is_some_and(|&since| now < since + pause);
         if node_view.is_responsive()
             && node_view.state_ok()
-            && !is_paused
+            && counts(node, node_view)
             && node_view.role() == NodeRole::Master
         {
             let own =
@@ -38,11 +45,12 @@ pub fn served(view: &View, paused: &PausedMasters, now: Time) -> SlotSet {
 }
 
 impl View {
-    /// Returns true if every slot has a master that is serving requests. An isolated master counts
-    /// until it detects the partition.
+    /// Returns true if every slot has a master that accepts reads and writes. The network is
+    /// ignored, so an isolated master counts until it detects the partition.
     #[must_use]
     pub fn serves_all_slots(&self) -> bool {
-        served_by(self).len() == SLOTS
+        slots_of_acting_masters(self, |_, node| !node.turns_clients_away && !node.is_stalled).len()
+            == SLOTS
     }
 }
 

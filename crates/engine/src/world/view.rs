@@ -40,6 +40,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use smallvec::SmallVec;
 
 use crate::network::NodeNo;
+use crate::world::observe::ServiceUpdate;
 use crate::world::observe::{Fault, Observer, Record, RecordPayload, Wants};
 use sim_node::config::Mode;
 use sim_node::effect::notice::{NodeRole, Notice, Settings};
@@ -63,6 +64,9 @@ pub struct View {
 pub struct NodeView {
     is_running: bool,
     unresponsive: bool,
+    /// True if the node has reported that it holds or refuses writes.
+    pub(super) turns_clients_away: bool,
+    pub(super) is_stalled: bool,
     name: Option<NodeIx>,
     state_ok: bool,
     suspected: BTreeSet<NodeIx>,
@@ -113,6 +117,12 @@ impl View {
             }
             RecordPayload::Fault(&Fault::Resume(node)) => self.node_mut(node).unresponsive = false,
             RecordPayload::Ended { node, .. } => self.node_mut(node).is_running = false,
+            RecordPayload::Service(node, ServiceUpdate::Admission(admission)) => {
+                self.node_mut(node).turns_clients_away = admission.access.obstacle().is_some();
+            }
+            RecordPayload::Service(node, update) => {
+                self.node_mut(node).is_stalled = matches!(update, ServiceUpdate::Blocked);
+            }
             RecordPayload::Notice { node, notice } => {
                 if let Notice::Myself(name) = notice {
                     let at = name.0 as usize;
@@ -204,6 +214,8 @@ impl NodeView {
         NodeView {
             is_running: false,
             unresponsive: false,
+            turns_clients_away: false,
+            is_stalled: false,
             name,
             state_ok: false,
             suspected: BTreeSet::new(),

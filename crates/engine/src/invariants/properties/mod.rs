@@ -58,7 +58,7 @@ fn handover_bound(node_timeout: Span) -> Span {
 pub struct PropertyChecker {
     pub(super) state: ObservedState,
     service: SlotAvailability,
-    service_log: ServiceLog,
+    pub(super) service_log: ServiceLog,
     failovers: FailoverLog,
     /// The start of the current quiet period.
     quiet_since: Time,
@@ -244,11 +244,13 @@ impl PropertyChecker {
     /// Evaluates the four properties at `now`, given the write audit of each workload.
     #[must_use]
     pub fn report(&self, now: Time, audits: &[AuditedWrites]) -> Report {
-        self.report_unless_stalled(now, audits, false)
+        let mut report = self.report_unless_stalled(now, audits, false);
+        report.set_service(self.service_log.clone(), now);
+        report
     }
 
     /// Like [`PropertyChecker::report`], but leaves the current state undecided if `is_stalled` is
-    /// true, because the view of a blocked process is out of date.
+    /// true, because the view of a blocked process is out of date. The downtime is left out.
     pub(super) fn report_unless_stalled(
         &self,
         now: Time,
@@ -265,7 +267,6 @@ impl PropertyChecker {
         report.merge(writes);
         report.merge(current);
         report.harm.served_twice = self.service.longest_overlap(now);
-        report.set_service(self.service_log.clone(), now);
         report
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::runner::simulator::Runner;
 use sim_engine::invariants::InvariantChecker;
+use sim_node::clients::command::pauses_writes;
 use sim_scenario::condition::Condition;
 use sim_scenario::plan::PlannedStep;
 use sim_scenario::step::Step;
@@ -79,7 +80,7 @@ impl Runner<'_> {
             return self.early_end.is_over;
         }
         let now = self.stage.now();
-        if self.judge.as_ref().is_some_and(|judge| judge.borrow().has_settled(now)) {
+        if self.judge.as_ref().is_some_and(|judge| judge.borrow_mut().has_recovered(now)) {
             // All liveness deadlines have passed, so later events cannot change the verdict.
             self.early_end.is_over = true;
             return true;
@@ -98,7 +99,23 @@ impl Runner<'_> {
                     || self.has_settled_despite_cuts(&mut judge.borrow_mut())
             }
         };
+        // The end of a pause is not preceded by any activity, but it decides the downtime.
+        if self.early_end.is_over && self.judge.is_some() && self.any_node_pauses_writes() {
+            self.early_end.is_over = false;
+        }
         self.early_end.is_over
+    }
+
+    /// Notes that the current state stands for the rest of a wait.
+    pub(super) fn skip_until(&self, end: Time) {
+        if let Some(judge) = &self.judge {
+            let now = self.stage.now();
+            judge.borrow_mut().skip(end.max(now).since(now));
+        }
+    }
+
+    fn any_node_pauses_writes(&self) -> bool {
+        self.plan.roster.all().filter_map(|node| self.stage.world.node(node)).any(pauses_writes)
     }
 
     /// Returns true if the cluster has stopped changing, whether or not it is healthy. The

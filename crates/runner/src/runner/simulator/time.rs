@@ -17,6 +17,7 @@ impl Runner<'_> {
     pub(crate) fn pass_until(&mut self, time: Time) -> RunResult {
         let end = time.min(self.script.horizon);
         if self.can_end_early() {
+            self.skip_until(end);
             return Ok(());
         }
         while self.stage.now() < end {
@@ -26,6 +27,7 @@ impl Runner<'_> {
                 break;
             }
             if self.can_end_early() {
+                self.skip_until(end);
                 return Ok(());
             }
         }
