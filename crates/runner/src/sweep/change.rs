@@ -1,9 +1,11 @@
 //! Translates observer records into measurable changes.
 
+use std::collections::BTreeSet;
+
 use smallvec::{SmallVec, smallvec};
 
 use crate::sweep::event::{MeasuredAction, NodeChange};
-use sim_engine::network::NodeNo;
+use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::observe::Fault;
 use sim_engine::world::{RecordPayload, View};
 use sim_node::effect::Notice;
@@ -22,6 +24,26 @@ pub(super) enum Measurable {
 }
 
 pub(super) type Changes = SmallVec<[Measurable; 2]>;
+
+/// The packet loss, in parts per thousand, that blocks a path like a cut.
+pub(super) const TOTAL_LOSS: u16 = 1_000;
+
+/// The paths that drop every packet.
+#[derive(Debug, Default)]
+pub(super) struct DeadPaths(BTreeSet<(Site, Site)>);
+
+impl DeadPaths {
+    /// Applies a record, and returns a change if it begins or ends a total loss of packets.
+    pub(super) fn apply(&mut self, what: &RecordPayload<'_>) -> Option<Measurable> {
+        let RecordPayload::Fault(&Fault::Loss(from, to, loss)) = *what else { return None };
+        if loss == TOTAL_LOSS {
+            self.0.insert((from, to));
+            return Some(Measurable::Action(MeasuredAction::Partition, None));
+        }
+        let was_dead = self.0.remove(&(from, to));
+        was_dead.then_some(Measurable::Action(MeasuredAction::Heal, None))
+    }
+}
 
 /// Returns the changes that a record represents. `before` is the state of the cluster before the
 /// record.
@@ -64,7 +86,9 @@ fn of_fault(fault: &Fault) -> Changes {
         Fault::Partition(_) | Fault::Cut(..) => {
             smallvec![Measurable::Action(MeasuredAction::Partition, None)]
         }
-        Fault::Heal => smallvec![Measurable::Action(MeasuredAction::Heal, None)],
+        Fault::Heal | Fault::Mend(_) | Fault::Release(..) => {
+            smallvec![Measurable::Action(MeasuredAction::Heal, None)]
+        }
         // These faults are either not measured, or are detected through a later record such as
         // `Crashed`.
         Fault::Start(_)
@@ -72,11 +96,9 @@ fn of_fault(fault: &Fault) -> Changes {
         | Fault::Clock(..)
         | Fault::ClockJump(..)
         | Fault::Drift(..)
-        | Fault::Mend(..)
         | Fault::Delay(..)
         | Fault::Loss(..)
         | Fault::Trap(..)
-        | Fault::Release(..)
         | Fault::Arm(..)
         | Fault::Disarm(_)
         | Fault::SlowDisk(..)

@@ -3,7 +3,7 @@
 //! This is the only module that defines when a measured event occurs. It relies solely on the
 //! records that the world sends to observers.
 
-use crate::sweep::change::{Measurable, changes, is_in_effect, knows_all};
+use crate::sweep::change::{DeadPaths, Measurable, changes, is_in_effect, knows_all};
 use crate::sweep::event::{Event, MeasuredAction, Who};
 use crate::sweep::measure::{TimedInterval, Victim};
 use sim_engine::network::NodeNo;
@@ -15,6 +15,7 @@ use sim_store::time::{Span, Time};
 #[derive(Debug)]
 pub(super) struct Clocks {
     view: View,
+    dead_paths: DeadPaths,
     clocks: Vec<Clock>,
 }
 
@@ -26,7 +27,10 @@ impl Observer for Clocks {
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
-        let changes = changes(&self.view, &record.what);
+        let mut changes = changes(&self.view, &record.what);
+        if let Some(change) = self.dead_paths.apply(&record.what) {
+            changes.push(change);
+        }
         self.view.absorb(&record.what);
         for change in changes {
             for clock in &mut self.clocks {
@@ -38,7 +42,11 @@ impl Observer for Clocks {
 
 impl Clocks {
     pub(super) fn new(courses: impl Iterator<Item = TimedInterval>) -> Clocks {
-        Clocks { view: View::default(), clocks: courses.map(Clock::new).collect() }
+        Clocks {
+            view: View::default(),
+            dead_paths: DeadPaths::default(),
+            clocks: courses.map(Clock::new).collect(),
+        }
     }
 
     /// Returns the duration measured by each stopwatch, or `None` for a stopwatch that never

@@ -36,7 +36,7 @@ pub enum MeasuredAction {
     Restart,
     /// The network is partitioned, or one direction is cut.
     Partition,
-    /// The network is healed.
+    /// A path that was cut, held or dropping every packet is restored.
     Heal,
     /// A node receives an admin command that changes the cluster.
     Command,

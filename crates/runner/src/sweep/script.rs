@@ -1,8 +1,10 @@
 //! Scans a script for the actions that can be measured.
 
+use crate::sweep::change::TOTAL_LOSS;
 use crate::sweep::event::MeasuredAction;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
+use sim_engine::world::interception::Interception;
 use sim_engine::world::points::DeathKind;
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::{Command, ProcessAction, Step};
@@ -22,7 +24,9 @@ pub(super) fn missing_action_error(action: MeasuredAction) -> (&'static str, &'s
         MeasuredAction::Partition => {
             ("the network is never cut", "add a `partition` or a `cut` step")
         }
-        MeasuredAction::Heal => ("the network is never healed", "add a `heal` step"),
+        MeasuredAction::Heal => {
+            ("the network is never healed", "add a `heal` step, or end a partition with `for`")
+        }
         MeasuredAction::Command => {
             ("no command changes the cluster", "add one, such as `redis-cli … cluster failover`")
         }
@@ -87,7 +91,38 @@ impl MeasuredScript<'_> {
             let crash = steps.iter().position(|step| does(step, MeasuredAction::Crash));
             return crash.is_some_and(|at| steps[at..].iter().any(starts));
         }
-        steps.iter().any(|step| does(step, action))
+        if action == MeasuredAction::Heal && self.lowers_total_loss() {
+            return true;
+        }
+        steps.iter().any(|step| does(step, action) || does_on_expiry(step, action))
+    }
+
+    /// Returns true if one step drops every packet on a path, and another drops fewer.
+    fn lowers_total_loss(&self) -> bool {
+        let faults: Vec<Fault> =
+            self.plan.steps.iter().flat_map(|step| step.step.faults()).collect();
+        faults.iter().any(|fault| match *fault {
+            Fault::Loss(from, to, ..TOTAL_LOSS) => {
+                faults.contains(&Fault::Loss(from, to, TOTAL_LOSS))
+            }
+            _ => false,
+        })
+    }
+}
+
+/// Returns true if a step has a duration, and performs the action when the duration is over.
+fn does_on_expiry(step: &PlannedStep, action: MeasuredAction) -> bool {
+    if step.lasts.is_none() {
+        return false;
+    }
+    match action {
+        MeasuredAction::Heal => step.step.faults().iter().any(|fault| {
+            is(fault, MeasuredAction::Partition)
+                || matches!(fault, Fault::Trap(_, Interception::Hold))
+        }),
+        MeasuredAction::Resume => does(step, MeasuredAction::Pause),
+        MeasuredAction::Restart => does(step, MeasuredAction::Crash),
+        _ => false,
     }
 }
 
@@ -96,14 +131,14 @@ fn starts(step: &PlannedStep) -> bool {
     matches!(
         step.step,
         Step::Process(Start | Restart, _) | Step::RestartAt(..) | Step::Command(Command::Server(_))
-    )
+    ) || does_on_expiry(step, MeasuredAction::Restart)
 }
 
 fn does(step: &PlannedStep, deed: MeasuredAction) -> bool {
     match (&step.step, deed) {
         (Step::Process(ProcessAction::PowerOff, _), MeasuredAction::Crash) => true,
         (Step::Disturb(faults), _) => faults.iter().any(|fault| is(fault, deed)),
-        (Step::Pattern(_), _) => deed == MeasuredAction::Partition,
+        (Step::Pattern(_), _) => matches!(deed, MeasuredAction::Partition | MeasuredAction::Heal),
         (_, MeasuredAction::Crash) => {
             does(step, MeasuredAction::Kill) || does(step, MeasuredAction::Segfault)
         }
@@ -128,8 +163,11 @@ fn is(fault: &Fault, action: MeasuredAction) -> bool {
     match (fault, action) {
         (Fault::Arm(..), MeasuredAction::Crash) => true,
         (Fault::Arm(_, armed), MeasuredAction::Kill) => armed.blow == DeathKind::Kill,
-        (Fault::Partition(_) | Fault::Cut(_), MeasuredAction::Partition) => true,
-        (Fault::Heal, MeasuredAction::Heal) => true,
+        (
+            Fault::Partition(_) | Fault::Cut(_) | Fault::Loss(_, _, TOTAL_LOSS),
+            MeasuredAction::Partition,
+        ) => true,
+        (Fault::Heal | Fault::Mend(_) | Fault::Release(..), MeasuredAction::Heal) => true,
         _ => false,
     }
 }
