@@ -21,6 +21,10 @@ pub(crate) enum DataChange {
     Imported(SlotImport),
     /// A node flushed all of its keys.
     Flushed,
+    /// A command may have changed the slots that a node claims, or their priority.
+    ClaimChanged,
+    /// A master lost a range of slots and discarded their keys.
+    SlotsDiscarded { first: Slot, last: Slot },
     /// A process finished loading and started serving commands.
     Serving,
     /// A node lost its replication link, or started without one. Its data has not changed yet, but
@@ -56,6 +60,8 @@ impl Observer for DataChangeLog {
                 DataChange::Imported(SlotImport { from, first, last })
             }
             Notice::Flushed => DataChange::Flushed,
+            Notice::ClaimChanged => DataChange::ClaimChanged,
+            Notice::SlotsDiscarded { first, last } => DataChange::SlotsDiscarded { first, last },
             Notice::Serving => DataChange::Serving,
             _ => return,
         };

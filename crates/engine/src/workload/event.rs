@@ -6,8 +6,8 @@ use sim_store::time::Time;
 /// An event that caused, or could have caused, the loss of acknowledged writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Event {
-    /// The time of the event. For `Cause::Merge`, this is the time of the resync. If the resync has
-    /// not happened yet, it is the time of the first lost write.
+    /// The time of the event. For `Cause::Merge`, this is when the stale master discarded the
+    /// writes. Until then, it is the first time at which the slot's new owner lacked one of them.
     pub at: Time,
     pub cause: Cause,
     /// The number of acknowledged writes lost.
@@ -36,7 +36,7 @@ pub enum Cause {
         heir: NodeNo,
         /// The config epoch of the node that replaced the stale master.
         epoch: u64,
-        /// Whether the stale master has already resynced as a replica.
+        /// Whether the stale master has already resynced, or deleted the keys of the lost slots.
         over: bool,
     },
     /// A process restarted, and the writes had not been saved to its disk.

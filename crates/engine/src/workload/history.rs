@@ -13,6 +13,7 @@
 mod ancestry;
 mod audit;
 mod copies;
+mod handovers;
 mod key_history;
 mod lineage;
 mod owners;
@@ -21,6 +22,7 @@ use crate::network::NodeNo;
 use crate::workload::change_log::{DataChange, SlotImport};
 use crate::workload::event::Cause;
 use crate::workload::history::copies::ReplicaCopy;
+use crate::workload::history::handovers::Handovers;
 use crate::workload::history::key_history::{AckedWrite, Element, KeyHistory, Origin, Tip};
 use crate::workload::history::lineage::{DatasetLineages, LineageNo};
 use crate::workload::history::owners::{
@@ -87,6 +89,7 @@ pub(crate) struct WriteHistory {
     lineages: DatasetLineages,
     /// The last known owner of each slot.
     last_owners: Owners<NodeNo>,
+    handovers: Handovers,
     incidents: Vec<LossCause>,
     resyncs: Vec<FullResyncRecord>,
     /// The data of replicas that have lost their link, if replicas are being tracked.
@@ -109,6 +112,7 @@ impl WriteHistory {
             keys: keys.map(|name| KeyHistory::new(name, settings.command == Write::Push)).collect(),
             lineages: DatasetLineages::default(),
             last_owners: Owners::new(),
+            handovers: Handovers::default(),
             incidents: Vec::new(),
             resyncs: Vec::new(),
             copies: Vec::new(),
@@ -121,6 +125,7 @@ impl WriteHistory {
     /// Records the current slot owners when the workload starts.
     pub(crate) fn start(&mut self, world: &World) {
         self.last_owners = owners(world);
+        self.handovers.update(world.now(), &self.last_owners);
         self.has_started = true;
     }
 
@@ -247,11 +252,26 @@ impl WriteHistory {
         node: NodeNo,
         record_change: DataChange,
     ) {
-        self.changes += u32::from(!matches!(record_change, DataChange::Unlinked { .. }));
+        let keeps_lineages = matches!(
+            record_change,
+            DataChange::Unlinked { .. }
+                | DataChange::ClaimChanged
+                | DataChange::SlotsDiscarded { .. }
+        );
+        self.changes += u32::from(!keeps_lineages);
+        // Only checked runs report `Unlinked`, and checking must not change the date of a loss.
+        if self.has_started && !matches!(record_change, DataChange::Unlinked { .. }) {
+            self.handovers.update(at, &owners(world));
+        }
+
         let Some(server) = world.node(node) else { return };
         let Some(bus) = bus_of(server) else { return };
         match record_change {
             DataChange::Promoted => self.promoted(world, at, node, server, bus),
+            DataChange::ClaimChanged => {}
+            DataChange::SlotsDiscarded { first, last } => {
+                self.handovers.record_discard(at, OwnedRun { first, last, owner: node });
+            }
             DataChange::Loaded => {
                 self.discard_copy(node, at, server, bus);
                 self.loaded(world, at, node, server, bus);

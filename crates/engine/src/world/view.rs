@@ -299,6 +299,8 @@ impl NodeView {
             | Notice::Loaded
             | Notice::Serving
             | Notice::Flushed
+            | Notice::ClaimChanged
+            | Notice::SlotsDiscarded { .. }
             | Notice::Stalled(_)
             | Notice::Asleep(_)
             | Notice::Ordered(_)

@@ -145,6 +145,11 @@ pub enum Notice {
     Serving,
     /// All keys were flushed.
     Flushed,
+    /// A command may have changed the node's own slots or config epoch. The view notices have the
+    /// details, but are too expensive for observers that run all the time.
+    ClaimChanged,
+    /// The node lost a range of slots to a newer claim, and discards any keys in them.
+    SlotsDiscarded { first: Slot, last: Slot },
     /// This node's own ID, emitted at startup and after a hard reset (§9.21.5).
     Myself(NodeIx),
     /// A node was added under this temporary ID at the start of a handshake (§3.8).

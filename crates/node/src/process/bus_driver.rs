@@ -3,6 +3,7 @@
 
 use crate::Node;
 use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
+use crate::effect::Notice;
 use crate::effect::{Ctx, Effect, LinkEnd};
 use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
@@ -101,6 +102,11 @@ impl Node {
             Decision::FlushKeys => _ = self.empty_keys(),
             Decision::FlushFile => self.flush_file(ctx),
             Decision::ReleaseSlots { slots, keeps_keys } => {
+                if !keeps_keys {
+                    for (first, last) in slots.runs() {
+                        ctx.out.notice(Notice::SlotsDiscarded { first, last });
+                    }
+                }
                 let is_trimmed_later = self.slots_lost(ctx, &slots);
                 for slot in slots.iter().filter(|_| !keeps_keys && !is_trimmed_later) {
                     if self.keys.total_in_slot(slot) > 0 {

@@ -69,7 +69,10 @@ impl Act {
             RecordPayload::Started { node, mode, .. } => Act::Started(node, mode),
             RecordPayload::Crashed { node } => Act::Crashed(node),
             RecordPayload::Ended { node, exit, .. } => Act::Ended(node, exit),
-            RecordPayload::Notice { notice: Notice::AllTold, .. } => return None,
+            RecordPayload::Notice {
+                notice: Notice::AllTold | Notice::ClaimChanged | Notice::SlotsDiscarded { .. },
+                ..
+            } => return None,
             RecordPayload::Notice { node, notice } => Act::Notice(node, notice),
             _ => return None,
         })

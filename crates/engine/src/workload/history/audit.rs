@@ -56,8 +56,17 @@ struct WriteAuditor<'a> {
     result: WriteAudit,
     /// The cause of each lost write, in the same order as the losses.
     blamed: Vec<Blame>,
-    /// For each cause, the time of the earliest lost write and the number of lost writes.
-    blames: BTreeMap<Blame, (Time, u64)>,
+    blames: BTreeMap<Blame, BlamedWrites>,
+}
+
+/// The lost writes that have the same cause.
+#[derive(Debug, Clone, Copy)]
+struct BlamedWrites {
+    /// The time of the earliest write.
+    since: Time,
+    /// The slot of the earliest write, or `None` for a failover that lost nothing.
+    slot: Option<Slot>,
+    lost: u64,
 }
 
 impl WriteHistory {
@@ -163,9 +172,12 @@ impl<'a> WriteAuditor<'a> {
         let is_kept = kept.is_some_and(|kept| kept == last.value);
         for value in (lost..=last.value).rev().filter(|_| !is_kept) {
             let blame = self.blame(key_history, value, &last, holder.unwrap_or(last.by));
-            let (since, count) = self.blames.entry(blame).or_insert((last.at, 0));
-            *since = last.at.min(*since);
-            *count += 1;
+            let first = BlamedWrites { since: last.at, slot: Some(key_history.slot), lost: 0 };
+            let writes = self.blames.entry(blame).or_insert(first);
+            if first.since < writes.since {
+                *writes = BlamedWrites { lost: writes.lost, ..first };
+            }
+            writes.lost += 1;
             self.result.positions.push(WritePosition { key, branch: last.branch as usize, value });
             let key = String::from_utf8_lossy(&key_history.name).into_owned();
             self.result.losses.push(Loss { key, value, acknowledged, event: 0 });
@@ -287,11 +299,12 @@ impl<'a> WriteAuditor<'a> {
     fn finish(mut self) -> WriteAudit {
         for (number, incident) in self.history.incidents.iter().enumerate() {
             if matches!(incident.cause, Cause::Failover { .. }) {
-                self.blames.entry(Blame::Incident(number)).or_insert((incident.at, 0));
+                let none = BlamedWrites { since: incident.at, slot: None, lost: 0 };
+                self.blames.entry(Blame::Incident(number)).or_insert(none);
             }
         }
-        let events = self.blames.iter().map(|(&blame, &(since, lost))| {
-            let (noticed, event) = self.event(blame, since, lost);
+        let events = self.blames.iter().map(|(&blame, &writes)| {
+            let (noticed, event) = self.event(blame, writes);
             (noticed, blame, event)
         });
         let mut events: Vec<(Time, Blame, Event)> = events.collect();
@@ -310,7 +323,8 @@ impl<'a> WriteAuditor<'a> {
     }
 
     /// Builds the `Event` for a cause, and returns it along with the timestamp to sort it by.
-    fn event(&self, blame: Blame, since: Time, lost: u64) -> (Time, Event) {
+    fn event(&self, blame: Blame, writes: BlamedWrites) -> (Time, Event) {
+        let BlamedWrites { since, slot, lost } = writes;
         match blame {
             Blame::Incident(number) => {
                 let incident = &self.history.incidents[number];
@@ -319,8 +333,18 @@ impl<'a> WriteAuditor<'a> {
             Blame::Merge(master, successor, epoch) => {
                 let mut loads = self.history.resyncs.iter();
                 let load = loads.find(|load| load.node == master && load.at >= since);
-                let cause = Cause::Merge { master, heir: successor, epoch, over: load.is_some() };
-                (since, Event { at: load.map_or(since, |load| load.at), cause, lost })
+                let handovers = &self.history.handovers;
+                let discarded = match load {
+                    Some(load) => Some(load.at),
+                    None => slot.and_then(|slot| handovers.discarded_at(master, slot, since)),
+                };
+
+                // The writes may be much older than the claim that superseded them.
+                let superseded = slot.and_then(|slot| handovers.owned_at(successor, slot, since));
+                let at = discarded.or(superseded).unwrap_or(self.world.now());
+                let over = discarded.is_some();
+                let cause = Cause::Merge { master, heir: successor, epoch, over };
+                (since, Event { at, cause, lost })
             }
             Blame::Unseen(node) => {
                 let at = self.world.now();

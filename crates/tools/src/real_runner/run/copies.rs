@@ -25,6 +25,8 @@ pub(super) struct ReplicaCopies {
     terms: Vec<(NodeNo, Time)>,
     /// The slots that each node has ever claimed or imported.
     claimed: Vec<SlotSet>,
+    /// The times at which masters began to claim slots, oldest first.
+    gains: Vec<(Time, NodeNo, SlotSet)>,
     copies: Vec<KeyCopy>,
     /// The length of the trace at the last update.
     seen: usize,
@@ -62,7 +64,14 @@ impl ReplicaCopies {
     pub(super) fn new(nodes: usize) -> ReplicaCopies {
         let claimed = vec![SlotSet::default(); nodes];
         let nodes = vec![NodeData::default(); nodes];
-        ReplicaCopies { nodes, claimed, terms: Vec::new(), copies: Vec::new(), seen: 0 }
+        ReplicaCopies {
+            nodes,
+            claimed,
+            gains: Vec::new(),
+            terms: Vec::new(),
+            copies: Vec::new(),
+            seen: 0,
+        }
     }
 
     /// Follows the changes since the last call. It must be called after every event, before
@@ -106,6 +115,13 @@ impl ReplicaCopies {
             return;
         }
         let slots = served_slots(nodes, node);
+        let gained = match &self.nodes[node.index()].slots {
+            Some(before) => slots.clone().without(before),
+            None => slots.clone(),
+        };
+        if !gained.is_empty() {
+            self.gains.push((nodes.now(), node, gained));
+        }
         let claimed = &mut self.claimed[node.index()];
         claimed.union_with(&slots);
         state.snapshot.iter().flat_map(|it| it.importing()).for_each(|slot| claimed.insert(slot));
@@ -195,6 +211,13 @@ impl ReplicaCopies {
         let values = read_keys(nodes, workloads, node, &served_slots(nodes, node));
         let purpose = CopyPurpose::Held { from, until: None, has_died: false };
         self.copies.push(KeyCopy { node, term, values, purpose });
+    }
+
+    /// Returns the last time at which one of two masters began to claim a slot.
+    pub(super) fn contested_at(&self, slot: Slot, masters: [NodeNo; 2]) -> Option<Time> {
+        let mut gains = self.gains.iter();
+        let last = gains.rfind(|(_, node, slots)| masters.contains(node) && slots.contains(slot));
+        last.map(|(at, ..)| *at)
     }
 
     /// Returns another node that has accepted writes for a slot at some time.

@@ -125,13 +125,22 @@ impl WorkloadRuns {
             let heir = nodes.owner(slot).unwrap_or(rival);
             let master = if heir == ack.by { rival } else { ack.by };
             let epoch = nodes.snapshot(heir).and_then(|it| Some(it.myself()?.config_epoch));
-            let (epoch, over) = (epoch.unwrap_or_default(), is_replica(master));
-            Some((ack.at, Cause::Merge { master, heir, epoch, over }))
+            let epoch = epoch.unwrap_or_default();
+            let has_yielded =
+                nodes.snapshot(master).is_some() && !nodes.owned_slots(master).contains(slot);
+            let over = is_replica(master) || has_yielded;
+            let at = self.copies.contested_at(slot, [master, heir]).unwrap_or(nodes.now());
+            Some((at.max(ack.at), Cause::Merge { master, heir, epoch, over }))
         };
         acks.audit_with_causes(
             &mut summary,
             |key| count(nodes, nodes.owner(Slot::of_key(key.as_bytes()))?, workload, key),
-            |key, ack| explain(events, key, ack, is_replica).or_else(|| conflict(key, ack)),
+            |key, ack| {
+                explain(events, key, ack, is_replica)
+                    .or_else(|| conflict(key, ack))
+                    // An unexplained loss is only known to have happened by now.
+                    .or(Some((nodes.now(), Cause::Unseen(ack.by))))
+            },
         );
         Some(summary)
     }

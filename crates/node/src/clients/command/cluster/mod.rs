@@ -30,6 +30,9 @@ const REPLICATE_TAKES_NO_ONE: Since = Since::valkey(9, 0);
 
 pub(super) fn cluster(call: &mut CommandCall<'_, '_>) -> CommandResult {
     let subcommand = keyword(call.arg(1));
+    if matches!(&*subcommand, "addslots" | "addslotsrange" | "setslot" | "bumpepoch") {
+        call.ctx.out.notice(Notice::ClaimChanged);
+    }
     if !call.ctx.out.beliefs {
         return execute(call, &subcommand);
     }
