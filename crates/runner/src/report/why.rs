@@ -145,8 +145,11 @@ impl WhyReport<'_> {
         };
         let because = match because {
             Some(because) => format!(", because {because}"),
-            None if self.answer.reasons.is_empty() && from.is_none() => {
-                "; nothing happened that could have changed this".to_owned()
+            None if self.answer.reasons.is_empty()
+                && self.answer.notes.is_empty()
+                && from.is_none() =>
+            {
+                "; this was so from the start".to_owned()
             }
             None => String::new(),
         };

@@ -78,7 +78,7 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
         let is_match = |draft: &Draft| draft.described.ends_with(&[number]);
         let Some(line) = builder.drafts.iter().rposition(is_match) else { continue };
         let content = &builder.drafts[line].content;
-        let text = formatter.sentence(content);
+        let text = formatter.sentence(&builder.drafts[line]);
         match found.last_mut() {
             Some(last) if last.line == line && event.at.since(last.moment.at) <= together => {
                 let moment = &mut last.moment;

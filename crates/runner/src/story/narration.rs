@@ -1,7 +1,5 @@
 //! Formats node names, slots, numbers and durations for use in sentences.
 
-use std::fmt::Write as _;
-
 use sim_engine::network::NodeNo;
 use sim_scenario::roster::Roster;
 use sim_store::slot::{SLOTS, SlotSet};
@@ -58,18 +56,17 @@ impl Names {
     /// Formats the full list of nodes, joining the last two with `word`.
     #[must_use]
     pub fn all(&self, nodes: &[NodeNo], word: &str) -> String {
-        let mut text = String::new();
-        for (at, &node) in nodes.iter().enumerate() {
-            let comma = match at {
-                0 => String::new(),
-                _ if at + 1 == nodes.len() => format!(" {word} "),
-                _ => ", ".to_owned(),
-            };
-            // Writing to a string cannot fail.
-            let _ = write!(text, "{comma}{}", self.of_node(node));
-        }
-        text
+        join(nodes.iter().map(|&node| self.of_node(node).to_owned()).collect(), word)
     }
+}
+
+/// Joins names with commas, and the last two with `word`.
+pub(in crate::story) fn join(mut names: Vec<String>, word: &str) -> String {
+    let last = names.pop().unwrap_or_default();
+    if names.is_empty() {
+        return last;
+    }
+    format!("{} {word} {last}", names.join(", "))
 }
 
 /// Selects the singular or plural form for `count`.

@@ -66,7 +66,8 @@ impl Causes {
     }
 
     /// Returns the direct causes of each row, as row indices. Causal chains are followed through
-    /// events that belong to no row.
+    /// events that belong to no row, or to a later one: a row that merges several events can begin
+    /// before the cause of its last event.
     #[must_use]
     pub fn links(&self, lines: &[&[usize]]) -> Vec<Vec<usize>> {
         let places = lines.iter().enumerate();
@@ -79,7 +80,7 @@ impl Causes {
             while let Some(event) = pending.pop() {
                 for &cause in self.because(event).iter().filter(|&&cause| seen.insert(cause)) {
                     match places.get(&cause) {
-                        Some(&line) if line != own => drop(found.insert(line)),
+                        Some(&line) if line < own => drop(found.insert(line)),
                         _ => pending.push(cause),
                     }
                 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::story::timeline::annotations::{Hindsight, slots_of};
 use crate::story::timeline::cuts::Cuts;
+use crate::story::timeline::partitions::Sides;
 use crate::story::timeline::row::{MasterCount, Occupant, RowContent, StartKind, StopCause};
 use crate::story::{Act, Observation, Story, StoryEvent};
 use sim_engine::network::NodeNo;
@@ -34,6 +35,8 @@ pub(in crate::story) struct Draft {
     pub(in crate::story) at: Time,
     pub(in crate::story) until: Time,
     pub(in crate::story) content: RowContent,
+    /// For a row of faults, the sides of the network afterwards, if its cuts form a partition.
+    pub(super) sides: Option<Sides>,
     /// The indices of the events that the row describes.
     pub(in crate::story) described: Vec<usize>,
     /// The indices of the row's own events and of any background events up to the next row.
@@ -113,6 +116,10 @@ impl<'s> TimelineBuilder<'s> {
             RowContent::Disturbed(_) => Span::ZERO,
             _ => WINDOW,
         };
+        let sides = match content {
+            RowContent::Disturbed(_) => Sides::of(self.cuts.paths(), &self.story.plan.roster),
+            _ => None,
+        };
         for draft in self.drafts.iter_mut().rev() {
             if at.since(draft.until) > window {
                 break;
@@ -120,6 +127,7 @@ impl<'s> TimelineBuilder<'s> {
             content = match draft.content.join(content) {
                 Ok(()) => {
                     draft.until = at;
+                    draft.sides = sides;
                     draft.described.push(event);
                     return draft.events.push(event);
                 }
@@ -133,6 +141,7 @@ impl<'s> TimelineBuilder<'s> {
             at,
             until: at,
             content,
+            sides,
             described: vec![event],
             events: vec![event],
         });
@@ -177,6 +186,11 @@ impl<'s> TimelineBuilder<'s> {
     }
 
     fn fault(&mut self, fault: &Fault) -> Option<RowContent> {
+        // A `heal` step may also name paths that are not cut.
+        let mut restored = Vec::new();
+        if let Fault::Mend(paths) = fault {
+            restored.extend(paths.iter().filter(|path| self.cuts.paths().contains(path)));
+        }
         if self.cuts.apply(fault, self.story.plan.roster.all()) {
             return Some(RowContent::Disturbed(vec![Fault::Heal]));
         }
@@ -187,6 +201,8 @@ impl<'s> TimelineBuilder<'s> {
             | Fault::Crash(_)
             | Fault::Terminate(_)
             | Fault::PowerOff(_) => None,
+            Fault::Mend(_) if restored.is_empty() => None,
+            Fault::Mend(_) => Some(RowContent::Disturbed(vec![Fault::Mend(restored)])),
             Fault::Pause(node) => Some(self.stopped(StopCause::Paused, node)),
             Fault::Resume(node) => Some(RowContent::Back(StartKind::Resumed, vec![node])),
             _ => Some(RowContent::Disturbed(vec![fault.clone()])),

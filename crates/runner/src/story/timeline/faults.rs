@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 
 use crate::story::narration::{duration, slots, verb};
+use crate::story::timeline::partitions::{PathChange, Sides};
 use crate::story::timeline::row::{Occupant, StopCause};
 use crate::story::timeline::sentence::{RowFormatter, ends};
-use sim_engine::network::{NodeNo, Site};
+use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
 use sim_scenario::step::Step;
 use sim_store::slot::SlotSet;
@@ -45,18 +46,23 @@ impl RowFormatter<'_> {
         }
     }
 
-    pub(super) fn disturbed(&self, faults: &[Fault]) -> String {
+    /// Describes simultaneous faults. `sides` is the partition after all of them, if there is one.
+    pub(super) fn disturbed(&self, faults: &[Fault], mut sides: Option<&Sides>) -> String {
+        let mut clauses = Vec::new();
+        // Go backwards, because the sides belong to the last change of the network.
+        for group in faults.chunk_by(|a, b| PathChange::of(a) == PathChange::of(b)).rev() {
+            clauses.push(match PathChange::of(&group[0]) {
+                Some(PathChange::Cut) => self.cuts(group, sides.take()),
+                Some(PathChange::Restored) => self.repairs(group, sides.take()),
+                None => self.other_faults(group),
+            });
+        }
+        clauses.reverse();
+        clauses.join("; ")
+    }
+
+    fn other_faults(&self, faults: &[Fault]) -> String {
         match faults {
-            [Fault::Partition(groups)] => {
-                let longest = groups.iter().map(Vec::len).max().unwrap_or(0);
-                let group = |group: &Vec<NodeNo>| match group.len() > 4 && group.len() == longest {
-                    true => "the others".to_owned(),
-                    false => self.names.all(group, "and"),
-                };
-                let sides: Vec<String> = groups.iter().map(group).collect();
-                format!("the network is partitioned: {}", sides.join(" | "))
-            }
-            [Fault::Heal] => "the network is healed".to_owned(),
             [Fault::Move(..), ..] if faults.iter().all(|it| matches!(it, Fault::Move(..))) => {
                 self.moved(faults)
             }
@@ -65,15 +71,6 @@ impl RowFormatter<'_> {
             [Fault::Snapshot(node)] => format!("the disk of {} is copied", self.name(*node)),
             [Fault::Restore(node)] => {
                 format!("{} is restored from an old disk copy", self.name(*node))
-            }
-            [Fault::Cut(ways)] => {
-                let Some((from, to)) = one_way(ways) else { return self.steps(faults) };
-                let others = self.names.all(&to, "and");
-                format!("traffic from {} to {others} is cut", self.names.all(&from, "and"))
-            }
-            [Fault::Cut(forward), Fault::Cut(back)] if is_mutual(forward, back) => {
-                let ends: Vec<NodeNo> = faults[0].nodes();
-                format!("{} cannot reach each other", self.names.list(&ends))
             }
             faults => self.steps(faults),
         }
@@ -148,19 +145,4 @@ impl RowFormatter<'_> {
         let texts: Vec<String> = faults.iter().map(one).collect();
         texts.join("; ")
     }
-}
-
-/// Returns the sources and destinations of a one-way cut. Returns `None` unless the two sets are
-/// disjoint and `paths` connects every source to every destination.
-fn one_way(paths: &[(Site, Site)]) -> Option<(Vec<NodeNo>, Vec<NodeNo>)> {
-    let pairs = paths.iter().map(|(from, to)| from.node().zip(to.node()));
-    let pairs: Vec<(NodeNo, NodeNo)> = pairs.collect::<Option<_>>()?;
-    let (from, to) = ends(&pairs);
-    let is_whole = from.len() * to.len() == pairs.len();
-    (is_whole && from.iter().all(|node| !to.contains(node))).then_some((from, to))
-}
-
-/// Returns true if the two cuts affect the same link in opposite directions.
-fn is_mutual(forward: &[(Site, Site)], back: &[(Site, Site)]) -> bool {
-    matches!((forward, back), ([(a, b)], [(c, d)]) if (a, b) == (d, c))
 }

@@ -13,6 +13,7 @@ mod failure;
 mod faults;
 mod fold;
 mod outages;
+mod partitions;
 mod row;
 pub(super) mod sentence;
 
@@ -159,7 +160,7 @@ fn lines(
         Line {
             at: draft.at,
             until: draft.until,
-            text: formatter.sentence(&draft.content),
+            text: formatter.sentence(draft),
             plot: draft.content.clone(),
             cells,
             served: 0,

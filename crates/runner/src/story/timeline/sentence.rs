@@ -2,6 +2,7 @@
 
 use crate::story::Story;
 use crate::story::narration::{Names, count, millis, slots, the_slots, verb};
+use crate::story::timeline::builder::Draft;
 use crate::story::timeline::row::{MasterCount, RowContent, StartKind};
 use sim_engine::network::NodeNo;
 use sim_node::effect::notice::{AdminCommand, Coverage, Denial};
@@ -29,16 +30,16 @@ impl RowFormatter<'_> {
     }
 
     /// Returns the description of a row.
-    pub(in crate::story) fn sentence(&self, content: &RowContent) -> String {
+    pub(in crate::story) fn sentence(&self, row: &Draft) -> String {
         let list = |nodes: &[NodeNo]| self.names.list(nodes);
-        match content {
+        match &row.content {
             RowContent::Typed(event) if event.starts_with("pod ") => event.clone(),
             RowContent::Typed(command) => shortened(command),
             RowContent::Told(nodes, order) => {
                 let receive = verb(nodes.len(), "receives", "receive");
                 format!("{} {receive} CLUSTER {}", list(nodes), command(*order))
             }
-            RowContent::Disturbed(faults) => self.disturbed(faults),
+            RowContent::Disturbed(faults) => self.disturbed(faults, row.sides.as_ref()),
             RowContent::Gone(how, nodes) => self.stopped(*how, nodes),
             RowContent::Back(how, nodes) => {
                 let one = nodes.len();

@@ -89,7 +89,7 @@ pub(super) fn absences(story: &Story<'_>, node: NodeNo, events: Range<usize>) ->
             }
             Act::Fault(ref fault) => {
                 cuts.apply(fault, story.plan.roster.all());
-                match cuts.is_cut_off(node) {
+                match cuts.is_cut_off_from_a_peer(node) {
                     true => cut = cut.or_else(|| Some(begin(true))),
                     false => found.extend(cut.take().map(over)),
                 }

@@ -55,7 +55,10 @@ impl<'i, 's> Chain<'i, 's> {
         let target = self.drafts.iter().rposition(is_target);
         let parent = target.and_then(|target| self.links[target].last());
         let before = || self.drafts.iter().rfind(|draft| !is_target(draft));
-        let cause = parent.map(|&at| &self.drafts[at]).or_else(before).or(self.drafts.last())?;
+        // Only a fault or a command can be its own explanation.
+        let is_external = targets.iter().any(|&at| self.explainer.story.turns[at].is_external());
+        let itself = if is_external { self.drafts.last() } else { None };
+        let cause = parent.map(|&at| &self.drafts[at]).or_else(before).or(itself)?;
         let text = self.text(cause);
         let is_sentence = text.starts_with("the ")
             || text.starts_with("traffic ")
@@ -68,7 +71,7 @@ impl<'i, 's> Chain<'i, 's> {
     }
 
     fn text(&self, draft: &Draft) -> String {
-        RowFormatter::new(&self.explainer.names, self.explainer.story).sentence(&draft.content)
+        RowFormatter::new(&self.explainer.names, self.explainer.story).sentence(draft)
     }
 
     pub(super) fn reasons(&self) -> Vec<Reason> {

@@ -7,8 +7,30 @@ use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{ManualFailoverKind, SwitchCause};
 use sim_store::id::NodeIx;
+use sim_store::time::Time;
 
 impl Explainer<'_> {
+    /// Returns the number of events up to and including the time `until`.
+    pub(super) fn events_until(&self, until: Time) -> usize {
+        self.story.turns.partition_point(|event| event.at <= until)
+    }
+
+    /// Returns a node's notices between time zero and event `end`, with their indices. State that
+    /// was loaded from disk is left out.
+    pub(super) fn decisions_of(
+        &self,
+        node: NodeNo,
+        end: usize,
+    ) -> impl DoubleEndedIterator<Item = (usize, Notice)> {
+        (self.hindsight.first..end).filter_map(move |index| {
+            let event = &self.story.turns[index];
+            match event.act {
+                Act::Notice(by, notice) if by == node && !event.is_found => Some((index, notice)),
+                _ => None,
+            }
+        })
+    }
+
     /// Returns a node's notices before event `before`, latest first.
     fn earlier_notices(&self, node: NodeNo, before: usize) -> impl Iterator<Item = Notice> {
         self.story.turns[..before].iter().rev().filter_map(move |event| match event.act {

@@ -2,7 +2,6 @@
 
 use crate::story::narration;
 use crate::story::why::absence::absences;
-use crate::story::why::no_failover::Blocker;
 use crate::story::why::{Answer, Explainer, NoAnswer};
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
@@ -117,7 +116,7 @@ impl Explainer<'_> {
     /// Explains why an incident did not happen.
     pub(super) fn missing(&self, incident: Incident, at: Option<Time>) -> Result<Answer, NoAnswer> {
         let until = at.unwrap_or(self.story.ended);
-        let end = self.story.turns.partition_point(|event| event.at <= until);
+        let end = self.events_until(until);
         if let Some(event) = self.find_incident(incident, at)
             && let Ok(Answer { claim, from, .. }) = self.happened(incident, at)
         {
@@ -168,10 +167,7 @@ impl Explainer<'_> {
                 return Err(NoAnswer { message, hint });
             }
         };
-        let Blocker { because, events: turns } = obstacle;
-        let mut answer = self.answer(claim, &turns);
-        answer.because = because.or(answer.because);
-        Ok(answer)
+        Ok(self.blocked(claim, obstacle))
     }
 
     /// Explains what delayed a replica's promotion, if anything.
@@ -181,10 +177,9 @@ impl Explainer<'_> {
         else {
             return None;
         };
-        let Blocker { because, events: turns } = self.earlier_obstacle(successor, promoted)?;
+        let blocker = self.earlier_obstacle(successor, promoted)?;
         let claim = format!("{} does not take over", self.names.of_node(successor));
-        let mut answer = self.answer(claim, &turns);
-        answer.because = because.or(answer.because);
+        let mut answer = self.blocked(claim, blocker);
         answer.to = Some(at);
         Some(answer)
     }

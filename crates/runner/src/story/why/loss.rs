@@ -7,7 +7,8 @@ use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
 use sim_node::effect::Notice;
-use sim_node::effect::notice::NodeRole;
+use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_store::time::Time;
 
 impl Explainer<'_> {
     /// Explains the first lost write, optionally restricted to one key.
@@ -16,17 +17,19 @@ impl Explainer<'_> {
         let of_workloads = self.story.workloads.iter().find_map(|clients| {
             let loss = clients.losses.iter().find(|loss| is_match(&loss.key))?;
             let write = format!("{} = {}", loss.key, loss.value);
-            Some((write, loss.acknowledged, clients.events[loss.event].cause))
+            let event = clients.events[loss.event];
+            Some((write, loss.acknowledged, event.cause, event.at))
         });
         let found = of_workloads.or_else(|| {
             let loss = self.client_losses().iter().find(|loss| is_match(&loss.key))?;
-            Some((format!("{} {}", loss.command, loss.key), Some(loss.acknowledged), loss.cause))
+            let write = format!("{} {}", loss.command, loss.key);
+            Some((write, Some(loss.acknowledged), loss.cause, self.story.ended))
         });
-        let (write, acknowledged, cause) = found.ok_or_else(|| self.no_loss(key))?;
+        let (write, acknowledged, cause, lost_at) = found.ok_or_else(|| self.no_loss(key))?;
         let by = acknowledged.map(|(_, by)| self.names.of_node(by));
         let by = by.map_or(String::new(), |by| format!(", acknowledged by {by},"));
         let claim = format!("the write {write}{by} is lost");
-        let mut answer = self.answer(claim, &self.loss_events(cause));
+        let mut answer = self.answer(claim, &self.loss_events(cause, lost_at));
         answer.because = Some(describe_loss(&self.names, cause, "it"));
         if let Some((at, by)) = acknowledged {
             let text = format!("{} acknowledges the write", self.names.of_node(by));
@@ -39,10 +42,11 @@ impl Explainer<'_> {
         Ok(answer)
     }
 
-    /// Finds the events that caused a write to be lost.
-    fn loss_events(&self, cause: Cause) -> Vec<usize> {
+    /// Finds the events that caused a write to be lost at `lost_at`.
+    pub(super) fn loss_events(&self, cause: Cause, lost_at: Time) -> Vec<usize> {
+        let earlier = &self.story.turns[..self.events_until(lost_at)];
         let last = |fits: &dyn Fn(NodeNo, Notice) -> bool| {
-            self.story.turns.iter().rposition(|event| match event.act {
+            earlier.iter().rposition(|event| match event.act {
                 Act::Notice(node, notice) => fits(node, notice),
                 _ => false,
             })
@@ -62,12 +66,17 @@ impl Explainer<'_> {
                     }
                     _ => false,
                 });
-                [promoted(heir, epoch), follows]
+                let Some(promotion) = promoted(heir, epoch) else {
+                    let mut events = self.claim_events(heir, earlier.len());
+                    events.extend(follows);
+                    return events;
+                };
+                [Some(promotion), follows.filter(|&follows| follows > promotion)]
             }
             Cause::Restart(back) => {
                 let started =
                     |event: &StoryEvent| matches!(event.act, Act::Started(node, _) if node == back);
-                let started = self.story.turns.iter().rposition(started);
+                let started = earlier.iter().rposition(started);
                 let ended = self.story.turns[..started.unwrap_or(0)].iter().rposition(|event| {
                     matches!(event.act, Act::Ended(node, _) | Act::Crashed(node) if node == back)
                 });
@@ -79,6 +88,31 @@ impl Explainer<'_> {
             Cause::Unseen(_) => [None, None],
         };
         events.into_iter().flatten().collect()
+    }
+
+    /// Returns the last events before `end` that gave a node its slots and its config epoch.
+    fn claim_events(&self, node: NodeNo, end: usize) -> Vec<usize> {
+        let mut slots = None;
+        let mut epoch = None;
+        let mut commands: Vec<usize> = Vec::new();
+        for (index, notice) in self.decisions_of(node, end) {
+            match notice {
+                Notice::Promoted { .. } => slots = Some(index),
+                Notice::Slots { to: Some(to), .. } if self.story.node(to) == Some(node) => {
+                    slots = Some(index);
+                }
+                Notice::ConfigEpoch { of, .. } if self.story.node(of) == Some(node) => {
+                    epoch = Some(index);
+                }
+                // A command takes effect before the view notices, which wait for nodes.conf.
+                Notice::Ordered(AdminCommand::GiveSlot(..)) => commands = vec![index],
+                Notice::Ordered(AdminCommand::ChangeSlots | AdminCommand::ChangeEpoch) => {
+                    commands.push(index);
+                }
+                _ => {}
+            }
+        }
+        commands.into_iter().chain(slots).chain(epoch).collect()
     }
 
     pub(super) fn client_losses(&self) -> &[ClientLoss] {
@@ -130,7 +164,7 @@ pub(in crate::story) fn describe_loss(names: &Names, cause: Cause, it: &str) -> 
         Cause::Merge { master, heir, over, .. } => match over {
             true => {
                 format!(
-                    "{0} had already replaced {1}, and {1} then resynced from {0}",
+                    "{0} had taken the slot from {1}, and {1} then dropped its data",
                     name(heir),
                     name(master)
                 )

@@ -21,6 +21,7 @@ mod reason;
 mod subject;
 mod suggestions;
 mod target;
+mod violation;
 mod votes;
 
 pub use chain::Reason;
@@ -42,9 +43,11 @@ use crate::story::why::target::{
 use crate::story::{Act, Causes, Story, StoryEvent};
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
-use sim_node::effect::Notice;
 use sim_scenario::condition::{Condition, State};
-use sim_store::time::{EventId, Time};
+use sim_store::time::Time;
+
+/// The note on an answer that no recorded decision supports.
+const UNKNOWN_CAUSE: &str = "the cause is unknown: no recorded decision explains this";
 
 /// The answer to a `sim why` question.
 #[derive(Debug, Clone)]
@@ -164,6 +167,17 @@ impl<'s> Explainer<'s> {
         }
     }
 
+    /// Explains why something did not happen.
+    fn blocked(&self, claim: String, blocker: Blocker) -> Answer {
+        let mut answer = self.answer(claim, &blocker.events);
+        answer.because =
+            blocker.because.or_else(|| self.recorded_obstacle(&answer.claim, &blocker.events));
+        if answer.because.is_none() {
+            answer.notes.push(UNKNOWN_CAUSE.to_owned());
+        }
+        answer
+    }
+
     fn why(&self, subject: &Subject, at: Option<Time>) -> Result<Answer, NoAnswer> {
         let intervals = intervals(self.story);
         let matching = intervals.iter().filter(|interval| interval.holds);
@@ -215,9 +229,8 @@ impl<'s> Explainer<'s> {
             Some(change) if obstacle.is_none() && self.are_suspicions(&targets) => {
                 Answer { because: None, ..self.answer(claim, &[change]) }
             }
-            _ => self.answer(claim, &targets),
+            _ => self.blocked(claim, Blocker { because: obstacle, events: targets }),
         };
-        answer.because = obstacle.or(answer.because);
         answer.to = interval.to;
         Ok(answer)
     }
@@ -231,7 +244,7 @@ impl<'s> Explainer<'s> {
     /// Finds out why the subject stayed false during the interval.
     fn obstacle(&self, subject: &Subject, interval: &ConditionInterval) -> Blocker {
         let until = interval.to.unwrap_or(self.story.ended);
-        let end = self.story.turns.partition_point(|event| event.at <= until);
+        let end = self.events_until(until);
         let found = match subject {
             Subject::Condition(condition) if interval.to.is_none() => self.blocker(condition, end),
             _ => None,
@@ -258,6 +271,9 @@ impl<'s> Explainer<'s> {
         answer.from = interval.events_before.map(|_| interval.from);
         answer.to = interval.to;
         answer.notes = self.notes(&targets, interval);
+        if answer.from.is_some() && answer.because.is_none() {
+            answer.notes.push(UNKNOWN_CAUSE.to_owned());
+        }
         answer
     }
 
@@ -371,41 +387,5 @@ impl<'s> Explainer<'s> {
         let name = node.map_or("a node", |node| self.names.of_node(node));
         let what = if command.is_empty() { "any command" } else { command };
         Err(NoAnswer { message: format!("{name} did not refuse {what}"), hint })
-    }
-
-    fn violated(&self, violation: &Violation) -> Answer {
-        let events = || self.story.turns.iter().enumerate();
-        let is_about = |act: &Act| act.node().is_none_or(|node| violation.nodes.contains(&node));
-        let is_then = |event: &StoryEvent| {
-            violation.event != EventId::OUTSIDE && event.event == violation.event
-        };
-        let mut targets: Vec<usize> = events()
-            .filter(|(_, event)| is_then(event) && is_about(&event.act))
-            .map(|(at, _)| at)
-            .collect();
-        if targets.is_empty() {
-            // No single event caused the violation. Explain why the affected nodes still refuse
-            // clients, or fall back to their last significant event.
-            let before =
-                events().filter(|(_, event)| event.at <= violation.at && is_about(&event.act));
-            let before = || before.clone().rev();
-            let state = before()
-                .find(|(_, event)| matches!(event.act, Act::Notice(_, Notice::State { .. })));
-            let refuses = state.filter(|(_, event)| {
-                matches!(event.act, Act::Notice(_, Notice::State { ok: false, .. }))
-            });
-            let last = refuses.or_else(|| before().find(|(_, event)| event.matters()));
-            targets.extend(last.map(|(at, _)| at));
-        }
-        let nodes = match violation.nodes.is_empty() {
-            true => String::new(),
-            false => format!(" ({})", self.names.all(&violation.nodes, "and")),
-        };
-        let claim = format!("{}{nodes}, which violates {}", violation.way, violation.invariant);
-        let mut answer = self.answer(claim, &targets);
-        answer.because = None;
-        answer.from = Some(violation.at);
-        answer.is_moment = true;
-        answer
     }
 }

@@ -251,10 +251,42 @@ impl Candidacy<'_, '_> {
 
     /// Returns the `Absence` in which the failover got furthest.
     fn furthest(&self) -> Option<Absence> {
-        let all = absences(self.explainer.story, self.master, self.begin..self.end);
+        let mut all = absences(self.explainer.story, self.master, self.begin..self.end);
+        if all.is_empty() {
+            all.extend(self.suspected_absence());
+        }
         all.into_iter().max_by_key(|absence| {
             let failed = !self.failures(absence).is_empty();
             (failed, self.suspicions(absence).len(), self.length(absence))
+        })
+    }
+
+    /// Returns the period in which peers flagged a master that was neither down nor cut off, for
+    /// example because its packets were dropped or delayed.
+    fn suspected_absence(&self) -> Option<Absence> {
+        let events = &self.explainer.story.turns;
+        let flagged = self.notices(
+            self.begin,
+            |_, notice| matches!(notice, Notice::Pfail { about, .. } if about == self.name),
+        );
+        let first = *flagged.first()?;
+        let start_event = self.explainer.causes.because(first).first().copied().unwrap_or(first);
+
+        let cleared = self.notices(first, |_, notice| {
+            [Notice::PfailCleared(self.name), Notice::FailCleared(self.name)].contains(&notice)
+        });
+        let is_still_flagged = self.view().nodes().any(|(_, view)| {
+            view.is_responsive() && (view.suspects(self.name) || view.marks_failed(self.name))
+        });
+        let back = if is_still_flagged { None } else { cleared.last().copied() };
+        Some(Absence {
+            start_event,
+            from: events[start_event].at,
+            to: back.map(|back| events[back].at),
+            back,
+            is_cut: true,
+            has_new_id: false,
+            next: self.end,
         })
     }
 
@@ -325,7 +357,9 @@ impl Candidacy<'_, '_> {
             return Blocker::new(format!("{forgotten}, so no quorum marks it as FAIL"), events);
         }
         let because = match absence.lasted(ended) {
-            None if suspicions.is_empty() => {
+            None if suspicions.is_empty()
+                && ended.since(absence.from) <= node_view.node_timeout().span().times(2) =>
+            {
                 let away = duration(ended.since(absence.from));
                 format!(
                     "{name} had been unreachable for only {away}, and the node timeout is {timeout}"
@@ -397,12 +431,19 @@ impl Candidacy<'_, '_> {
             let text = "it is configured not to fail over (cluster-replica-no-failover yes)";
             return Blocker::new(text.to_owned(), events(own.first().copied()));
         }
-        if let Some(&cleared) = own.last().filter(|at| is_cleared(at))
-            && let Some(lasted) = absence.lasted(story.ended)
-        {
-            let text =
-                format!("{name} was back after {}, before the election started", duration(lasted));
-            return Blocker::new(text, vec![cleared]);
+        let votes = self.votes_in_last_election(&own);
+        if let Some(&cleared) = own.last().filter(|at| is_cleared(at)) {
+            if let Some((count, mut events)) = votes {
+                events.push(cleared);
+                let then =
+                    format!("then cleared FAIL for {name} after a reply, and did not try again");
+                return Blocker::new(format!("it got {count}, {then}"), events);
+            }
+            let text = match absence.lasted(story.turns[cleared].at) {
+                Some(lasted) => format!("{name} was back after {}", duration(lasted)),
+                None => format!("it cleared FAIL for {name} after a reply"),
+            };
+            return Blocker::new(format!("{text}, before the election started"), vec![cleared]);
         }
         let has_slots = self
             .explainer
@@ -412,6 +453,17 @@ impl Candidacy<'_, '_> {
         if !has_slots {
             let text = format!("{name} had no slots, so there is nothing to take over");
             return Blocker::new(text, events(own.first().copied()));
+        }
+        if let Some((count, events)) = votes {
+            return Blocker::new(format!("it got {count}"), events);
+        }
+        if let Some(&last) = own.last()
+            && matches!(story.turns[last].act, Act::Notice(_, Notice::Candidate { .. }))
+        {
+            return Blocker::new(
+                "its election was scheduled but had not started".to_owned(),
+                vec![last],
+            );
         }
         Blocker { because: None, events: events(own.last().copied()) }
     }

@@ -3,7 +3,6 @@
 use crate::story::narration::the_slots;
 use crate::story::timeline::annotations::slots_of;
 use crate::story::why::Explainer;
-use crate::story::why::chain::Chain;
 use crate::story::why::target::ConditionInterval;
 use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
@@ -44,10 +43,8 @@ impl Explainer<'_> {
                 return Some(note);
             }
             let (claim, obstacle) = self.why_not_replaced(master, end);
-            let because = obstacle.because.or_else(|| {
-                let chain = Chain::of(self, &obstacle.events);
-                self.because(&claim, &obstacle.events, &chain)
-            });
+            let because =
+                obstacle.because.or_else(|| self.recorded_obstacle(&claim, &obstacle.events));
             because.map(|because| format!("{claim}, because {because}"))
         };
         failed.take(NOTES_MAX).filter_map(note).collect()

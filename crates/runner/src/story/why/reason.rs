@@ -114,6 +114,33 @@ impl Explainer<'_> {
         found.or_else(|| chain.nearest(targets))
     }
 
+    /// Describes the last of `events` if it is an obstacle. Any other event only shows how far the
+    /// protocol got, so its causes would explain the opposite of `claim`.
+    pub(super) fn recorded_obstacle(&self, claim: &str, events: &[usize]) -> Option<String> {
+        let last = *events.last()?;
+        match self.story.turns[last].act {
+            Act::Ended(..)
+            | Act::Crashed(_)
+            | Act::Notice(
+                _,
+                Notice::DataTooOld { .. }
+                | Notice::ElectionExpired { .. }
+                | Notice::State { ok: false, .. },
+            ) => self.because(claim, &[last], &Chain::of(self, &[last])),
+            _ => None,
+        }
+    }
+
+    /// Returns true if a recovery is traced only to the failure that it ends, which is no reason.
+    fn follows_only_its_failure(&self, recovery: usize) -> bool {
+        self.causes.because(recovery).iter().all(|&cause| {
+            matches!(
+                self.story.turns[cause].act,
+                Act::Notice(_, Notice::Pfail { .. } | Notice::Fail { .. })
+            )
+        })
+    }
+
     /// Returns an explanation if the node refuses clients because it has just started.
     pub(super) fn has_just_started(&self, claim: &str, event: usize) -> Option<String> {
         let node = self.story.turns[event].act.node()?;
@@ -171,6 +198,19 @@ impl Explainer<'_> {
             Notice::Pfail { about, why: Suspicion::Silent { allowed, .. } } => {
                 let silence = format!("within the node timeout of {}", millis(allowed));
                 format!("{it} got no reply from {} {silence}", self.name_of(about))
+            }
+            Notice::PfailCleared(about) | Notice::FailCleared(about)
+                if self.follows_only_its_failure(at) =>
+            {
+                format!("{it} got a reply from {}", self.name_of(about))
+            }
+            Notice::State { ok: true, why: Coverage::Served { reachable, masters } } => {
+                let majority = format!("{it} reaches {reachable} of {masters} masters");
+                if node_view().settings().require_full_coverage {
+                    format!("{majority}, and every slot has a master that is not marked as FAIL")
+                } else {
+                    majority
+                }
             }
             Notice::State { ok: false, why } => match why {
                 Coverage::Minority { reachable, masters }

@@ -66,9 +66,17 @@ pub(super) fn triggering_event(
             (events..story.turns.len()).take_while(|it| at(it) <= interval.from + MAX_SAVE_DELAY);
         soon.find(|event| may_lag && fits(event))
     };
-    let before = || (0..events).rev().find(fits);
-    let is_external = |event: &usize| story.turns[*event].is_external();
-    now.or_else(soon).or_else(before).or_else(|| (0..events).rev().find(is_external))
+    // A process that starts or ends changes its whole view without a notice.
+    let process = || {
+        let mut simultaneous = (0..events).rev().take_while(|event| at(event) == interval.from);
+        simultaneous.find(|&event| story.turns[event].act.ends_or_begins())
+    };
+    // An older event did not change the subject when it happened, so to name it would be a guess.
+    let recent = (0..events).rev().take_while(|event| at(event) + MAX_SAVE_DELAY >= interval.from);
+    now.or_else(process)
+        .or_else(soon)
+        .or_else(|| recent.clone().find(fits))
+        .or_else(|| recent.clone().find(|&event| story.turns[event].is_external()))
 }
 
 /// Returns true if an event could have changed the condition's value to `holds`.

@@ -7,6 +7,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{Denial, NodeRole};
+use sim_store::rules::majority;
 
 impl Candidacy<'_, '_> {
     /// Explains why the replica was ineligible for failover or lost its election in event `at`.
@@ -56,6 +57,44 @@ impl Candidacy<'_, '_> {
             }
         };
         Blocker::new(because, denials.into_iter().chain([at]).collect())
+    }
+
+    /// Describes the votes that the replica counted in the last election among `events`, and
+    /// returns the request and the replies. Returns `None` if there was none, or if it had a quorum.
+    pub(super) fn votes_in_last_election(&self, events: &[usize]) -> Option<(String, Vec<usize>)> {
+        let story = self.explainer.story;
+        let (request, epoch) = events.iter().rev().find_map(|&at| match story.turns[at].act {
+            Act::Notice(_, Notice::Election { epoch, .. }) => Some((at, epoch)),
+            _ => None,
+        })?;
+        let view = self.explainer.view_before(request);
+        let own_view = view.node(self.replica);
+
+        let mut evidence = vec![request];
+        let mut received = 0;
+        for at in request..self.end {
+            let Act::Notice(node, notice) = story.turns[at].act else { continue };
+            match notice {
+                Notice::VoteReceived { votes, .. } if node == self.replica => {
+                    received = votes as usize;
+                    evidence.push(at);
+                }
+                Notice::VoteRefused { to, epoch: refused, .. }
+                    if Some(to) == own_view.name() && refused == epoch =>
+                {
+                    evidence.push(at)
+                }
+                // A vote that arrives after this cannot promote the replica.
+                Notice::FailCleared(about) if node == self.replica && about == self.name => break,
+                _ => {}
+            }
+        }
+
+        let needed = majority(own_view.voters().len());
+        if received >= needed {
+            return None;
+        }
+        Some((format!("only {received} of the {needed} votes needed"), evidence))
     }
 
     /// Returns the voting masters that are still running.

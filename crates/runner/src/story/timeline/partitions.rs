@@ -1,0 +1,169 @@
+//! Describes cuts and repairs by the groups that they separate, rather than path by path.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::story::narration::{join, verb};
+use crate::story::timeline::cuts::Cuts;
+use crate::story::timeline::sentence::RowFormatter;
+use sim_engine::network::Site;
+use sim_engine::world::Fault;
+use sim_scenario::roster::Roster;
+
+/// A side with more nodes than this is called "the others", if it is the largest.
+const NAMED_MAX: usize = 4;
+
+type PathSet = BTreeSet<(Site, Site)>;
+
+/// The sides of a partition, smallest first.
+#[derive(Debug, Clone)]
+pub(in crate::story) struct Sides(Vec<Vec<Site>>);
+
+impl Sides {
+    /// Returns `None` unless `cut` consists of exactly the paths between some groups. The clients
+    /// belong to no side if they can reach every node.
+    pub(super) fn of(cut: &PathSet, roster: &Roster) -> Option<Sides> {
+        let mut sites: BTreeSet<Site> = roster.all().map(Site::Node).collect();
+        sites.extend(cut.iter().flat_map(|&(from, to)| [from, to]));
+
+        let mut sides = Vec::new();
+        for Bundle { from, to } in bundles(cut) {
+            if from.len() + to.len() != sites.len() {
+                return None;
+            }
+            sides.push(from);
+        }
+        if sides.iter().map(Vec::len).sum::<usize>() != sites.len() {
+            return None;
+        }
+        sides.sort_by_key(|side| (side.len(), side[0]));
+        Some(Sides(sides))
+    }
+}
+
+/// The paths from each site of one group to each site of another.
+struct Bundle {
+    from: Vec<Site>,
+    to: Vec<Site>,
+}
+
+/// Groups the sources that have the same destinations. The most destinations come first.
+fn bundles(paths: &PathSet) -> Vec<Bundle> {
+    let mut destinations: BTreeMap<Site, Vec<Site>> = BTreeMap::new();
+    for &(from, to) in paths {
+        destinations.entry(from).or_default().push(to);
+    }
+    let mut sources: BTreeMap<Vec<Site>, Vec<Site>> = BTreeMap::new();
+    for (from, to) in destinations {
+        sources.entry(to).or_default().push(from);
+    }
+
+    let mut bundles: Vec<Bundle> =
+        sources.into_iter().map(|(to, from)| Bundle { from, to }).collect();
+    bundles.sort_by_key(|bundle| (std::cmp::Reverse(bundle.to.len()), bundle.from[0]));
+    bundles
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PathChange {
+    Cut,
+    Restored,
+}
+
+impl PathChange {
+    pub(super) fn of(fault: &Fault) -> Option<PathChange> {
+        match fault {
+            Fault::Partition(_) | Fault::Cut(_) => Some(PathChange::Cut),
+            Fault::Mend(_) | Fault::Heal => Some(PathChange::Restored),
+            _ => None,
+        }
+    }
+}
+
+impl RowFormatter<'_> {
+    /// Describes simultaneous cuts. `result` is the partition that all cuts so far add up to.
+    pub(super) fn cuts(&self, faults: &[Fault], result: Option<&Sides>) -> String {
+        let mut cuts = Cuts::default();
+        for fault in faults {
+            cuts.apply(fault, self.roster.all());
+        }
+        match result.cloned().or_else(|| Sides::of(cuts.paths(), self.roster)) {
+            Some(sides) => format!("the network is partitioned: {}", self.sides(&sides)),
+            None => self.paths(cuts.paths(), PathChange::Cut),
+        }
+    }
+
+    /// Describes simultaneous repairs. `result` is the partition that remains.
+    pub(super) fn repairs(&self, faults: &[Fault], result: Option<&Sides>) -> String {
+        let mut paths = PathSet::new();
+        for fault in faults {
+            let Fault::Mend(restored) = fault else { return "the network is healed".to_owned() };
+            paths.extend(restored);
+        }
+        let text = self.paths(&paths, PathChange::Restored);
+        match result {
+            Some(sides) => format!("{text}; still partitioned: {}", self.sides(sides)),
+            None => text,
+        }
+    }
+
+    fn sides(&self, Sides(sides): &Sides) -> String {
+        let mut names: Vec<String> = sides.iter().map(|side| self.sites(side)).collect();
+        if let [.., second, largest] = sides.as_slice()
+            && largest.len() > second.len().max(NAMED_MAX)
+        {
+            let name = match (second.as_slice(), largest.contains(&Site::Clients)) {
+                (_, true) => "the other nodes and the clients",
+                ([Site::Clients], _) if sides.len() == 2 => "all nodes",
+                _ => "the others",
+            };
+            names[sides.len() - 1] = name.to_owned();
+        }
+        names.join(" | ")
+    }
+
+    fn paths(&self, paths: &PathSet, change: PathChange) -> String {
+        let (mut two_way, one_way): (PathSet, PathSet) =
+            paths.iter().partition(|&&(from, to)| paths.contains(&(to, from)));
+        let mut clauses = Vec::new();
+
+        while let Some(bundle) = bundles(&two_way).into_iter().next() {
+            two_way.retain(|(from, to)| !bundle.from.contains(from) && !bundle.from.contains(to));
+            clauses.push(self.two_way(&bundle, change));
+        }
+
+        let state = if change == PathChange::Cut { "cut" } else { "restored" };
+        for Bundle { from, to } in bundles(&one_way) {
+            clauses.push(format!(
+                "traffic from {} to {} is {state}",
+                self.sites(&from),
+                self.sites(&to)
+            ));
+        }
+        clauses.join("; ")
+    }
+
+    fn two_way(&self, bundle: &Bundle, change: PathChange) -> String {
+        let from = self.sites(&bundle.from);
+        let to = self.sites(&bundle.to);
+        let is = match bundle.from[0] {
+            Site::Node(_) => verb(bundle.from.len(), "is", "are"),
+            Site::Clients | Site::Beside(_) => "are",
+        };
+        match change {
+            PathChange::Cut if bundle.to.len() == 1 => {
+                format!("{from} and {to} cannot reach each other")
+            }
+            PathChange::Cut => format!("{from} {is} cut off from {to}"),
+            PathChange::Restored => format!("{from} {is} reconnected to {to}"),
+        }
+    }
+
+    fn sites(&self, sites: &[Site]) -> String {
+        let names = sites.iter().map(|&site| match site {
+            Site::Node(node) => self.name(node).to_owned(),
+            Site::Clients => "the clients".to_owned(),
+            Site::Beside(node) => format!("the clients beside {}", self.name(node)),
+        });
+        join(names.collect(), "and")
+    }
+}

@@ -1,0 +1,164 @@
+//! Explains invariant violations.
+//!
+//! A violation is a decision of a node, a lost write, or a state that outlasts its deadline.
+
+use crate::story::Act;
+use crate::story::why::loss::describe_loss;
+use crate::story::why::no_failover::Blocker;
+use crate::story::why::{Answer, Explainer, Reason, UNKNOWN_CAUSE};
+use sim_engine::invariants::{Invariant, Violation};
+use sim_engine::network::NodeNo;
+use sim_engine::workload::{Cause, Event};
+use sim_node::effect::Notice;
+use sim_store::time::EventId;
+
+impl Explainer<'_> {
+    pub(super) fn violated(&self, violation: &Violation) -> Answer {
+        let mut claim = violation.way.to_owned();
+        if !violation.nodes.is_empty() {
+            claim += &format!(" ({})", self.names.all(&violation.nodes, "and"));
+        }
+        claim += &format!(", which violates {}", violation.invariant);
+
+        let decisions = self.violating_decisions(violation);
+        let mut answer = if let Some(loss) = self.violating_loss(violation) {
+            self.of_lost_writes(claim, loss)
+        } else if decisions.is_empty() {
+            self.of_lasting_state(claim, violation)
+        } else {
+            self.answer(claim, &decisions)
+        };
+
+        // Many decisions have no row, and nothing happens at a deadline.
+        if answer.reasons.last().is_none_or(|last| last.until < violation.at) {
+            let text = format!("the check fails: {}", violation.way);
+            let after = Vec::from_iter(answer.reasons.len().checked_sub(1));
+            answer.reasons.push(Reason { at: violation.at, until: violation.at, text, after });
+        }
+        Answer { because: None, from: Some(violation.at), is_moment: true, ..answer }
+    }
+
+    /// Returns the decisions that the nodes involved made in the event that was found at fault.
+    fn violating_decisions(&self, violation: &Violation) -> Vec<usize> {
+        let mut decisions = Vec::new();
+        for (index, event) in self.story.turns.iter().enumerate() {
+            let is_then = if violation.event == EventId::OUTSIDE {
+                matches!(event.act, Act::Notice(_, Notice::Promoted { .. }))
+            } else {
+                event.event == violation.event
+            };
+            let is_involved = event.act.node().is_none_or(|node| violation.nodes.contains(&node));
+            if event.at == violation.at && is_then && is_involved {
+                decisions.push(index);
+            }
+        }
+        decisions
+    }
+
+    /// Returns the event of the write audit that a violation reports, if it reports one.
+    fn violating_loss(&self, violation: &Violation) -> Option<Event> {
+        if violation.invariant.property() != Some(Invariant::Durability)
+            && violation.invariant != Invariant::Durability
+        {
+            return None;
+        }
+        let events = self.story.workloads.iter().flat_map(|summary| &summary.events);
+        events.copied().find(|event| event.lost > 0 && event.at == violation.at)
+    }
+
+    fn of_lost_writes(&self, claim: String, loss: Event) -> Answer {
+        let mut answer = self.answer(claim, &self.loss_events(loss.cause, loss.at));
+        if matches!(loss.cause, Cause::Unseen(_)) {
+            answer.notes.push(UNKNOWN_CAUSE.to_owned());
+            return answer;
+        }
+
+        let text = format!("a write is lost: {}", describe_loss(&self.names, loss.cause, "it"));
+        let after = Vec::from_iter(answer.reasons.len().checked_sub(1));
+        answer.reasons.push(Reason { at: loss.at, until: loss.at, text, after });
+        answer
+    }
+
+    /// Explains a state by the obstacle that kept it from ending, or by the decisions that set it.
+    fn of_lasting_state(&self, claim: String, violation: &Violation) -> Answer {
+        let end = self.events_until(violation.at);
+        if let Some((missing_step, blocker)) = self.missing_step(violation, end) {
+            let mut answer = self.blocked(missing_step, blocker);
+            if let Some(because) = &answer.because {
+                answer.notes.push(format!("{}, because {because}", answer.claim));
+            }
+            return Answer { claim, ..answer };
+        }
+
+        let mut decisions = Vec::new();
+        for &node in &violation.nodes {
+            let mut earlier = self.decisions_of(node, end);
+            let last = earlier.rfind(|&(_, notice)| self.sets_state(violation, node, notice));
+            decisions.extend(last.map(|(index, _)| index));
+        }
+        let mut answer = self.answer(claim, &decisions);
+        let note = if answer.reasons.is_empty() {
+            UNKNOWN_CAUSE
+        } else {
+            "the events below led to the last related change; why the state persists is unknown"
+        };
+        answer.notes.push(note.to_owned());
+        answer
+    }
+
+    /// Returns the protocol step that should have happened before event `end`, and its obstacle.
+    fn missing_step(&self, violation: &Violation, end: usize) -> Option<(String, Blocker)> {
+        match (violation.invariant, violation.nodes.as_slice()) {
+            (Invariant::ShardsGetNewMasters, &[replica]) => {
+                let step = format!("{} does not take over", self.names.of_node(replica));
+                Some((step, self.no_failover(replica, end)?))
+            }
+            (Invariant::ClustersComeBack, &[node]) => {
+                let mut decisions = self.decisions_of(node, end);
+                let (index, _) =
+                    decisions.rfind(|(_, notice)| matches!(notice, Notice::State { .. }))?;
+                let step = format!("{} stopped serving clients", self.names.of_node(node));
+                Some((step, Blocker { because: None, events: vec![index] }))
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns true if a notice of `node` changes the state that the violated invariant examines.
+    fn sets_state(&self, violation: &Violation, node: NodeNo, notice: Notice) -> bool {
+        use Invariant::{
+            DeadNodesAreDetected, EpochsComeToDiffer, FailIsCleared, MembershipIsMutual,
+        };
+
+        let is_involved = |id| self.story.node(id).is_some_and(|it| violation.nodes.contains(&it));
+        match (violation.invariant, notice) {
+            (
+                DeadNodesAreDetected | FailIsCleared,
+                Notice::Pfail { about, .. }
+                | Notice::Fail { about, .. }
+                | Notice::AddressLost { about, .. },
+            ) => {
+                // The peer is listed before the observer, unless its ID no longer exists.
+                violation.nodes.last() == Some(&node)
+                    && (is_involved(about)
+                        || violation.nodes.len() == 1
+                            && matches!(notice, Notice::AddressLost { .. }))
+            }
+            (MembershipIsMutual, Notice::Known(about) | Notice::Forgotten(about)) => {
+                is_involved(about)
+            }
+            (EpochsComeToDiffer, Notice::ConfigEpoch { of, .. }) => {
+                self.story.node(of) == Some(node)
+            }
+            (DeadNodesAreDetected | FailIsCleared | MembershipIsMutual | EpochsComeToDiffer, _) => {
+                false
+            }
+            (_, Notice::Role { of, .. }) => is_involved(of),
+            (
+                _,
+                Notice::Slots { .. } | Notice::Promoted { .. } | Notice::ManualFailoverExpired(_),
+            ) => true,
+            _ => false,
+        }
+    }
+}
