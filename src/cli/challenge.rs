@@ -10,7 +10,9 @@ use crate::cli::load::{name, text};
 use crate::cli::new::write_new;
 use crate::cli::terminal::width;
 use sim_runner::report::lesson::LessonWriter;
+use sim_runner::report::table::{Column, table};
 use sim_runner::story::narration::duration;
+use sim_scenario::durations::rounded_seconds;
 use sim_scenario::units::human;
 use sim_scenario::visible::Visible;
 use sim_store::time::Span;
@@ -53,7 +55,7 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
         AttemptResult::Done(feat) => {
             sheet.heading(&feat.sentence(challenge.best()))?;
             for (at, text) in &feat.moments {
-                sheet.point(&format!("{:.1} s: {text}", at.as_micros() as f64 / 1e6))?;
+                sheet.point(&format!("{} s: {text}", rounded_seconds(*at, 1)))?;
             }
             sheet.heading("Why")?;
             sheet.paragraph(&challenge.why)?;
@@ -63,15 +65,16 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
 }
 
 fn list(sheet: &mut LessonWriter<'_>) -> CliResult {
+    let mut rows = Vec::new();
     for challenge in Challenge::all()? {
-        writeln!(
-            sheet.out,
-            "{:>2}  {:<15} {}",
-            challenge.number,
-            challenge.name,
-            challenge.line()
-        )?;
+        rows.push([
+            challenge.number.to_string(),
+            challenge.name.clone(),
+            challenge.line().to_owned(),
+        ]);
     }
+    let columns = [Column::right(2), Column::left(15), Column::left(0).gap(1)];
+    write!(sheet.out, "{}", table(&columns, &rows))?;
     writeln!(sheet.out, "\nRun `sim challenge 1` to see the first challenge.")?;
     Ok(ExitStatus::Success)
 }

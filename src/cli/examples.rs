@@ -7,6 +7,7 @@ use std::path::Path;
 use crate::cli::args::ExamplesArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::shipped::BuiltIn;
+use sim_runner::report::table::{Column, table};
 use sim_scenario::suggest;
 
 pub(super) fn run(args: &ExamplesArgs, out: &mut dyn io::Write) -> CliResult {
@@ -19,12 +20,10 @@ pub(super) fn run(args: &ExamplesArgs, out: &mut dyn io::Write) -> CliResult {
 
 /// Prints the name and title of each built-in scenario.
 fn list(out: &mut dyn io::Write) -> io::Result<()> {
-    let names: Vec<String> = BuiltIn::all().map(|shipped| shipped.name()).collect();
-    let width = names.iter().map(String::len).max().unwrap_or(0);
-    for (name, shipped) in names.iter().zip(BuiltIn::all()) {
-        writeln!(out, "@{name:width$}  {}", shipped.title())?;
-    }
-    Ok(())
+    let rows: Vec<[String; 2]> = BuiltIn::all()
+        .map(|shipped| [format!("@{}", shipped.name()), shipped.title().to_owned()])
+        .collect();
+    write!(out, "{}", table(&[Column::left(0); 2], &rows))
 }
 
 /// Returns the built-in scenario for a path of the form `@NAME`, unless a file with that name

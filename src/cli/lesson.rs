@@ -21,6 +21,7 @@ use crate::cli::watch::interactive_height;
 use crate::shipped::{BuiltIn, GLOSSARY};
 use sim_runner::lesson::{FigureError, GoalResult, judge, prepare_figure, starting_scenario};
 use sim_runner::report::lesson::LessonWriter;
+use sim_runner::report::shell;
 use sim_runner::report::width::Width;
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::parse;
@@ -111,7 +112,7 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
             "a lesson is a scenario with a `[lesson]` table (see `sim help lessons`)",
         )
     })?;
-    Ok(OpenLesson { argument: requested.to_owned(), path, bytes, plan, lesson })
+    Ok(OpenLesson { argument: shell::quote(requested), path, bytes, plan, lesson })
 }
 
 fn teach(found: &OpenLesson, runs: u32, color: Color, sheet: &mut LessonWriter<'_>) -> CliResult {
@@ -248,6 +249,7 @@ fn task(found: &OpenLesson, file: &Path) -> String {
     lines.push(
         "Add steps before the last `wait` (`sim help steps` lists them), then run:".to_owned(),
     );
+    let file = &shell::quote(file);
     lines.push(format!("  sim run {}", Visible(file)));
     if let Some(Check::Goal(_)) = &found.lesson.check {
         lines.push(format!("  sim lesson {argument} --solution {}", Visible(file)));

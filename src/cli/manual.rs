@@ -16,6 +16,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::markdown::{PageBlock, blocks};
 use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::terminal::width;
+use sim_runner::report::table::{Column, table};
 
 /// Pairs the name of each page with the text of `docs/NAME.md`.
 macro_rules! pages {
@@ -183,10 +184,12 @@ fn front_page() -> Vec<PageBlock> {
         "# Contents\n\nRead a page with `sim man PAGE`. The name of a command or a step also \
          works, as do `steps`, `conditions` and `faults`.\n\n```\n",
     );
+    let mut rows = Vec::new();
     for (name, text) in PAGES {
         let title = text.lines().next().unwrap_or_default().trim_start_matches("# ");
-        contents += &format!("{name:14}{title}\n");
+        rows.push([name, title]);
     }
+    contents += &table(&[Column::left(0); 2], &rows);
     contents += "```\n";
     [page("start"), blocks(&contents)].concat()
 }

@@ -9,6 +9,8 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::existing::{self, ConfigFile};
 use crate::cli::load::print_notes;
 use crate::cli::output;
+use sim_runner::report::shell;
+use sim_runner::report::table::{Column, table};
 use sim_scenario::visible::Visible;
 use sim_scenario::{draft, listing};
 use sim_tools::report::diagnosis::placement::caveats;
@@ -32,13 +34,14 @@ pub(super) fn run(args: &NewArgs, out: &mut dyn io::Write) -> CliResult {
         None => TEMPLATE.to_owned(),
     };
     if let Some(name) = write_new(&args.file, &text, out)? {
-        let name = Visible(&name);
-        writeln!(
-            out,
-            "Created {name}. Next:\n\n  sim run {name}             # run it\n  sim test {name} --update   # save its output as a snapshot\n  sim help steps{:width$}   # list the steps",
-            "",
-            width = name.0.chars().count() + 4
-        )?;
+        let file = Visible(&shell::quote(&name)).to_string();
+        let rows = [
+            [&format!("  sim run {file}"), "# run it"],
+            [&format!("  sim test {file} --update"), "# save its output as a snapshot"],
+            ["  sim help steps", "# list the steps"],
+        ];
+        let commands = table(&[Column::left(0), Column::left(0).gap(3)], &rows);
+        write!(out, "Created {}. Next:\n\n{commands}", Visible(&name))?;
     }
     Ok(ExitStatus::Success)
 }

@@ -7,7 +7,7 @@ use crate::cli::args::{ScenarioArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input::note;
 use crate::cli::load::{load_quietly, name, print_notes, text};
-use crate::cli::terminal::shell_word;
+use sim_runner::report::shell;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Sink;
 use sim_scenario::diagnostic::Rejected;
@@ -165,13 +165,13 @@ impl RealServers {
 
 /// Formats a `--server` option for a shell, with a leading space.
 pub(super) fn server_option(value: &OsStr) -> String {
-    format!(" --server {}", shell_word(&value.to_string_lossy()))
+    format!(" --server {}", shell::quote(&value.to_string_lossy()))
 }
 
 /// Returns the command that repeats a run. `servers` is empty for a run on the model.
 pub(super) fn replay_command(path: &Path, servers: &str, seed: Seed, set: &[String]) -> String {
-    let path = shell_word(&path.to_string_lossy());
-    let set: String = set.iter().map(|pair| format!(" --set {}", shell_word(pair))).collect();
+    let path = shell::quote(&path.to_string_lossy());
+    let set: String = set.iter().map(|pair| format!(" --set {}", shell::quote(pair))).collect();
     sanitised(&format!("sim run {path}{servers} --seed {}{set}", seed.0))
 }
 

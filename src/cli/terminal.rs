@@ -21,11 +21,3 @@ pub(super) fn width() -> Width {
         .filter(|columns| *columns > 0)
         .map_or(Width::default(), Width::of_terminal)
 }
-
-/// Quotes a word for a POSIX shell if necessary.
-pub(super) fn shell_word(word: &str) -> String {
-    match word.chars().all(|c| c.is_alphanumeric() || "_./-@+=".contains(c)) {
-        true => word.to_owned(),
-        false => format!("'{}'", word.replace('\'', r"'\''")),
-    }
-}

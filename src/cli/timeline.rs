@@ -13,6 +13,7 @@ use sim_runner::runner::Options;
 use sim_runner::runner::record::{Silence, Sink};
 use sim_runner::story::observed::{ObservedStory, ScriptLog};
 use sim_runner::story::{RecordingOptions, Story, Timeline};
+use sim_scenario::durations::offset;
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time};
 use sim_tools::real_runner::RealFinished;
@@ -115,7 +116,7 @@ pub(super) fn timeline_time(
         return Ok(Some(at));
     }
     let text = text.map_or("", String::as_str);
-    let end = story.ended.since(zero).as_millis();
+    let end = offset(story.ended, zero);
     let message = format!("`{option} {text}` is after the end of the run");
-    Err(CliError::Usage(message, format!("the run ends at +{}.{:03}s", end / 1_000, end % 1_000)))
+    Err(CliError::Usage(message, format!("the run ends at +{end}s")))
 }

@@ -7,6 +7,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::print_notes;
 use crate::cli::terminal::width;
 use crate::cli::weaknesses;
+use sim_runner::report::table::{Column, table};
 use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::rules::{Rule, Version};
@@ -29,9 +30,8 @@ pub(super) fn run(args: &VersionsArgs, out: &mut dyn io::Write) -> CliResult {
             }
         }
         [] => {
-            for (name, version) in Version::ALL {
-                writeln!(out, "{name:<12}{}", version.title())?;
-            }
+            let rows = Version::ALL.map(|(name, version)| [name.to_owned(), version.title()]);
+            write!(out, "{}", table(&[Column::left(0); 2], &rows))?;
             let [(first, _), .., (last, _)] = Version::PATCHES;
             writeln!(out, "\nThe versions {first} to {last} add backported fixes to 6.2.3.")?;
             writeln!(out, "\nRules added since Redis 6.2.3:")?;

@@ -10,6 +10,7 @@ use crate::cli::load::{name, print_notes};
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::terminal::width;
 use crate::cli::vary::{varied, without_each};
+use sim_runner::report::shell;
 use sim_scenario::listing::read_files_for_analysis;
 use sim_scenario::{FileSource, draft};
 use sim_tools::diagnosis::Diagnosis;
@@ -230,10 +231,11 @@ impl WhatifRun<'_> {
                 "define a zone with `--zone a=10.0.0.1,10.0.1.*`",
             ));
         }
-        let (kind, nodes) = (each.word(), name(&self.args.nodes));
-        let with = self.args.with.iter().map(|path| format!(" --with {}", name(path)));
+        let (kind, nodes) = (each.word(), shell::quote(&name(&self.args.nodes)));
+        let with =
+            self.args.with.iter().map(|path| format!(" --with {}", shell::quote(&name(path))));
         let nodes: String = std::iter::once(nodes).chain(with).collect();
-        let ask = |faults: &[String]| format!("sim whatif {nodes} \"{}\"", faults.join("\" \""));
+        let ask = |faults: &[String]| format!("sim whatif {nodes} {}", shell::join(faults));
         let examples: Vec<String> = cases.iter().map(|case| ask(&case.faults)).collect();
         let answers = self.with_progress(None, |bench| self.question.answer_cases(&cases, bench));
         let tried = cases.into_iter().zip(answers.map_err(CliError::Rejected)?);

@@ -62,7 +62,7 @@ fn suggest_questions(args: &WhyArgs, plan: &Plan, out: &mut dyn io::Write) -> Cl
     let report = PromptsReport { scenario: &scenario, zero: zero(&story), prompts: &prompts };
     match args.format {
         WhyFormat::Json => report.json(out)?,
-        _ => report.text(out)?,
+        _ => report.text_with_options(&args.scenario.options(), out)?,
     }
     Ok(ExitStatus::Success)
 }

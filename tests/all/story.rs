@@ -1,5 +1,7 @@
 //! Tests for `sim timeline` and `sim why`.
 
+mod causality;
+mod partitions;
 mod questions;
 mod versions;
 

@@ -383,3 +383,32 @@ fn title_is_escaped_in_svg() {
     let out = sweep(&[&path, "--seeds", "0..1", "--measure", "pfail", "--format", "svg"], 0).0;
     assert!(out.contains("alert(1)") && !out.contains("<script"), "{out}");
 }
+
+#[test]
+fn every_way_of_ending_a_fault_is_measured() {
+    for (steps, measure) in [
+        ("'partition 7000 | rest for 1s'", "partition -> heal"),
+        ("'cut 7000 <-> 7001', 'wait 1s', 'heal 7000 <-> 7001'", "partition -> heal"),
+        ("'flap 7000 | rest every 1s for 2s'", "partition -> heal"),
+        ("'drop 100% 7000 <-> 7001 for 1s'", "partition -> heal"),
+        ("'drop 100% 7000 -> 7001', 'wait 1s', 'drop 0% 7000 -> 7001'", "partition -> heal"),
+        // A lossy path was never blocked, so its repair is no heal.
+        ("'drop 50% 7001 <-> 7002 for 900ms', 'isolate 7000 for 1s'", "partition -> heal"),
+        ("'kill 7005', 'hold PING 7000 -> 7001 for 1s'", "kill -> heal"),
+        ("'pause 7000 for 1s'", "pause -> resume"),
+        ("'kill 7000 for 1s'", "kill -> restart"),
+    ] {
+        let path = with_steps("ways_of_healing.toml", &format!("{steps}, 'wait 2s'"));
+        let (out, _) =
+            sweep(&[&path, "--seeds", "1..1", "--measure", measure, "--format", "csv"], 0);
+        assert!(out.contains("\nmax,,,1000000\n"), "{steps}\n{out}");
+    }
+}
+
+#[test]
+fn csv_quotes_a_varied_value() {
+    let path = with_steps("quoted_value.toml", "'wait 1ms'");
+    let vary = r#"network.latency="1ms","2ms""#;
+    let (out, _) = sweep(&[&path, "--seeds", "1..1", "--vary", vary, "--format", "csv"], 0);
+    assert!(out.contains(r#""""1ms""",run,1,"#), "{out}");
+}

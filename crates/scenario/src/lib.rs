@@ -15,6 +15,7 @@ mod compat;
 pub mod condition;
 pub mod diagnostic;
 pub mod draft;
+pub mod durations;
 pub mod file;
 pub mod files;
 mod imports;

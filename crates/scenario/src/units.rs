@@ -9,6 +9,7 @@ use jiff::civil;
 use jiff::tz::TimeZone;
 
 use crate::characters::is_dash;
+pub use crate::durations::human;
 use sim_engine::network::kernel::Kernel;
 use sim_engine::world::disk::DurationModel;
 use sim_store::time::{Span, Time, Wall};
@@ -301,23 +302,6 @@ pub fn is_supported_date(wall: Wall) -> bool {
     const FIRST: i64 = 86_400;
     const LAST: i64 = 4_102_444_800;
     (FIRST..LAST).contains(&wall.secs())
-}
-
-/// Formats a duration for display, choosing a suitable unit and dropping excess precision.
-#[must_use]
-pub fn human(span: Span) -> String {
-    const MINUTE: u64 = 60_000_000;
-    match span.as_micros() {
-        0 => "0s".to_owned(),
-        us if us < 1_000 => format!("{us}us"),
-        us if us < 1_000_000 => format!("{}ms", us / 1_000),
-        us if us % (60 * MINUTE) == 0 => format!("{}h", us / (60 * MINUTE)),
-        us if us % MINUTE == 0 => format!("{}m", us / MINUTE),
-        us => {
-            let text = format!("{}.{:03}", us / 1_000_000, us / 1_000 % 1_000);
-            format!("{}s", text.trim_end_matches('0').trim_end_matches('.'))
-        }
-    }
 }
 
 /// Formats a count with a singular or plural noun, such as `1 step` or `2 steps`.

@@ -225,6 +225,21 @@ pub(in crate::cli) struct ScenarioArgs {
 }
 
 impl ScenarioArgs {
+    /// Returns the options that select the same run in another command.
+    pub(in crate::cli) fn options(&self) -> Vec<String> {
+        let mut options = Vec::new();
+        if let Some(seed) = self.seed {
+            options.extend(["--seed".to_owned(), seed.to_string()]);
+        }
+        if let Some(version) = &self.version {
+            options.extend(["--as".to_owned(), version.clone()]);
+        }
+        for setting in &self.set {
+            options.extend(["--set".to_owned(), setting.clone()]);
+        }
+        options
+    }
+
     /// Returns all overrides in the syntax of `--set`.
     pub(in crate::cli) fn overrides(&self) -> Vec<String> {
         let seed = self.seed.map(|seed| format!("seed={seed}"));

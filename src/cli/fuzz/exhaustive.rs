@@ -8,8 +8,10 @@ use crate::cli::args::ExhaustiveArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::search::CampaignRun;
 use crate::cli::progress::Stopwatch;
+use sim_scenario::durations::approx_duration;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
+use sim_store::time::Span;
 use sim_tools::fuzz::campaign::Campaign;
 use sim_tools::fuzz::exhaustive::{InvalidSearch, PartitionDuration, SearchBounds};
 
@@ -81,19 +83,12 @@ pub(super) fn announce(run: &CampaignRun, err: &mut dyn io::Write) -> CliResult<
         sampled += size;
     }
     if sampled > 0 {
-        let time = rounded(watch.elapsed().as_secs_f64() / sampled as f64 * left as f64);
+        let micros = watch.elapsed().as_micros() as f64 / sampled as f64 * left as f64;
+        let time = approx_duration(Span(micros as u64).max(Span::secs(1)));
         let jobs = plural(threads as usize, "job");
         let _ = writeln!(err, "estimated time: {time} with {jobs}, plus shrinking");
     }
     Ok(())
-}
-
-/// Formats an estimate in the largest unit of which there are at least two.
-fn rounded(seconds: f64) -> String {
-    let units = [(86_400.0, "day"), (3_600.0, "hour"), (60.0, "minute")];
-    let (size, unit) =
-        units.into_iter().find(|it| seconds >= 2.0 * it.0).unwrap_or((1.0, "second"));
-    plural((seconds / size).round().max(1.0) as usize, unit)
 }
 
 /// Returns the options in `args` that were given, each with its value.

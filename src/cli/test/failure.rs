@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use crate::cli::servers::{RealServers, replay_command};
-use crate::cli::terminal::shell_word;
 use crate::cli::test::case::{CaseOutcome, CaseResult, TestMode};
 use crate::cli::test::diff;
 use crate::cli::test::seeds::FailedSeeds;
+use sim_runner::report::shell;
 use sim_runner::report::snapshot::have_same_stable_form;
 use sim_scenario::visible::Visible;
 
@@ -26,7 +26,7 @@ pub(super) fn failure(result: &CaseResult, mode: TestMode<'_>) -> Option<TestFai
     let TestFailure { summary, mut details } = describe(&result.outcome, &result.snapshot)?;
 
     let version = mode.version.map_or(String::new(), |version| format!(" --as {version}"));
-    let update = format!("sim test {}{version} --update", Visible(&shell_word(&result.name)));
+    let update = format!("sim test {}{version} --update", Visible(&shell::quote(&result.name)));
     match &result.outcome {
         CaseOutcome::Missing(_) => {
             details += &format!("If this output is correct, create the snapshot: {update}\n");

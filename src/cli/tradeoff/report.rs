@@ -8,8 +8,11 @@ use crate::cli::args::TradeoffArgs;
 use crate::cli::terminal::width;
 use crate::cli::tradeoff::plot::plot;
 use crate::tradeoff::{PAUSE_RUN, TradeoffPoint, TradeoffSample};
+use sim_runner::report::csv;
 use sim_runner::report::json::VERSION;
+use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::write_json_line;
+use sim_scenario::durations::rounded_seconds;
 use sim_scenario::units::{human, plural};
 use sim_store::time::Span;
 
@@ -32,6 +35,17 @@ const CSV_COLUMNS: [&str; 12] = [
 const TABLE_HEAD: &str = "\
 node     detection in seconds   crashes not         false failovers
 timeout  median  p10 to p90     detected  replaced  count  per hour (95%)";
+
+const TABLE_COLUMNS: [Column; 8] = [
+    Column::right(7),
+    Column::right(6),
+    Column::left(14),
+    Column::right(8).gap(1),
+    Column::right(8),
+    Column::right(5),
+    Column::right(5),
+    Column::left(0).gap(1),
+];
 
 pub(super) struct TradeoffReport<'a> {
     pub(super) args: &'a TradeoffArgs,
@@ -76,25 +90,20 @@ impl TradeoffReport<'_> {
         writeln!(out, "{}", width().paragraph(&self.method()))?;
         writeln!(out, "{TABLE_HEAD}")?;
         for point in self.points {
-            let seconds = |us: Option<u64>| {
-                us.map_or("never".to_owned(), |us| {
-                    format!("{:.1}", (us as f64 / 1e5).round() / 10.0)
-                })
-            };
+            let seconds =
+                |us: Option<u64>| us.map_or("never".to_owned(), |us| rounded_seconds(Span(us), 1));
             let spread = [point.detection_p10_us, point.detection_p90_us].map(seconds);
-            writeln!(
-                out,
-                "{:>7}  {:>6}  {:<14} {:>8}  {:>8}  {:>5}  {:>5.1} ({:.0} to {:.0})",
+            let cells = [
                 human(Span(point.timeout_us)),
                 seconds(point.detection_median_us),
                 spread.join(" to "),
-                point.undetected,
-                point.unreplaced,
-                point.false_failovers,
-                point.per_hour,
-                point.per_hour_low.round(),
-                point.per_hour_high.round(),
-            )?;
+                point.undetected.to_string(),
+                point.unreplaced.to_string(),
+                point.false_failovers.to_string(),
+                format!("{:.1}", point.per_hour),
+                format!("({} to {})", point.per_hour_low.round(), point.per_hour_high.round()),
+            ];
+            writeln!(out, "{}", padded_row(&TABLE_COLUMNS, &cells))?;
         }
         if self.points.iter().any(|point| point.unreplaced > 0) {
             let text = "Some dead masters were not replaced within a minute (○ in the plot). Such a \
@@ -147,14 +156,14 @@ impl TradeoffReport<'_> {
     }
 
     pub(super) fn csv(&self, out: &mut dyn Write) -> io::Result<()> {
-        writeln!(out, "{}", CSV_COLUMNS.join(","))?;
+        csv::write_row(out, CSV_COLUMNS)?;
         for point in self.points {
             let fields = serde_json::to_value(point)?;
             let cell = |name| match &fields[name] {
                 serde_json::Value::Null => String::new(),
                 value => value.to_string(),
             };
-            writeln!(out, "{}", CSV_COLUMNS.map(cell).join(","))?;
+            csv::write_row(out, CSV_COLUMNS.map(cell))?;
         }
         Ok(())
     }

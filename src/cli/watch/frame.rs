@@ -12,6 +12,7 @@ use sim_engine::network::NodeNo;
 use sim_runner::story::playback::Playback;
 use sim_runner::story::timeline::{Shard, Timeline};
 use sim_runner::story::{Moment, Story};
+use sim_scenario::durations::offset;
 use sim_scenario::visible::Visible;
 use sim_store::time::Time;
 
@@ -151,9 +152,8 @@ impl<'s> WatchedRun<'s> {
     /// Formats the time relative to the start of the timeline.
     pub(in crate::cli) fn clock(&self, now: Time) -> String {
         let zero = self.timeline.zero;
-        let sign = if now < zero { '-' } else { '+' };
-        let us = now.0.abs_diff(zero.0);
-        format!("{sign}{}.{:03} s", us / 1_000_000, us / 1_000 % 1_000)
+        let plus = if now < zero { "" } else { "+" };
+        format!("{plus}{} s", offset(now, zero))
     }
 
     /// Renders the labels of the milestones above the lanes. If labels overlap, the most recent one

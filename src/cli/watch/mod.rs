@@ -34,6 +34,7 @@ use crate::cli::watch::lanes::Lanes;
 use crate::cli::watch::line::{StyledLine, truncate};
 use crate::cli::watch::player::Player;
 use crate::cli::watch::screen::Screen;
+use sim_runner::report::shell;
 use sim_runner::story::playback::Playback;
 use sim_scenario::units;
 use sim_store::time::Time;
@@ -50,7 +51,7 @@ pub(super) fn run(
     err: &mut dyn io::Write,
 ) -> CliResult {
     if args.at.is_empty() && !can_play() {
-        let file = args.scenario.file.display();
+        let file = shell::quote(&args.scenario.file.to_string_lossy());
         let hint = format!(
             "`sim watch {file} --at 5s` prints a single frame, and `sim timeline {file}` prints the whole run"
         );

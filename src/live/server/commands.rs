@@ -11,6 +11,7 @@ use crate::live::server::{LiveCluster, ServerError};
 use sim_engine::network::NodeNo;
 use sim_engine::world::ProcessStatus;
 use sim_runner::runner::session::{StepError, StepResult};
+use sim_scenario::durations::seconds;
 use sim_scenario::plan::Plan;
 use sim_store::resp::Reply;
 use sim_store::resp3::{self, Frame};
@@ -183,7 +184,7 @@ pub(super) fn step_reply(outcome: Result<StepResult, StepError>) -> Reply {
 pub(super) fn took(time: Span) -> Reply {
     match time.as_millis() {
         0 => Reply::ok(),
-        millis => Reply::Status(format!("OK after {}.{:03}s", millis / 1_000, millis % 1_000)),
+        _ => Reply::Status(format!("OK after {}s", seconds(time, 3))),
     }
 }
 

@@ -11,10 +11,13 @@ use super::{plain, scenario as shipped, sim};
 use crate::common;
 use crate::support::size::sample;
 
+pub(super) const CLUSTER: &str = "config.cluster-node-timeout = 2000
+cluster = { masters = 3, replicas-per-master = 1, formed = true }
+";
 const WITHOUT_REPLICAS: &str = "masters = 3\nformed = true";
 
 /// Builds a plan for three masters with one replica each.
-fn plan(config: &str, steps: &[&str]) -> Plan {
+pub(super) fn plan(config: &str, steps: &[&str]) -> Plan {
     read(&common::three_masters(2_000, config), steps)
 }
 
@@ -22,7 +25,7 @@ pub(super) fn plan_of(cluster: &str, steps: &[&str]) -> Plan {
     read(&format!("[config]\ncluster-node-timeout = 2000\n[cluster]\n{cluster}\n"), steps)
 }
 
-fn read(head: &str, steps: &[&str]) -> Plan {
+pub(super) fn read(head: &str, steps: &[&str]) -> Plan {
     let text = format!("{head}[script]\nsteps = {steps:?}\n");
     scenario::load("inline", text.as_bytes(), &[])
         .unwrap_or_else(|error| panic!("{}", error.render()))
@@ -364,4 +367,58 @@ fn a_question_with_an_unknown_word_or_node_names_it() {
     }
     let answer = ask(&plan, "why was there no failover?");
     assert!(answer.ends_with("; ask \"why was there a failover?\""), "{answer}");
+}
+
+#[test]
+fn abandoned_election_is_not_explained_by_the_flag_that_started_it() {
+    let head = format!("seed = 7330756\nnetwork.latency = '20ms..100ms'\n{CLUSTER}");
+    let steps = [
+        "after 1400ms cut 7002 <-> 7000 7001 7004",
+        "after 4500ms cut 7000 -> 7004 7005 for 1300ms",
+        "after 6s cut 7000 -> 7005 for 2s",
+        "wait 20s",
+    ];
+    let plan = read(&head, &steps);
+    for question in ["not 7005 is master", "why was 7002 not replaced?"] {
+        let answer = ask(&plan, question);
+        let reason = "because it got only 1 of the 2 votes needed, then cleared FAIL for 7002";
+        assert!(answer.contains(reason), "{answer}");
+    }
+    let answer = why_at(&plan, "7005 sees 7002 ok", 8);
+    assert!(answer.contains("because it got a reply from 7002"), "{answer}");
+}
+
+#[test]
+fn missing_failover_is_explained_without_a_cut_between_nodes() {
+    let question = "not 7003 is master";
+    let dropped = ["drop 100% 7000 <-> 7001", "wait 6s"];
+    explains("", &dropped, question, "only 1 of 3 masters flags 7000 as PFAIL");
+    let pending = ["kill 7000", "wait until 7003 sees 7000 fail", "wait 200ms"];
+    explains("", &pending, question, "its election was scheduled but had not started");
+}
+
+#[test]
+fn cause_is_unknown_without_a_recorded_decision() {
+    let steps = ["redis-cli -p 7000 set b 1 px 3000", "kill 7005", "wait 5s"];
+    let answer = why_at(&plan("", &steps), "not 7000 b = 1", 4);
+    assert!(answer.contains("The cause is unknown") && !answer.contains("because"), "{answer}");
+}
+
+#[test]
+fn suggested_command_survives_the_shell() {
+    let file = format!("{}/it's my $file.toml", env!("CARGO_TARGET_TMPDIR"));
+    let workload = "workload = [{ name = 'w', prefix = 'my $cart', rate = 50, started = true }]";
+    let steps = "script.steps = ['isolate 7000', 'wait 5s', 'heal', 'wait 2s']";
+    std::fs::write(&file, format!("{CLUSTER}{workload}\n{steps}")).unwrap();
+
+    let listed = String::from_utf8(sim(&["why", &file, "--seed", "5"]).stdout).unwrap();
+    let words = shlex::split(listed.lines().last().unwrap()).unwrap();
+    let mut words: Vec<&str> = words.iter().map(String::as_str).collect();
+    assert_eq!([words[2], words[4], words[5]], [&file, "--seed", "5"]);
+
+    let loss = listed.lines().find(|line| line.contains("cart")).unwrap();
+    let question = shlex::split(loss).unwrap().pop().unwrap();
+    words[3] = &question;
+    let answer = String::from_utf8(sim(&words[1..]).stdout).unwrap();
+    assert!(answer.starts_with("The write my $cart:"), "{listed}{answer}");
 }

@@ -5,7 +5,7 @@ use thiserror::Error;
 use crate::lesson::{line, strip_lesson, to_toml};
 use crate::runner::record::Ending;
 use crate::story::narration::count;
-use crate::sweep::{BadMeasure, Measure, Run, Unit};
+use crate::sweep::{BadMeasure, Measure, Run, Unit, nearest_rank};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::Figure;
@@ -89,8 +89,11 @@ impl PreparedFigure {
 
 /// Formats the range and median of `values`, which must be sorted.
 fn spread(values: &[u64], text: impl Fn(u64) -> String, unit: &str) -> String {
-    let (Some(&min), Some(&max)) = (values.first(), values.last()) else { return "–".to_owned() };
-    let (low, middle, high) = (text(min), text(values[(values.len() - 1) / 2]), text(max));
+    let [Some(min), Some(median), Some(max)] = [0, 50, 100].map(|at| nearest_rank(values, at))
+    else {
+        return "–".to_owned();
+    };
+    let [low, middle, high] = [min, median, max].map(text);
     match low == high {
         true => format!("{low}{unit}"),
         false => format!("{low} to {high}{unit} (median {middle})"),

@@ -2,14 +2,17 @@
 //!
 //! *Architecture invariant:* reports only read records and plans.
 
+pub mod csv;
 pub mod invariants;
 pub mod json;
 pub mod lesson;
 mod service_json;
+pub mod shell;
 pub mod snapshot;
 mod stable;
 pub mod stats;
 pub mod sweep;
+pub mod table;
 pub mod timeline;
 pub mod transcript;
 pub mod why;

@@ -3,8 +3,11 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::report::table::{Column, table};
 use crate::runner::record::Summary;
 use crate::story::narration::count;
+use sim_scenario::durations;
+use sim_store::time::Span;
 
 /// A human-readable table of a run's counters and speed.
 #[derive(Debug)]
@@ -25,21 +28,25 @@ impl fmt::Display for StatsTable<'_> {
         let stats = &self.summary.stats;
         let virtual_us = u128::from(stats.time.0);
         let wall_us = self.wall_time.as_micros().max(1);
-        let mut row = |name: &str, value: String| writeln!(f, "{name:<16}{value:>18}");
-        row("events", count(stats.events))?;
-        row("ticks", count(stats.ticks))?;
-        row("packets sent", count(stats.packets()))?;
-        row("packets lost", count(stats.lost))?;
-        row("bytes on the wire", count(stats.bytes))?;
-        row("gossip entries", count(stats.gossip_entries))?;
-        row("connections", count(stats.dialled))?;
-        row("client commands", count(stats.commands))?;
-        row("virtual time", seconds(virtual_us))?;
-        row("wall time", seconds(wall_us))?;
-        row("events/s", count(u128::from(stats.events) * 1_000_000 / wall_us))?;
-        row("packets/s", count(u128::from(stats.packets()) * 1_000_000 / wall_us))?;
-        row("speed-up", format!("{} x", count(virtual_us / wall_us)))?;
-        row("fingerprint", fingerprint(self.summary.fingerprint))
+        write_rows(
+            f,
+            &[
+                ("events", count(stats.events)),
+                ("ticks", count(stats.ticks)),
+                ("packets sent", count(stats.packets())),
+                ("packets lost", count(stats.lost)),
+                ("bytes on the wire", count(stats.bytes)),
+                ("gossip entries", count(stats.gossip_entries)),
+                ("connections", count(stats.dialled)),
+                ("client commands", count(stats.commands)),
+                ("virtual time", seconds(stats.time.0)),
+                ("wall time", seconds(wall_us as u64)),
+                ("events/s", count(u128::from(stats.events) * 1_000_000 / wall_us)),
+                ("packets/s", count(u128::from(stats.packets()) * 1_000_000 / wall_us)),
+                ("speed-up", format!("{} x", count(virtual_us / wall_us))),
+                ("fingerprint", fingerprint(self.summary.fingerprint)),
+            ],
+        )
     }
 }
 
@@ -51,26 +58,25 @@ impl fmt::Display for RealStatsTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let StatsTable { summary: Summary { stats, fingerprint: hash, .. }, wall_time } = self.0;
         let (virtual_us, wall_us) = (u128::from(stats.time.0), wall_time.as_micros().max(1));
-        let mut row = |name: &str, value: String| writeln!(f, "{name:<16}{value:>18}");
-        row("turns", count(stats.events))?;
-        row("client commands", count(stats.commands))?;
-        row("virtual time", seconds(virtual_us))?;
-        row("wall time", seconds(wall_us))?;
-        row("speed-up", format!("{} x", count(virtual_us / wall_us)))?;
-        row("fingerprint", fingerprint(*hash))
+        write_rows(
+            f,
+            &[
+                ("turns", count(stats.events)),
+                ("client commands", count(stats.commands)),
+                ("virtual time", seconds(stats.time.0)),
+                ("wall time", seconds(wall_us as u64)),
+                ("speed-up", format!("{} x", count(virtual_us / wall_us))),
+                ("fingerprint", fingerprint(*hash)),
+            ],
+        )
     }
 }
 
-fn seconds(us: u128) -> String {
-    format!("{}.{:03} s", count(us / 1_000_000), us / 1_000 % 1_000)
+fn write_rows(f: &mut fmt::Formatter<'_>, rows: &[(&str, String)]) -> fmt::Result {
+    let rows: Vec<[&str; 2]> = rows.iter().map(|(name, value)| [*name, value]).collect();
+    f.write_str(&table(&[Column::left(17), Column::right(16).gap(1)], &rows))
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn seconds_have_three_decimals() {
-        assert_eq!(seconds(3_600_001_999), "3,600.001 s");
-    }
+fn seconds(micros: u64) -> String {
+    format!("{} s", durations::seconds(Span(micros), 3))
 }

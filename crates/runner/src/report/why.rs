@@ -7,10 +7,12 @@ use petgraph::graph::DiGraph;
 use serde::Serialize;
 
 use crate::report::json::VERSION;
-use crate::report::timeline::seconds;
+use crate::report::shell;
+use crate::report::table::{Column, padded_row};
 use crate::report::width::Width;
 use crate::report::write_json_line;
 use crate::story::why::{Answer, Prompt, Reason};
+use sim_scenario::durations::offset;
 use sim_scenario::visible::Visible;
 use sim_store::time::{Span, Time};
 
@@ -51,6 +53,11 @@ struct PromptLine<'a> {
 impl PromptsReport<'_> {
     /// Writes the questions as text, with an example command.
     pub fn text(&self, out: &mut dyn Write) -> io::Result<()> {
+        self.text_with_options(&[], out)
+    }
+
+    /// Like [`Self::text`], for a run that needs these command-line options to be repeated.
+    pub fn text_with_options(&self, options: &[String], out: &mut dyn Write) -> io::Result<()> {
         if self.prompts.is_empty() {
             let text = "Nothing happened in this run that needs explaining.";
             return writeln!(
@@ -60,13 +67,16 @@ impl PromptsReport<'_> {
         }
         writeln!(out, "Questions you can ask about this run:\n")?;
         let width = self.prompts.iter().map(|prompt| prompt.what.chars().count()).max();
-        let width = width.unwrap_or(0).min(WHAT_MAX);
+        let columns =
+            [Column::right(7), Column::left(width.unwrap_or(0).min(WHAT_MAX)), Column::left(0)];
         for Prompt { at, what, question } in self.prompts {
-            let (at, what) = (seconds(*at, self.zero), Visible(&capitalise(what)).to_string());
-            writeln!(out, "{at:>7}  {what:width$}  \"{}\"", Visible(question))?;
+            let cells = [offset(*at, self.zero), capitalise(what), shell::quote(question)];
+            writeln!(out, "{}", Visible(&padded_row(&columns, &cells)))?;
         }
-        let first = Visible(&self.prompts[0].question).to_string();
-        writeln!(out, "\n  sim why {} \"{first}\"", Visible(self.scenario))
+
+        let mut command = vec!["sim", "why", self.scenario, &self.prompts[0].question];
+        command.extend(options.iter().map(String::as_str));
+        writeln!(out, "\n  {}", Visible(&shell::join(command)))
     }
 
     /// Writes one line of JSON per question.
@@ -135,7 +145,7 @@ impl WhyReport<'_> {
     /// Returns the answer as one sentence, followed by any notes.
     fn sentence(&self) -> String {
         let Answer { claim, because, from, to, zero, is_moment, .. } = self.answer;
-        let time = |at: Time| seconds(at, *zero);
+        let time = |at: Time| offset(at, *zero);
         let when = match (from, to) {
             (Some(from), _) if *is_moment => format!(" at {}", time(*from)),
             (Some(from), Some(to)) => format!(" from {} to {}", time(*from), time(*to)),
@@ -173,7 +183,7 @@ impl WhyReport<'_> {
             let text = Visible(&self.line(reason)).to_string();
             for (at, part) in width.minus(INDENT).lines(&text).into_iter().enumerate() {
                 let time = match at {
-                    0 => seconds(reason.at, self.answer.zero),
+                    0 => offset(reason.at, self.answer.zero),
                     _ => String::new(),
                 };
                 writeln!(out, "{time:>7}  {part}")?;
@@ -191,7 +201,7 @@ impl WhyReport<'_> {
         let middle = EVENTS_AT_EACH_END..reasons.len().saturating_sub(EVENTS_AT_EACH_END);
         for (index, reason) in reasons.iter().enumerate() {
             if middle.len() < 2 || !middle.contains(&index) {
-                let time = format!("{:>7}  ", seconds(reason.at, self.answer.zero));
+                let time = format!("{:>7}  ", offset(reason.at, self.answer.zero));
                 text += &width.hanging(&time, &Visible(&self.line(reason)).to_string());
             } else if index == middle.start {
                 text += &format!("{:>7}  ({} more events)\n", "…", middle.len());
@@ -202,7 +212,7 @@ impl WhyReport<'_> {
 
     fn line(&self, reason: &Reason) -> String {
         let by = match reason.until.since(reason.at) >= Span::millis(10) {
-            true => format!(" (last at {})", seconds(reason.until, self.answer.zero)),
+            true => format!(" (last at {})", offset(reason.until, self.answer.zero)),
             false => String::new(),
         };
         let end = if reason.text.starts_with("redis-cli") { "" } else { "." };
@@ -235,7 +245,7 @@ impl WhyReport<'_> {
         let mut graph: DiGraph<String, &str> = DiGraph::new();
         let reasons = &self.answer.reasons;
         let label = |reason: &Reason| {
-            format!("{}\n{}", seconds(reason.at, self.answer.zero), self.line(reason))
+            format!("{}\n{}", offset(reason.at, self.answer.zero), self.line(reason))
         };
         let nodes: Vec<_> = reasons.iter().map(|reason| graph.add_node(label(reason))).collect();
         for (reason, &node) in reasons.iter().zip(&nodes) {

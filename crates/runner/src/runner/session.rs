@@ -26,6 +26,7 @@ use sim_engine::stage::external::{ClientAction, ExternalAction, RecordedAction};
 use sim_engine::world::remote::{RemoteAction, RemoteEvent, RemoteLink};
 use sim_engine::world::{ClientEvent, Observer, ProcessStatus, World};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::durations;
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
 use sim_scenario::plan::{ExtraStep, Plan, ScriptBuilder};
@@ -534,7 +535,7 @@ fn time_of(at: Time) -> String {
 }
 
 fn seconds(time: Time) -> String {
-    format!("{}.{:06}s", time.0 / 1_000_000, time.0 % 1_000_000)
+    format!("{}s", durations::seconds(Span(time.0), 6))
 }
 
 /// Returns true if later steps may depend on this one. That is the case if it defines a variable or

@@ -1,6 +1,7 @@
 //! Formats node names, slots, numbers and durations for use in sentences.
 
 use sim_engine::network::NodeNo;
+pub use sim_scenario::durations::duration;
 use sim_scenario::roster::Roster;
 use sim_store::slot::{SLOTS, SlotSet};
 use sim_store::time::{Millis, Span};
@@ -79,34 +80,6 @@ pub(in crate::story) fn verb(
     if count == 1 { one } else { several }
 }
 
-/// Formats a duration, such as `1.8 ms`, `907 ms`, `4.42 s` or `5 min 6 s`.
-#[must_use]
-pub fn duration(span: Span) -> String {
-    const SECOND: u64 = 1_000_000;
-    match span.as_micros() {
-        us if us < 1_000 => format!("{us} us"),
-        us if us < 10_000 => decimal(us / 100, 10, "ms"),
-        us if us < SECOND => format!("{} ms", us / 1_000),
-        us if us < 60 * SECOND => decimal(us / 10_000, 100, "s"),
-        us if us < 3_600 * SECOND => whole(us / SECOND, 60, "min", "s"),
-        us => whole(us / SECOND / 60, 60, "h", "min"),
-    }
-}
-
-/// Formats `number / scale` as a decimal without trailing zeros. `scale` is 10 or 100.
-fn decimal(number: u64, scale: u64, unit: &str) -> String {
-    let digits = if scale == 10 { 1 } else { 2 };
-    let text = format!("{}.{:0digits$}", number / scale, number % scale);
-    format!("{} {unit}", text.trim_end_matches('0').trim_end_matches('.'))
-}
-
-fn whole(number: u64, scale: u64, large: &str, small: &str) -> String {
-    match number % scale {
-        0 => format!("{} {large}", number / scale),
-        rest => format!("{} {large} {rest} {small}", number / scale),
-    }
-}
-
 /// Like [`duration`], for a value in milliseconds.
 #[must_use]
 pub(super) fn millis(millis: Millis) -> String {
@@ -161,22 +134,6 @@ pub fn count(number: impl ToString) -> String {
 mod tests {
     use super::*;
     use sim_store::slot::Slot;
-
-    #[test]
-    fn durations_are_truncated_to_readable_units() {
-        let cases = [
-            (250, "250 us"),
-            (1_840, "1.8 ms"),
-            (907_999, "907 ms"),
-            (2_000_000, "2 s"),
-            (4_424_000, "4.42 s"),
-            (306_000_000, "5 min 6 s"),
-            (7_260_000_000, "2 h 1 min"),
-        ];
-        for (us, text) in cases {
-            assert_eq!(duration(Span(us)), text);
-        }
-    }
 
     #[test]
     fn scattered_slots_are_counted() {

@@ -54,7 +54,7 @@ pub use pods::{PodAction, PodOptions, PodStep, Readiness};
 pub use process::ProcessAction;
 pub use sequence::Sequence;
 pub use text::Renaming;
-pub use text::{UnwritableStep, schedule_lines};
+pub use text::{UnwritableStep, quote_word, schedule_lines};
 pub(crate) use text::{times, typed as typed_text};
 pub use typed::{CliRunMode, Command, RedisCli, ShownFile, TypedLine};
 pub(crate) use typed::{check_name, not_modelled};

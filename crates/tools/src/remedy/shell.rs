@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
+use sim_runner::report::shell;
 use sim_scenario::argv;
 use sim_scenario::listing::{Deployment, ListedCluster, ListedNode, is_synthetic};
 
@@ -97,7 +98,6 @@ impl Shell {
         words.extend(self.deployment.is_tls.then(|| "--tls".to_owned()));
         words.extend(arguments);
         words.iter_mut().for_each(|word| word.retain(|c| !c.is_control()));
-        // Quoting only fails for a NUL, which has been removed.
-        shlex::try_join(words.iter().map(String::as_str)).unwrap_or_default()
+        shell::join(words)
     }
 }

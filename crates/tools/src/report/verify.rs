@@ -8,7 +8,9 @@ use serde_json::{Value, json};
 use crate::verify::evidence::Topic;
 use crate::verify::significance::Significance;
 use crate::verify::{BackendKind, Comparison, LineDifference, TextRow, TimeRow};
+use sim_runner::report::table::{Column, padded_row, table};
 use sim_runner::sweep::Distribution;
+use sim_scenario::durations::{rounded_seconds, seconds};
 use sim_scenario::visible::Visible;
 use sim_store::time::Span;
 
@@ -59,21 +61,18 @@ impl Display for VerifyReport<'_> {
         let done = |done: usize, of: usize| format!("{done} of {of}");
         let (real, simulated) = (done(ended.real, *runs), done(ended.simulated, *seeds));
         rows.push(["completed".to_owned(), real, simulated, word(ended.likeness).to_owned()]);
-        let width = rows.iter().map(|row| row[0].len()).max().unwrap_or(0);
-        for [name, real, simulated, verdict] in &rows {
-            let line = format!("{name:<width$}  {real:<22}  {simulated:<22}  {verdict}");
-            writeln!(f, "{}", line.trim_end())?;
-        }
         for (name, is_kind) in KINDS {
-            let rows: Vec<&TextRow> = texts.iter().filter(|row| is_kind(&row.topic)).collect();
-            let differing = rows.iter().filter(|row| !row.differences.is_empty()).count();
-            let verdict = match (rows.len(), differing) {
+            let of_kind: Vec<&TextRow> = texts.iter().filter(|row| is_kind(&row.topic)).collect();
+            let differing = of_kind.iter().filter(|row| !row.differences.is_empty()).count();
+            let verdict = match (of_kind.len(), differing) {
                 (0, _) => continue,
                 (_, 0) => "same".to_owned(),
                 (of, _) => format!("DIFFERS in {differing} of {of}"),
             };
-            writeln!(f, "{name:<before$}{verdict}", before = width + 50)?;
+            rows.push([name.to_owned(), String::new(), String::new(), verdict]);
         }
+        f.write_str(&table(&[0, 22, 22, 0].map(Column::left), &rows))?;
+
         let real_side = match ended.real_failure_seed {
             Some(seed) => format!("real servers, seed {}", seed.0),
             None => "real servers".to_owned(),
@@ -114,10 +113,10 @@ impl VerifyReport<'_> {
     fn verdict(&self, row: &TimeRow) -> String {
         match (row.likeness, row.real.median(), row.simulated.median()) {
             (Significance::Differs, Some(real), Some(simulated)) => {
-                let apart = real.0.abs_diff(simulated.0) / 100_000;
+                let apart = seconds(Span(real.0.abs_diff(simulated.0)), 1);
                 let word = if real < simulated { "earlier" } else { "later" };
                 let [side, _] = self.sides();
-                format!("DIFFERS: {side} servers are {}.{} s {word}", apart / 10, apart % 10)
+                format!("DIFFERS: {side} servers are {apart} s {word}")
             }
             (likeness, ..) => word(likeness).to_owned(),
         }
@@ -201,16 +200,13 @@ impl VerifyReport<'_> {
 
 /// Formats the minimum, median and maximum in seconds.
 fn format_times(times: &Distribution) -> String {
-    let seconds = |span: Option<Span>| {
-        let tenths = span.map(|span| (span.as_millis() + 5) / 10);
-        tenths.map_or("-".to_owned(), |it| format!("{}.{:02}", it / 100, it % 100))
-    };
+    let seconds = |span: Option<Span>| span.map_or("-".to_owned(), |span| rounded_seconds(span, 2));
     match times.count() {
         0 => "never".to_owned(),
         1 => format!("{} s", seconds(times.min())),
         _ => {
             let all = [times.min(), times.median(), times.max()].map(seconds);
-            format!("{:<6} {:<6} {} s", all[0], all[1], all[2])
+            padded_row(&[6, 6, 0].map(|width| Column::left(width).gap(1)), &all) + " s"
         }
     }
 }

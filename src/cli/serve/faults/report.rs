@@ -12,7 +12,10 @@ use crate::cli::serve::faults::verdict::{FaultGrade, FaultVerdict, JudgedRecover
 use crate::cli::terminal::width;
 use crate::cli::test::junit::{self, JunitCase, JunitOutcome};
 use sim_runner::report::json::VERSION;
+use sim_runner::report::shell;
+use sim_runner::report::table::{Column, table};
 use sim_runner::report::write_json_line;
+use sim_scenario::durations::rounded_seconds;
 use sim_scenario::visible::Visible;
 use sim_store::time::Span;
 
@@ -50,8 +53,7 @@ struct FaultRecord<'a> {
 }
 
 fn seconds(span: Span) -> String {
-    let tenths = (span.as_millis() + 50) / 100;
-    format!("{}.{} s", tenths / 10, tenths % 10)
+    format!("{} s", rounded_seconds(span, 1))
 }
 
 /// Formats a count that may be too low.
@@ -95,13 +97,10 @@ impl FaultReport<'_> {
     pub(super) fn table(&self, out: &mut dyn Write) -> io::Result<()> {
         let headings = HEADINGS.into_iter().map(|row| row.map(str::to_owned));
         let rows: Vec<[String; 8]> = headings.chain(self.verdicts.iter().map(cells)).collect();
-        for row in &rows {
-            let pad = |(column, cell): (usize, &String)| {
-                let width = rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
-                if column < 2 { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
-            };
-            writeln!(out, "{}", row.iter().enumerate().map(pad).collect::<Vec<_>>().join("  "))?;
-        }
+        let mut columns = [Column::right(0); 8];
+        columns[..2].fill(Column::left(0));
+        write!(out, "{}", table(&columns, &rows))?;
+
         let mut notes = String::new();
         for verdict in self.verdicts.iter().filter(|verdict| !verdict.findings.is_empty()) {
             let text = format!("{}.", Visible(&findings(verdict).join("; ")));
@@ -120,7 +119,9 @@ impl FaultReport<'_> {
         let notable = self.verdicts.iter().filter(|verdict| !verdict.findings.is_empty());
         let worst = notable.rev().max_by_key(|verdict| verdict.grade());
         match worst.and_then(|verdict| self.file(verdict, "toml")) {
-            Some(session) => writeln!(out, "  sim timeline {}", session.display()),
+            Some(session) => {
+                writeln!(out, "  sim timeline {}", shell::quote(&session.to_string_lossy()))
+            }
             None => Ok(()),
         }
     }

@@ -9,10 +9,13 @@ use std::io::{self, Write};
 use serde::Serialize;
 use serde_json::Value as Json;
 
+use crate::report::csv;
 use crate::report::json::VERSION;
+use crate::report::table::{Column, table};
 use crate::report::write_json_line;
 use crate::runner::record::Ending;
 use crate::sweep::{Distribution, Measure, Results, Seeds, Unit};
+use sim_scenario::durations::seconds;
 use sim_scenario::visible::Visible;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
@@ -43,12 +46,11 @@ impl SweepReport<'_> {
         }
         writeln!(out, "{}, {}", runs_of(self.seeds), units(&self.results.measures))?;
         writeln!(out)?;
-        let names = self.results.measures.iter().map(|measure| measure.name.chars().count());
-        let width = names.max().unwrap_or(0);
-        head(out, "", width)?;
+        let mut rows = vec![head("")];
         for (at, measure) in self.results.measures.iter().enumerate() {
-            row(out, &measure.name, width, self.results, at)?;
+            rows.push(row(&measure.name, self.results, at));
         }
+        write_table(&rows, out)?;
         self.failures(out)
     }
 
@@ -82,12 +84,8 @@ impl SweepReport<'_> {
 
     /// Writes CSV, with times in microseconds.
     pub fn csv(&self, out: &mut dyn Write) -> io::Result<()> {
-        write!(out, "row,seed,ending")?;
-        for measure in &self.results.measures {
-            write!(out, ",{}", measure.name)?;
-        }
-        writeln!(out)?;
-        csv_rows(self.results, "", out)
+        csv_head(self.results, None, out)?;
+        csv_rows(self.results, None, out)
     }
 
     /// Writes JSON Lines.
@@ -97,34 +95,35 @@ impl SweepReport<'_> {
     }
 }
 
-/// Writes the table's header row.
-fn head(out: &mut dyn Write, what: &str, width: usize) -> io::Result<()> {
-    write!(out, "{what:width$}")?;
-    for (name, _) in STATISTICS {
-        write!(out, " {name:>9}")?;
-    }
-    writeln!(out, "  n")
+fn write_table(rows: &[Vec<String>], out: &mut dyn Write) -> io::Result<()> {
+    let mut columns = vec![Column::left(0)];
+    columns.extend(STATISTICS.map(|_| Column::right(9).gap(1)));
+    columns.push(Column::left(0));
+    write!(out, "{}", table(&columns, rows))
 }
 
-/// Writes the table row for the measure at index `at`.
-fn row(
-    out: &mut dyn Write,
-    name: &str,
-    width: usize,
-    results: &Results,
-    at: usize,
-) -> io::Result<()> {
-    let (all, unit) = (results.distribution(at), results.measures[at].unit());
-    write!(out, "{name:width$}")?;
+/// Returns the table's header row.
+fn head(title: &str) -> Vec<String> {
+    let names = STATISTICS.map(|(name, _)| name);
+    [title].into_iter().chain(names).chain(["n"]).map(str::to_owned).collect()
+}
+
+/// Returns the table row for the measure at index `at`.
+fn row(name: &str, results: &Results, at: usize) -> Vec<String> {
+    let values = results.distribution(at);
+    let unit = results.measures[at].unit();
+
+    let mut cells = vec![name.to_owned()];
     for (_, per_cent) in STATISTICS {
-        let text =
-            all.percentile(per_cent).map_or_else(|| "-".to_owned(), |it| format_value(it, unit));
-        write!(out, " {text:>9}")?;
+        let value = values.percentile(per_cent);
+        cells.push(value.map_or_else(|| "-".to_owned(), |value| format_value(value, unit)));
     }
-    match (all.count(), results.runs.len()) {
-        (count, of) if count == of => writeln!(out, "  {count}"),
-        (count, of) => writeln!(out, "  {count} of {of}"),
+    if values.count() == results.runs.len() {
+        cells.push(values.count().to_string());
+    } else {
+        cells.push(format!("{} of {}", values.count(), results.runs.len()));
     }
+    cells
 }
 
 /// Returns the units label for the table heading.
@@ -135,19 +134,25 @@ fn units(measures: &[Measure]) -> &'static str {
     }
 }
 
-/// Writes the CSV rows, each prefixed with `before`.
-fn csv_rows(results: &Results, before: &str, out: &mut dyn Write) -> io::Result<()> {
+/// Writes the CSV header, which starts with the key of the varied setting, if any.
+fn csv_head(results: &Results, varied: Option<&str>, out: &mut dyn Write) -> io::Result<()> {
+    let measures = results.measures.iter().map(|measure| measure.name.as_str());
+    csv::write_row(out, varied.into_iter().chain(["row", "seed", "ending"]).chain(measures))
+}
+
+/// Writes the CSV rows, each of which starts with the value of the varied setting, if any.
+fn csv_rows(results: &Results, varied: Option<&str>, out: &mut dyn Write) -> io::Result<()> {
     let all: Vec<Distribution> =
         (0..results.measures.len()).map(|at| results.distribution(at)).collect();
     let counts = all.iter().map(|one| Some(one.count() as u64));
-    cells(out, &format!("{before}n,,"), counts)?;
+    csv_row(out, varied, ["n", "", ""], counts)?;
     for (name, per_cent) in STATISTICS {
         let values = all.iter().map(|one| one.percentile(per_cent).map(Span::as_micros));
-        cells(out, &format!("{before}{name},,"), values)?;
+        csv_row(out, varied, [name, "", ""], values)?;
     }
     for run in &results.runs {
-        let start = format!("{before}run,{},{}", run.seed.0, run.ending.word());
-        cells(out, &start, run.values.iter().copied())?;
+        let labels = ["run", &run.seed.0.to_string(), run.ending.word()];
+        csv_row(out, varied, labels, run.values.iter().copied())?;
     }
     Ok(())
 }
@@ -249,19 +254,15 @@ fn line(out: &mut dyn Write, what: SweepLineKind<'_>) -> io::Result<()> {
     write_json_line(out, &SweepLine { v: VERSION, what })
 }
 
-fn cells(
+fn csv_row(
     out: &mut dyn Write,
-    start: &str,
+    varied: Option<&str>,
+    labels: [&str; 3],
     values: impl Iterator<Item = Option<u64>>,
 ) -> io::Result<()> {
-    write!(out, "{start}")?;
-    for value in values {
-        match value {
-            Some(value) => write!(out, ",{value}")?,
-            None => write!(out, ",")?,
-        }
-    }
-    writeln!(out)
+    let labels = varied.into_iter().chain(labels).map(str::to_owned);
+    let values = values.map(|value| value.map_or_else(String::new, |value| value.to_string()));
+    csv::write_row(out, labels.chain(values))
 }
 
 /// Describes a seed range, such as `100 runs, seeds 0 to 99`.
@@ -286,7 +287,7 @@ fn listed(seeds: &[Seed]) -> String {
 fn format_value(value: Span, unit: Unit) -> String {
     let value = value.as_micros();
     match unit {
-        Unit::Time => format!("{}.{:03}", value / 1_000_000, value / 1_000 % 1_000),
+        Unit::Time => seconds(Span(value), 3),
         Unit::Number => value.to_string(),
         Unit::Share => format!("{}.{:02}%", value / 10_000, value / 100 % 100),
     }

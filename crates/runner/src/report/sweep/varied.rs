@@ -4,7 +4,9 @@ use std::io::{self, Write};
 
 #[cfg(feature = "plots")]
 use crate::report::sweep::plot;
-use crate::report::sweep::{SweepLineKind, csv_rows, head, json_lines, line, row, runs_of, units};
+use crate::report::sweep::{
+    SweepLineKind, csv_head, csv_rows, head, json_lines, line, row, runs_of, units, write_table,
+};
 use crate::sweep::{Results, Seeds};
 use sim_scenario::visible::Visible;
 
@@ -32,16 +34,15 @@ impl VariedReport<'_> {
         }
         let units = units(&first.measures);
         writeln!(out, "For each {}: {}, {units}", self.key, runs_of(self.seeds))?;
-        let names = first.measures.iter().map(|measure| measure.name.as_str());
-        let values = self.cases.iter().map(|(value, _)| value.as_str());
-        let width = names.chain(values).map(|text| text.chars().count()).max().unwrap_or(0);
+        // One table with blank rows keeps the columns of all measures aligned.
+        let mut rows = Vec::new();
         for (at, measure) in first.measures.iter().enumerate() {
-            writeln!(out)?;
-            head(out, &measure.name, width)?;
-            for (value, results) in self.cases {
-                row(out, value, width, results, at)?;
-            }
+            let head = head(&measure.name);
+            rows.extend([vec![String::new(); head.len()], head]);
+            rows.extend(self.cases.iter().map(|(value, results)| row(value, results, at)));
         }
+        write_table(&rows, out)?;
+
         let failed = |results: &Results| results.failures().count();
         let failed = self.cases.iter().map(|(value, results)| (value, failed(results)));
         // If there are no measures, the failure counts are the only result, so show them even when
@@ -59,11 +60,8 @@ impl VariedReport<'_> {
     /// Writes CSV, with the setting's value in the first column.
     pub fn csv(&self, out: &mut dyn Write) -> io::Result<()> {
         let Some((_, first)) = self.cases.first() else { return Ok(()) };
-        write!(out, "{},row,seed,ending", self.key)?;
-        first.measures.iter().try_for_each(|measure| write!(out, ",{}", measure.name))?;
-        writeln!(out)?;
-        let rows = |(value, results): &VariedCase| csv_rows(results, &format!("{value},"), out);
-        self.cases.iter().try_for_each(rows)
+        csv_head(first, Some(self.key), out)?;
+        self.cases.iter().try_for_each(|(value, results)| csv_rows(results, Some(value), out))
     }
 
     /// Writes JSON Lines, one sweep after another.

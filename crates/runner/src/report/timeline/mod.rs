@@ -15,6 +15,7 @@ use crate::story::narration::{count, duration};
 use crate::story::timeline::{Cell, Line, NodeSymbol, Timeline};
 use crate::story::{Story, service_text};
 use sim_engine::workload;
+use sim_scenario::durations::offset as seconds;
 use sim_scenario::visible::Visible;
 use sim_store::slot::SLOTS;
 use sim_store::time::{Span, Time, Wall};
@@ -218,13 +219,6 @@ fn share(served: u16) -> String {
         _ => rounded.clamp(1, 99),
     };
     format!("{percent}%")
-}
-
-/// Formats the time since `zero` in seconds, with three decimals.
-pub(super) fn seconds(at: Time, zero: Time) -> String {
-    let sign = if at < zero { "-" } else { "" };
-    let ms = Span(at.0.abs_diff(zero.0)).as_millis();
-    format!("{sign}{}.{:03}", ms / 1_000, ms % 1_000)
 }
 
 /// Formats a time of day, such as `08:00:08.374`.

@@ -7,6 +7,7 @@ use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::FailEvidence;
+use sim_scenario::durations::offset;
 use sim_store::id::NodeIx;
 use sim_store::slot::SlotSet;
 use sim_store::time::Time;
@@ -123,8 +124,7 @@ impl Explainer<'_> {
             if let Some(answer) = self.delayed(event) {
                 return Ok(answer);
             }
-            let after = from.unwrap_or(self.zero).since(self.zero).as_millis();
-            let message = format!("{claim} at +{}.{:03}s", after / 1_000, after % 1_000);
+            let message = format!("{claim} at +{}s", offset(from.unwrap_or(self.zero), self.zero));
             let suggestion = match incident {
                 Incident::Failure(node) => format!("why did {} fail?", self.names.of_node(node)),
                 Incident::Failover(None) => "why was there a failover?".to_owned(),

@@ -8,6 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_scenario::step::quote_word;
 use sim_store::time::Time;
 
 impl Explainer<'_> {
@@ -145,7 +146,8 @@ impl Explainer<'_> {
         let of_workloads = self.story.workloads.iter().flat_map(|clients| &clients.losses);
         let keys = of_workloads.map(|loss| &loss.key);
         let keys = keys.chain(self.client_losses().iter().map(|loss| &loss.key));
-        let mut others: Vec<String> = keys.map(|key| format!("`lost {key}`")).collect();
+        let mut others: Vec<String> =
+            keys.map(|key| format!("`lost {}`", quote_word(key))).collect();
         others.dedup();
         others.truncate(4);
         let hint = match others.is_empty() {

@@ -44,6 +44,7 @@ use crate::story::{Act, Causes, Story, StoryEvent};
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_scenario::condition::{Condition, State};
+use sim_scenario::durations::seconds;
 use sim_store::time::Time;
 
 /// The note on an answer that no recorded decision supports.
@@ -334,8 +335,8 @@ impl<'s> Explainer<'s> {
         let text = self.claim(subject, false);
         match (at, other) {
             (Some(_), Some(spell)) => {
-                let since = spell.from.since(self.zero).as_millis();
-                let hint = format!("it becomes true at +{}.{:03}s", since / 1_000, since % 1_000);
+                let hint =
+                    format!("it becomes true at +{}s", seconds(spell.from.since(self.zero), 3));
                 NoAnswer { message: format!("{text} at that time"), hint }
             }
             _ => {

@@ -8,6 +8,7 @@ use crate::story::{Act, StoryEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::world::View;
 use sim_node::effect::Notice;
+use sim_scenario::durations::offset;
 
 /// The maximum number of "no failover" notes.
 const NOTES_MAX: usize = 2;
@@ -61,15 +62,9 @@ impl Explainer<'_> {
             _ => None,
         };
         let (at, successor) = self.story.turns.iter().rev().find_map(promoted)?;
-        let at = at.since(self.zero).as_millis();
+        let at = offset(at, self.zero);
         let name = |node| self.names.of_node(node);
-        let took_over = format!(
-            "{} took over from {} at {}.{:03}",
-            name(successor),
-            name(master),
-            at / 1_000,
-            at % 1_000
-        );
+        let took_over = format!("{} took over from {} at {at}", name(successor), name(master),);
         let (node, master, slots) = (name(node), name(master), slots_of(node_view, old));
         let new = view.node(successor);
         let knows_new_epoch = new

@@ -6,6 +6,7 @@ use crate::story::{Act, Story};
 use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
+use sim_scenario::step::quote_word;
 use sim_store::time::{Span, Time};
 
 /// The maximum number of suggestions, not counting invariant violations.
@@ -205,12 +206,12 @@ impl Explainer<'_> {
         let ask = |loss: &sim_engine::workload::Loss| Prompt {
             at: loss.acknowledged.map_or(self.zero, |(at, _)| at),
             what: "an acknowledged write is lost".to_owned(),
-            question: format!("lost {}", loss.key),
+            question: format!("lost {}", quote_word(&loss.key)),
         };
         let of_clients = self.client_losses().iter().map(|loss| Prompt {
             at: loss.acknowledged.0,
             what: format!("an acknowledged {} is lost", loss.command),
-            question: format!("lost {}", loss.key),
+            question: format!("lost {}", quote_word(&loss.key)),
         });
         all.map(ask).chain(of_clients).take(1).collect()
     }

@@ -18,6 +18,7 @@ use thiserror::Error;
 
 pub use renaming::Renaming;
 pub use schedule::schedule_lines;
+pub use word::quote as quote_word;
 
 use crate::diagnostic::Diagnostic;
 use crate::roster::Roster;

@@ -20,7 +20,8 @@ pub(super) fn quoted(text: &str) -> String {
 }
 
 /// Quotes `text` if necessary, without escaping braces.
-pub(super) fn quote(text: &str) -> String {
+#[must_use]
+pub fn quote(text: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_.:/,+*?@%={}[]()^~".contains(c);
     let is_bare = !text.is_empty() && text.chars().all(is_plain);
     if is_bare { text.to_owned() } else { in_quotes(text) }

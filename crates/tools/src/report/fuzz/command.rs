@@ -3,6 +3,7 @@
 use textwrap::core::display_width;
 
 use crate::fuzz::Signature;
+use sim_runner::report::shell;
 use sim_store::rng::Seed;
 
 /// Identifies a finding within its campaign. One test case can have several violations, so the seed
@@ -63,15 +64,10 @@ const INDENT: &str = "    ";
 
 /// Escapes an argument for the shell. A line may be continued between any two of the parts.
 fn escaped(arg: &str) -> Vec<String> {
-    let escape = |c: char| match c {
-        _ if c.is_control() => {
-            let bytes = c.to_string().into_bytes();
-            bytes.iter().map(|byte| format!("$'\\x{byte:02x}'")).collect()
-        }
-        _ if !c.is_ascii() || c.is_ascii_alphanumeric() || "_-+=.,:/@%".contains(c) => c.into(),
-        _ => format!("\\{c}"),
-    };
-    if arg.is_empty() { vec!["''".to_owned()] } else { arg.chars().map(escape).collect() }
+    if arg.is_empty() {
+        return vec![shell::quote(arg)];
+    }
+    arg.chars().map(|c| shell::quote(&c.to_string())).collect()
 }
 
 #[cfg(all(test, unix))]

@@ -3,6 +3,7 @@
 use std::io;
 
 use crate::fuzz::effects::{RuleEffect, RuleEffects};
+use sim_runner::report::table::{Column, table};
 use sim_scenario::units::plural;
 
 /// Writes the table, omitting rule changes that had no effect.
@@ -17,16 +18,18 @@ pub fn write(effects: &RuleEffects, out: &mut dyn io::Write) -> io::Result<()> {
         "{plans}, {} (each kind counted once per test case)",
         violation_count(*breaches)
     )?;
-    writeln!(out, "\n{:<34}{:>6}{:>7}  versions with this change", "rule change", "fixed", "new")?;
+    let mut rows =
+        vec![["rule change", "fixed", "new", "versions with this change"].map(String::from)];
     let matters = |effect: &&RuleEffect| effect.ended + effect.begun > 0;
     for RuleEffect { change, ended, begun } in effects.iter().filter(matters) {
         let versions = match change.versions()[..] {
             [] => "none".to_owned(),
             ref versions => versions.join(", "),
         };
-        writeln!(out, "{:<34}{ended:>6}{begun:>7}  {versions}", change.to_string())?;
+        rows.push([change.to_string(), ended.to_string(), begun.to_string(), versions]);
     }
-    Ok(())
+    let columns = [Column::left(33), Column::right(5), Column::right(5), Column::left(0)];
+    write!(out, "\n{}", table(&columns, &rows))
 }
 
 fn violation_count(count: u64) -> String {

@@ -4,6 +4,8 @@ use crate::incident::{
     FailoverOutcome, FailureCause, LogAnalysis, LogSummary, LoggedIncident, LoggedNode,
 };
 use crate::report::words::{capitalize, join_names};
+use sim_scenario::durations;
+use sim_store::time::Span;
 
 pub(super) const NOTHING_FOUND: &str = "These logs show no failure and no failover. That does not \
     prove that there was none: check that they cover the time in question, and that `loglevel` is \
@@ -53,18 +55,15 @@ fn name(role: &str, node: &LoggedNode) -> String {
     }
 }
 
+/// Formats the time between two log lines, whose clocks may differ slightly.
 fn duration(millis: i64) -> String {
-    match millis.unsigned_abs() {
-        millis @ ..1_000 => format!("{millis} ms"),
-        millis @ ..100_000 => format!("{:.1} s", millis as f64 / 1e3),
-        millis => {
-            let seconds = (millis + 500) / 1_000;
-            let parts = [(seconds / 3_600, "h"), (seconds / 60 % 60, "min"), (seconds % 60, "s")];
-            let parts =
-                parts.iter().filter(|it| it.0 > 0).map(|(count, unit)| format!("{count} {unit}"));
-            parts.collect::<Vec<_>>().join(" ")
-        }
-    }
+    let span = Span::millis(millis.unsigned_abs());
+    let step = match span.as_millis() {
+        ..1_000 => Span::millis(1),
+        1_000..60_000 => Span::millis(100),
+        _ => Span::secs(1),
+    };
+    durations::duration(durations::round(span, step))
 }
 
 pub(super) fn cause(incident: &LoggedIncident) -> String {

@@ -10,6 +10,7 @@ use crate::report::whatif::{MARKED, RUNS_FOR_P99};
 use crate::report::words::join_names;
 use crate::whatif::{Answer, FaultOutcome, Reason, names, pods};
 use sim_engine::network::NodeNo;
+use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::width::Width;
 use sim_runner::story::narration::count;
 use sim_store::time::Span;
@@ -264,16 +265,17 @@ struct CaseColumns {
 impl CaseColumns {
     fn print(self, out: &mut WrappingWriter<'_>, cells: [&str; 6], why: &str) -> io::Result<()> {
         let [name, recovers, keys, median, p99, worst] = cells;
-        let p99 = if self.p99 { format!("{p99:>7}") } else { String::new() };
-        let times = format!("{median:>7}{p99}{worst:>7}");
+        let times = if self.p99 { vec![median, p99, worst] } else { vec![median, worst] };
+        let times = padded_row(&vec![Column::right(6).gap(1); times.len()], &times);
         self.line(out, [name, recovers, keys, &times], why)
     }
 
     /// Writes one row, wrapping the last column onto further lines if necessary.
     fn line(self, out: &mut WrappingWriter<'_>, cells: [&str; 4], why: &str) -> io::Result<()> {
-        let [name, recovers, keys, times] = cells;
-        let width = self.width;
-        let line = format!("{name:width$}  {recovers:9}  {keys:10} {times}  ");
+        let [_, recovers, ..] = cells;
+        let times = Column::right(if self.p99 { 21 } else { 14 }).gap(1);
+        let columns = [Column::left(self.width), Column::left(9), Column::left(10), times];
+        let line = padded_row(&columns, &cells) + "  ";
         let indent = line.chars().count();
         let line = match recovers {
             NO => line.replacen(NO, &format!("{MARKED}{NO}{MARKED:#}"), 1),
@@ -300,9 +302,7 @@ impl CaseColumns {
         if !answer.is_survived() {
             let recovers =
                 if matches!(answer.verdict, FaultOutcome::Sometimes(_)) { "sometimes" } else { NO };
-            let until = "indefinitely";
-            let until = format!("{until:>width$}", width = if self.p99 { 21 } else { 14 });
-            return self.line(out, [&tried.name, recovers, &keys, &until], &why);
+            return self.line(out, [&tried.name, recovers, &keys, "indefinitely"], &why);
         }
         if spread.worst() == Span::ZERO {
             return self.print(out, [&tried.name, "yes", "-", "-", "-", "-"], &why);

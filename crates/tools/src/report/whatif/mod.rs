@@ -26,6 +26,7 @@ use crate::report::whatif::words::{
 use crate::report::words::capitalize;
 use crate::whatif::{self, Answer, FaultOutcome, SortedSample, WhatifQuestion};
 use sim_engine::network::NodeNo;
+use sim_runner::report::table::{Column, table};
 use sim_runner::report::width::Width;
 use sim_runner::story::narration::count;
 use sim_scenario::plan::Plan;
@@ -229,15 +230,25 @@ impl WhatifReport<'_> {
         let lost = [50, 99, 100].map(|at| count(trial.lost().percentile(at)));
         let rate = format!("at {} writes/s", count(self.question.rate));
         rows.push(("acknowledged writes lost".to_owned(), lost, rate));
-        let has_p99 = trial.runs() >= RUNS_FOR_P99;
-        let p99 = |cell: &str| if has_p99 { format!("{cell:>7}") } else { String::new() };
-        let width = rows.iter().map(|(name, ..)| name.len()).max().unwrap_or(0);
-        writeln!(out, "{:width$}  median{}  worst", "", p99("p99"))?;
-        for (name, [median, percentile, worst], note) in rows {
-            let line = format!("{name:width$} {median:>7}{}{worst:>7}   {note}", p99(&percentile));
-            writeln!(out, "{}", line.trim_end())?;
+        let mut columns = vec![
+            Column::left(0),
+            Column::right(6),
+            Column::right(6).gap(1),
+            Column::right(6).gap(1),
+            Column::left(0).gap(3),
+        ];
+        let mut lines = vec![vec!["", "median", "p99", "worst", ""]];
+        for (name, [median, p99, worst], note) in &rows {
+            lines.push(vec![name, median, p99, worst, note]);
         }
-        Ok(())
+        if trial.runs() < RUNS_FOR_P99 {
+            const P99: usize = 2;
+            columns.remove(P99);
+            for line in &mut lines {
+                line.remove(P99);
+            }
+        }
+        write!(out, "{}", table(&columns, &lines))
     }
 
     /// Returns the footer, which lists the number of runs and the defaults that were assumed.

@@ -6,6 +6,7 @@ use serde_json::{Value, json as object};
 
 use crate::report::whatif::WhatifCaseResult;
 use crate::whatif::{Advice, Answer, FaultOutcome, Reason, SortedSample, names};
+use sim_runner::report::csv::write_row;
 use sim_runner::report::json::VERSION;
 use sim_runner::report::write_json_line;
 use sim_store::time::Span;
@@ -50,23 +51,27 @@ pub fn json(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
 /// # Errors
 /// Fails if writing to `out` fails.
 pub fn csv(tried: &[WhatifCaseResult], out: &mut dyn Write) -> io::Result<()> {
-    let of = |name: &str| ["median", "p99", "max"].map(|part| format!("{name}_{part}")).join(",");
-    let columns = [of("outage_us"), of("others_outage_us"), of("lost_writes")].join(",");
-    writeln!(out, "case,verdict,runs,recovered,slots_hit,{columns},slots_losing_keys")?;
+    let mut header =
+        ["case", "verdict", "runs", "recovered", "slots_hit"].map(String::from).to_vec();
+    for name in ["outage_us", "others_outage_us", "lost_writes"] {
+        header.extend(["median", "p99", "max"].map(|part| format!("{name}_{part}")));
+    }
+    header.push("slots_losing_keys".to_owned());
+    write_row(out, header)?;
+
     for WhatifCaseResult { name, answer } in tried {
         let trial = &answer.trial;
-        let (verdict, hit) = (verdict_id(&answer.verdict), slots(answer, &answer.hit));
-        write!(out, "{name},{verdict},{},{},{hit}", trial.runs(), trial.recovered())?;
+        let mut numbers =
+            vec![trial.runs() as u64, trial.recovered() as u64, slots(answer, &answer.hit)];
         for spread in [trial.outage(&answer.hit), trial.outage(&answer.others)] {
-            for at in [50, 99, 100] {
-                write!(out, ",{}", spread.percentile(at).as_micros())?;
-            }
+            numbers.extend([50, 99, 100].map(|at| spread.percentile(at).as_micros()));
         }
         let lost = trial.lost();
-        for at in [50, 99, 100] {
-            write!(out, ",{}", lost.percentile(at))?;
-        }
-        writeln!(out, ",{}", slots(answer, &trial.shards_losing_keys()))?;
+        numbers.extend([50, 99, 100].map(|at| lost.percentile(at)));
+        numbers.push(slots(answer, &trial.shards_losing_keys()));
+
+        let labels = [name.clone(), verdict_id(&answer.verdict).to_owned()];
+        write_row(out, labels.into_iter().chain(numbers.iter().map(u64::to_string)))?;
     }
     Ok(())
 }

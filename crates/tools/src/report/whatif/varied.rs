@@ -9,6 +9,7 @@ use crate::report::whatif::words::{
 };
 use crate::report::words::capitalize;
 use crate::whatif::{Answer, FaultOutcome, SortedSample};
+use sim_runner::report::table::{Column, padded_row};
 use sim_runner::report::width::Width;
 use sim_runner::story::narration::count;
 use sim_store::time::Span;
@@ -65,20 +66,32 @@ impl Varied<'_> {
             false => ("", ""),
         };
         let hit = slots_of(&first.plan, &first.most_affected());
-        writeln!(out, "\n{above:width$} {hit:>17} {:>16}   writes{pause}", "other slots")?;
-        writeln!(out, "{name:width$}    median    worst  median    worst     lost{is_replaced}")?;
+        let mut columns = [
+            Column::left(width),
+            Column::right(17).gap(1),
+            Column::right(16).gap(1),
+            Column::right(8).gap(1),
+        ];
+        let pair = |median: &str, worst: &str| {
+            padded_row(&[Column::right(0), Column::right(8).gap(1)], &[median, worst])
+        };
+        let both = pair("median", "worst");
+        writeln!(
+            out,
+            "\n{}{pause}",
+            padded_row(&columns, &[above, &hit, "other slots", "writes"])
+        )?;
+        writeln!(out, "{}{is_replaced}", padded_row(&columns, &[name, &both, &both, "lost"]))?;
+
+        columns[0] = Column::right(width);
         for ((tried, value), hasty) in self.tried.iter().zip(values).zip(self.hasty) {
             let Answer { trial, others, .. } = &tried.answer;
             let cells = |spread: SortedSample<Span>| -> String {
-                format!(
-                    "{:>8}{:>9}",
-                    approx_duration(spread.median()),
-                    approx_duration(spread.worst())
-                )
+                pair(&approx_duration(spread.median()), &approx_duration(spread.worst()))
             };
             let of_hit = match tried.answer.is_survived() {
                 true => cells(trial.outage(&tried.answer.most_affected())),
-                false => format!("{:>17}", "indefinitely"),
+                false => "indefinitely".to_owned(),
             };
             let stall_failovers = match hasty {
                 None => String::new(),
@@ -90,11 +103,8 @@ impl Varied<'_> {
                 true => count(trial.lost().median()),
                 false => "all keys".to_owned(),
             };
-            writeln!(
-                out,
-                "{value:>width$} {of_hit}{}{lost:>9}{stall_failovers}",
-                cells(trial.outage(others))
-            )?;
+            let row = padded_row(&columns, &[value, of_hit, cells(trial.outage(others)), lost]);
+            writeln!(out, "{row}{stall_failovers}")?;
         }
         let servers = match self.key {
             "cluster.version" => String::new(),

@@ -13,6 +13,7 @@ use crate::trial::Run;
 use crate::whatif::{Answer, FaultOutcome, Reason, names, roles_at};
 use sim_engine::network::NodeNo;
 use sim_engine::service::{Access, DownReason, Obstacle};
+use sim_runner::report::shell;
 use sim_runner::report::width::Width;
 use sim_runner::story::service_text;
 use sim_scenario::step;
@@ -162,7 +163,7 @@ impl WhatifReport<'_> {
                     "This only restarts the server processes. To simulate a reboot, run:",
                 )?;
                 let fault = fault.replacen("restart", "reboot", 1);
-                write_command(out, &format!("sim whatif {listing} \"{fault}\""))
+                write_command(out, &shell::join(["sim", "whatif", listing, &fault]))
             }
             None => Ok(()),
         }

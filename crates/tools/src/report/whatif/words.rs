@@ -7,31 +7,12 @@ use crate::report::words::join_names;
 use crate::whatif;
 use sim_engine::network::NodeNo;
 use sim_runner::report::width::Width;
+pub(super) use sim_scenario::durations::approx_duration;
 use sim_scenario::plan::Plan;
 use sim_store::slot::SLOTS;
-use sim_store::time::Span;
 
 /// The width of the label column (`Why`, `Do`, `Later`).
 const MARGIN: usize = 7;
-
-/// Formats a duration with about two significant digits. More digits would overstate the accuracy
-/// of the simulation.
-pub(super) fn approx_duration(span: Span) -> String {
-    let ms = span.as_millis();
-    match ms {
-        0 => "0 s".to_owned(),
-        1..95 => format!("{ms} ms"),
-        95..9_950 => {
-            let tenths = (ms + 50) / 100;
-            match tenths % 10 {
-                0 => format!("{} s", tenths / 10),
-                part => format!("{}.{part} s", tenths / 10),
-            }
-        }
-        _ if ms < 120_000 => format!("{} s", (ms + 500) / 1_000),
-        _ => format!("{} min", (ms + 30_000) / 60_000),
-    }
-}
 
 /// Formats the share of all slots that `shards` own, as a simple fraction such as `1/6` or as a
 /// percentage.
@@ -120,6 +101,7 @@ pub(super) fn write_command(out: &mut WrappingWriter<'_>, line: &str) -> io::Res
 #[cfg(test)]
 mod tests {
     use super::*;
+    use sim_store::time::Span;
 
     #[test]
     fn durations_have_two_digits() {

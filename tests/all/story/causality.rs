@@ -1,0 +1,174 @@
+//! Tests that no cause comes after its effect, and that `sim why` agrees with `--check`.
+
+use rayon::prelude::*;
+
+use sim_engine::invariants::{Invariant, Violation};
+use sim_runner::report::timeline::TimelineReport;
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Options};
+use sim_runner::story::why::{self, Answer, Question};
+use sim_runner::story::{Story, Timeline, moments};
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
+use sim_store::time::{Span, Time};
+use sim_tools::fuzz::campaign::Campaign;
+use sim_tools::fuzz::profile::Profile;
+use sim_tools::report::fuzz::replay;
+
+use super::plain;
+use super::questions::{CLUSTER, read};
+
+const WORKLOAD: &str =
+    "workload = [{ name = 'w', rate = 20, keys = 100, wait = 1, started = true }]\n";
+
+fn options() -> Options {
+    Options { judged: true, without_logs: true, ends_at_rest: true, ..Options::default() }
+}
+
+fn check_timeline(story: &Story<'_>, name: &str) {
+    let timeline = Timeline::of(story);
+    let report = TimelineReport { story, timeline: &timeline, from: None, to: None };
+    let json = plain(|out| report.json(out));
+    let records = json.lines().map(|line| serde_json::from_str(line).unwrap());
+    let rows: Vec<serde_json::Value> =
+        records.filter(|row: &serde_json::Value| row["because"].is_array()).collect();
+    assert_eq!(rows.len(), timeline.lines.len(), "{name}");
+
+    for (row, line) in rows.iter().zip(&timeline.lines) {
+        for cause in row["because"].as_array().unwrap() {
+            let cause = &timeline.lines[cause.as_u64().unwrap() as usize];
+            assert!(cause.at <= line.at, "{name}: `{}` because `{}`", line.text, cause.text);
+        }
+    }
+    for moment in moments(story) {
+        assert!(moment.because.iter().all(|(at, _)| *at <= moment.at), "{name}: {moment:?}");
+    }
+}
+
+fn check_chain(answer: &Answer, effect: Time, name: &str) {
+    assert!(answer.reasons.is_sorted_by_key(|reason| reason.at), "{name}: {answer:#?}");
+    for (index, reason) in answer.reasons.iter().enumerate() {
+        assert!(reason.after.iter().all(|&cause| cause < index), "{name}: {answer:#?}");
+        assert!(reason.until <= effect, "{name}: after {effect:?}: {answer:#?}");
+    }
+}
+
+fn check_violation(story: &Story<'_>, violation: &Violation, name: &str) {
+    let answer = why::of_violation(story, violation);
+    assert_eq!(answer.from, Some(violation.at), "{name}");
+    assert!((answer.zero..=story.ended).contains(&violation.at), "{name}: {answer:#?}");
+    check_chain(&answer, violation.at, name);
+    assert_eq!(answer.reasons.last().unwrap().until, violation.at, "{name}: {answer:#?}");
+
+    let is_unknown = answer.notes.iter().any(|note| note.contains("unknown"));
+    assert!(answer.reasons.len() > 1 || is_unknown, "{name}: {answer:#?}");
+}
+
+fn check_suggested_questions(story: &Story<'_>, name: &str) {
+    for prompt in why::prompts(story) {
+        let question = Question::parse(&prompt.question, story.plan).unwrap();
+        let recording = question.recording_options();
+        let answer = if matches!(question, Question::Why(_) | Question::WhyNot(_)) {
+            let story = Story::with_options(story.plan, &options(), &recording, &mut Silence);
+            why::answer(&story, &question, None)
+        } else {
+            why::answer(story, &question, None)
+        };
+        let Ok(answer) = answer else { continue };
+
+        let effect = match question {
+            Question::Lost(_) => {
+                let summary = story.workloads.iter().find(|it| !it.losses.is_empty()).unwrap();
+                let loss = &summary.losses[0];
+                // An acknowledgement can still be in flight when its write is lost.
+                let acknowledged = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
+                summary.events[loss.event].at.max(acknowledged)
+            }
+            _ => answer.from.or(answer.to).unwrap_or(story.ended),
+        };
+        check_chain(&answer, effect, &format!("{name}: {}", prompt.question));
+    }
+}
+
+/// Returns the number of violations that were checked.
+fn check_generated(profile: &str, seed: u64) -> usize {
+    let name = format!("sim fuzz --profile {profile} --show {seed}");
+    let campaign = Campaign { profile: Profile::named(profile).unwrap(), ground: None };
+    let text = replay::text(&campaign.plan(Seed(seed)));
+    let plan = sim_scenario::load(&name, text.as_bytes(), &[]).unwrap();
+    let story = Story::of(&plan, &options(), &mut Silence);
+
+    check_timeline(&story, &name);
+    check_suggested_questions(&story, &name);
+
+    let checked = runner::run(&plan, &options(), &mut Silence).report.unwrap();
+    assert!(checked.violations().eq(&story.breaches), "{name}");
+    for violation in checked.violations() {
+        check_violation(&story, violation, &name);
+    }
+    story.breaches.len()
+}
+
+#[test]
+fn causes_precede_effects_in_generated_scenarios() {
+    check_generated("default", 1);
+    check_generated("partitions", 1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn causes_precede_effects_in_many_generated_scenarios() {
+    for profile in ["default", "partitions"] {
+        let seeds = (0..150).into_par_iter();
+        let violations: usize = seeds.map(|seed| check_generated(profile, seed)).sum();
+        assert!(violations >= 10, "{profile}: only {violations} violations were checked");
+    }
+}
+
+/// Returns the time of the first violation of durability, and the rows that explain it.
+fn explain_durability(plan: &Plan) -> (Time, String) {
+    let options = Options { ends_at_rest: false, ..options() };
+    let story = Story::of(plan, &options, &mut Silence);
+    let violation = story.breaches.iter().find(|it| it.violates(Invariant::Durability)).unwrap();
+    check_violation(&story, violation, "durability");
+    let rows = why::of_violation(&story, violation).reasons.into_iter();
+    (violation.at, rows.map(|row| row.text + "\n").collect())
+}
+
+#[test]
+fn slots_taken_by_commands_lose_writes_after_the_commands() {
+    // The old owner deletes the keys, or never learns of the claim.
+    for before in ["wait 1ms", "kill 7000 7003"] {
+        let steps = [
+            "wait 5s",
+            before,
+            "send on 7001 cluster delslots {0..2000}",
+            "send on 7001 cluster addslots {0..2000}",
+            "send on 7001 cluster bumpepoch",
+            "wait 5s",
+        ];
+        let plan = read(&format!("{CLUSTER}{WORKLOAD}"), &steps);
+        let story = Story::of(&plan, &Options::default(), &mut Silence);
+        let lost_after = story.workloads[0].events[0].at.since(story.began);
+        assert!((Span::secs(5)..Span::secs(7)).contains(&lost_after), "{before}: {lost_after}");
+
+        let answer = why::answer(&story, &Question::Lost(None), None).unwrap();
+        assert!(answer.reasons.iter().any(|row| row.text.contains("ADDSLOTS")), "{answer:#?}");
+        if before.starts_with("wait") {
+            let (at, rows) = explain_durability(&plan);
+            assert_eq!(at, story.began + lost_after);
+            assert!(rows.contains("BUMPEPOCH"), "{rows}");
+        }
+    }
+}
+
+#[test]
+fn write_lost_in_a_failover_is_explained_by_the_election() {
+    let head = "seed = 7311300
+        config.cluster-node-timeout = 5000
+        cluster = { masters = 3, replicas-per-master = 2, formed = true }
+        workload = [{ name = 'writers', clients = 2, rate = 10, keys = 100, started = true }]\n";
+    let steps = ["after 3300ms partition 7000 | 7002 7004 7008 | rest for 15300ms", "wait 50s"];
+    let (_, rows) = explain_durability(&read(head, &steps));
+    assert!(rows.contains("vote for 7004") && rows.contains("7004 is promoted"), "{rows}");
+}
