@@ -407,7 +407,7 @@ fn every_way_of_ending_a_fault_is_measured() {
 
 #[test]
 fn csv_quotes_a_varied_value() {
-    let path = with_steps("quoted_value.toml", "'wait 1ms'");
+    let path = with_steps("quoted_value.toml", "'kill 7000'");
     let vary = r#"network.latency="1ms","2ms""#;
     let (out, _) = sweep(&[&path, "--seeds", "1..1", "--vary", vary, "--format", "csv"], 0);
     assert!(out.contains(r#""""1ms""",run,1,"#), "{out}");

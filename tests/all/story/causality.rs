@@ -14,6 +14,7 @@ use sim_store::time::{Span, Time};
 use sim_tools::fuzz::campaign::Campaign;
 use sim_tools::fuzz::profile::Profile;
 use sim_tools::report::fuzz::replay;
+use sim_tools::traffic::audited_story;
 
 use super::plain;
 use super::questions::{CLUSTER, read};
@@ -46,22 +47,22 @@ fn check_timeline(story: &Story<'_>, name: &str) {
 }
 
 fn check_chain(answer: &Answer, effect: Time, name: &str) {
-    assert!(answer.reasons.is_sorted_by_key(|reason| reason.at), "{name}: {answer:#?}");
+    assert!(answer.reasons.is_sorted_by_key(|reason| reason.at), "{name}: {answer:?}");
     for (index, reason) in answer.reasons.iter().enumerate() {
-        assert!(reason.after.iter().all(|&cause| cause < index), "{name}: {answer:#?}");
-        assert!(reason.until <= effect, "{name}: after {effect:?}: {answer:#?}");
+        assert!(reason.after.iter().all(|&cause| cause < index), "{name}: {answer:?}");
+        assert!(reason.until <= effect, "{name}: after {effect:?}: {answer:?}");
     }
 }
 
 fn check_violation(story: &Story<'_>, violation: &Violation, name: &str) {
     let answer = why::of_violation(story, violation);
     assert_eq!(answer.from, Some(violation.at), "{name}");
-    assert!((answer.zero..=story.ended).contains(&violation.at), "{name}: {answer:#?}");
+    assert!((answer.zero..=story.ended).contains(&violation.at), "{name}: {answer:?}");
     check_chain(&answer, violation.at, name);
-    assert_eq!(answer.reasons.last().unwrap().until, violation.at, "{name}: {answer:#?}");
+    assert_eq!(answer.reasons.last().unwrap().until, violation.at, "{name}: {answer:?}");
 
     let is_unknown = answer.notes.iter().any(|note| note.contains("unknown"));
-    assert!(answer.reasons.len() > 1 || is_unknown, "{name}: {answer:#?}");
+    assert!(answer.reasons.len() > 1 || is_unknown, "{name}: {answer:?}");
 }
 
 fn check_suggested_questions(story: &Story<'_>, name: &str) {
@@ -74,7 +75,7 @@ fn check_suggested_questions(story: &Story<'_>, name: &str) {
         } else {
             why::answer(story, &question, None)
         };
-        let Ok(answer) = answer else { continue };
+        let Ok(mut answer) = answer else { continue };
 
         let effect = match question {
             Question::Lost(_) => {
@@ -83,6 +84,11 @@ fn check_suggested_questions(story: &Story<'_>, name: &str) {
                 // An acknowledgement can still be in flight when its write is lost.
                 let acknowledged = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
                 summary.events[loss.event].at.max(acknowledged)
+            }
+            Question::Why(_) => {
+                // The last row is the change itself, whose notice waits until nodes.conf is saved.
+                answer.reasons.pop();
+                answer.from.unwrap_or(story.ended)
             }
             _ => answer.from.or(answer.to).unwrap_or(story.ended),
         };
@@ -153,7 +159,7 @@ fn slots_taken_by_commands_lose_writes_after_the_commands() {
         assert!((Span::secs(5)..Span::secs(7)).contains(&lost_after), "{before}: {lost_after}");
 
         let answer = why::answer(&story, &Question::Lost(None), None).unwrap();
-        assert!(answer.reasons.iter().any(|row| row.text.contains("ADDSLOTS")), "{answer:#?}");
+        assert!(answer.reasons.iter().any(|row| row.text.contains("ADDSLOTS")), "{answer:?}");
         if before.starts_with("wait") {
             let (at, rows) = explain_durability(&plan);
             assert_eq!(at, story.began + lost_after);
@@ -171,4 +177,37 @@ fn write_lost_in_a_failover_is_explained_by_the_election() {
     let steps = ["after 3300ms partition 7000 | 7002 7004 7008 | rest for 15300ms", "wait 50s"];
     let (_, rows) = explain_durability(&read(head, &steps));
     assert!(rows.contains("vote for 7004") && rows.contains("7004 is promoted"), "{rows}");
+}
+
+#[test]
+fn lost_write_is_not_explained_by_a_later_restart() {
+    let steps = ["set b 1", "kill 7000 for 100ms", "wait 3s", "kill 7000 for 100ms", "wait 3s"];
+    let plan = read(CLUSTER, &steps);
+    let question = Question::Lost(Some("b".to_owned()));
+    let story = audited_story(
+        &plan,
+        &Options::default(),
+        &question.recording_options(),
+        true,
+        &mut Silence,
+    );
+    let answer = why::answer(&story, &question, None).unwrap();
+    assert_eq!(answer.reasons.last().unwrap().text, "7000 restarts");
+    check_chain(&answer, answer.zero + Span::secs(1), "lost b");
+}
+
+#[test]
+fn simultaneous_commands_each_explain_their_own_effect() {
+    let steps = [
+        "after 2s redis-cli -p 7003 cluster failover takeover",
+        "after 2s redis-cli -p 7004 cluster failover takeover",
+        "wait 3s",
+    ];
+    let plan = read(CLUSTER, &steps);
+    let story = Story::of(&plan, &Options::default(), &mut Silence);
+    for node in ["7003", "7004"] {
+        let question = Question::parse(&format!("why did {node} take over?"), &plan).unwrap();
+        let answer = why::answer(&story, &question, None).unwrap();
+        assert!(answer.reasons[0].text.contains(node), "{answer:?}");
+    }
 }

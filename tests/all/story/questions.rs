@@ -285,9 +285,9 @@ fn filler_words_are_ignored() {
         ("why was my write lost?", "lost"),
         ("why are our writes suddenly lost", "lost"),
         ("why is my data gone?", "lost"),
-        ("please, why is my cluster still down now?", "not cluster ok"),
-        ("why is redis down?", "not cluster ok"),
-        ("why does my cluster not work anymore?", "not cluster ok"),
+        ("please, why is my cluster still down now?", "outage"),
+        ("why is redis down?", "outage"),
+        ("why does my cluster not work anymore?", "outage"),
         ("why did our replica take over?", "failover"),
         ("why did my replica fail to take over?", "no failover"),
         ("why did the failover fail?", "no failover"),
@@ -303,8 +303,8 @@ fn filler_words_are_ignored() {
 
 #[test]
 fn cluster_that_was_never_down_is_reported() {
-    let answer = ask(&shipped("manual_failover"), "why is the cluster down?");
-    assert!(answer.starts_with("the cluster was never down in this run; "), "{answer}");
+    let answer = ask(&plan("", &["kill 7003", "wait 5s"]), "why is the cluster down?");
+    assert!(answer.starts_with("all slots were served throughout the run; "), "{answer}");
     assert!(!answer.contains("`not`"), "{answer}");
 }
 
@@ -323,7 +323,8 @@ fn manual_failover_is_attributed_to_the_command() {
 fn startup_delay_explains_outage() {
     let steps = ["restart 7000", "wait 10s"];
     let reason = "because 7000 has just started, and a master waits 2 s before serving";
-    explains("", &steps, "why is the cluster down?", reason);
+    explains("", &steps, "not cluster ok", reason);
+    explains("", &steps, "why is the cluster down?", "during the delay after starting");
     explains(
         "",
         &steps,
@@ -335,13 +336,8 @@ fn startup_delay_explains_outage() {
 #[test]
 fn power_loss_explains_outage() {
     let steps = ["power-off all", "start all", "wait 10s"];
-    explains("", &steps, "why is the cluster down?", "because 6 nodes lose power");
-    explains(
-        "",
-        &["stop all", "wait 5s"],
-        "why did the cluster fail?",
-        "because 6 nodes shut down",
-    );
+    explains("", &steps, "not cluster ok", "because 6 nodes lose power");
+    explains("", &["stop all", "wait 5s"], "not cluster ok", "because 6 nodes shut down");
 }
 
 #[test]
@@ -421,4 +417,45 @@ fn suggested_command_survives_the_shell() {
     words[3] = &question;
     let answer = String::from_utf8(sim(&words[1..]).stdout).unwrap();
     assert!(answer.starts_with("The write my $cart:"), "{listed}{answer}");
+}
+
+#[test]
+fn outages_have_the_figures_and_causes_of_the_timeline() {
+    let held = ["hold REPLICATION 7000 -> 7003", "set b 1", "failover 7003"];
+    for (config, steps, cause) in [
+        ("min-replicas-to-write = 1", &["kill 7000"][..], "min-replicas-to-write"),
+        ("min-replicas-to-write = 1", &["kill 7003"], "min-replicas-to-write"),
+        ("", &["send on 7000 debug sleep 1"], "7000 was blocked"),
+        ("", &["send on 7000 client pause 1000 write"], "CLIENT PAUSE"),
+        ("", &held, "for a manual failover"),
+    ] {
+        let plan = plan(config, &[&["wait 2s"], steps, &["wait 6s"]].concat());
+        let story = Story::of(&plan, &Options::default(), &mut Silence);
+        let heading = sim_runner::story::service_text::summary(&story.service.clients);
+        let heading = heading.trim_end_matches('.');
+        for question in [
+            "why was there an outage?",
+            "why was slot 5 not served?",
+            "why can't I write?",
+            "cluster ok",
+            "not cluster ok",
+            "7000 state fail",
+        ] {
+            let answer = ask(&plan, question);
+            assert!(answer.contains(heading) && answer.contains(cause), "{question}: {answer}");
+        }
+
+        let prompts = why::prompts(&story);
+        let prompt = prompts.iter().find(|prompt| prompt.question.contains("outage")).unwrap();
+        assert!(prompt.at >= why::zero(&story), "{steps:?}");
+    }
+}
+
+#[test]
+fn refusal_is_not_attributed_to_an_unrelated_event() {
+    let steps =
+        ["wait 2s", "kill 7000", "wait 6s", "redis-cli -p 7003 set b 1", "redis-cli -p 7003 get"];
+    let plan = plan("min-replicas-to-write = 1", &steps);
+    assert!(ask(&plan, "7003 refused set").ends_with("because of min-replicas-to-write."));
+    assert!(!ask(&plan, "7003 refused get").contains("because"));
 }

@@ -115,7 +115,7 @@ struct CauseRecord {
 /// Capitalises a sentence if it starts with an ordinary word. Node names and commands are left
 /// unchanged.
 fn capitalise(text: &str) -> String {
-    const WORDS: [&str; 17] = [
+    const WORDS: [&str; 18] = [
         "the",
         "all",
         "not",
@@ -133,6 +133,7 @@ fn capitalise(text: &str) -> String {
         "nobody",
         "one",
         "traffic",
+        "writes",
     ];
     let first = text.split(' ').next().unwrap_or_default();
     match WORDS.contains(&first) {

@@ -69,6 +69,9 @@ pub struct Story<'a> {
     pub workloads: Vec<workload::Summary>,
     /// The traffic of other clients, or `None` if it was not audited.
     pub clients: Option<ClientTraffic>,
+    /// The time by which each loss in `clients` had happened, by key. It is stored here because the
+    /// fields of the released type `ClientLoss` are fixed.
+    pub client_loss_times: BTreeMap<String, Time>,
     /// The changes in the truth value of the watched condition. The first entry is its initial
     /// value.
     pub changes: Vec<Change>,
@@ -220,6 +223,7 @@ impl<'a> Story<'a> {
             service: recorder.service.to_record(ended),
             workloads: recorder.workloads,
             clients: None,
+            client_loss_times: BTreeMap::new(),
             changes: Vec::new(),
             breaches: Vec::new(),
             deliveries: Deliveries::default(),

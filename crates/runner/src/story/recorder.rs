@@ -48,6 +48,10 @@ pub(super) struct Recorder {
     commands: BTreeMap<LinkId, String>,
     /// The index of the event for the command that is currently running.
     typed: Option<usize>,
+    /// The latest command for each port since redis-cli last exited. Delayed commands can overlap.
+    typed_by_port: BTreeMap<u16, usize>,
+    /// The initial port of each node.
+    ports: Vec<u16>,
     /// Detects stale addresses after nodes have moved.
     watch: AddressWatch,
 }
@@ -57,7 +61,8 @@ impl Recorder {
         let awaited = plan.formation.map_or(0, |formation| formation.nodes() as usize);
         let roster = &plan.roster;
         let watch = AddressWatch::new(roster.all().map(|node| roster.address(node)));
-        Recorder { awaited, refusals, watch, ..Recorder::default() }
+        let ports = roster.all().map(|node| roster.address(node).port()).collect();
+        Recorder { awaited, refusals, ports, watch, ..Recorder::default() }
     }
 
     /// Returns true if recording has started. Recording starts when the pre-formed cluster becomes
@@ -125,7 +130,7 @@ impl Recorder {
         }
         // A real server can crash on any command, so show the one that was running.
         let is_crash = matches!(act, Act::Ended(_, Some(Exit::Crash)));
-        let typed = self.typed.filter(|_| is_crash || act.may_be_ordered());
+        let typed = self.command_behind(&act).filter(|_| is_crash || act.may_be_ordered());
         let cause = EventId::OUTSIDE;
         self.keep(StoryEvent { at, event, cause, heard_from: None, is_found, typed, act });
     }
@@ -155,6 +160,7 @@ impl Recorder {
             record::RecordEvent::Typed(text) => self.typed_into_session(record.at, text),
             record::RecordEvent::Exited(..) | record::RecordEvent::Aborted { .. } => {
                 self.typed = None;
+                self.typed_by_port.clear();
             }
             record::RecordEvent::Workload(outcome) => self.workloads.push(outcome.summary.clone()),
             _ => {}
@@ -167,6 +173,22 @@ impl Recorder {
         self.keep_from_outside(at, Act::Typed(text.to_owned()));
         let last = self.events.len().checked_sub(1);
         self.typed = last.filter(|_| text.starts_with("redis-cli"));
+
+        let port = text.strip_prefix("redis-cli -p ").and_then(|rest| rest.split(' ').next());
+        if let (Some(index), Some(Ok(port))) = (self.typed, port.map(str::parse)) {
+            self.typed_by_port.insert(port, index);
+        }
+    }
+
+    /// Returns the running command that is addressed to the event's node, or else the latest one.
+    fn command_behind(&self, act: &Act) -> Option<usize> {
+        let latest = self.typed?;
+        // A command without a port, such as `--cluster reshard`, can reach any node.
+        if !self.typed_by_port.values().any(|&index| index == latest) {
+            return Some(latest);
+        }
+        let port = act.node().and_then(|node| self.ports.get(node.index()));
+        port.and_then(|port| self.typed_by_port.get(port)).copied().or(Some(latest))
     }
 
     /// Records a line typed into redis-cli, unless it answers a `--cluster` prompt.
@@ -248,7 +270,7 @@ impl Observer for Recorder {
             cause: record.cause,
             heard_from: received.map(|(_, from)| from),
             is_found,
-            typed: self.typed.filter(|_| act.may_be_ordered()),
+            typed: self.command_behind(&act).filter(|_| act.may_be_ordered()),
             act,
         });
     }

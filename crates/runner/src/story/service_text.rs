@@ -48,14 +48,18 @@ pub fn summary(clients: &ServiceHistory) -> String {
 /// side of a partition.
 #[must_use]
 pub fn details(record: &ServiceRecord, names: &Names) -> Vec<String> {
-    let mut causes = record.clients.downtime().by_cause();
-    causes.retain(|cause| cause.downtime.lasts() || cause.downtime.total() >= LONG_STALL);
-    let causes = causes.iter().map(|it| cause(it, names)).collect();
-
-    let mut sentences = shortened(causes, "causes");
+    let mut sentences = causes(&record.clients.downtime(), names);
     sentences.extend(shortened(doomed_writes(record, names), "failovers with doomed writes"));
     sentences.extend(shortened(sides(record, names), "sides of partitions"));
     sentences
+}
+
+/// Returns a sentence for each cause of downtime.
+pub(super) fn causes(downtime: &Downtime, names: &Names) -> Vec<String> {
+    let mut causes = downtime.by_cause();
+    causes.retain(|cause| cause.downtime.lasts() || cause.downtime.total() >= LONG_STALL);
+    let causes = causes.iter().map(|it| cause(it, names)).collect();
+    shortened(causes, "causes")
 }
 
 /// Returns true if reads always succeeded, and writes were only delayed.

@@ -51,7 +51,14 @@ pub fn audited_story<'a>(
     let audit = Rc::new(RefCell::new(TrafficAudit::default()));
     let observer = Box::new(Rc::clone(&audit));
     let (mut story, world) = Story::with_observer(plan, options, recording, observer, sink);
-    story.clients = Some(audit.take().summarise(&world, &Names::of(&plan.roster)));
+
+    let audit = audit.take();
+    let findings = audit.writes(&world);
+    for lost in &findings.lost {
+        let lost_at = lost.lost_at.unwrap_or(story.ended);
+        story.client_loss_times.entry(lost.key.clone()).or_insert(lost_at);
+    }
+    story.clients = Some(audit.summarise(findings, &world, &Names::of(&plan.roster)));
     story
 }
 
@@ -60,8 +67,7 @@ fn counted(number: usize, noun: &str) -> String {
 }
 
 impl TrafficAudit {
-    fn summarise(&self, world: &World, names: &Names) -> ClientTraffic {
-        let findings = self.writes(world);
+    fn summarise(&self, findings: WriteFindings, world: &World, names: &Names) -> ClientTraffic {
         let events = self.events(&findings, world.now());
         let total = |kind| events.get(&kind).map_or(0, Vec::len);
         let summary = (self.connection_count() > 0).then(|| {

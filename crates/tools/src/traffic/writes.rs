@@ -29,6 +29,8 @@ pub struct LostWrite {
     /// How long the client had waited for the acknowledgement.
     pub waited: Span,
     pub cause: Cause,
+    /// The time of the promotion, restart or flush that lost the write, if one did.
+    pub lost_at: Option<Time>,
     /// For a write that a replaced master executed: how long after the replacement the client sent
     /// it. This is zero if the client sent it earlier.
     pub sent_after_replacement: Option<Span>,
@@ -92,6 +94,7 @@ impl TrafficAudit {
                         acknowledged: (at, write.node),
                         waited: at.since(command.sent),
                         cause,
+                        lost_at: fork.filter(|_| replaced.is_none()).map(|fork| fork.at),
                         sent_after_replacement: replaced.map(|fork| command.sent.since(fork.at)),
                     });
                 }

@@ -135,9 +135,16 @@ impl Tracer<'_> {
         }
         match event.act {
             Act::Typed(_) | Act::Fault(_) | Act::Started(..) | Act::Observed(..) => Vec::new(),
-            Act::Refused(node, ..) => {
-                self.facts.latest_of([Fact::State(node), Fact::Back(node), Fact::Own(node)])
-            }
+            Act::Refused(node, _, ref error) => match error.split(' ').next() {
+                Some("CLUSTERDOWN") => {
+                    self.facts.latest_of([Fact::State(node), Fact::Back(node), Fact::Own(node)])
+                }
+                Some("LOADING" | "READONLY") => {
+                    self.facts.latest_of([Fact::Back(node), Fact::Own(node)])
+                }
+                // No decision of the cluster protocol causes the other errors.
+                _ => Vec::new(),
+            },
             Act::Astray { node, ref about, .. } => {
                 let moved = about.iter().chain([&node]).copied().map(Fact::Moved);
                 self.facts.each_of(moved)

@@ -71,8 +71,15 @@ impl Hindsight {
     }
 
     /// Returns the time of the first fault or command, or the end of the run if there was none.
+    ///
+    /// Commands such as CLIENT PAUSE and DEL leave no notice, so their first harm counts instead.
     pub(in crate::story) fn zero(&self, story: &Story<'_>) -> Time {
-        story.turns.get(self.first).map_or(story.ended, |event| event.at)
+        let action = story.turns.get(self.first).map_or(story.ended, |event| event.at);
+        let clients = &story.service.clients;
+        let outage = clients.outages().iter().map(|it| it.from).find(|&at| at > clients.start());
+        let events = story.workloads.iter().flat_map(|summary| &summary.events);
+        let losses = events.filter(|event| event.lost > 0).map(|event| event.at);
+        losses.chain(outage).fold(action, Time::min)
     }
 
     fn first_action(&self, story: &Story<'_>, begun: usize) -> usize {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::story::narration::{Names, duration};
 use crate::story::timeline::annotations::{Hindsight, slots_of};
 use crate::story::timeline::cuts::Cuts;
 use crate::story::timeline::partitions::Sides;
@@ -369,6 +370,12 @@ impl<'s> TimelineBuilder<'s> {
                 node,
                 Observation::FailoverTimedOut { ends_pause: false },
             )),
+            Notice::Asleep(span) if event.typed.is_none() => {
+                let names = Names::of(&self.story.plan.roster);
+                let text =
+                    format!("{} runs DEBUG SLEEP for {}", names.of_node(node), duration(span));
+                Some(RowContent::Typed(text))
+            }
             Notice::Flushed => Some(RowContent::Flushes(vec![node])),
             Notice::Ordered(order) if event.typed.is_none() => {
                 Some(RowContent::Told(vec![node], order))

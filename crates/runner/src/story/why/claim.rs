@@ -41,13 +41,15 @@ impl Explainer<'_> {
                 format!("{node} {}", if holds { is } else { is_not }.replace('*', peer))
             }
             Condition::State(node, state) => match (*state == State::Ok) == holds {
-                true => format!("{} serves clients", name(*node)),
+                true => format!("{} reports cluster_state:ok", name(*node)),
                 false => format!("{} refuses clients", name(*node)),
             },
-            Condition::Cluster(State::Ok) if holds => "all nodes serve clients".to_owned(),
+            Condition::Cluster(State::Ok) if holds => {
+                "all running nodes report cluster_state:ok".to_owned()
+            }
             Condition::Cluster(State::Ok) => "not all nodes serve clients".to_owned(),
             Condition::Cluster(State::Fail) if holds => "all nodes refuse clients".to_owned(),
-            Condition::Cluster(State::Fail) => "not all nodes refuse clients".to_owned(),
+            Condition::Cluster(State::Fail) => "not all nodes report cluster_state:fail".to_owned(),
             Condition::Running(node, runs) => match *runs == holds {
                 true => format!("{} is running", name(*node)),
                 false => format!("{} is not running", name(*node)),

@@ -24,7 +24,8 @@ impl Explainer<'_> {
         let found = of_workloads.or_else(|| {
             let loss = self.client_losses().iter().find(|loss| is_match(&loss.key))?;
             let write = format!("{} {}", loss.command, loss.key);
-            Some((write, Some(loss.acknowledged), loss.cause, self.story.ended))
+            let lost_at = self.story.client_loss_times.get(&loss.key).unwrap_or(&self.story.ended);
+            Some((write, Some(loss.acknowledged), loss.cause, *lost_at))
         });
         let (write, acknowledged, cause, lost_at) = found.ok_or_else(|| self.no_loss(key))?;
         let by = acknowledged.map(|(_, by)| self.names.of_node(by));

@@ -18,6 +18,7 @@ mod no_failover;
 mod outage;
 mod question;
 mod reason;
+mod service;
 mod subject;
 mod suggestions;
 mod target;
@@ -37,10 +38,11 @@ use crate::story::narration::Names;
 use crate::story::timeline::annotations::Hindsight;
 use crate::story::why::chain::Chain;
 use crate::story::why::no_failover::Blocker;
+use crate::story::why::service::CLUSTER_OK;
 use crate::story::why::target::{
     ConditionInterval, intervals, obstacles, similar, triggering_event,
 };
-use crate::story::{Act, Causes, Story, StoryEvent};
+use crate::story::{Act, Causes, Story, StoryEvent, service_text};
 use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_scenario::condition::{Condition, State};
@@ -108,13 +110,38 @@ pub fn answer(
 ) -> Result<Answer, NoAnswer> {
     let explainer = Explainer::new(story);
     match question {
+        Question::Outage(slot @ Some(_)) => explainer.outage(*slot, at),
+        // A node without clients can be down although all slots are served.
+        Question::Outage(None) => explainer.outage(None, at).or_else(|no_outage| {
+            explainer.with_downtime(explainer.why_not(&CLUSTER_OK, at)).or(Err(no_outage))
+        }),
+        Question::WhyNot(subject) if *subject == CLUSTER_OK => {
+            let state = explainer.with_downtime(explainer.why_not(subject, at));
+            state.or_else(|was_ok| {
+                let mut answer = explainer.outage(None, at).or(Err(was_ok.clone()))?;
+                answer.notes.push(was_ok.message);
+                Ok(answer)
+            })
+        }
+        Question::Why(subject) if subject.is_cluster_state() => {
+            explainer.with_downtime(explainer.why(subject, at))
+        }
+        Question::WhyNot(subject) if subject.is_cluster_state() => {
+            explainer.with_downtime(explainer.why_not(subject, at))
+        }
         Question::Why(subject) => explainer.why(subject, at),
         Question::WhyNot(subject) => explainer.why_not(subject, at),
         Question::Incident(incident) => explainer.happened(*incident, at),
         Question::Missing(incident) => explainer.missing(*incident, at),
         Question::Lost(key) => explainer.lost(key.as_deref()),
-        Question::Refused(node, command) => explainer.refused(Some(*node), command, at),
-        Question::Refusal => explainer.refused(None, "", at),
+        Question::Refused(node, command) => explainer
+            .refused(Some(*node), command, at)
+            .or_else(|none| explainer.with_downtime(Err(none))),
+        // Writes can fail without an error, and a scenario need not send any.
+        Question::Refusal => match explainer.refused(None, "", at) {
+            Ok(answer) => explainer.with_downtime(Ok(answer)),
+            Err(none) => explainer.outage(None, at).or(Err(none)),
+        },
         Question::Broken(invariant) => {
             let violations = story.breaches.iter();
             match violations.clone().find(|violation| violation.violates(*invariant)) {
@@ -263,9 +290,9 @@ impl<'s> Explainer<'s> {
             _ => event.into_iter().collect(),
         };
         let mut answer = self.answer(self.claim(subject, interval.holds), &targets);
-        let is_service =
-            matches!(subject, Subject::Condition(Condition::State(..) | Condition::Cluster(_)));
-        if let Some(event) = event.filter(|_| is_service) {
+        if let Some(event) = event
+            && subject.is_cluster_state()
+        {
             let started = self.has_just_started(&answer.claim, event);
             answer.because = started.or(answer.because);
         }
@@ -308,9 +335,6 @@ impl<'s> Explainer<'s> {
         );
         let (text, question_text) = (self.claim(subject, true), self.question_about(subject));
         let (message, hint) = match (subject, at) {
-            (Subject::Condition(Condition::Cluster(State::Ok)), None) => {
-                ("the cluster was never down in this run".to_owned(), format!("{text}; {LOOK}"))
-            }
             (_, Some(_)) if is_serving => (format!("{text} at that time"), LOOK.to_owned()),
             (_, None) if is_serving => (format!("{text} throughout the run"), LOOK.to_owned()),
             (_, Some(_)) => {
@@ -371,7 +395,16 @@ impl<'s> Explainer<'s> {
             refused.clone().find(|(_, by, text, _)| is_match(*by, text))
         {
             let name = self.names.of_node(by);
-            let mut answer = self.answer(format!("{name} refused {text} ({error})"), &[event]);
+            let outage = self.outage_behind(by, error, self.story.turns[event].at);
+            let mut targets = vec![event];
+            targets.extend(outage.iter().flat_map(|period| self.triggers(period)));
+            let mut answer = self.answer(format!("{name} refused {text} ({error})"), &targets);
+            if let Some(period) = outage {
+                answer.because = Some(match period.service.setting() {
+                    Some(setting) => format!("of {setting}"),
+                    None => service_text::reason(&period.service, &[by], &self.names),
+                });
+            }
             answer.from = Some(self.story.turns[event].at);
             answer.is_moment = true;
             return Ok(answer);

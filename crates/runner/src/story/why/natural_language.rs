@@ -9,6 +9,7 @@ use crate::story::why::subject::Subject;
 use sim_engine::network::NodeNo;
 use sim_scenario::condition::{Condition, PeerStatus, State};
 use sim_scenario::roster::Roster;
+use sim_store::slot::Slot;
 
 /// Words that do not affect the meaning of a question.
 const FILLERS: &str = "why did do does was were is are has have had been be being am there a an the that this these \
@@ -26,7 +27,7 @@ const NEGATIONS: &str = "not no never nobody none nothing cannot can't cant coul
 /// Phrases that count as a negation, as in "failed to take over".
 const FAILED_TO: [&str; 4] = [" fail to ", " fails to ", " failed to ", " failing to "];
 /// The keywords for each topic.
-const TOPICS: [(QuestionTopic, &str); 11] = [
+const TOPICS: [(QuestionTopic, &str); 12] = [
     (
         QuestionTopic::Failure,
         "fail fails failed failing failure down die dies died dead crash crashed unreachable offline",
@@ -42,8 +43,9 @@ const TOPICS: [(QuestionTopic, &str); 11] = [
     (
         QuestionTopic::Refusal,
         "refuse refuses refused refusing reject rejects rejected rejecting error errors clusterdown unavailable \
-         outage",
+         outage outages downtime unserved",
     ),
+    (QuestionTopic::Delay, "held delayed blocked stalled hang hangs hung"),
     (
         QuestionTopic::Service,
         "ok serve serves served serving available up work works working healthy online",
@@ -71,6 +73,7 @@ enum QuestionTopic {
     Replica,
     Cluster,
     Refusal,
+    Delay,
     Service,
     Loss,
     Data,
@@ -90,7 +93,8 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
     let text = text.to_lowercase().replace('’', "'").replace(" over", "-over");
     let text = FAILED_TO.iter().fold(text, |text, failed_to| text.replace(failed_to, " not "));
     let trim = |word: &str| word.trim_matches(['?', '!', '.', ',', '"']).to_owned();
-    let words: Vec<String> = text.split_whitespace().map(trim).collect();
+    let mut words: Vec<String> = text.split_whitespace().map(trim).collect();
+    let slot = take_slot(&mut words);
     let (mut nodes, mut topics, mut is_negated) = (Vec::new(), Vec::new(), false);
     for word in words.iter().filter(|word| !word.is_empty() && !is_in(FILLERS, word)) {
         if let Ok(node) = roster.find(word.strip_suffix("'s").unwrap_or(word)) {
@@ -114,7 +118,34 @@ pub(super) fn read(text: &str, roster: &Roster) -> Result<Question, Option<Strin
     if topics.contains(&QuestionTopic::Data) {
         topics.retain(|&topic| topic != QuestionTopic::Cluster);
     }
+    if nodes.is_empty() && is_about_outage(&topics, is_negated) {
+        return Ok(Question::Outage(slot));
+    }
+    if slot.is_some() {
+        return Err(None);
+    }
     question(&nodes, &topics, is_negated).ok_or(None)
+}
+
+/// Removes and returns the number that follows the word "slot".
+fn take_slot(words: &mut Vec<String>) -> Option<Slot> {
+    let index = words.iter().position(|word| word == "slot")? + 1;
+    let slot = Slot::new(words.get(index)?.parse().ok()?)?;
+    words.remove(index);
+    Some(slot)
+}
+
+fn is_about_outage(topics: &[QuestionTopic], is_negated: bool) -> bool {
+    use QuestionTopic::{Cluster, Data, Delay, Failure, Refusal, Service, Slots};
+    match topics {
+        [Cluster | Slots, Failure | Refusal | Delay]
+        | [Refusal | Delay]
+        | [Refusal, Cluster | Slots]
+        | [Data, Delay]
+        | [Data, Slots, Failure | Refusal | Delay] => !is_negated,
+        [Cluster | Slots, Service] | [Service] | [Data, Slots] => is_negated,
+        _ => false,
+    }
 }
 
 /// Returns the key in "why was KEY lost?" or "why was key KEY lost?". The first form does not accept

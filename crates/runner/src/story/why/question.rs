@@ -6,6 +6,7 @@
 use crate::story::RecordingOptions;
 use crate::story::why::incident::Incident;
 use crate::story::why::natural_language;
+use crate::story::why::service::CLUSTER_OK;
 use crate::story::why::subject::Subject;
 use sim_engine::invariants::Invariant;
 use sim_engine::network::NodeNo;
@@ -16,6 +17,7 @@ use sim_scenario::phrases;
 use sim_scenario::plan::Plan;
 use sim_scenario::source::Source;
 use sim_scenario::words::{self, Cursor, Line, Word, unknown};
+use sim_store::slot::Slot;
 
 /// A question about a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +38,8 @@ pub enum Question {
     Refusal,
     /// Asks why an invariant was violated.
     Broken(Invariant),
+    /// Asks why clients could not read or write. The question can be limited to one slot.
+    Outage(Option<Slot>),
 }
 
 /// The supported forms of questions, for use in hints.
@@ -49,6 +53,7 @@ impl Question {
     pub fn recording_options(&self) -> RecordingOptions {
         match self {
             Question::Why(subject) | Question::WhyNot(subject) => subject.recording_options(),
+            Question::Outage(_) => CLUSTER_OK.recording_options(),
             Question::Refused(..) | Question::Refusal => {
                 RecordingOptions { refusals: true, ..RecordingOptions::default() }
             }

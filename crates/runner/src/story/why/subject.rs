@@ -17,6 +17,11 @@ pub enum Subject {
 }
 
 impl Subject {
+    /// Returns true if the subject is the `cluster_state` of one node or of all nodes.
+    pub(super) fn is_cluster_state(&self) -> bool {
+        matches!(self, Subject::Condition(Condition::State(..) | Condition::Cluster(_)))
+    }
+
     /// Returns the recording options needed to track the subject.
     pub(super) fn recording_options(&self) -> RecordingOptions {
         let (condition, reply) = match self {

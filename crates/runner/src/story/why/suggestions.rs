@@ -1,9 +1,8 @@
 //! Suggests questions about the main events of a run.
 
-use crate::story::why::Explainer;
 use crate::story::why::absence::{Absence, absences};
+use crate::story::why::{Answer, Explainer};
 use crate::story::{Act, Story};
-use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
 use sim_scenario::step::quote_word;
@@ -31,10 +30,10 @@ pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
     let mut all = Vec::new();
     for find in [
         Explainer::losses,
+        Explainer::outages,
         Explainer::not_replaced,
         Explainer::takeovers,
         Explainer::failures,
-        Explainer::outages,
         Explainer::failed_migrations,
         Explainer::lost_masters,
         Explainer::demotions,
@@ -93,26 +92,20 @@ impl Explainer<'_> {
     }
 
     fn outages(&self) -> Vec<Prompt> {
-        let view = self.view_before(self.hindsight.first);
-        let has_slots = |node: NodeNo| {
-            let node_view = view.node(node);
-            node_view.name().is_some_and(|name| node_view.owns_slots(name))
-        };
-        let mut found = self.collect_prompts(|_, act| {
-            let what = match act {
-                Act::Notice(node, Notice::State { ok: false, .. }) => {
-                    format!("{} refuses clients", self.names.of_node(*node))
-                }
-                // A restarted master initially refuses clients without emitting a state notice.
-                Act::Started(node, _) if has_slots(*node) => {
-                    format!("{} restarts and initially refuses clients", self.names.of_node(*node))
-                }
-                _ => return None,
-            };
-            Some((what, "why did the cluster fail?".to_owned()))
-        });
-        found.truncate(1);
-        found
+        if let Ok(Answer { claim, from: Some(at), .. }) = self.outage(None, None) {
+            return vec![Prompt {
+                at,
+                what: claim,
+                question: "why was there an outage?".to_owned(),
+            }];
+        }
+        self.collect_prompts(|_, act| match act {
+            Act::Notice(node, Notice::State { ok: false, .. }) => {
+                let what = format!("{} refuses clients", self.names.of_node(*node));
+                Some((what, "why did the cluster fail?".to_owned()))
+            }
+            _ => None,
+        })
     }
 
     fn failed_migrations(&self) -> Vec<Prompt> {

@@ -90,6 +90,14 @@ impl Explainer<'_> {
             return Answer { claim, ..answer };
         }
 
+        if violation.invariant == Invariant::Availability
+            && let Ok(mut answer) = self.outage(None, Some(violation.at))
+            && let Some(because) = &answer.because
+        {
+            answer.notes = vec![format!("{}, because {because}", answer.claim)];
+            return Answer { claim, to: None, ..answer };
+        }
+
         let mut decisions = Vec::new();
         for &node in &violation.nodes {
             let mut earlier = self.decisions_of(node, end);
@@ -153,6 +161,7 @@ impl Explainer<'_> {
             (DeadNodesAreDetected | FailIsCleared | MembershipIsMutual | EpochsComeToDiffer, _) => {
                 false
             }
+            (Invariant::Convergence, Notice::MasterLink { up: false }) => true,
             (_, Notice::Role { of, .. }) => is_involved(of),
             (
                 _,

@@ -1,0 +1,218 @@
+//! Answers questions about outages from the [record of service](sim_engine::service).
+
+use crate::story::narration::{the_slots, verb};
+use crate::story::why::{Answer, Explainer, NoAnswer, Reason, Subject};
+use crate::story::{Act, StoryEvent, service_text};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::service::{Access, Downtime, Obstacle, OutageCause, OutagePeriod, PauseReason};
+use sim_engine::world::Fault;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_scenario::condition::{Condition, State};
+use sim_store::slot::Slot;
+use sim_store::time::Time;
+
+pub(super) const CLUSTER_OK: Subject = Subject::Condition(Condition::Cluster(State::Ok));
+
+impl Explainer<'_> {
+    /// Explains the worst outage, optionally of one slot or at one time.
+    pub(super) fn outage(&self, slot: Option<Slot>, at: Option<Time>) -> Result<Answer, NoAnswer> {
+        let mut downtime = self.story.service.clients.downtime();
+        if let Some(slot) = slot {
+            downtime = of_slot(&downtime, slot);
+        }
+        let selected = downtime.filter(|period| at.is_none_or(|at| is_during(period, at)));
+        let mut answer = match selected.by_cause().first() {
+            Some(worst) => self.of_outage(worst),
+            None => return Err(self.no_outage(slot, at)),
+        };
+
+        let causes = downtime.by_cause();
+        answer.notes.push(self.service_summary());
+        if causes.len() > 1 {
+            let sentences = service_text::causes(&downtime, &self.names);
+            answer.notes.extend(sentences.iter().map(|sentence| as_note(sentence)));
+        }
+        if selected.lasts()
+            && let Ok(state) = self.why_not(&CLUSTER_OK, Some(self.story.ended))
+        {
+            answer.notes.extend(state.notes);
+        }
+        Ok(answer)
+    }
+
+    /// Explains the ongoing interval of a cause, or else its longest one.
+    fn of_outage(&self, cause: &OutageCause) -> Answer {
+        let intervals = cause.downtime.intervals().into_iter().rev();
+        let (from, to) = intervals
+            .max_by_key(|&(from, to)| to.since(from))
+            .expect("a cause has at least one outage");
+        let downtime = cause.downtime.filter(|period| (from..=to).contains(&period.from));
+        let mut nodes: Vec<NodeNo> =
+            downtime.periods().iter().filter_map(|it| it.service.node).collect();
+        nodes.sort_unstable();
+        nodes.dedup();
+
+        let slots = downtime.slots();
+        let were = verb(slots.len().into(), "was", "were");
+        let claim = match cause.service.access {
+            Access::WritesHeld(_) => format!("writes to {} were held", the_slots(&slots)),
+            Access::WritesRefused(_) => format!("writes to {} were refused", the_slots(&slots)),
+            Access::Down(_) | Access::Served => format!("{} {were} down", the_slots(&slots)),
+        };
+        let earliest = downtime.periods().iter().take_while(|period| period.from == from);
+        let triggers: Vec<usize> = earliest.flat_map(|period| self.triggers(period)).collect();
+
+        let mut answer = self.answer(claim, &triggers);
+        answer.because = Some(service_text::reason(&cause.service, &nodes, &self.names));
+        answer.from = Some(from);
+        answer.to = if downtime.lasts() { None } else { Some(to) };
+        if answer.reasons.last().is_some_and(|last| last.until < from) {
+            let after = vec![answer.reasons.len() - 1];
+            answer.reasons.push(Reason {
+                at: from,
+                until: from,
+                text: "the outage begins".to_owned(),
+                after,
+            });
+        }
+        answer
+    }
+
+    fn no_outage(&self, slot: Option<Slot>, at: Option<Time>) -> NoAnswer {
+        let clients = &self.story.service.clients;
+        let subject = slot.map_or("all slots were".to_owned(), |slot| format!("slot {slot} was"));
+        let message = match at {
+            _ if clients.is_empty() => "no slots were assigned in this run".to_owned(),
+            Some(at) if at < clients.start() => {
+                "the cluster was still starting at that time".to_owned()
+            }
+            Some(_) => format!("{subject} served at that time"),
+            None => format!("{subject} served throughout the run"),
+        };
+        NoAnswer { message, hint: "run `sim timeline` to see what happened".to_owned() }
+    }
+
+    /// Returns the first sentence of the timeline's heading.
+    fn service_summary(&self) -> String {
+        as_note(&service_text::summary(&self.story.service.clients))
+    }
+
+    /// Adds the clients' downtime to the result of a question about `cluster_state`. That state can
+    /// be `ok` during an outage, and its periods are not those of the outages.
+    pub(super) fn with_downtime(
+        &self,
+        result: Result<Answer, NoAnswer>,
+    ) -> Result<Answer, NoAnswer> {
+        let causes = self.story.service.clients.downtime().by_cause();
+        let mut notes = vec![self.service_summary()];
+        notes.extend(causes.first().map(|worst| as_note(&service_text::cause(worst, &self.names))));
+        match result {
+            Ok(mut answer) => {
+                answer.notes.extend(notes);
+                Ok(answer)
+            }
+            Err(error) if causes.is_empty() => Err(error),
+            Err(NoAnswer { message, .. }) => {
+                let hint = format!("ask \"why was there an outage?\". {}", notes.join(". "));
+                Err(NoAnswer { message, hint })
+            }
+        }
+    }
+
+    /// Returns the outage in which `node` replied with `error`, unless a notice explains the error.
+    pub(super) fn outage_behind(
+        &self,
+        node: NodeNo,
+        error: &str,
+        at: Time,
+    ) -> Option<OutagePeriod> {
+        let obstacle = match error.split(' ').next()? {
+            "NOREPLICAS" => Obstacle::NoReplicas,
+            "OOM" => Obstacle::OutOfMemory,
+            "BUSY" => Obstacle::BusyScript,
+            _ => return None,
+        };
+        self.story.service.clients.outages().into_iter().find(|period| {
+            period.service.node == Some(node)
+                && period.service.access.obstacle() == Some(obstacle)
+                && is_during(period, at)
+        })
+    }
+
+    /// Returns the recorded events that began an outage. Some obstacles have none.
+    pub(super) fn triggers(&self, period: &OutagePeriod) -> Vec<usize> {
+        let earlier = &self.story.turns[..self.events_until(period.from)];
+        let (Some(node), Some(obstacle)) = (period.service.node, period.service.access.obstacle())
+        else {
+            return Vec::new();
+        };
+        if obstacle == Obstacle::NoReplicas {
+            return self.missing_replicas(node, earlier.len());
+        }
+        Vec::from_iter(earlier.iter().rposition(|event| raises(event, obstacle, node, period)))
+    }
+
+    /// Returns the exits of a master's replicas, or its promotion if it has had no replica since.
+    fn missing_replicas(&self, master: NodeNo, end: usize) -> Vec<usize> {
+        let view = self.view_before(end);
+        let role = NodeRole::Replica(view.node(master).name());
+        let mut replicas = view.nodes().filter(|(_, node)| node.role() == role).peekable();
+        if replicas.peek().is_none() {
+            let mut decisions = self.decisions_of(master, end);
+            let promotion = decisions.rfind(|(_, it)| matches!(it, Notice::Promoted { .. }));
+            return Vec::from_iter(promotion.map(|(index, _)| index));
+        }
+
+        let mut exits = Vec::new();
+        for (replica, _) in replicas.filter(|(_, node)| !node.is_running()) {
+            let mut events = self.story.turns[..end].iter();
+            exits.extend(events.rposition(|it| it.act.ends() && it.act.node() == Some(replica)));
+        }
+        exits
+    }
+}
+
+/// Returns true if an event puts `obstacle` in the way of the clients of `node`.
+fn raises(event: &StoryEvent, obstacle: Obstacle, node: NodeNo, period: &OutagePeriod) -> bool {
+    let client_paths = [(Site::Clients, Site::Node(node)), (Site::Node(node), Site::Clients)];
+    match (obstacle, &event.act) {
+        (Obstacle::Frozen, Act::Fault(Fault::Pause(paused))) => *paused == node,
+        (Obstacle::Pause(PauseReason::Shutdown), Act::Fault(Fault::Terminate(it))) => *it == node,
+        (Obstacle::Unreachable, Act::Fault(Fault::Cut(paths))) => {
+            client_paths.iter().any(|path| paths.contains(path))
+        }
+        (Obstacle::Unreachable, &Act::Fault(Fault::Loss(from, to, _))) => {
+            client_paths.contains(&(from, to))
+        }
+        (Obstacle::RedirectLoop, Act::Notice(_, Notice::Ordered(AdminCommand::Migrate(slot)))) => {
+            *slot == period.first
+        }
+        (_, act) if act.node() != Some(node) => false,
+        (Obstacle::Stopped, act) => act.ends(),
+        (Obstacle::Blocked, Act::Notice(_, Notice::Asleep(span))) => event.at + *span > period.from,
+        (Obstacle::Loading | Obstacle::ClusterDown(_), Act::Started(..))
+        | (Obstacle::ClusterDown(_), Act::Notice(_, Notice::State { ok: false, .. }))
+        | (Obstacle::Pause(PauseReason::Failover), Act::Notice(_, Notice::Yields(_))) => true,
+        _ => false,
+    }
+}
+
+fn of_slot(downtime: &Downtime, slot: Slot) -> Downtime {
+    let mut periods = downtime.periods().to_vec();
+    periods.retain(|period| (period.first..=period.last).contains(&slot));
+    for period in &mut periods {
+        period.first = slot;
+        period.last = slot;
+    }
+    periods.into_iter().collect()
+}
+
+fn is_during(period: &OutagePeriod, at: Time) -> bool {
+    period.from <= at && (at < period.to || period.lasts)
+}
+
+/// Removes the full stop, which the report adds to each note.
+fn as_note(sentence: &str) -> String {
+    sentence.trim_end_matches('.').to_owned()
+}
