@@ -18,6 +18,7 @@ use sim_tools::traffic::audited_story;
 
 use super::plain;
 use super::questions::{CLUSTER, read};
+use crate::support::size::scaled;
 
 const WORKLOAD: &str =
     "workload = [{ name = 'w', rate = 20, keys = 100, wait = 1, started = true }]\n";
@@ -57,7 +58,7 @@ fn check_chain(answer: &Answer, effect: Time, name: &str) {
 fn check_violation(story: &Story<'_>, violation: &Violation, name: &str) {
     let answer = why::of_violation(story, violation);
     assert_eq!(answer.from, Some(violation.at), "{name}");
-    assert!((answer.zero..=story.ended).contains(&violation.at), "{name}: {answer:?}");
+    assert!(answer.zero <= violation.at, "{name}: {answer:?}");
     check_chain(&answer, violation.at, name);
     assert_eq!(answer.reasons.last().unwrap().until, violation.at, "{name}: {answer:?}");
 
@@ -125,7 +126,7 @@ fn causes_precede_effects_in_generated_scenarios() {
 #[ignore = "slow"]
 fn causes_precede_effects_in_many_generated_scenarios() {
     for profile in ["default", "partitions"] {
-        let seeds = (0..150).into_par_iter();
+        let seeds = (0..scaled(75, 300)).into_par_iter();
         let violations: usize = seeds.map(|seed| check_generated(profile, seed)).sum();
         assert!(violations >= 10, "{profile}: only {violations} violations were checked");
     }

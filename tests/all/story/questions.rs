@@ -206,7 +206,7 @@ fn natural_language_questions_are_parsed() {
         (["failover", "Why was there a failover?"], "7003 takes over from 7000 at 3.713"),
         (["why did 7003 take over", "why was 7000 replaced?"], "7003 takes over from 7000"),
         (["why is 7000 a replica?", "7000 info role = slave"], "7000 is a replica from 54.429"),
-        (["why did the cluster go down?", "not cluster ok"], "Not all nodes serve clients from"),
+        (["why did the cluster go down?", "outage"], "Slots 0-5460 were down from 0.000"),
         (["why does 7001 refuse clients?", "7001 state fail"], "7001 refuses clients from 2.627"),
         (["no failover", "why was 7000 not replaced?"], "7003 takes over from 7000 at +3.713s"),
     ];
@@ -391,6 +391,12 @@ fn missing_failover_is_explained_without_a_cut_between_nodes() {
     explains("", &dropped, question, "only 1 of 3 masters flags 7000 as PFAIL");
     let pending = ["kill 7000", "wait until 7003 sees 7000 fail", "wait 200ms"];
     explains("", &pending, question, "its election was scheduled but had not started");
+}
+
+#[test]
+fn later_crash_of_a_replica_does_not_explain_a_missing_failover() {
+    let steps = ["kill 7000 for 300ms", "wait 1s", "kill 7003 for 300ms", "wait 3s"];
+    explains("", &steps, "not 7003 is master", "because 7000 was back after 300 ms");
 }
 
 #[test]

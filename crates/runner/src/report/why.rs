@@ -115,7 +115,7 @@ struct CauseRecord {
 /// Capitalises a sentence if it starts with an ordinary word. Node names and commands are left
 /// unchanged.
 fn capitalise(text: &str) -> String {
-    const WORDS: [&str; 18] = [
+    const WORDS: [&str; 20] = [
         "the",
         "all",
         "not",
@@ -134,6 +134,8 @@ fn capitalise(text: &str) -> String {
         "one",
         "traffic",
         "writes",
+        "masters",
+        "failure",
     ];
     let first = text.split(' ').next().unwrap_or_default();
     match WORDS.contains(&first) {
@@ -145,6 +147,15 @@ fn capitalise(text: &str) -> String {
 impl WhyReport<'_> {
     /// Returns the answer as one sentence, followed by any notes.
     fn sentence(&self) -> String {
+        let sentences: Vec<String> = [self.headline()].into_iter().chain(self.notes()).collect();
+        sentences.join(" ")
+    }
+
+    fn notes(&self) -> impl Iterator<Item = String> {
+        self.answer.notes.iter().map(|note| format!("{}.", capitalise(note)))
+    }
+
+    fn headline(&self) -> String {
         let Answer { claim, because, from, to, zero, is_moment, .. } = self.answer;
         let time = |at: Time| offset(at, *zero);
         let when = match (from, to) {
@@ -164,9 +175,7 @@ impl WhyReport<'_> {
             }
             None => String::new(),
         };
-        let notes = self.answer.notes.iter().map(|note| format!(" {}.", capitalise(note)));
-        let notes: String = notes.collect();
-        format!("{}{notes}", capitalise(&format!("{claim}{when}{because}.")))
+        capitalise(&format!("{claim}{when}{because}."))
     }
 
     /// Writes the answer as text, 80 columns wide.
@@ -177,8 +186,11 @@ impl WhyReport<'_> {
     /// Writes the answer as text, wrapped to `width`.
     pub fn text_within(&self, width: Width, out: &mut dyn Write) -> io::Result<()> {
         let bold = anstyle::Style::new().bold();
-        for line in width.lines(&Visible(&self.sentence()).to_string()) {
+        for line in width.lines(&Visible(&self.headline()).to_string()) {
             writeln!(out, "{bold}{line}{bold:#}")?;
+        }
+        for note in self.notes() {
+            write!(out, "{}", width.hanging("- ", &Visible(&note).to_string()))?;
         }
         for reason in &self.answer.reasons {
             let text = Visible(&self.line(reason)).to_string();

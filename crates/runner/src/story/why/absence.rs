@@ -39,10 +39,17 @@ impl Absence {
         self.to.filter(|&to| to <= until).map(|to| to.since(self.from))
     }
 
-    /// Returns true if `other` started no later than `since` and ended no earlier than this period.
+    /// Returns true if `other` started no later than `since` and spans the end of this period.
     pub(super) fn is_covered_by(&self, other: &Absence, since: Time) -> bool {
-        let is_longer = other.to.is_none_or(|to| self.to.is_some_and(|back| to >= back));
-        other.from <= since && is_longer
+        if other.from > since {
+            return false;
+        }
+        match self.to {
+            Some(back) if !self.has_new_id => {
+                other.from <= back && other.to.is_none_or(|to| to >= back)
+            }
+            _ => other.to.is_none(),
+        }
     }
 }
 

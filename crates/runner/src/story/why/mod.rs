@@ -235,8 +235,8 @@ impl<'s> Explainer<'s> {
         if let Some(Blocker { because, events: turns }) = self.lost_master(subject, interval) {
             let mut answer = self.answer(self.claim(subject, false), &turns);
             answer.because = because;
-            answer.from =
-                interval.events_before.map(|_| interval.from).filter(|&from| from > self.zero);
+            // The link may have gone down earlier, but for another reason.
+            answer.from = turns.last().map(|&event| self.story.turns[event].at);
             answer.to = interval.to;
             answer.notes = self.notes(&turns, interval);
             return Ok(answer);

@@ -32,7 +32,11 @@ impl Explainer<'_> {
         // Many decisions have no row, and nothing happens at a deadline.
         if answer.reasons.last().is_none_or(|last| last.until < violation.at) {
             let text = format!("the check fails: {}", violation.way);
-            let after = Vec::from_iter(answer.reasons.len().checked_sub(1));
+            // Only the chain of a decision is known to lead here.
+            let mut after = Vec::new();
+            if !decisions.is_empty() {
+                after.extend(answer.reasons.len().checked_sub(1));
+            }
             answer.reasons.push(Reason { at: violation.at, until: violation.at, text, after });
         }
         Answer { because: None, from: Some(violation.at), is_moment: true, ..answer }
@@ -108,7 +112,7 @@ impl Explainer<'_> {
         let note = if answer.reasons.is_empty() {
             UNKNOWN_CAUSE
         } else {
-            "the events below led to the last related change; why the state persists is unknown"
+            "the cause is unknown; the events below only lead to the last change on these nodes"
         };
         answer.notes.push(note.to_owned());
         answer
@@ -120,6 +124,18 @@ impl Explainer<'_> {
             (Invariant::ShardsGetNewMasters, &[replica]) => {
                 let step = format!("{} does not take over", self.names.of_node(replica));
                 Some((step, self.no_failover(replica, end)?))
+            }
+            (Invariant::DeadNodesAreDetected, &[.., observer]) => {
+                let mut decisions = self.decisions_of(observer, end);
+                let last = decisions.rfind(|&(_, it)| self.sets_state(violation, observer, it))?;
+                let (index, Notice::AddressLost { about, .. }) = last else { return None };
+                let step = format!(
+                    "{} no longer pings {}",
+                    self.names.of_node(observer),
+                    self.name_of(about)
+                );
+                let because = "another node ID replied at that address".to_owned();
+                Some((step, Blocker::new(because, vec![index])))
             }
             (Invariant::ClustersComeBack, &[node]) => {
                 let mut decisions = self.decisions_of(node, end);
