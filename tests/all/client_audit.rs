@@ -125,7 +125,7 @@ fn only_unreplicated_writes_are_lost_in_a_failover() {
     assert_contains(&run.analyse("why", &["why was a lost?"]), &[answer, "loses power"]);
     assert_contains(&run.analyse("why", &["why was {a}2 lost?"]), &["The write EXEC {a}2"]);
     assert_contains(&run.analyse("why", &["why was {a}1 lost?"]), &["no write to `{a}1` was lost"]);
-    assert_contains(&run.analyse("why", &[]), &["\"lost a\""]);
+    assert_contains(&run.analyse("why", &[]), &["'lost a'"]);
     let rows = [
         "clients open 2 connections to 7002",
         "clients get 1 MOVED redirection from 7002",

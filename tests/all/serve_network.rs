@@ -97,7 +97,9 @@ fn clients_reach_only_their_side_of_a_partition() {
     assert_ok(&served.sim(&format!("partition {near} | rest clients")));
     established(far);
     assert_silent(near);
-    assert!(served.sim("timeline").text().unwrap().contains("clients -> "));
+    let timeline = served.sim("timeline");
+    let words: Vec<&str> = timeline.text().unwrap().split_whitespace().collect();
+    assert!(words.join(" ").contains(&format!("{near} and the clients")), "{timeline:?}");
     assert_error(&served.sim(&format!("hold PONG {near} -> clients")), "ERR unknown node");
     assert_replays(&mut served, Ending::Done);
 }

@@ -26,7 +26,7 @@ fn printed(listing: &str, fault: &str) -> String {
 #[ignore = "slow"]
 fn restart_and_reboot_advise_a_prior_failover() {
     let restart = printed(THREE_HOSTS, "restart host 10.0.0.1");
-    assert!(restart.contains("sim whatif nodes.txt \"reboot host 10.0.0.1\""), "{restart}");
+    assert!(restart.contains("sim whatif nodes.txt 'reboot host 10.0.0.1'"), "{restart}");
     let reboot = printed(THREE_HOSTS, "reboot host 10.0.0.1 for 20s");
     assert!(!reboot.contains("To simulate a reboot"), "{reboot}");
     for text in [restart, reboot] {
