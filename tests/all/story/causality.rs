@@ -35,6 +35,7 @@ fn check_timeline(story: &Story<'_>, name: &str) {
     let rows: Vec<serde_json::Value> =
         records.filter(|row: &serde_json::Value| row["because"].is_array()).collect();
     assert_eq!(rows.len(), timeline.lines.len(), "{name}");
+    assert_eq!(timeline.zero, why::zero(story), "{name}");
 
     for (row, line) in rows.iter().zip(&timeline.lines) {
         for cause in row["because"].as_array().unwrap() {
