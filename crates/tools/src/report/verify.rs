@@ -61,6 +61,11 @@ impl Display for VerifyReport<'_> {
         let done = |done: usize, of: usize| format!("{done} of {of}");
         let (real, simulated) = (done(ended.real, *runs), done(ended.simulated, *seeds));
         rows.push(["completed".to_owned(), real, simulated, word(ended.likeness).to_owned()]);
+        f.write_str(&table(&[0, 22, 22, 0].map(Column::left), &rows))?;
+
+        // These labels extend over the two columns of times.
+        let width = rows.iter().map(|row| row[0].len()).max().unwrap_or(0);
+        let columns = [Column::left(width + 48), Column::left(0)];
         for (name, is_kind) in KINDS {
             let of_kind: Vec<&TextRow> = texts.iter().filter(|row| is_kind(&row.topic)).collect();
             let differing = of_kind.iter().filter(|row| !row.differences.is_empty()).count();
@@ -69,9 +74,8 @@ impl Display for VerifyReport<'_> {
                 (_, 0) => "same".to_owned(),
                 (of, _) => format!("DIFFERS in {differing} of {of}"),
             };
-            rows.push([name.to_owned(), String::new(), String::new(), verdict]);
+            writeln!(f, "{}", padded_row(&columns, &[name, &verdict]))?;
         }
-        f.write_str(&table(&[0, 22, 22, 0].map(Column::left), &rows))?;
 
         let real_side = match ended.real_failure_seed {
             Some(seed) => format!("real servers, seed {}", seed.0),
