@@ -35,12 +35,12 @@ pub struct PublishedView {
 
 impl Bus {
     /// Returns true if observers are up to date. This is the fast path, since most inputs leave the
-    /// view unchanged.
+    /// view unchanged. `config` is `None` if the input cannot have changed it.
     #[inline]
     pub(crate) fn is_view_published(
         &self,
         ctx: &Ctx<'_>,
-        config: &Config,
+        config: Option<&Config>,
         master_link: bool,
     ) -> bool {
         let Some(published) = &self.told else { return false };
@@ -50,7 +50,7 @@ impl Bus {
             && published.topology == Some(self.table.topology())
             && published.changes == Some(self.slots.changes())
             && published.master_link == master_link
-            && published.settings == Some(Settings::from(config))
+            && config.is_none_or(|config| published.settings == Some(Settings::from(config)))
     }
 
     /// Emits a notice for each change since the last call, or the whole view if a new observer has
