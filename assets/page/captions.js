@@ -58,10 +58,9 @@ function cutOff(ways) {
 
 // Explains which of the reporting nodes count towards the quorum.
 function quorumDetail(state, nodes) {
-  const voters = state.voters(nodes[0]);
-  const masters = unique(nodes).filter((node) => voters.includes(node));
-  const who = masters.length ? withVerb(masters, "is a master", "are masters") : "None of them is a master";
-  return `${who}. Only masters count towards the quorum of ${state.needed(nodes[0])} of ${voters.length}.`;
+  const masters = unique(nodes).filter((node) => state.countsItself(node));
+  const who = masters.length ? withVerb(masters, "is a master", "are masters") : "None of them is a master with slots";
+  return `${who}. Only masters count towards the quorum of ${state.needed(nodes[0])} of ${state.masters(nodes[0])}.`;
 }
 
 // Returns the nodes whose cluster state changes to `fail` in these events.
@@ -70,6 +69,24 @@ const refusing = (events) =>
     events.filter((event) => event.is === "state" && !event.ok),
     "node",
   );
+
+const UNKNOWN_CAUSE = "The cause is unknown.";
+
+// The recorded reasons for the cluster state `fail`.
+const STATE_CAUSES = {
+  "minority": "no majority of masters is reachable",
+  "unassigned": "some slots have no master",
+  "owner-failed": "some slots have no working master",
+};
+
+// Returns the recorded reasons why nodes refuse clients in these events, or an empty string.
+function refusalCauses(events) {
+  const refusals = events.filter(({ is, ok }) => is === "state" && !ok);
+  if (!refusals.every(({ cause }) => cause)) return "";
+  return unique(refusals.map(({ cause }) => STATE_CAUSES[cause])).join(" or ");
+}
+
+const because = (clause) => clause && ` because ${clause}`;
 
 // Returns a sentence listing the nodes that missed a message, or an empty string if none did.
 function lost(events) {
@@ -90,21 +107,20 @@ const SILENCE = {
 function quorumCaption(events, state) {
   const [{ node, reporters, needed }] = events;
   const about = named(events, "about");
-  const fraction = `${reporters.length} of ${state.voters(node).length} masters`;
-  const refuses = refusing(events).length ? " and refuses clients because some slots have no master" : "";
+  const fraction = `${reporters.length} of ${state.masters(node)} masters`;
+  const refuses = refusing(events).length ? ` and refuses clients${because(refusalCauses(events))}` : "";
   return [
     `${nameOf(node)} marks ${list(about)} as FAIL: ${fraction} agree.`,
     `The quorum of ${needed} is reached with ${list(reporters)}, so ${nameOf(node)} broadcasts FAIL${refuses}.${lost(events)}`,
   ];
 }
 
-// Returns the caption for a real server that marks its peers as FAIL without a FAIL message.
-function realFailCaption(what, { node, needed }) {
-  return [
-    `${what}.`,
-    needed ? `${nameOf(node)} logs that the failure reports have reached the quorum.` : "The reason was not logged.",
-  ];
-}
+// The explanations of a FAIL flag that has neither a list of reporters nor a FAIL message.
+const FAIL_BASES = {
+  "quorum": "It logs that the failure reports have reached the quorum.",
+  "inherited": "The peer already had the flag when this node learned about it.",
+  "other-id": "Another node ID replied at the peer's address, which Valkey treats as a failure without a quorum.",
+};
 
 // Returns the headline for nodes that clear a failure flag. In a large cluster, it also says when
 // the last node did so.
@@ -167,19 +183,11 @@ const CAPTIONS = {
     const why = SILENCE[events[0].broken] ?? "";
     if (unique(nodes).length > 1) return [what, `${quorumDetail(state, nodes)}${why}`];
     const [count, needed] = [state.reportersOf(node, about[0]).length, state.needed(node)];
-    if (count >= needed && !RUN.real) {
-      return [
-        what,
-        `${count} masters agree, which is a quorum. The node checks the quorum when the next failure report arrives.${why}`,
-      ];
-    }
-    const voters = state.voters(node);
-    return voters.includes(node)
-      ? [
-          what,
-          `PFAIL is only one master's suspicion. FAIL requires a quorum of ${needed} of ${voters.length} masters.${why}`,
-        ]
-      : [what, `Replicas do not count towards the quorum of ${needed} of ${voters.length} masters.${why}`];
+    if (count >= needed && !RUN.real) return [what, `${count} masters agree, which is a quorum.${why}`];
+
+    const quorum = `quorum of ${needed} of ${state.masters(node)} masters.${why}`;
+    if (state.countsItself(node)) return [what, `PFAIL is only one master's suspicion. FAIL requires a ${quorum}`];
+    return [what, `${state.isMaster(node) ? "Masters without slots" : "Replicas"} do not count towards the ${quorum}`];
   },
   "relieved": (step) => [flagCleared(step, "PFAIL"), "The peer responded before PFAIL turned into FAIL."],
   "reported"({ events, nodes }, state) {
@@ -213,15 +221,14 @@ const CAPTIONS = {
     ];
   },
   "fail"({ events, nodes }, state) {
-    const [{ by, reporters }] = events;
-    if (reporters.length) return quorumCaption(events, state);
+    const [{ by, basis, reporters }] = events;
+    if (basis === "quorum" && reporters.length) return quorumCaption(events, state);
     const what = `${withVerb(nodes, "marks", "mark")} ${list(named(events, "about"))} as FAIL`;
-    if (by === null && RUN.real) return realFailCaption(what, events[0]);
-    if (by === null) return [`${what}.`, "The peer already had the flag when this node learned about it."];
     const refuse = refusing(events);
     const then = refuse.length
-      ? ` ${withVerb(refuse, "refuses", "refuse")} clients${RUN.real ? "" : " because some slots have no master"}.`
+      ? ` ${withVerb(refuse, "refuses", "refuse")} clients${because(refusalCauses(events))}.`
       : "";
+    if (by === null) return [`${what}.`, `${FAIL_BASES[basis] ?? UNKNOWN_CAUSE}${then}${lost(events)}`];
     const who = named(events, "by");
     return [
       `${what} after a broadcast from ${list(who)}.`,
@@ -233,15 +240,20 @@ const CAPTIONS = {
     `${plural(named(step.events, "about").length, "The failed node is", "The failed nodes are")} reachable again.`,
   ],
 
-  "state"({ events: [{ ok, reaches, unexplained }], nodes }, state) {
+  "service": (_, { service }) => [service.headline, service.causes.join(" ")],
+  "state"({ events, nodes }, state) {
+    const [{ ok, reaches }] = events;
     if (ok) {
       const again = nodes.every((node) => state.nodes[node].timesOk > 1) ? " again" : "";
       const what = `${withVerb(nodes, "serves", "serve")} clients${again}.`;
       return [what, "Every required slot is covered by a master that is not marked as FAIL."];
     }
     const what = `${withVerb(nodes, "refuses", "refuse")} clients.`;
-    if (unexplained) return [what, "Its CLUSTER NODES output does not show why."];
-    if (!reaches) return [what, `In ${plural(unique(nodes).length, "its", "their")} view, some slots have no master.`];
+    const causes = refusalCauses(events);
+    if (!causes) return [what, UNKNOWN_CAUSE];
+    if (!reaches || events.some((event) => event.is === "state" && `${event.reaches}` !== `${reaches}`)) {
+      return [what, `In ${plural(unique(nodes).length, "its", "their")} view, ${causes}.`];
+    }
     if (!reaches[1])
       return [
         what,
@@ -257,7 +269,7 @@ const CAPTIONS = {
 
   "writable": ({ events: [{ at, from }] }) => [
     "All clients can write again.",
-    `Writes to some slots failed for ${duration(at - from)}. The masters recovered earlier, but clients need time to notice.`,
+    `The workloads could not write to some slots for ${duration(at - from)}, including their timeouts and retry delays.`,
   ],
   "lost": ({ events }) => {
     const writes = events.reduce((sum, event) => sum + event.writes, 0);
@@ -265,13 +277,15 @@ const CAPTIONS = {
     return [what, unique(events.map(lossCause)).join(" ")];
   },
 
-  "candidate"({ events: [{ node, delay, rank }] }, state) {
+  "candidate"({ events: [{ node, delay, rank, manual }] }, state) {
     const what = `${nameOf(node)} schedules an election to replace ${nameOf(state.own(node).master ?? node)}.`;
-    if (!delay && RUN.real) return [what, "It starts without a delay."];
-    if (!delay) return [what, "A manual failover starts immediately because no FAIL message has to spread first."];
+    if (manual && !delay) return [what, "A manual failover starts immediately because no FAIL message has to spread first."];
+    if (manual) return [what, `This manual failover waits ${seconds(delay)}.`];
+    if (!delay && manual === null) return [what, `It starts without a delay. ${UNKNOWN_CAUSE}`];
+    if (!delay) return [what, "This automatic election starts without a delay."];
     const why = rank
-      ? `It waits ${seconds(delay)}, because ${rank} other ${plural(rank, "replica has", "replicas have")} more data and should go first.`
-      : `It waits ${seconds(delay)} so that FAIL can reach every master. A master only votes once it has set that flag.`;
+      ? `It waits ${seconds(delay)}, because ${rank} other ${plural(rank, "replica ranks", "replicas rank")} higher and should go first.`
+      : `It waits ${seconds(delay)}, which gives FAIL time to reach every master. A master only votes once it has set that flag.`;
     return [what, why];
   },
   "too-old": ({ events: [{ node, age, allowed }] }) => [
@@ -282,7 +296,7 @@ const CAPTIONS = {
   ],
   "election": ({ events: [{ node, epoch }], events }, state) => [
     `${nameOf(node)} requests votes from the masters.`,
-    `Each master has one vote in epoch ${epoch}. Winning takes ${state.needed(node)} of ${state.voters(node).length}.${lost(events)}`,
+    `Each master has one vote in epoch ${epoch}. Winning takes ${state.needed(node)} of ${state.masters(node)}.${lost(events)}`,
   ],
   "vote"({ events, nodes }, state) {
     const [{ to, epoch }] = events;
@@ -303,7 +317,7 @@ const CAPTIONS = {
   ],
   "expired": ({ events: [{ node, votes, needed }] }) => [
     `${nameOf(node)} loses the election: it timed out with ${votes} of ${needed} votes.`,
-    "It will retry later in a new epoch.",
+    "Another attempt would need a new epoch.",
   ],
   "promoted": ({ events: [{ node, over, epoch, voters, unexplained }] }, state) => {
     // The slot change is only reported once nodes.conf is saved, so include the old master's slots.
@@ -335,13 +349,14 @@ const CAPTIONS = {
         ]
       : [`${nameOf(to)} fails to import ${moved}.`, "The slots and their keys stay with the current owner."];
   },
-  "role"({ events: [{ node, master }] }, state) {
-    const { epoch } = state.own(master);
-    const what = `${nameOf(node)} becomes a replica of ${nameOf(master)}.`;
-    return [
-      what,
-      `${nameOf(master)} has config epoch ${epoch}. When two masters claim the same slots, the higher epoch wins.`,
-    ];
+  "role"({ events: [{ node, master, cause }] }, state) {
+    const name = nameOf(master);
+    const causes = {
+      "claim": `${name} has config epoch ${state.own(master).epoch}. When two masters claim the same slots, the higher epoch wins.`,
+      "sub-replica": `Its master had become a replica of ${name}.`,
+      "reassigned": "A command or a replica migration has reassigned it.",
+    };
+    return [`${nameOf(node)} becomes a replica of ${name}.`, causes[cause] ?? UNKNOWN_CAUSE];
   },
   "slots"({ events }, state) {
     const [{ node }] = events;

@@ -51,7 +51,7 @@ function quorumBoxes(kind, needed, taken, inFlight = []) {
 
 // Returns the badge for an unresponsive or flagged peer, including progress towards the quorum.
 function peerBadge(state, node, about) {
-  const { health, quorum, since } = state.peer({ node, about });
+  const { health, quorum, needed, since } = state.peer({ node, about });
   const [word, sign] = WORDS[health];
   const chip = span(`chip ${health}`, optional(`${word} `), `${nameOf(about)} ${sign}`);
   if (health === "silent") {
@@ -61,7 +61,7 @@ function peerBadge(state, node, about) {
   const reporters = health === "suspect" ? state.reportersOf(node, about) : quorum;
   // Real servers do not expose their failure reports.
   const isCounted = !RUN.real && (health === "suspect" || quorum.length > 0);
-  return span("peer-status", chip, isCounted ? quorumBoxes("report", state.needed(node), reporters) : "");
+  return span("peer-status", chip, isCounted ? quorumBoxes("report", needed ?? state.needed(node), reporters) : "");
 }
 
 // Returns a badge for each unresponsive or flagged peer, or counts if there are more than `listed`.

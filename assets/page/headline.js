@@ -45,6 +45,7 @@ function drawHeadline(state, step) {
   const [what, why] = headlineOf(step, state);
   setText("what", what);
   setText("why", why);
+  setText("divisions", state.service.divisions.join(" "));
   // During playback, announce only the headline so that screen readers can keep up.
   part("why").setAttribute("aria-live", isPlaying() ? "off" : "polite");
   const last = stepAt(state.applied);

@@ -7,8 +7,8 @@ if (!IS_DENSE) STAGE.append(ARROWS);
 
 // Returns the receivers of a vote request or a vote that are cut off from the sender. Deliveries
 // are not recorded for real servers, but the state of the network is.
-function cutReceivers({ is, events: [{ node, to }] }, state) {
-  const receivers = is === "election" ? state.voters(node) : is === "vote" ? [to] : [];
+function cutReceivers({ is, events: [{ node, to, voters }] }, state) {
+  const receivers = is === "election" ? voters : is === "vote" ? [to] : [];
   return receivers.filter((receiver) => state.isCut(node, receiver));
 }
 
@@ -43,7 +43,7 @@ function messageOf(step, state) {
       return { from, to, missed, text: `FAIL ${about}${wasHeld}`, kind: "fail" };
     }
     case "election": {
-      const voters = state.voters(event.node).filter((to) => to !== event.node && state.nodes[to].up);
+      const voters = event.voters.filter((to) => to !== event.node && state.nodes[to].up);
       const to = voters.filter((voter) => !missed.includes(voter));
       return { from: [event.node], to, missed, text: "vote request", kind: "vote" };
     }

@@ -30,6 +30,8 @@ function showRun(RUN, BOX, INDEX) {
     drawRings(state, false);
   }
 
+  drawOutcome();
+  part("divisions").hidden = !EVENTS.some(({ divisions }) => divisions?.length);
   part("which").textContent = RUN.scenario;
   return {
     name: RUN.scenario,

@@ -12,21 +12,6 @@ function faultSentence(state) {
   return state.parts().some((part) => part > 0) ? "The network is partitioned." : "Part of the network is cut.";
 }
 
-function serviceSentence(state) {
-  const owners = slotOwners(state);
-  const failing = owners.filter(({ is }) => isOutage(is));
-  const scope = MEMBERS.length < CLUSTER.length ? " on this page" : "";
-  if (failing.length === owners.length) return `No slots${scope} are served.`;
-  const runs = slotsOf(failing.length ? failing : owners);
-  if (!failing.length && (scope || slotCount(runs) === SLOTS)) return `All slots${scope} are served.`;
-  // With tied epochs or separate clusters, another master may serve the same slots.
-  if (failing.length && overlap(runs, slotsOf(owners.filter(({ is }) => !isOutage(is))))) {
-    return `${withVerb(named(failing, "node"), "is not serving its", "are not serving their")} slots.`;
-  }
-  const subject = `${capitalise(slotsText(runs))} ${plural(slotCount(runs), "is", "are")}`;
-  return failing.length ? `${subject} not served.` : `${subject} served.`;
-}
-
 // Returns sentences about the running nodes that have this flag set.
 function flagSentences(state, health, flag) {
   const flags = running(state).flatMap((node) =>
@@ -55,17 +40,6 @@ function electionSentence(state) {
   return candidates.length ? `${withVerb(candidates, "is", "are")} waiting to start an election.` : "";
 }
 
-// Returns a sentence about a master that serves slots which have been taken over, or an empty
-// string.
-function splitBrainSentence(state) {
-  const masters = claimants(state);
-  for (const node of masters.filter((node) => serviceOf(state.nodes[node]) === "served")) {
-    const [successor] = successorsOf(state, node, masters);
-    if (successor !== undefined) return `${nameOf(node)} still serves slots that ${nameOf(successor)} has taken over.`;
-  }
-  return "";
-}
-
 function refusalSentence(state) {
   const nodes = running(state).filter((node) => !state.nodes[node].ok);
   if (!nodes.length) return "";
@@ -86,19 +60,20 @@ const INTRODUCTION = [
 
 // Returns `[headline, explanation]` for the current state.
 function situation(state) {
+  const { headline, causes, has_outage: hasOutage } = state.service;
   const details = [
-    splitBrainSentence(state),
+    ...causes.slice(0, 1),
     electionSentence(state),
     ...flagSentences(state, "fail", "FAIL"),
     ...flagSentences(state, "suspect", "PFAIL"),
     refusalSentence(state),
   ].filter(Boolean);
   const fault = faultSentence(state);
-  if (fault || details.length) {
+  if (fault || details.length || hasOutage) {
     const why = details.slice(0, 2).join(" ") || "No running node has a PFAIL or FAIL flag.";
-    return [`${fault} ${serviceSentence(state)}`.trim(), why];
+    return [`${fault} ${headline}`.trim() || "The run starts.", why];
   }
   // A node can stop responding without being down, for example during a slow command.
-  if (longestSilence(state)) return [serviceSentence(state), undetectedDetail(state)];
-  return ["All nodes are healthy.", stepAt(state.applied) < 0 ? INTRODUCTION : serviceSentence(state)];
+  if (longestSilence(state)) return [headline, undetectedDetail(state)];
+  return ["All nodes are healthy.", stepAt(state.applied) < 0 ? INTRODUCTION : headline];
 }

@@ -3,10 +3,6 @@
 const SLOTS = 16384;
 const NO_OWNER = -1;
 
-// Returns true if two lists of `[first, last]` ranges have a slot in common.
-const overlap = (runs, others) =>
-  runs.some(([first, last]) => others.some(([from, to]) => first <= to && from <= last));
-
 class SlotMap {
   // Shared maps are copy-on-write, so nodes with the same view can use a single map.
   constructor(owners = new Int32Array(SLOTS).fill(NO_OWNER), isShared = false) {

@@ -80,16 +80,16 @@ if (ABSENT.length) {
 // Returns true if the columns are too narrow for the full text of their banners.
 const isNarrow = () => STAGE.clientWidth < SHOWN.length * (isPresentation() ? 20 : 14) * rem();
 
-function drawBand(state, at, { is, runs }) {
+function drawBand(state, at, { is, label, runs }) {
   const lost = SHOWN[at].reduce((sum, node) => sum + state.nodes[node].lost, 0);
   BANDS[at].className = `band ${isOutage(is) ? "out" : (is ?? "")}`;
-  const [word, slots] = is === null ? ["", "no slots"] : slotsParts(runs);
+  const [word, slots] = runs.length ? slotsParts(runs) : ["", "no slots"];
   BANDS[at].replaceChildren(
     span("slots", optional(word), slots),
     " ",
     lost ? span("lost", `${lost.toLocaleString("en")} ${plural(lost, "write", "writes")} lost`) : "",
     " ",
-    element("b", {}, is ?? ""),
+    element("b", {}, label),
   );
 }
 
@@ -119,8 +119,7 @@ function denseFontSize() {
 function drawStage(state, step) {
   if (IS_DENSE) STAGE.style.fontSize = denseFontSize();
   STAGE.classList.toggle("narrow", isNarrow());
-  const all = services(state);
-  SHOWN.forEach((column, at) => drawBand(state, at, all[COLUMNS.indexOf(column)]));
+  SHOWN.forEach((column, at) => drawBand(state, at, bannerOf(state, column)));
   drawCards(state, step);
   drawWalls(state);
 }

@@ -16,13 +16,13 @@ const OUTAGES = (() => {
 // unanswered and led to PFAIL. `writable` marks the end of an outage.
 //
 // On equal timestamps, failure reports sort before the events they cause. This keeps all the
-// reports from one message in a single step.
+// reports from one message in a single step. The effects on clients come last.
 const EVENTS = (() => {
   const silences = RUN.events
     .filter((event) => event.is === "suspect" && event.silent !== null)
     .map(({ silent, node, about }) => ({ at: Math.max(silent, RUN.zero), is: "silent", node, about }));
   const ends = OUTAGES.filter(({ isOver }) => isOver).map(({ from, to }) => ({ at: to, is: "writable", from }));
-  const rank = ({ is }) => ({ fault: 0, up: 0, down: 0, reported: 1 })[is] ?? 2;
+  const rank = ({ is }) => ({ fault: 0, up: 0, down: 0, reported: 1, service: 3, lost: 4, writable: 4 })[is] ?? 2;
   return [...RUN.events, ...silences, ...ends].sort((a, b) => a.at - b.at || rank(a) - rank(b));
 })();
 
@@ -91,6 +91,7 @@ class State {
       up: own.up,
       how: own.up ? null : "not started",
       ok: own.ok,
+      quorum: own.quorum,
       // The number of times that the cluster state has become `ok` on this node.
       timesOk: own.ok ? 1 : 0,
       lost: 0,
@@ -103,6 +104,7 @@ class State {
       keys: new Map(),
     }));
     this.cut = new Set();
+    this.service = RUN.service;
     otherwise.forEach((event) => this.apply({ ...event, at: RUN.zero }));
   }
 
@@ -133,21 +135,25 @@ class State {
     return this.nodes[node].slots.of(node);
   }
 
-  // Returns the masters that own slots in this node's view. Only their reports and votes count.
-  voters(node) {
-    return [...this.nodes[node].slots.all.keys()];
+  // Returns the number of masters that own slots in this node's view.
+  masters(node) {
+    return this.nodes[node].quorum.masters;
   }
 
   needed(node) {
-    return Math.floor(this.nodes[node].slots.all.size / 2) + 1;
+    return this.nodes[node].quorum.needed;
+  }
+
+  // Returns true if the node's own PFAIL flag counts as a failure report.
+  countsItself(node) {
+    return this.nodes[node].quorum.counts_itself;
   }
 
   // Returns the masters that count towards this node's quorum for marking `about` as FAIL. This can
   // include the node itself.
   reportersOf(node, about) {
     const { reports, health } = this.peer({ node, about });
-    const isVoter = this.nodes[node].slots.all.has(node);
-    const itself = isVoter && (health === "suspect" || health === "fail") ? [node] : [];
+    const itself = this.countsItself(node) && (health === "suspect" || health === "fail") ? [node] : [];
     return [...itself, ...reports];
   }
 
@@ -195,7 +201,7 @@ class State {
 const updatePeer = (state, { node, about }, what) => state.nodes[node].peers.change(about, what);
 
 const health = (word) => (state, event) =>
-  updatePeer(state, event, { health: word, since: event.at, quorum: event.reporters ?? [] });
+  updatePeer(state, event, { health: word, since: event.at, quorum: event.reporters ?? [], needed: event.needed });
 
 function setLinks(state, ways, isCut) {
   for (const [from, to] of ways) {
@@ -236,6 +242,10 @@ const CHANGES = {
   "cut": (state, { ways }) => setLinks(state, ways, true),
   "mend": (state, { ways }) => setLinks(state, ways, false),
   "heal": (state) => state.cut.clear(),
+  "service"(state, event) {
+    state.service = { ...event, shards: { ...state.service.shards, ...event.shards } };
+  },
+  "quorum": (state, { node, quorum }) => (state.nodes[node].quorum = quorum),
   "silent"(state, event) {
     const { known, health: is } = state.peer(event);
     if (known && is === "well") health("silent")(state, event);
@@ -264,9 +274,8 @@ const CHANGES = {
       got: new Set(),
     };
   },
-  "election"(state, { node, at, epoch }) {
-    // An election times out after two node timeouts, but no sooner than after two seconds.
-    const until = at + Math.max(2 * RUN.nodes[node].timeout, 2000) * 1000;
+  "election"(state, { node, at, epoch, timeout }) {
+    const until = at + timeout * 1000;
     state.nodes[node].election = { phase: "asks", epoch, until, given: new Set(), got: new Set() };
   },
   "vote": (state, { node, to }) => state.nodes[to].election?.given.add(node),

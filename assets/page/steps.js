@@ -8,6 +8,13 @@ const UNGROUPED_MAX = 15;
 // Events more than this many microseconds apart are never merged.
 const MERGE_WINDOW = 1_000_000;
 
+// Returns the event after `index`, skipping the updates that are derived from other events.
+function nextEvent(index) {
+  let next = index + 1;
+  while (["service", "quorum"].includes(EVENTS[next]?.is)) next += 1;
+  return EVENTS[next];
+}
+
 // Returns true if an event should be part of a step. `state` is the state before the event, and
 // `next` is the following event.
 function isStepEvent(state, event, next) {
@@ -92,6 +99,13 @@ function joins(step, event) {
   }
 }
 
+// Returns true if a step should last until this change of the service. A node saves nodes.conf
+// before it handles the next command, so clients notice its decisions slightly later.
+function awaitsService(step, { is, at, found }) {
+  if (is !== "service" || found || !step) return false;
+  return ["state", "fail", "promoted", "up"].includes(step.is) && at - step.events.at(-1).at < 50_000;
+}
+
 // Removes and returns an earlier step to merge this event into, or null if there is none. In a
 // large cluster, events that clear a flag are merged even if they are not consecutive.
 function takeEarlier(steps, event) {
@@ -113,13 +127,6 @@ function laneStatus(state, node) {
   return { is: worst, text: `${sign} ${of(worst).map(nameOf).join(" ")}`.trim() };
 }
 
-// Returns true if an event can affect availability. Changes to a node's view of its peers are
-// ignored.
-function changesService({ is, node, about, from, to }) {
-  if (is === "slots") return node === from || node === to;
-  return ["up", "down", "state"].includes(is) || (["role", "epoch"].includes(is) && node === about);
-}
-
 // Appends `{ at, count, is, text }` to a lane's history if the status has changed.
 function note(history, state, now) {
   const last = history.at(-1);
@@ -137,16 +144,22 @@ const { STEPS, LANES, SERVICE } = (() => {
   const histories = COLUMNS.map(() => []);
   const recordLane = (node) => lanes.has(node) && note(lanes.get(node), state, laneStatus(state, node));
   const recordService = () =>
-    services(state).forEach(({ is }, at) => note(histories[at], state, { is: is ?? "none", text: is ?? "" }));
-  // Returns true if all shards have recovered from an outage that ended at or after `from`.
-  const isServedAgain = (from) =>
-    histories.every((history) => !isOutage(history.at(-1).is)) &&
-    histories.some((history) => history.some(({ is }, at) => isOutage(is) && history[at + 1].at >= from));
+    COLUMNS.forEach(([master], at) => {
+      const { is = "none", label = "" } = state.service.shards[master] ?? {};
+      note(histories[at], state, { is, text: label });
+    });
+  let lastOutageAt = -Infinity;
+  const isRelevant = ({ is, at, from }) => {
+    if (is === "writable") return !state.service.has_outage && lastOutageAt >= from;
+    // A step already shows the changes of the service at its own instant.
+    return is !== "service" || steps.at(-1)?.at !== at;
+  };
   MEMBERS.forEach(recordLane);
   recordService();
   EVENTS.forEach((event, index) => {
-    const isRelevant = event.is !== "writable" || isServedAgain(event.from);
-    if (isRelevant && isStepEvent(state, event, EVENTS[index + 1])) {
+    if (state.service.has_outage) lastOutageAt = event.at;
+    if (awaitsService(steps.at(-1), event)) steps.at(-1).at = event.at;
+    if (isRelevant(event) && isStepEvent(state, event, nextEvent(index))) {
       const step = steps.at(-1);
       if (joins(step, event)) {
         step.events.push(event);
@@ -161,9 +174,9 @@ const { STEPS, LANES, SERVICE } = (() => {
     }
     state.advance(index + 1);
     const step = steps.at(-1);
-    if (step && step.at === event.at) step.end = index + 1;
+    if (step && step.at === event.at) Object.assign(step, { end: index + 1, hasOutage: state.service.has_outage });
     recordLane(event.node);
-    if (changesService(event)) recordService();
+    if (event.is === "service") recordService();
   });
   return { STEPS: steps, LANES: lanes, SERVICE: histories };
 })();
@@ -238,9 +251,7 @@ const MILESTONES = (() => {
     ...STEPS.filter(({ is }) => is === "writable").map(({ at, events: [{ from }] }) => ({ from, to: at })),
     ...OUTAGES.filter(({ isOver }) => !isOver).map(({ from }) => ({ from, to: Infinity })),
   ];
-  const isUnavailable = ({ at, end }) =>
-    waits.some(({ from, to }) => from <= at && at < to) ||
-    SERVICE.some((history) => isOutage(history.findLast((change) => change.count <= end)?.is));
+  const isUnavailable = ({ at, hasOutage }) => hasOutage || waits.some(({ from, to }) => from <= at && at < to);
   STEPS.forEach((step, index) => {
     const hasBegun = milestones.some((milestone) => milestone.step < index);
     if (hasBegun && index && isUnavailable(STEPS[index - 1]) && !isUnavailable(step))

@@ -9,7 +9,7 @@ const pointAt = (at) => ({ at, count: countAt(at) });
 // One lane per workload, showing its outages and its lost writes.
 const WORKLOAD_LANES = RUN.workloads.map(({ name, outages, lost }) => {
   const change = (at, is) => ({ ...pointAt(Math.max(at, RUN.zero)), is, text: is === "served" ? "" : "outage" });
-  const changes = outages.flatMap(([from, to]) => [change(from, "no reply"), change(to, "served")]);
+  const changes = outages.flatMap(([from, to]) => [change(from, "down"), change(to, "served")]);
   return { name, history: [{ at: RUN.zero, count: 0, is: "served", text: "" }, ...changes], lost };
 });
 
@@ -46,16 +46,15 @@ function label(text, { x, y, space, ...attributes }) {
 
 // Returns the shapes for one segment of a lane. Outages are striped so that they can be recognised
 // without relying on colour.
-function bar(is, x, y, width, height) {
-  const name = is.replace(" ", "-");
-  const rect = svgElement("rect", { class: `bar ${name}`, x, y, width, height });
+function bar({ is, text }, x, y, width, height) {
+  const rect = svgElement("rect", { class: `bar ${is}`, x, y, width, height });
   if (!isOutage(is)) return [rect];
   const stripes = svgElement("path", {
     "class": "stripes",
     "d": `M${x} ${y + height / 2}h${width}`,
     "stroke-width": height,
   });
-  [rect, stripes].forEach((shape) => shape.append(svgElement("title", {}, `Outage: ${is}`)));
+  [rect, stripes].forEach((shape) => shape.append(svgElement("title", {}, capitalise(text))));
   return [rect, stripes];
 }
 
@@ -65,13 +64,13 @@ function bars(history, top, height, { withText = true } = {}) {
     const from = across(at ? positionAt(change) : 0);
     const to = at + 1 < history.length ? across(positionAt(history[at + 1])) : across(1);
     if (to - from < 0.3) return [];
-    const drawn = bar(change.is, from, top, to - from, height);
+    const drawn = bar(change, from, top, to - from, height);
     if (!withText) return drawn;
     const text = label(change.text, {
       x: from + 5,
       y: top + height / 2,
       space: to - from - 8,
-      class: `on-${change.is.replace(" ", "-")}`,
+      class: `on-${change.is}`,
     });
     return [...drawn, ...text];
   });

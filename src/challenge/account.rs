@@ -10,7 +10,7 @@ use sim_node::effect::notice::NodeRole;
 use sim_runner::story::narration::{Names, count, duration, the_slots};
 use sim_runner::story::playback::Playback;
 use sim_runner::story::timeline::{Line, RowContent, StartKind};
-use sim_runner::story::{Act, Story, Timeline};
+use sim_runner::story::{Act, Story, Timeline, service_text};
 use sim_scenario::condition::{Comparison, Condition, State};
 use sim_scenario::diagnostic::Diagnostic;
 use sim_scenario::inquiry::{ClientQuery, QueryTarget, ReplyCheck};
@@ -20,7 +20,7 @@ use sim_store::time::Time;
 /// The maximum number of sentences about events.
 const EVENTS_MAX: usize = 5;
 
-/// Describes the decisions that the nodes made from `since` on, and their effect on clients.
+/// Describes the decisions that the nodes made from `since` on, and the run's downtime.
 pub(super) fn describe_run(story: &Story<'_>, timeline: &Timeline, since: Time) -> Vec<String> {
     let lines = &timeline.lines[timeline.lines.partition_point(|line| line.until < since)..];
     let mut playback = Playback::of(story);
@@ -44,15 +44,10 @@ pub(super) fn describe_run(story: &Story<'_>, timeline: &Timeline, since: Time) 
         let omitted = sentences.len() - (EVENTS_MAX - 1);
         sentences.splice(1..=omitted, [format!("{omitted} more events followed")]);
     }
-    let lasting = timeline.outages.iter().find(|outage| outage.lasts);
-    sentences.push(match (lasting, timeline.outages.first()) {
-        (Some(_), _) => "Some slots were still not served at the end".to_owned(),
-        (None, Some(longest)) => {
-            let slots = the_slots(&longest.slots);
-            format!("Clients could not write to {slots} for {}", duration(longest.time))
-        }
-        (None, None) => "All slots were served throughout".to_owned(),
-    });
+
+    let mut outcome = vec![service_text::summary(&story.service.clients)];
+    outcome.extend(service_text::details(&story.service, &timeline.names));
+    sentences.extend(outcome.iter().map(|sentence| sentence.trim_end_matches('.').to_owned()));
     sentences
 }
 

@@ -1,7 +1,8 @@
 use super::*;
+use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_runner::story::Story;
+use sim_runner::story::{Story, Timeline};
 use sim_store::time::Time;
 
 /// Returns a built-in challenge with a shorter time limit, which keeps the tests fast.
@@ -124,7 +125,9 @@ fn failed_attempt_is_explained_by_its_events() {
     assert_eq!(
         explanation(&short("lost-write"), &["after 5s kill 7000"]),
         "7000 was marked as FAIL. 7003 was elected in epoch 7 and replaced 7000 after 3.78 s. \
-         Clients could not write to slots 0-5460 for 3.78 s. No acknowledged write was lost; the \
+         Not served: slots 0-5460 for 3.78 s, all others for 1.09 s. Down for 3.78 s (slots \
+         0-5460): 7000 was down. Down for 1.09 s (slots 5461-16383): 7001 and 7002 replied \
+         CLUSTERDOWN because of cluster-require-full-coverage. No acknowledged write was lost; the \
          goal is at least 10"
     );
     assert_eq!(
@@ -134,6 +137,37 @@ fn failed_attempt_is_explained_by_its_events() {
     );
     let why = explanation(&short("healthy-master"), &["after 5s cut 7000 -> 7004"]);
     assert!(why.starts_with("7000 and 7004 were flagged as PFAIL, but no quorum"), "{why}");
+}
+
+#[test]
+fn failed_attempt_reports_the_outcome_of_the_timeline() {
+    let refuse = "redis-cli -p 7003 config set min-replicas-to-write 1";
+    let cases: [(&[&str], &str); 5] = [
+        (&["pause 7000 for 500ms"], "Down for 500 ms"),
+        (&["redis-cli -p 7000 debug sleep 0.5"], "was blocked in a command"),
+        (&["redis-cli -p 7003 cluster failover"], "Writes held"),
+        (&[refuse, "kill 7000"], "Writes refused"),
+        (&["partition 7000 | rest"], "Writes doomed"),
+    ];
+    for (moves, expected) in cases {
+        let keys = format!("tools = {moves:?}\nsteps = ['expect 7001 info role = slave']");
+        let challenge = custom(&keys, "'wait 6s'").unwrap();
+        let steps: Vec<String> = moves.iter().map(|step| format!("after 1s {step}")).collect();
+        let attempt = review(&challenge, &[&steps.join("\n")]);
+        let AttemptResult::NotYet(why) = attempt.result else { panic!("solved") };
+        assert!(why.contains(expected), "{why}");
+
+        let plan = load("attempt", attempt.scenario.as_bytes(), &[]).unwrap();
+        let story = Story::of(&plan, &Options::default(), &mut Silence);
+        let timeline = Timeline::of(&story);
+        let mut text = Vec::new();
+        TimelineReport { story: &story, timeline: &timeline, from: None, to: None }
+            .text(&mut text)
+            .unwrap();
+        let words = str::from_utf8(&text).unwrap().split_whitespace().filter(|&word| word != "-");
+        let heading: Vec<&str> = words.take_while(|&word| word != "Seconds").collect();
+        assert!(why.contains(&heading.join(" ")), "{why}\n{heading:?}");
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use crate::page::event::PageEvent;
 use crate::page::initial_state::{InitialPageState, opening};
 use crate::page::reader::events;
 use crate::page::selection::ShownNodes;
+use crate::page::service::{self, PageOutcome, PageService};
 use crate::page::{Logged, PageRun};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{self, Outage};
@@ -31,7 +32,10 @@ pub(crate) struct Data<'a> {
     /// The time of the first fault or command. The page displays times relative to this.
     zero: u64,
     nodes: Vec<PageNode<'a>>,
+    outcome: PageOutcome,
     opening: InitialPageState,
+    /// The service before the first event.
+    service: PageService,
     events: Vec<PageEvent>,
     workloads: Vec<PageWorkload<'a>>,
     /// Log lines as (time, node, level, text).
@@ -105,6 +109,10 @@ impl<'a> Data<'a> {
         };
         let is_shown =
             |logged: &&Logged| logged.at >= timeline.zero && selected.has(logged.line.node);
+
+        let opening = opening(story, timeline.zero, &selected);
+        let mut events = events(story, timeline, &selected);
+        let service = service::add(story, timeline, &opening.columns(&selected), &mut events);
         Data {
             title: &plan.header.title,
             scenario: name,
@@ -115,8 +123,10 @@ impl<'a> Data<'a> {
             start: clock(plan.header.start + Span::ZERO),
             zero: timeline.zero.0,
             nodes: plan.roster.all().map(node).collect(),
-            opening: opening(story, timeline.zero, &selected),
-            events: events(story, timeline, &selected),
+            outcome: PageOutcome::of(story, &timeline.names),
+            opening,
+            service,
+            events,
             workloads: story.workloads.iter().map(PageWorkload::of).collect(),
             log: logs
                 .iter()

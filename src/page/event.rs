@@ -2,7 +2,9 @@
 
 use serde::Serialize;
 
+use crate::page::decisions::PageQuorum;
 use crate::page::selection::ShownNodes;
+use crate::page::service::PageService;
 use sim_engine::network::NodeNo;
 
 #[derive(Serialize)]
@@ -17,6 +19,18 @@ pub(super) struct PageEvent {
     pub(super) sent: Option<u64>,
     #[serde(flatten)]
     pub(super) what: PageEventKind,
+}
+
+/// The recorded reason for a FAIL flag.
+#[derive(Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) enum FailBasis {
+    Quorum,
+    Message,
+    Inherited,
+    /// Another ID replied at the peer's address.
+    OtherId,
+    Unknown,
 }
 
 /// The kind of an event. `node` is the node that acts or observes, and `about` is the peer that the
@@ -54,6 +68,13 @@ pub(super) enum PageEventKind {
         ways: Vec<(u32, u32)>,
     },
     Heal,
+    /// The record of service changed.
+    Service(Box<PageService>),
+    /// The quorum in the node's view changed.
+    Quorum {
+        node: u32,
+        quorum: PageQuorum,
+    },
     /// The node flagged a peer as PFAIL. `silent` is when the unanswered ping was sent, and
     /// `broken` is the blocked direction (`ping` or `pong`).
     Suspect {
@@ -83,6 +104,7 @@ pub(super) enum PageEventKind {
     Fail {
         node: u32,
         about: u32,
+        basis: FailBasis,
         by: Option<u32>,
         reporters: Vec<u32>,
         needed: u32,
@@ -118,15 +140,17 @@ pub(super) enum PageEventKind {
         /// down because it is in a minority partition.
         #[serde(skip_serializing_if = "Option::is_none")]
         reaches: Option<(u32, u32)>,
-        /// True if a real server's view of the cluster does not account for the `fail` state.
-        #[serde(skip_serializing_if = "std::ops::Not::not")]
-        unexplained: bool,
+        /// The reason for the `fail` state, if one was recorded.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        cause: Option<&'static str>,
     },
     /// A replica scheduled an election to start in `delay` milliseconds.
     Candidate {
         node: u32,
         delay: i64,
         rank: u32,
+        /// Whether the failover is manual, if that was recorded.
+        manual: Option<bool>,
     },
     /// The replica's data is too old for a failover. Times are in milliseconds, and `age` is `None`
     /// if the replica never synchronised.
@@ -140,6 +164,10 @@ pub(super) enum PageEventKind {
     Election {
         node: u32,
         epoch: u64,
+        /// The masters with slots in the replica's view.
+        voters: Vec<u32>,
+        /// The time after which the election expires, in milliseconds.
+        timeout: i64,
         #[serde(skip_serializing_if = "Vec::is_empty")]
         missed: Vec<u32>,
     },
@@ -209,6 +237,9 @@ pub(super) enum PageEventKind {
         node: u32,
         about: u32,
         master: Option<u32>,
+        /// The recorded reason for a change of the node's own master.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        cause: Option<&'static str>,
     },
     Epoch {
         node: u32,
@@ -261,6 +292,8 @@ impl PageEventKind {
             | PageEventKind::Cut { .. }
             | PageEventKind::Mend { .. }
             | PageEventKind::Heal
+            | PageEventKind::Service(_)
+            | PageEventKind::Quorum { .. }
             | PageEventKind::Lost { .. }
             | PageEventKind::State { .. } => true,
             PageEventKind::Silent { node, about } | PageEventKind::Answered { node, about } => {

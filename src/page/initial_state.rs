@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::page::event::PageEventKind;
+use crate::page::decisions::PageQuorum;
+use crate::page::event::{FailBasis, PageEventKind};
 use crate::page::keys;
 use crate::page::selection::ShownNodes;
 use sim_engine::network::NodeNo;
@@ -36,6 +37,15 @@ struct InitialNodeState {
     epoch: u64,
     /// The owned slots as inclusive ranges.
     slots: Vec<(u16, u16)>,
+    quorum: PageQuorum,
+}
+
+impl InitialPageState {
+    /// Returns the master in whose column each displayed node is drawn.
+    pub(super) fn columns(&self, selected: &ShownNodes) -> BTreeMap<NodeNo, u32> {
+        let shown = (0..).map(NodeNo).zip(&self.nodes).filter(|&(node, _)| selected.has(node));
+        shown.map(|(node, state)| (node, state.master.unwrap_or(node.0))).collect()
+    }
 }
 
 /// Returns the index of the first event to display. Events at exactly `zero` are skipped if they
@@ -84,6 +94,7 @@ fn own(story: &Story<'_>, view: &View, node: NodeNo) -> InitialNodeState {
     InitialNodeState {
         up: node_view.is_responsive(),
         ok: node_view.state_ok(),
+        quorum: PageQuorum::of(story, view, node),
         master: master(story, node_view.role()),
         epoch: node_view.config_epoch().0,
         slots: own_slots(node_view).map(|run| (run.first.number(), run.last.number())).collect(),
@@ -117,6 +128,7 @@ fn view_differences(
             node,
             about,
             master: master(story, observer.role_of(name)),
+            cause: None,
         });
     }
     if observer.config_epoch_of(name) != other.config_epoch() {
@@ -134,6 +146,7 @@ fn view_differences(
         differences.push(PageEventKind::Fail {
             node,
             about,
+            basis: FailBasis::Unknown,
             by: None,
             reporters,
             needed: 0,

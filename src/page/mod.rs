@@ -5,6 +5,7 @@
 //! draw it. It makes no network requests, so it can be opened straight from disk.
 
 mod data;
+mod decisions;
 mod delivery;
 mod event;
 mod initial_state;
@@ -14,6 +15,7 @@ mod reader;
 mod recorded_run;
 mod redundant_reports;
 mod selection;
+mod service;
 mod slot_moves;
 mod unanswered_pings;
 

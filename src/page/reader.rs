@@ -1,7 +1,8 @@
 //! Converts the events of a run into the page's event format.
 
+use crate::page::decisions::Decisions;
 use crate::page::delivery::DeliveryTracker;
-use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::event::{FailBasis, PageEvent, PageEventKind};
 use crate::page::initial_state::{begin, master};
 use crate::page::keys;
 use crate::page::losses;
@@ -25,7 +26,12 @@ pub(super) fn events(
     timeline: &Timeline,
     selected: &ShownNodes,
 ) -> Vec<PageEvent> {
-    let mut reader = StoryReader { story, timeline, deliveries: DeliveryTracker::of(story) };
+    let mut reader = StoryReader {
+        story,
+        timeline,
+        deliveries: DeliveryTracker::of(story),
+        decisions: Decisions::default(),
+    };
     let (mut surplus, mut moves) = (RedundantReports::default(), PageEvents::default());
     let begin = begin(story, timeline.zero);
     for (number, turn) in story.turns.iter().enumerate() {
@@ -36,6 +42,7 @@ pub(super) fn events(
             events.clear();
         }
         reader.deliveries.apply(turn);
+        reader.decisions.apply(story, turn);
         for event in events.into_iter().filter(|event| event.what.is_visible(selected)) {
             if let (Some(node), false) =
                 (turn.act.node(), matches!(event.what, PageEventKind::Slots { .. }))
@@ -43,6 +50,13 @@ pub(super) fn events(
                 moves.flush_node(node);
             }
             surplus.filter(event).into_iter().for_each(|event| moves.add(event));
+        }
+
+        // A view may be inconsistent between the notices of one instant.
+        if number >= begin && story.turns.get(number + 1).is_none_or(|next| next.at > turn.at) {
+            for what in reader.decisions.quorum_changes(story, reader.deliveries.view()) {
+                moves.add(PageEvent { at: turn.at.0, found: true, sent: None, what });
+            }
         }
     }
     let mut events = moves.events();
@@ -56,6 +70,7 @@ struct StoryReader<'a> {
     story: &'a Story<'a>,
     timeline: &'a Timeline,
     deliveries: DeliveryTracker<'a>,
+    decisions: Decisions,
 }
 
 impl StoryReader<'_> {
@@ -118,6 +133,22 @@ impl StoryReader<'_> {
         })
     }
 
+    fn fail_basis(&self, turn: &StoryEvent, about: NodeIx, evidence: FailEvidence) -> FailBasis {
+        let is_real = self.story.is_real();
+        match evidence {
+            FailEvidence::Message(_) => FailBasis::Message,
+            _ if self.decisions.has_lost_address(turn, about) => FailBasis::OtherId,
+            // A real server logs that it has a quorum, but not the reporters.
+            FailEvidence::Majority { reporters, needed }
+                if is_real || self.story.named(reporters).len() >= needed as usize =>
+            {
+                FailBasis::Quorum
+            }
+            FailEvidence::Inherited if !is_real => FailBasis::Inherited,
+            _ => FailBasis::Unknown,
+        }
+    }
+
     fn notice(&self, turn: &StoryEvent, node: u32, notice: Notice) -> Option<PageEventKind> {
         let index_of = |name: NodeIx| self.story.node(name).map(|node| node.0);
         let all =
@@ -139,6 +170,7 @@ impl StoryReader<'_> {
                 PageEventKind::Relieved { node, about: index_of(about)? }
             }
             Notice::Fail { about, by } => {
+                let basis = self.fail_basis(turn, about, by);
                 let (by, reporters, needed) = match by {
                     FailEvidence::Majority { reporters, needed } => (None, all(reporters), needed),
                     FailEvidence::Message(by) => (index_of(by), Vec::new(), 0),
@@ -148,7 +180,15 @@ impl StoryReader<'_> {
                     None if needed > 0 => self.deliveries.missed(turn, MessageType::Fail),
                     _ => Vec::new(),
                 };
-                PageEventKind::Fail { node, about: index_of(about)?, by, reporters, needed, missed }
+                PageEventKind::Fail {
+                    node,
+                    about: index_of(about)?,
+                    basis,
+                    by,
+                    reporters,
+                    needed,
+                    missed,
+                }
             }
             Notice::FailCleared(about) => PageEventKind::Cleared { node, about: index_of(about)? },
             Notice::Reported { about, by } => {
@@ -162,11 +202,17 @@ impl StoryReader<'_> {
                     Coverage::Minority { reachable, masters } => Some((reachable, masters)),
                     _ => None,
                 };
-                let unexplained = is_real && !ok && matches!(why, Coverage::Served { .. });
-                PageEventKind::State { node, ok, reaches, unexplained }
+                let cause = match why {
+                    Coverage::Minority { .. } => Some("minority"),
+                    Coverage::Unassigned(_) => Some("unassigned"),
+                    Coverage::OwnerFailed(_) => Some("owner-failed"),
+                    Coverage::Served { .. } => None,
+                };
+                PageEventKind::State { node, ok, reaches, cause }
             }
             Notice::Candidate { delay, rank, .. } => {
-                PageEventKind::Candidate { node, delay: delay.0, rank }
+                let manual = self.decisions.is_manual(self.story, NodeNo(node));
+                PageEventKind::Candidate { node, delay: delay.0, rank, manual }
             }
             Notice::DataTooOld { age, allowed } => {
                 // Match the timeline, which measures the age from the replica's last contact with
@@ -177,7 +223,10 @@ impl StoryReader<'_> {
             }
             Notice::Election { epoch, .. } => {
                 let missed = self.deliveries.missed(turn, MessageType::AuthRequest);
-                PageEventKind::Election { node, epoch: epoch.0, missed }
+                let view = self.deliveries.view().node(NodeNo(node));
+                let voters = view.voters().into_iter().filter_map(index_of).collect();
+                let timeout = view.timing().election_timeout().0;
+                PageEventKind::Election { node, epoch: epoch.0, voters, timeout, missed }
             }
             Notice::ElectionExpired { votes, needed, .. } => {
                 PageEventKind::Expired { node, votes, needed }
@@ -217,7 +266,10 @@ impl StoryReader<'_> {
             Notice::Known(about) => PageEventKind::Known { node, about: index_of(about)? },
             Notice::Forgotten(about) => PageEventKind::Forgotten { node, about: index_of(about)? },
             Notice::Role { of, role } => {
-                PageEventKind::Role { node, about: index_of(of)?, master: master(self.story, role) }
+                let about = index_of(of)?;
+                let cause =
+                    if about == node { self.decisions.switch_cause(NodeNo(node)) } else { None };
+                PageEventKind::Role { node, about, master: master(self.story, role), cause }
             }
             Notice::ConfigEpoch { of, epoch } => {
                 PageEventKind::Epoch { node, about: index_of(of)?, epoch: epoch.0 }

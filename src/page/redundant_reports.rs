@@ -53,6 +53,7 @@ impl RedundantReports {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::page::event::FailBasis;
 
     fn emitted_counts(events: Vec<PageEventKind>) -> Vec<usize> {
         let mut surplus = RedundantReports::default();
@@ -67,6 +68,7 @@ mod tests {
         let fail = || PageEventKind::Fail {
             node,
             about,
+            basis: FailBasis::Quorum,
             by: None,
             reporters: vec![2],
             needed: 2,

@@ -16,8 +16,10 @@ use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{Body, Packet};
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
+use sim_runner::story::quorum::Quorum;
 use sim_scenario::load;
 use sim_store::id::{Ids, NodeIx};
+use sim_store::rules::Defects;
 use sim_store::time::EventId;
 
 /// A scenario in `assets/playground/tour/scenarios`.
@@ -67,14 +69,15 @@ struct TourNodeState {
     slots: Vec<(u16, u16)>,
     /// The config epoch.
     epoch: u64,
-    /// The masters that own slots in this node's view.
-    voters: Vec<u32>,
+    /// The number of masters that own slots in this node's view.
+    masters: u32,
+    quorum: u32,
     /// The masters whose votes the node has counted in its latest election.
     votes: Vec<u32>,
     /// The node's flag for each node: `ok`, `pfail` or `fail`.
     flags: Vec<&'static str>,
-    /// For each node, the masters that have sent this node a failure report about it.
-    reports: Vec<Vec<u32>>,
+    /// For each node, the masters that count towards this node's quorum for marking it as FAIL.
+    reporters: Vec<Vec<u32>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -124,8 +127,9 @@ impl TourRecorder {
             Some(peer) if view.suspects(peer) => "pfail",
             _ => "ok",
         };
-        let reports = |peer: Option<NodeIx>| {
-            self.indices(peer.into_iter().flat_map(|peer| view.reporters(peer)))
+        let quorum = Quorum::of(view, Defects::default());
+        let reporters = |peer: Option<NodeIx>| {
+            self.indices(peer.into_iter().flat_map(|peer| quorum.reporters(view, peer)))
         };
         let slots = view.slots().runs().iter().filter(|run| Some(run.owner) == view.name());
         TourNodeState {
@@ -140,10 +144,11 @@ impl TourRecorder {
             },
             slots: slots.map(|run| (run.first.number(), run.last.number())).collect(),
             epoch: view.config_epoch().0,
-            voters: self.indices(view.voters()),
+            masters: quorum.masters,
+            quorum: quorum.needed,
             votes: self.indices(self.votes[node.index()].iter().copied()),
             flags: peers.clone().map(flag).collect(),
-            reports: peers.map(reports).collect(),
+            reporters: peers.map(reporters).collect(),
         }
     }
 

@@ -49,6 +49,7 @@ mod limits;
 mod listings;
 mod logs;
 mod notifications;
+mod outcome_views;
 mod outcomes;
 mod packet_rates;
 mod page;

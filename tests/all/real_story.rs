@@ -234,7 +234,7 @@ fn state_fail_has_a_reason_only_if_the_snapshot_shows_one() {
         let mut run = Run::new(&[]);
         run.kill(5).view(0, "fail", changes);
         assert_eq!(run.rows().last().unwrap(), expected);
-        assert_eq!(run.page_event("state")["unexplained"] == true, changes.is_empty());
+        assert_eq!(run.page_event("state")["cause"].is_null(), changes.is_empty());
     }
 }
 

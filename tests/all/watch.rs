@@ -4,13 +4,13 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 
 use redis_cluster_sim::scenario::shipped::BuiltIn;
-use redis_cluster_sim::{Fault, Options, Silence, Time, load};
-use sim_engine::world::served::served_by;
-use sim_node::effect::notice::{NodeRole, Notice};
+use redis_cluster_sim::{Options, Silence, Time, load};
+use sim_engine::service::Access;
+use sim_node::effect::notice::NodeRole;
 use sim_runner::story::narration::the_slots;
 use sim_runner::story::timeline::Line;
 use sim_runner::story::{Act, Story, StoryEvent, Timeline};
-use sim_store::slot::{Slot, SlotSet};
+use sim_store::slot::SLOTS;
 
 use crate::support::size::sample;
 
@@ -56,8 +56,11 @@ fn split_brain_is_shown() {
     let output = watch(&["@found/both_sides_serve", "--at", "25s"]);
     assert_eq!(output.status.code(), Some(1), "the run should violate an invariant");
     let picture = String::from_utf8(output.stdout).unwrap();
-    assert!(picture.contains("slots 0-5460 served twice  "), "{picture}");
-    assert_eq!(picture.matches("served twice").count(), 1, "{picture}");
+    assert!(picture.contains("Slots 0-5460 are served by two masters at once."), "{picture}");
+    // 7004 and 7005 have each taken one of the slots.
+    for slots in ["slots 2-5460", "slot 0", "slot 1"] {
+        assert!(picture.contains(&format!("\n{slots} served twice  ")), "{picture}");
+    }
 }
 
 /// Compares the frames at, just before and after the events of a built-in scenario with the state
@@ -82,6 +85,7 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
     let frames: Vec<&str> = output.split_terminator("░ no answer\n").map(str::trim_start).collect();
     assert_eq!(frames.len(), times.len(), "{name}");
 
+    let downtime = story.service.clients.downtime();
     let (mut view, mut passed) = (story.initial_view().clone(), 0);
     for (&now, frame) in times.iter().zip(frames) {
         while let Some(event) = story.turns.get(passed).filter(|event| event.at <= now) {
@@ -96,23 +100,26 @@ fn assert_frames_show_one_moment(shipped: &BuiltIn) -> usize {
             "{context}"
         );
 
-        let mut awake = view.clone();
-        for event in &story.turns[..passed] {
-            if let Act::Notice(node, Notice::Asleep(span)) = event.act
-                && now < event.at + span
-            {
-                Act::Fault(Fault::Pause(node)).apply_to(&mut awake);
-            }
-        }
-        let (served, mut unserved) = (served_by(&awake), SlotSet::default());
-        Slot::all().filter(|&slot| !served.contains(slot)).for_each(|slot| unserved.insert(slot));
+        let outages = downtime.filter(|it| it.from <= now && (now < it.to || it.lasts));
+        let down = outages
+            .filter(|it| {
+                matches!(it.service.access, Access::Down(_)) && it.service.served_by.is_none()
+            })
+            .slots();
         let headline = lines[1].to_lowercase();
-        let is_right = match (served.is_empty(), unserved.is_empty()) {
-            (true, _) => headline == "no slots are served.",
-            (_, true) => !headline.contains("not served") && !headline.starts_with("no slots"),
-            _ => headline.starts_with(&the_slots(&unserved)) && headline.contains(" not served"),
+        let is_right = if story.service.clients.is_empty() {
+            headline == "no slots are served."
+        } else if outages.periods().is_empty() {
+            headline == "all slots are served." || headline.ends_with("by two masters at once.")
+        } else if down.is_empty() {
+            headline.starts_with("writes to") || headline.contains("served, except on")
+        } else if down.len() == SLOTS {
+            headline == "no slots are served."
+        } else {
+            headline.starts_with(&the_slots(&down)) && headline.contains(" not served.")
         };
-        assert!(is_right, "{context}");
+        // The startup is not among the outages.
+        assert!(is_right || now < story.service.clients.start(), "{context}");
 
         let (age, event) = lines[2].split_at(13);
         assert!(age.trim() == "Now" || lines[2].contains(" ago "), "{context}");

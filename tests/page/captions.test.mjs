@@ -20,7 +20,8 @@ after(() => rmSync(directory, { recursive: true }));
 const FACTS = {
   "is the new master": { pattern: /^(\S+) is the new master of/, does: "wins" },
   "requests votes": { pattern: /^(\S+) requests votes from the masters/, does: "asks", logs: /Starting a failover election for epoch/ },
-  "reaches the FAIL quorum": { pattern: /^(\S+) marks .* as FAIL: \d+ of/, does: "FAIL", logs: /Marking node .* as failing \(quorum reached\)/ },
+  // Valkey logs a quorum even if the reason is another ID at the peer's address.
+  "decides on FAIL": { pattern: /^(\S+) marks .* as FAIL(?:: \d+ of|\. Another node ID)/, does: "FAIL", logs: /Marking node .* as failing \(quorum reached\)/ },
 };
 // Tolerances in microseconds. Similar events within one second are merged into a step, and saving
 // nodes.conf can delay an event slightly.
@@ -81,7 +82,10 @@ const actionsIn = (turns) =>
 function compare(scenario, { steps, logs }, actions) {
   let facts = 0;
   for (const [fact, { pattern, does, logs: line }] of Object.entries(FACTS)) {
-    const captions = steps.flatMap(({ at, what }) => (pattern.test(what) ? [{ at, node: pattern.exec(what)[1] }] : []));
+    const captions = steps.flatMap(({ at, what, why }) => {
+      const [, node] = pattern.exec(`${what} ${why}`) ?? [];
+      return node ? [{ at, node }] : [];
+    });
     const expected = actions.filter((action) => action.does === does);
     const isIn = (all, { at, node }) => all.some((other) => other.node === node && isNear(at, other));
     const logged = logs.filter(({ text }) => line?.test(text)).map(({ at, node }) => ({ node, from: at, to: at }));

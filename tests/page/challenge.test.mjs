@@ -154,7 +154,7 @@ for (const [device, options] of Object.entries({ laptop: LAPTOP, phone: PHONE })
       await assertOneMoment(page);
       await assertCards(page, won, `${name} at the win`);
       const bands = (await cluster(page).locator(".band").allTextContents()).join();
-      if (name === "one-kill" || name === "two-seconds") assert.match(bands, /no reply.*refused/);
+      if (name === "one-kill" || name === "two-seconds") assert.match(bands, /down.*down/);
       if (name === "lost-write") assert.match(bands, /\d\d writes lost/);
       if (name !== "both-sides") await panel(page).getByRole("link", { name: "Next challenge" }).click();
     }

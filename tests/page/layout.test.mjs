@@ -35,7 +35,7 @@ function layoutErrors() {
     a.left > b.left - 2 && a.top > b.top - 2 && a.right < b.right + 2 && a.bottom < b.bottom + 2;
   const meets = (a, b) => a.left < b.right - 1 && b.left < a.right - 1 && a.top < b.bottom - 1 && b.top < a.bottom - 1;
   for (const parts of [
-    ".what, .why, .earlier, .more, .band, .card, .lanes, .overview, .inspector, #time, footer > *",
+    ".outcome, .what, .why, .earlier, .divisions, .more, .band, .card, .lanes, .overview, .inspector, #time, footer > *",
     ".names button",
   ]) {
     visible(parts).forEach((part, index, all) => {

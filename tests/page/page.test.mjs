@@ -74,13 +74,13 @@ test("a caption announces every shard that starts refusing clients", async (t) =
     const steps = await page.evaluate(() => {
       const captions = [];
       for (const next = document.querySelector("#next"); !next.disabled; next.click()) {
-        const bands = [...document.querySelectorAll(".band")].filter(({ textContent }) => textContent.includes("refused"));
-        captions.push({ refused: bands.length, text: document.querySelector("header").textContent });
+        const bands = [...document.querySelectorAll(".band")].filter(({ textContent }) => textContent.includes("down"));
+        captions.push({ refused: bands.length, text: [".what", ".why"].map((name) => document.querySelector(name).textContent).join(" ") });
       }
       return captions;
     });
     assert.ok(steps.some(({ refused }) => refused));
-    steps.slice(1).forEach(({ refused, text: caption }, at) => refused > steps[at].refused && assert.match(caption, /refuses? clients/));
+    steps.slice(1).forEach(({ refused, text: caption }, at) => refused > steps[at].refused && assert.match(caption, /refuses? clients|are not served|No slots are served/));
   }
 });
 
@@ -94,6 +94,39 @@ test("lost writes get a milestone, a count and a cause", async (t) => {
   assert.equal(await page.locator(".bar.lost").count(), 2);
   await page.locator(".names").getByRole("button", { name: "all served" }).click();
   assert.match(await headline(page), /All clients can write again/);
+});
+
+test("the page leads with the outcome, and shows refused writes with their cause", async (t) => {
+  const scenario = join(directory, "refused.toml");
+  writeFileSync(
+    scenario,
+    `config = { cluster-node-timeout = 2000, min-replicas-to-write = 1 }
+cluster = { masters = 3, replicas-per-master = 1, formed = true }
+script.steps = ["wait 3s", "kill 7000", "wait 20s"]`,
+  );
+  const page = await open(t, `${write(scenario, "refused")}#t=20000000`);
+  assert.match(await page.locator(".outcome").innerText(), /Not served: slots 0-5460 for 20 s[^]*Writes refused for/);
+  assert.equal(await headline(page), "7000 is down. Writes to slots 0-5460 are refused.");
+  assert.match(await page.locator(".why").textContent(), /NOREPLICAS because of min-replicas-to-write/);
+  assert.match(await page.locator(".band.out").textContent(), /writes refused/);
+  assert.equal(await page.getByRole("button", { name: "all served" }).count(), 0);
+});
+
+test("a partition shows doomed writes and the service on each side", async (t) => {
+  const page = await open(t, write("@minority_with_clients", "sides"));
+  await stepTo(page, /^The network splits/);
+  assert.match(await page.locator(".band").first().textContent(), /writes doomed/);
+  await stepTo(page, /^7003 is the new master/);
+  assert.match(await page.locator(".band").first().textContent(), /down on 7000/);
+  assert.match(await page.locator(".divisions").innerText(), /^On the side of 7000, no slots are served\. On the side of 7001/);
+});
+
+test("an election without a delay is only called manual if it was requested", async (t) => {
+  for (const [name, pattern] of [["master_dies", /^This automatic election/], ["manual_failover", /^A manual failover/]]) {
+    const page = await open(t, write(`@${name}`, `${name}-valkey`, "--as", "valkey-9.1"));
+    await stepTo(page, /schedules an election/);
+    assert.match(await page.locator(".why").textContent(), pattern);
+  }
 });
 
 // Returns the WCAG contrast ratio of two CSS `rgb()` colours, from 1 to 21.
@@ -113,7 +146,7 @@ test("outages have the same distinct style in light and dark mode", async (t) =>
     const page = await open(t, address, { colorScheme });
     await stepTo(page, /^7000 refuses clients/);
     const colourOf = (name) => page.locator(name).first().evaluate((it) => getComputedStyle(it).fill);
-    colours.push(await colourOf(".bar.refused"));
+    colours.push(await colourOf(".bar.down"));
     assert.notEqual(colours.at(-1), await colourOf(".bar.served"));
     const stripes = await page.locator(".stripes").first().evaluate((it) => getComputedStyle(it).stroke);
     assert.ok(contrast(stripes, colours.at(-1)) >= 3, "the stripes should be visible");

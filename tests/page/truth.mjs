@@ -27,6 +27,7 @@ export function readScreen() {
     what: text(box, ".what"),
     why: text(box, ".why"),
     earlier: text(box, ".earlier"),
+    divisions: text(box, ".divisions"),
     cards: all(box, ".card").map(readCard),
     bands: all(box, ".band").map((band) => band.textContent),
     cells: all(box, ".matrix td[title]").map((cell) => cell.title),
@@ -57,7 +58,7 @@ function verify(sentence, claims) {
 }
 
 // Returns the problems with the text above the stage.
-function textErrors({ what, why, earlier, cards, arrows }, world) {
+function textErrors({ what, why, earlier, divisions, cards, arrows }, world) {
   const errors = [];
   const [present, events] = [stateClaims(world), eventClaims(world, world.at)];
   const isEvent = verify(sentences(what)[0], events) || verify(what, events);
@@ -73,6 +74,7 @@ function textErrors({ what, why, earlier, cards, arrows }, world) {
     const holds = verify(sentence, present) ?? isEvent;
     if (!holds) errors.push(`the explanation "${sentence}" does not describe this moment`);
   }
+  if (divisions !== world.service.divisions.join(" ")) errors.push(`"${divisions}" belongs to another moment`);
   if (arrows.length && !isEvent) errors.push(`the arrow "${arrows}" belongs to another moment`);
   if (cards.some(({ isActing }) => isActing) && !isEvent && !isLasting)
     errors.push("a card is highlighted without an event");

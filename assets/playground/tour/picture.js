@@ -18,16 +18,17 @@ const tourCount = ({ members, masters, quorum }) =>
 
 function tourOpinion(run, node, at, show) {
   const has = (part) => show[part]?.includes(node);
-  const { flags, votes, reports } = run.state(node, at);
+  const { flags, votes, reporters } = run.state(node, at);
   const about = node === 0 ? 1 : 0;
+  const senders = reporters[about].filter((reporter) => reporter !== node);
   const opinion = { about, flag: flags[about], hasTimer: has("timers") };
   const waited = has("timers") && opinion.flag !== "fail" ? run.waited(node, about, at) : null;
   if (waited !== null) opinion.timer = Math.min(1, waited / run.timeout);
   if (has("quorums") || has("votes")) {
     const members = has("votes") ? votes : run.reporters(node, about, at);
     opinion.meter = { label: has("votes") ? "Votes" : "Reports", members, ...run.majority(node, at) };
-  } else if (has("reports") && reports[about].length) {
-    opinion.note = `has a report from ${tourNames(reports[about])}`;
+  } else if (has("reports") && senders.length) {
+    opinion.note = `has a report from ${tourNames(senders)}`;
   } else if (waited !== null) {
     const [time, limit] = [(waited / 1e6).toFixed(1), tourSeconds(run.timeout)];
     opinion.note = opinion.flag === "ok" ? `timer: ${time} s of ${limit}` : `no pong within ${limit}`;

@@ -77,13 +77,12 @@ class TourRun {
 
   // Returns the masters that count towards a node's quorum for marking `about` as FAIL.
   reporters(node, about, at) {
-    const { flags, voters, reports } = this.state(node, at);
-    return [...(flags[about] !== "ok" && voters.includes(node) ? [node] : []), ...reports[about]];
+    return this.state(node, at).reporters[about];
   }
 
   // Returns the number of masters in a node's view, and the size of a majority.
   majority(node, at) {
-    const masters = this.state(node, at).voters.length;
-    return { masters, quorum: Math.floor(masters / 2) + 1 };
+    const { masters, quorum } = this.state(node, at);
+    return { masters, quorum };
   }
 }

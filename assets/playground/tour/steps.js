@@ -121,7 +121,7 @@ const TOUR_STEPS = (() => {
       show: { reports: [C], gossip: true },
       find: (run) => ({
         from: gossip(run).sent,
-        at: run.when(C, ({ reports }) => reports[A].includes(B)),
+        at: run.when(C, ({ reporters }) => reporters[A].includes(B)),
         messages: [gossip(run)],
         during: `B adds its suspicion to an ordinary ${gossip(run).kind}.`,
         sentence: `Pings and pongs also carry *gossip*, news about other nodes, so B’s ${gossip(run).kind} has
@@ -138,7 +138,7 @@ const TOUR_STEPS = (() => {
         const at = run.pong(ping).delivered;
         const { masters, quorum } = run.majority(B, at);
         return {
-          from: run.when(C, ({ reports }) => reports[A].includes(B)),
+          from: run.when(C, ({ reporters }) => reporters[A].includes(B)),
           at,
           messages: [ping, run.pong(ping)],
           during: "Each node counts the masters that suspect A.",

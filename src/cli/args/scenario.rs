@@ -131,7 +131,7 @@ pub(in crate::cli) struct WatchArgs {
     pub(in crate::cli) scenario: ScenarioArgs,
 
     /// Print still frames at these comma-separated times instead of an animation. Each time is a
-    /// timeline offset (`5s`), a UTC time (`05:17:41`) or a date.
+    /// timeline offset (`5s`), a UTC time (`05:17:41`), a date or `end`.
     #[arg(long, value_name = "TIME", value_delimiter = ',')]
     pub(in crate::cli) at: Vec<String>,
 }

@@ -2,12 +2,11 @@
 
 use crate::cli::watch::frame::{FrameSize, Viewport, WatchedRun};
 use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
-use sim_engine::network::NodeNo;
 use sim_runner::report::width::Width;
-use sim_runner::story::narration::{duration, the_slots};
-use sim_runner::story::playback::{Playback, ShardService};
+use sim_runner::story::narration::duration;
+use sim_runner::story::playback::Playback;
+use sim_runner::story::service_text;
 use sim_scenario::visible::Visible;
-use sim_store::slot::{SLOTS, Slot, SlotSet};
 use sim_store::time::{Span, Time};
 
 /// The number of lines reserved for each of the two captions (the event and its cause).
@@ -41,7 +40,8 @@ impl WatchedRun<'_> {
         let mut first = StyledLine::of(&title, FAINT);
         first.fill_to(columns - clock.len());
         first.push(&clock, STRONG);
-        let headline = StyledLine::of(&truncate(&self.headline(playback), columns), STRONG);
+        let headline = playback.service_moment().headline(&self.timeline.names);
+        let headline = StyledLine::of(&truncate(&Visible(&headline).to_string(), columns), STRONG);
         let mut lines = vec![first, headline];
         for (age, text) in self.captions(viewport, playback) {
             let indent = AGE_COLUMNS.max(age.len() + 1);
@@ -73,50 +73,23 @@ impl WatchedRun<'_> {
         if title.is_empty() { about } else { format!("{title} · {about}") }
     }
 
-    /// Describes the present availability of the slots.
-    fn headline(&self, playback: &Playback<'_>) -> String {
-        let served_by = |nodes: &mut dyn Iterator<Item = NodeNo>| {
-            let mut slots = SlotSet::default();
-            let is_serving =
-                |&node: &NodeNo| playback.is_responsive(node) && playback.node(node).state_ok();
-            nodes.filter(is_serving).for_each(|node| slots.union_with(&playback.own_slots(node)));
-            slots
-        };
-        let served = served_by(&mut self.story.plan.roster.members());
-        if served.is_empty() {
-            return "No slots are served.".to_owned();
-        }
-        let [mut unserved, mut twice, mut outdated, mut held] =
-            [(); 4].map(|()| SlotSet::default());
-        if served.len() < SLOTS {
-            let missing = Slot::all().filter(|&slot| !served.contains(slot));
-            missing.for_each(|slot| unserved.insert(slot));
-        }
-        for shard in self.shards() {
-            let Some(holder) = playback.holder(shard) else { continue };
-            let members = [shard.master].into_iter().chain(shard.replicas.iter().copied());
-            let own = playback.own_slots(holder);
-            let of_rivals = served_by(&mut members.filter(|&node| node != holder));
-            let contested = own.without(&own.without(&of_rivals));
-            match playback.service(shard) {
-                ShardService::Served => twice.union_with(&contested),
-                ShardService::Held => held.union_with(&own),
-                ShardService::Refused | ShardService::NoAnswer => outdated.union_with(&contested),
-                ShardService::NoSlots => {}
-            }
-        }
-        let states = [
-            (unserved, "not served"),
-            (twice, "served by two masters at once"),
-            (outdated, "served only by a replaced master"),
-            (held, "paused for a manual failover"),
-        ];
-        let describe = |(slots, state): &(SlotSet, &str)| {
-            let are = if slots.len() == 1 { "is" } else { "are" };
-            (!slots.is_empty()).then(|| sentence(&format!("{} {are} {state}", the_slots(slots))))
-        };
-        let sentences: Vec<String> = states.iter().filter_map(describe).collect();
-        if sentences.is_empty() { "All slots are served.".to_owned() } else { sentences.join(" ") }
+    /// Renders the causes of the present outages, doomed writes and the sides of a partition.
+    pub(super) fn service_notes(&self, playback: &Playback<'_>, columns: usize) -> Vec<StyledLine> {
+        let service = playback.service_moment();
+        let mut sentences = service.causes(&self.timeline.names);
+        sentences.extend(service.divisions(&self.timeline.names));
+        bullets(&sentences, columns)
+    }
+
+    /// Renders the outcome of the whole run, in the words of the timeline's heading.
+    pub(super) fn outcome(&self, columns: usize) -> Vec<StyledLine> {
+        let record = &self.story.service;
+        let summary = service_text::summary(&record.clients);
+        let summary = wrap(&Visible(&summary).to_string(), Width::of_terminal(columns));
+
+        let mut lines: Vec<_> = summary.iter().map(|line| StyledLine::of(line, STRONG)).collect();
+        lines.extend(bullets(&service_text::details(record, &self.timeline.names), columns));
+        lines
     }
 
     fn latest_event(&self, viewport: Viewport) -> Option<LatestEvent<'_>> {
@@ -188,6 +161,18 @@ impl WatchedRun<'_> {
         }
         lines
     }
+}
+
+fn bullets(sentences: &[String], columns: usize) -> Vec<StyledLine> {
+    let width = Width::of_terminal(columns).minus(2);
+    let mut lines = Vec::new();
+    for sentence in sentences {
+        for (number, text) in wrap(&Visible(sentence).to_string(), width).iter().enumerate() {
+            let bullet = if number == 0 { "- " } else { "  " };
+            lines.push(StyledLine::of(bullet, FAINT).with(&truncate(text, width.columns()), PLAIN));
+        }
+    }
+    lines
 }
 
 /// Wraps text without separating a number from its unit.

@@ -25,7 +25,7 @@ const LINES_ALL: usize = 40;
 const LEGEND_LINES: usize = 3;
 const LEGEND: &str = "· no answer   ? PFAIL (1/2: one failure report, and the quorum is two)";
 const SERVICE_LEGEND: &str =
-    "✕ FAIL   ▲ in an election   clients: ━ served  ▒ refused  ░ no answer";
+    "✕ FAIL   ▲ in an election   clients: ━ served  ╍ held  ▒ refused  ░ no answer";
 
 /// A finished run, prepared for playback.
 pub(in crate::cli) struct WatchedRun<'s> {
@@ -109,9 +109,14 @@ impl<'s> WatchedRun<'s> {
         lines.push(self.milestone_labels(viewport, lanes, size.columns));
         let mut end: Vec<StyledLine> = self.clients(playback);
         let rows = self.timeline.shards.len() + self.members();
-        // Drop the legend if that is enough to show every node.
+        let mut notes = if playback.now() >= self.story.ended && !size.is_excerpt {
+            self.outcome(size.columns)
+        } else {
+            self.service_notes(playback, size.columns)
+        };
+        // Drop the legend if that makes room for every node, or for the notes.
         let spare = size.lines.and_then(|all| all.checked_sub(lines.len() + rows + end.len()));
-        if !size.is_excerpt && spare.is_none_or(|spare| spare >= LEGEND_LINES) {
+        if !size.is_excerpt && spare.is_none_or(|spare| spare >= LEGEND_LINES + notes.len()) {
             end.push(StyledLine::default());
             end.extend(legend(size.columns));
         }
@@ -129,6 +134,14 @@ impl<'s> WatchedRun<'s> {
             lines.push(StyledLine::of(&text, FAINT));
         }
         let free = size.lines.map_or(0, |all| all.saturating_sub(lines.len() + end.len()));
+        if size.lines.is_some() && notes.len() > free {
+            notes.truncate(free);
+            if let [_, .., last] = notes.as_mut_slice() {
+                *last = StyledLine::of("  … (enlarge the terminal for more)", FAINT);
+            }
+        }
+        let free = free.saturating_sub(notes.len());
+        lines.extend(notes);
         lines.extend(self.history(viewport, free, size.columns));
         lines.extend(end);
         lines

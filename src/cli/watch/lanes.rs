@@ -51,7 +51,7 @@ impl LaneState {
 fn service_symbol(service: ShardService) -> (char, Style) {
     match service {
         ShardService::Served => ('━', PLAIN),
-        ShardService::Held => ('╍', PLAIN),
+        ShardService::Held => ('╍', OUTAGE),
         ShardService::Refused => ('▒', OUTAGE),
         ShardService::NoAnswer => ('░', OUTAGE),
         ShardService::NoSlots => (' ', PLAIN),

@@ -43,6 +43,8 @@ use sim_store::time::Time;
 const FRAME: Duration = Duration::from_millis(50);
 /// The interval at which a paused player checks for signals.
 const IDLE: Duration = Duration::from_millis(250);
+/// The value of `--at` that selects the last frame.
+const END: &str = "end";
 
 pub(super) fn run(
     args: &WatchArgs,
@@ -60,7 +62,7 @@ pub(super) fn run(
     let plan = load_to_run(&args.scenario)?;
     let times: Vec<String> = args.at.iter().map(|at| offset(at)).collect();
     // Validate the times before running the scenario.
-    for at in &times {
+    for at in times.iter().filter(|&at| at != END) {
         time("--at", Some(at), &plan)?;
     }
     let story = with_deliveries(&plan);
@@ -100,7 +102,11 @@ fn offset(text: &str) -> String {
 fn print(run: &WatchedRun<'_>, times: &[String], out: &mut dyn io::Write) -> CliResult<()> {
     let mut printer = StillPrinter::of(run);
     for (number, at) in times.iter().enumerate() {
-        let at = timeline_time("--at", Some(at), run.story, run.timeline.zero)?;
+        let at = if at == END {
+            Some(run.story.ended)
+        } else {
+            timeline_time("--at", Some(at), run.story, run.timeline.zero)?
+        };
         if number > 0 {
             writeln!(out)?;
         }

@@ -24,7 +24,7 @@ const ROLE: usize = 8;
 const SERVICES: [(ShardService, &str, Style); 4] = [
     (ShardService::NoAnswer, "no answer", OUTAGE),
     (ShardService::Refused, "refused", OUTAGE),
-    (ShardService::Held, "wait", PLAIN),
+    (ShardService::Held, "held", OUTAGE),
     (ShardService::Served, "served", PLAIN),
 ];
 const NODE_STATES: [(LaneState, &str, Style); 4] = [
@@ -74,7 +74,7 @@ impl WatchedRun<'_> {
         let mut lines = Vec::new();
         for &shard in single {
             let service = playback.service(shard);
-            let line = self.shard(playback, shard, service);
+            let line = self.shard(playback, shard, begin - 1);
             lines.push(with_lane(line, lanes.of_shards(&[shard], service, at)));
             for &node in [&shard.master].into_iter().chain(&shard.replicas) {
                 let line = self.node(playback, node, begin - self.view_column() - 1);
@@ -103,17 +103,25 @@ impl WatchedRun<'_> {
     }
 
     /// Renders a shard's slots and their availability to clients.
-    fn shard(&self, playback: &Playback<'_>, shard: &Shard, service: ShardService) -> StyledLine {
-        let has = playback.holder(shard).map(|holder| the_slots(&playback.own_slots(holder)));
-        let (word, style) = match service {
-            ShardService::Served if playback.is_served_twice(shard) => ("served twice", FAILURE),
-            ShardService::Served => ("served", PLAIN),
-            ShardService::Held => ("writes wait", PLAIN),
-            ShardService::Refused => ("refused", OUTAGE),
-            ShardService::NoAnswer => ("no answer", OUTAGE),
-            ShardService::NoSlots => return StyledLine::of("no slots", PLAIN),
+    fn shard(&self, playback: &Playback<'_>, shard: &Shard, room: usize) -> StyledLine {
+        let Some(state) = playback.shard_state(shard) else {
+            // A running master can claim slots for which clients use another shard.
+            let holder = playback.holder(shard).filter(|&node| playback.is_responsive(node));
+            let claimed = holder.map(|node| playback.own_slots(node)).unwrap_or_default();
+            return StyledLine::of(&the_slots(&claimed), PLAIN);
         };
-        StyledLine::of(&format!("{} ", has.unwrap_or_default()), PLAIN).with(word, style)
+
+        let label = Visible(&state.label(&self.timeline.names)).to_string();
+        let twice = playback.served_twice(&state.slots);
+        let (slots, label, style) = if !state.service.is_served() {
+            (&state.slots, label.as_str(), OUTAGE)
+        } else if !twice.is_empty() {
+            (&twice, "served twice", FAILURE)
+        } else {
+            (&state.slots, label.as_str(), if state.is_doomed { FAILURE } else { PLAIN })
+        };
+        let slots = truncate(&the_slots(slots), room.saturating_sub(label.len() + 1));
+        StyledLine::of(&format!("{slots} "), PLAIN).with(label, style)
     }
 
     /// Renders a node's name, role and view of its peers.

@@ -1,7 +1,7 @@
 // The sentences that the viewer may show, as `[pattern, holds]`. `holds` receives the groups of the
 // pattern and returns true if the run supports the sentence.
 
-import { availability, everySlot } from "./replay.mjs";
+import { everySlot } from "./replay.mjs";
 
 // Returns true if a list such as "7000 and 7001" or "5 nodes" names only these nodes.
 function isAmong({ run }, list, nodes) {
@@ -18,15 +18,13 @@ function isExactly(world, list, nodes) {
 
 // Returns the claims about the state at the displayed time.
 export function stateClaims(world) {
-  const { run, nodes, members, cuts, past } = world;
+  const { run, nodes, members, cuts, past, service } = world;
   const where = (test) => members.filter((node) => test(nodes[node]));
   const flags = (kind) =>
     where(({ up }) => up).flatMap((node) =>
       [...nodes[node].flags].filter(([, is]) => is === kind).map(([about]) => ({ node, about })),
     );
   const hasNoFlags = () => !flags("suspect").length && !flags("fail").length;
-  const served = () => [...availability(world)].map((word) => word === "served");
-  const count = (test) => availability(world).filter(test).length;
   const nodeOf = (name) => run.nodes.findIndex((node) => node.name === name);
   const isElecting = (list, phase) =>
     isAmong(
@@ -67,17 +65,11 @@ export function stateClaims(world) {
     [/^The network (?:is partitioned|splits into .*)\.$|^Part of the network is cut\.$/, () => cuts.size > 0],
     [/cannot reach each other\.$|[Tt]raffic .* is blocked\.$/, () => cuts.size > 0],
     [/^No node has noticed yet\.$/, () => !past.slice(past.findLastIndex(isFault)).some(({ is }) => is === "suspect")],
-    [/^All slots are served\.$/, () => served().every(Boolean)],
-    [/^All slots on this page are served\.$/, () => !count((word) => word !== "served")],
-    [/^No slots (?:on this page )?are served\.$/, () => !served().some(Boolean)],
     [
-      /^Slots? ([\d–, ]+) (?:is|are) (not )?served\.$/,
-      (slots, not) => ((all) => everySlot(slots, (slot) => all[slot] === !not))(served()),
+      /^((?:(?:All|No|\d+) slots are|Slots? \d|Writes (?:to|held|refused)|Down \().*)$/,
+      (sentence) => [service.headline, ...service.causes].some((text) => text.includes(sentence)),
     ],
-    [
-      /^(\d+) slots are (not )?served\.$/,
-      (slots, not) => count((word) => (word === "served") === !not) === Number(slots),
-    ],
+    [/^The run starts\.$/, () => !past.length],
     [
       /^(.+) (?:is|are) flagged as (P?FAIL) by (.+)\.$/,
       (peers, flag, by) => {
@@ -101,15 +93,6 @@ export function stateClaims(world) {
         );
       },
     ],
-    [
-      /^(.+) (?:is|are) not serving \w+ slots\.$/,
-      (list) =>
-        isAmong(
-          world,
-          list,
-          where(({ up, ok }) => !up || !ok),
-        ),
-    ],
     [/^No running node has a PFAIL or FAIL flag\.$/, hasNoFlags],
     [
       /^(.+) (?:is|are) refusing clients\.$/,
@@ -131,13 +114,6 @@ export function stateClaims(world) {
     ],
     [/^(.+) (?:is|are) waiting for votes\.$/, (list) => isElecting(list, "election")],
     [/^(.+) (?:is|are) waiting to start an election\.$/, (list) => isElecting(list, "candidate")],
-    [
-      /^(\S+) still serves slots that (\S+) has taken over\.$/,
-      (...names) => {
-        const [old, heir] = names.map((name) => nodes[nodeOf(name)]);
-        return old.up && old.ok && heir.epoch > old.epoch && heir.owned.some((is, slot) => is && old.owned[slot]);
-      },
-    ],
     [
       /^(\S+) has waited ([\d.]+) s for a pong from (\S+)\.$/,
       (name, seconds, peer) =>
@@ -198,7 +174,8 @@ export function eventClaims(world, at) {
     pattern,
     (list) => {
       const events = recent.filter((event) => event.is === kind && test(event));
-      const window = ["up", "promoted"].includes(kind) ? CONSEQUENCES : 0;
+      const reachesClients = ["state", "fail"].includes(kind) && now.some(({ is }) => is === "service");
+      const window = ["up", "promoted"].includes(kind) || reachesClients ? CONSEQUENCES : 0;
       if (!now.length || !events.some((event) => event.at >= at - window)) return false;
       return (
         list === undefined ||
@@ -214,6 +191,7 @@ export function eventClaims(world, at) {
   return [
     ...HEADLINES.map(happens),
     [/^All clients can write again\.$/, () => world.outages.some(([, end, isOver]) => isOver && end === at)],
+    [/^(.*)$/s, (sentence) => now.some(({ headline, found }) => !found && headline === sentence)],
     // Faults and the observations of real servers bring their own text.
     [/^(.*)\.$/s, isQuoted],
   ];

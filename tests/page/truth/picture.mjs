@@ -1,6 +1,6 @@
 // Compares the cards, banners, matrix and log on the screen with the facts of the run.
 
-import { answerOf, availability, everySlot } from "./replay.mjs";
+import { everySlot } from "./replay.mjs";
 
 function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes, past }) {
   const facts = nodes[node];
@@ -26,21 +26,19 @@ function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes, p
 }
 
 function bandErrors(bands, world) {
-  const { members, nodes } = world;
-  const masters = members.filter((node) => nodes[node].master === null);
-  const slots = availability(world);
+  const { run, at, nodes, past, service } = world;
+  const shards = Object.values(service.shards).filter(Boolean);
+  // The record has one state per instant, which follows the other events of that instant.
+  const isPending = run.events.some((event) => event.is === "service" && event.at === at && !past.includes(event));
   const errors = bands.map((band) => {
-    const [, ranges, word] = /^slots? ([\d–]+(?:, [\d–]+)*) .*?(served|refused|no reply)/.exec(band) ?? [];
-    // A slot can have several owners if they have the same epoch or belong to different clusters.
-    const isShared = (slot) => {
-      const owners = masters.filter((node) => nodes[node].owned[slot]);
-      const isTied = (a, b) => nodes[a].epoch === nodes[b].epoch && nodes[a].up === nodes[b].up;
-      return owners.some(
-        (a) => answerOf(nodes[a]) === word && owners.some((b) => a !== b && (isTied(a, b) || !nodes[b].knows.has(a))),
-      );
-    };
-    const isTrue = !word || everySlot(ranges, (slot) => slots[slot] === word || isShared(slot));
-    return !isTrue && `a banner says "${band}"`;
+    const [, ranges, word] = /^slots? ([\d–]+(?:, [\d–]+)*) (?:.* lost)? (.+)$/.exec(band) ?? [];
+    if (!word) return false;
+
+    const runs = shards.filter(({ label }) => label === word).flatMap(({ runs }) => runs);
+    const isRecorded = everySlot(ranges, (slot) => runs.some(([first, last]) => first <= slot && slot <= last));
+    // Slot moves are merged, so a master may not have all of the banner's slots yet.
+    const hasNoMaster = everySlot(ranges, (slot) => !nodes.some(({ up, owned }) => up && owned[slot]));
+    return (!isRecorded || (word === "served" && hasNoMaster && !isPending)) && `a banner says "${band}"`;
   });
   const lost = bands.reduce(
     (sum, band) => sum + Number(/([\d,]+) writes? lost/.exec(band)?.[1].replaceAll(",", "") ?? 0),

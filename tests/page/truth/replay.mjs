@@ -8,7 +8,7 @@ function opening(run, at) {
   const nodes = run.opening.nodes.map(({ up, ok, master, epoch, slots }) => {
     const owned = new Uint8Array(SLOTS);
     for (const [first, last] of slots) owned.fill(1, first, last + 1);
-    return { up, ok, master, epoch, owned, how: null, flags: new Map(), election: null, knows: new Set(members) };
+    return { up, ok, master, epoch, owned, how: null, flags: new Map(), election: null };
   });
   // `assigned` marks the slots that have an owner in a node's view.
   const assigned = new Uint8Array(SLOTS);
@@ -16,7 +16,7 @@ function opening(run, at) {
   for (const node of nodes) node.assigned = assigned.slice();
   const outages = run.workloads.flatMap(({ outages }) => outages);
   const times = [...run.events.map(({ at }) => at), ...outages.map(([, end]) => end)];
-  const world = { run, at, members, nodes, outages, times, cuts: new Set(), lost: 0, past: [] };
+  const world = { run, at, members, nodes, outages, times, cuts: new Set(), lost: 0, past: [], service: run.service };
   for (const event of run.opening.otherwise) apply(world, event);
   return world;
 }
@@ -33,7 +33,6 @@ function apply(world, event) {
       if (event.how === "resumed") return (self.up = true);
       self.owned.fill(0);
       self.assigned.fill(0);
-      self.knows.clear();
       return Object.assign(self, { up: true, ok: false, master: null, epoch: 0, flags: new Map(), election: null });
     case "state":
       return (self.ok = event.ok);
@@ -43,10 +42,7 @@ function apply(world, event) {
     case "relieved":
     case "cleared":
       return self.flags.delete(event.about);
-    case "known":
-      return self.knows.add(event.about);
     case "forgotten":
-      self.knows.delete(event.about);
       return self.flags.delete(event.about);
     case "role":
       return isOwn && (self.master = event.master);
@@ -70,6 +66,8 @@ function apply(world, event) {
       return event.ways.forEach((way) => cuts.delete(way.join(" ")));
     case "heal":
       return cuts.clear();
+    case "service":
+      return (world.service = { ...event, shards: { ...world.service.shards, ...event.shards } });
     case "lost":
       return (world.lost += event.writes);
   }
@@ -79,29 +77,13 @@ function apply(world, event) {
 // events and failure reports come before the other events of an instant, which they cause.
 export function* replay(run, at) {
   const world = opening(run, at);
-  const rank = ({ is }) => (["fault", "up", "down"].includes(is) ? 0 : is === "reported" ? 1 : 2);
+  const rank = ({ is }) => (["fault", "up", "down"].includes(is) ? 0 : is === "reported" ? 1 : is === "lost" ? 3 : 2);
   for (const event of run.events.filter((event) => event.at <= at).sort((a, b) => a.at - b.at || rank(a) - rank(b))) {
     if (event.at === at) yield world;
     apply(world, event);
     world.past.push(event);
   }
   yield world;
-}
-
-export const answerOf = ({ up, ok }) => (!up ? "no reply" : ok ? "served" : "refused");
-
-// Returns the availability of every slot, which is "served", "refused", "no reply", or undefined if
-// the slot has no owner. Running masters take precedence, and then higher config epochs.
-export function availability({ nodes, members }) {
-  const slots = new Array(SLOTS);
-  const masters = members.map((node) => nodes[node]).filter(({ master }) => master === null);
-  for (const { up, ok, owned } of masters.sort((a, b) => a.up - b.up || a.epoch - b.epoch)) {
-    const word = answerOf({ up, ok });
-    for (let slot = owned.indexOf(1), end = owned.lastIndexOf(1); slot >= 0 && slot <= end; slot++) {
-      if (owned[slot]) slots[slot] = word;
-    }
-  }
-  return slots;
 }
 
 // Returns true if every slot in a text such as "0–5460, 6000" passes the test.

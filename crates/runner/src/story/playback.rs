@@ -1,20 +1,20 @@
 //! Reconstructs the state of a finished run at any point in time: which processes are running, and
 //! each node's view of the cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use crate::story::quorum::Quorum;
+use crate::story::service_moment::{ServiceMoment, ShardState};
 use crate::story::timeline::Shard;
 use crate::story::timeline::annotations::slots_of;
 use crate::story::timeline::cuts::Cuts;
 use crate::story::{Act, Observation, Story};
 use sim_engine::network::NodeNo;
-use sim_engine::world::served::PausedMasters;
+use sim_engine::service::Access;
 use sim_engine::world::view::NodeView;
 use sim_engine::world::{Fault, View};
 use sim_node::effect::notice::NodeRole;
 use sim_node::effect::{Exit, Notice};
-use sim_store::id::NodeIx;
-use sim_store::rules::majority;
 use sim_store::slot::SlotSet;
 use sim_store::time::{Millis, Span, Time};
 
@@ -36,7 +36,7 @@ pub struct Playback<'s> {
     /// The number of events applied so far.
     passed: usize,
     view: View,
-    holding: PausedMasters,
+    service: ServiceMoment<'s>,
     cuts: Cuts,
     candidates: BTreeMap<NodeNo, ElectionProgress>,
     down: BTreeMap<NodeNo, &'static str>,
@@ -72,15 +72,15 @@ pub enum PeerHealth {
 /// The availability of a shard to clients, in order of increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ShardService {
-    /// The shard owns no slots.
+    /// Clients use the shard for no slots.
     NoSlots,
     /// The shard's slots are served.
     Served,
-    /// The master has paused writes for a manual failover.
+    /// The master holds writes.
     Held,
-    /// The master replies with CLUSTERDOWN.
+    /// The master replies with an error, at least to writes.
     Refused,
-    /// The master is down or paused.
+    /// The master does not reply.
     NoAnswer,
 }
 
@@ -92,7 +92,7 @@ impl<'s> Playback<'s> {
             now: Time::ZERO,
             passed: 0,
             view: story.initial_view().clone(),
-            holding: PausedMasters::new(),
+            service: ServiceMoment::new(&story.service),
             cuts: Cuts::default(),
             candidates: BTreeMap::new(),
             down: BTreeMap::new(),
@@ -106,6 +106,7 @@ impl<'s> Playback<'s> {
             *self = Playback::of(self.story);
         }
         self.now = at;
+        self.service.seek(at);
         let story = self.story;
         while let Some(event) = story.turns.get(self.passed).filter(|event| event.at <= at) {
             self.pass(&event.act, event.at);
@@ -134,14 +135,10 @@ impl<'s> Playback<'s> {
                 self.down.remove(&node);
                 self.wakes.remove(&node);
                 self.candidates.remove(&node);
-                self.holding.remove(&node);
             }
             Act::Notice(node, notice) => self.apply_notice(node, notice, at),
             Act::Observed(node, Observation::ElectionExpired) => {
                 self.candidates.remove(&node);
-            }
-            Act::Observed(node, ref it) if it.ends_pause() => {
-                self.holding.remove(&node);
             }
             Act::Typed(_) | Act::Refused(..) | Act::Astray { .. } | Act::Observed(..) => {}
         }
@@ -164,7 +161,7 @@ impl<'s> Playback<'s> {
                 self.candidates.insert(node, ElectionProgress::Waits(at + delay));
             }
             Notice::Election { .. } => {
-                let needed = majority(self.view.node(node).voters().len() as u32);
+                let needed = self.quorum(node).needed;
                 self.candidates.insert(node, ElectionProgress::Asks { votes: 0, needed });
             }
             Notice::VoteReceived { votes, needed, .. } => {
@@ -172,11 +169,8 @@ impl<'s> Playback<'s> {
             }
             Notice::ElectionExpired { .. } | Notice::Promoted { .. } => {
                 self.candidates.remove(&node);
-                self.holding.clear();
             }
-            Notice::Yields(_) => drop(self.holding.insert(node, at)),
             Notice::Role { of, .. } if self.story.node(of) == Some(node) => {
-                self.holding.remove(&node);
                 self.candidates.remove(&node);
             }
             Notice::FailCleared(about)
@@ -253,14 +247,13 @@ impl<'s> Playback<'s> {
     /// flagged `about` as failing.
     #[must_use]
     pub fn failure_reports(&self, node: NodeNo, about: NodeNo) -> (u32, u32) {
-        let node_view = self.node(node);
-        let voters = node_view.voters();
         let Some(about) = self.node(about).name() else { return (0, 0) };
-        let mut all: BTreeSet<NodeIx> =
-            node_view.reporters(about).filter(|by| voters.contains(by)).collect();
-        let itself = node_view.name().filter(|name| voters.contains(name));
-        all.extend(itself.filter(|_| node_view.suspects(about) || node_view.marks_failed(about)));
-        (all.len() as u32, majority(voters.len() as u32))
+        let quorum = self.quorum(node);
+        (quorum.reporters(self.node(node), about).len() as u32, quorum.needed)
+    }
+
+    fn quorum(&self, node: NodeNo) -> Quorum {
+        Quorum::of(self.node(node), self.story.plan.nodes[node.index()].config.defects)
     }
 
     /// Returns the sender, receiver and send time of the oldest unanswered ping. Peers that are
@@ -310,51 +303,47 @@ impl<'s> Playback<'s> {
         Some(most.0)
     }
 
-    /// Returns true if a running node with a higher config epoch has taken over the slots of
-    /// `dead`.
-    fn is_replaced(&self, dead: NodeNo) -> bool {
-        let slots = self.own_slots(dead);
-        let Some(first) = slots.iter().next() else { return false };
-        let epoch = self.node(dead).config_epoch();
-        self.view.nodes().any(|(_, node_view)| {
-            node_view.is_responsive()
-                && node_view.name().is_some_and(|name| node_view.slots().owner(first) == Some(name))
-                && node_view.config_epoch() > epoch
-        })
+    /// Returns the record of service at the current time.
+    #[must_use]
+    pub fn service_moment(&self) -> &ServiceMoment<'s> {
+        &self.service
     }
 
-    /// Returns true if two nodes in a shard serve the same slots. This is a split brain, and the
-    /// writes to one of the two nodes will be lost.
+    /// Returns the worst state of a shard's slots, or `None` if clients do not use the shard.
+    #[must_use]
+    pub fn shard_state(&self, shard: &Shard) -> Option<ShardState> {
+        let is_member = |node| node == shard.master || shard.replicas.contains(&node);
+        self.service.shards(|node| is_member(node).then_some(())).remove(&())
+    }
+
+    /// Returns true if two masters serve a shard's slots. This is a split brain, and the writes to
+    /// one of the two will be lost.
     #[must_use]
     pub fn is_served_twice(&self, shard: &Shard) -> bool {
-        let nodes = [shard.master].into_iter().chain(shard.replicas.iter().copied());
-        let serving = nodes.filter(|&node| self.is_responsive(node) && self.node(node).state_ok());
-        let mut served = SlotSet::default();
-        for slots in serving.map(|node| self.own_slots(node)) {
-            let all = served.len() + slots.len();
-            served.union_with(&slots);
-            if served.len() < all {
-                return true;
-            }
+        self.shard_state(shard).is_some_and(|state| !self.served_twice(&state.slots).is_empty())
+    }
+
+    /// Returns those of `slots` that two masters serve.
+    #[must_use]
+    pub fn served_twice(&self, slots: &SlotSet) -> SlotSet {
+        let mut twice = self.service.served_twice();
+
+        // A split brain needs no partition: the old master may just not know of its successor.
+        for period in self.service.doomed().iter().filter(|it| self.is_responsive(it.successor)) {
+            twice.union_with(&period.slots.intersection(&self.own_slots(period.successor)));
         }
-        false
+        twice.intersection(slots)
     }
 
     /// Returns whether a shard is serving clients, and if not, why.
     #[must_use]
     pub fn service(&self, shard: &Shard) -> ShardService {
-        let Some(holder) = self.holder(shard) else { return ShardService::NoSlots };
-        let node_view = self.node(holder);
-        if !self.is_responsive(holder) {
-            let is_replaced = self.is_replaced(holder);
-            return if is_replaced { ShardService::NoSlots } else { ShardService::NoAnswer };
-        }
-        let pause = node_view.timing().failover_pause().span();
-        let holds = self.holding.get(&holder).is_some_and(|&since| self.now < since + pause);
-        match node_view.state_ok() {
-            true if holds => ShardService::Held,
-            true => ShardService::Served,
-            false => ShardService::Refused,
+        let Some(state) = self.shard_state(shard) else { return ShardService::NoSlots };
+        match state.service.access {
+            Access::Served => ShardService::Served,
+            Access::WritesHeld(_) => ShardService::Held,
+            access if access.is_responsive() => ShardService::Refused,
+            _ => ShardService::NoAnswer,
         }
     }
 }

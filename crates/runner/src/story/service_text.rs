@@ -72,12 +72,7 @@ pub fn is_only_held(downtime: &Downtime) -> bool {
 #[must_use]
 pub fn cause(cause: &OutageCause, names: &Names) -> String {
     let OutageCause { service, nodes, downtime, .. } = cause;
-    let state = match service.access {
-        Access::Served => "Served",
-        Access::WritesHeld(_) => "Writes held",
-        Access::WritesRefused(_) => "Writes refused",
-        Access::Down(_) => "Down",
-    };
+    let state = state_name(service.access);
     let groups = downtime.by_slots();
     let up_to = if groups.len() > 1 { "up to " } else { "" };
     let time = duration(groups.first().map_or(Span::ZERO, |longest| longest.time));
@@ -222,17 +217,30 @@ fn sides(record: &ServiceRecord, names: &Names) -> Vec<String> {
         } else {
             format!("not served: {}", slot_times(&downtime, ""))
         };
-        let side = match nodes {
-            [first, others @ ..] if others.len() > 2 => {
-                format!("{} and {} others", names.of_node(*first), others.len())
-            }
-            _ => names.list(nodes),
-        };
+        let side = side_name(nodes, names);
         let text = format!("On the side of {side} (split for {}), {outcome}.", duration(length));
         sentences.push((length, text));
     }
     sentences.sort_by_key(|(length, _)| std::cmp::Reverse(*length));
     sentences.into_iter().map(|(_, text)| text).collect()
+}
+
+pub(super) fn state_name(access: Access) -> &'static str {
+    match access {
+        Access::Served => "Served",
+        Access::WritesHeld(_) => "Writes held",
+        Access::WritesRefused(_) => "Writes refused",
+        Access::Down(_) => "Down",
+    }
+}
+
+pub(super) fn side_name(nodes: &[NodeNo], names: &Names) -> String {
+    match nodes {
+        [first, others @ ..] if others.len() > 2 => {
+            format!("{} and {} others", names.of_node(*first), others.len())
+        }
+        _ => names.list(nodes),
+    }
 }
 
 fn shortened(mut sentences: Vec<String>, plural: &str) -> Vec<String> {

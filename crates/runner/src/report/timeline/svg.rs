@@ -233,10 +233,10 @@ impl TimelineReport<'_> {
 
 fn shard_state(service: ShardService) -> LaneState {
     let (fill, label) = match service {
-        ShardService::NoSlots => (Fill::OK, "no slots"),
+        ShardService::NoSlots => (Fill::OK, "unused"),
         ShardService::Served => (Fill::SERVED, "served"),
-        ShardService::Held => (Fill::UNSERVED, "writes paused"),
-        ShardService::Refused => (Fill::UNSERVED, "CLUSTERDOWN"),
+        ShardService::Held => (Fill::UNSERVED, "writes held"),
+        ShardService::Refused => (Fill::UNSERVED, "refused"),
         ShardService::NoAnswer => (Fill::UNSERVED, "no reply"),
     };
     (fill, label.to_owned(), "")

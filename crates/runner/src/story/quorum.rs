@@ -1,0 +1,52 @@
+//! A node's progress towards a quorum, for the times between its recorded decisions.
+
+use std::collections::BTreeSet;
+
+use sim_engine::world::view::NodeView;
+use sim_node::effect::notice::NodeRole;
+use sim_store::id::NodeIx;
+use sim_store::rules::{Defect, Defects, Rule, majority};
+
+/// The quorum in one node's view (§6.3).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Quorum {
+    /// The number of masters with slots.
+    pub masters: u32,
+    pub needed: u32,
+    /// True if the node's own PFAIL flag counts as a failure report.
+    pub counts_itself: bool,
+}
+
+impl Quorum {
+    #[must_use]
+    pub fn of(view: &NodeView, defects: Defects) -> Quorum {
+        // `NodeView::voters` takes quadratic time, which is too slow for large clusters.
+        let mut owners: BTreeSet<NodeIx> =
+            view.slots().runs().iter().map(|run| run.owner).collect();
+        owners.retain(|&owner| view.role_of(owner) == NodeRole::Master);
+        let masters = owners.len() as u32;
+
+        let needed = if defects.has(Defect::HalfIsAMajority) {
+            masters.div_ceil(2).max(1)
+        } else {
+            majority(masters)
+        };
+        let counts_itself = if view.settings().version.has(Rule::SlotOwnersReport) {
+            view.name().is_some_and(|name| owners.contains(&name))
+        } else {
+            view.role() == NodeRole::Master
+        };
+        Quorum { masters, needed, counts_itself }
+    }
+
+    /// Returns the masters that the node counts against `about`, starting with the node itself.
+    #[must_use]
+    pub fn reporters(self, view: &NodeView, about: NodeIx) -> Vec<NodeIx> {
+        let mut reporters = Vec::new();
+        if self.counts_itself && (view.suspects(about) || view.marks_failed(about)) {
+            reporters.extend(view.name());
+        }
+        reporters.extend(view.reporters(about));
+        reporters
+    }
+}

@@ -1,0 +1,260 @@
+//! Reads a record of service at one time, for the reports that play a run back.
+
+use std::collections::BTreeMap;
+
+use crate::story::narration::{Names, the_slots};
+use crate::story::service_text::{reason, side_name, state_name};
+use sim_engine::network::NodeNo;
+use sim_engine::service::{
+    Access, DoomedWrites, Obstacle, ServiceCursor, ServiceRecord, SideService, SlotService,
+};
+use sim_store::slot::owners::OwnedRun;
+use sim_store::slot::{SLOTS, SlotSet};
+use sim_store::time::Time;
+
+/// The maximum number of causes, of doomed masters and of sides that are described.
+const ITEMS_MAX: usize = 3;
+
+/// A cursor over a [`ServiceRecord`].
+#[derive(Debug)]
+pub struct ServiceMoment<'a> {
+    record: &'a ServiceRecord,
+    clients: ServiceCursor<'a>,
+    /// The sides that exist at this time, by their index in the record.
+    sides: BTreeMap<usize, ServiceCursor<'a>>,
+    doomed: Vec<&'a DoomedWrites>,
+}
+
+/// The worst state among the slots for which clients use a shard.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ShardState {
+    pub service: SlotService,
+    pub is_doomed: bool,
+    /// The slots in that state.
+    pub slots: SlotSet,
+}
+
+impl ShardState {
+    /// Returns a few words for the state. They name the node if another master would serve.
+    #[must_use]
+    pub fn label(&self, names: &Names) -> String {
+        if self.is_doomed {
+            return "writes doomed".to_owned();
+        }
+        let state = state_name(self.service.access).to_lowercase();
+        match (self.service.node, self.service.served_by) {
+            (Some(node), Some(_)) => format!("{state} on {}", names.of_node(node)),
+            _ => state,
+        }
+    }
+}
+
+impl<'a> ServiceMoment<'a> {
+    #[must_use]
+    pub fn new(record: &'a ServiceRecord) -> ServiceMoment<'a> {
+        let clients = record.clients.cursor();
+        ServiceMoment { record, clients, sides: BTreeMap::new(), doomed: Vec::new() }
+    }
+
+    /// Returns the times at which anything in the record changes, in no particular order.
+    #[must_use]
+    pub fn change_times(&self) -> Vec<Time> {
+        let mut times: Vec<Time> = self.record.clients.changes().iter().map(|it| it.0).collect();
+        for SideService { history, .. } in &self.record.sides {
+            times.extend([history.start(), history.end()]);
+            times.extend(history.changes().iter().map(|it| it.0));
+        }
+        times.extend(self.record.doomed.iter().flat_map(|period| [period.from, period.to]));
+        times
+    }
+
+    /// Moves to the state after all changes up to `at`.
+    pub fn seek(&mut self, at: Time) {
+        let record = self.record;
+        // A period that the end of the run cuts short still applies at that time.
+        let applies = |from: Time, to: Time| from <= at && (at < to || to == record.clients.end());
+
+        self.clients.seek(at);
+        self.doomed = record.doomed.iter().filter(|it| applies(it.from, it.to)).collect();
+        for (index, SideService { history, .. }) in record.sides.iter().enumerate() {
+            if applies(history.start(), history.end()) {
+                self.sides.entry(index).or_insert_with(|| history.cursor()).seek(at);
+            } else {
+                self.sides.remove(&index);
+            }
+        }
+    }
+
+    #[must_use]
+    pub fn has_outage(&self) -> bool {
+        self.clients.served_count() < SLOTS
+    }
+
+    /// Returns the periods of doomed writes that are in progress.
+    #[must_use]
+    pub fn doomed(&self) -> &[&'a DoomedWrites] {
+        &self.doomed
+    }
+
+    /// Returns the slots that different masters serve on different sides of a partition.
+    #[must_use]
+    pub fn served_twice(&self) -> SlotSet {
+        let mut once = SlotSet::default();
+        let mut twice = SlotSet::default();
+        for side in self.sides.values() {
+            let served = side.slots_where(SlotService::is_served);
+            twice.union_with(&once.intersection(&served));
+            once.union_with(&served);
+        }
+        twice
+    }
+
+    /// Returns the state of each shard that clients use. `shard_of` assigns nodes to shards.
+    pub fn shards<K: Ord>(
+        &self,
+        shard_of: impl Fn(NodeNo) -> Option<K>,
+    ) -> BTreeMap<K, ShardState> {
+        let mut shards: BTreeMap<K, ShardState> = BTreeMap::new();
+        for &OwnedRun { first, last, owner: service } in self.clients.slots().runs() {
+            let Some(owner) = service.asked_by.or(service.node) else { continue };
+            let Some(key) = shard_of(owner) else { continue };
+            let is_doomed = service.is_served()
+                && self.doomed.iter().any(|it| it.node == owner && it.slots.touches(first, last));
+
+            let new = || ShardState { service, is_doomed, slots: SlotSet::default() };
+            let shard = shards.entry(key).or_insert_with(new);
+            let severity = (service.access, is_doomed);
+            if severity > (shard.service.access, shard.is_doomed) {
+                *shard = new();
+            }
+            if severity == (shard.service.access, shard.is_doomed) {
+                shard.slots.insert_run(first, last);
+            }
+        }
+        shards
+    }
+
+    /// Describes the state of the slots for the scenario's clients.
+    #[must_use]
+    pub fn headline(&self, names: &Names) -> String {
+        let mut clauses = outage_clauses(&self.clients, names);
+        let twice = self.served_twice();
+        if !twice.is_empty() {
+            clauses.push(format!("{} served by two masters at once", slots_are(&twice)));
+        }
+        if clauses.is_empty() {
+            return "All slots are served.".to_owned();
+        }
+
+        // Every clause starts with an ASCII word or a number.
+        for clause in &mut clauses {
+            clause[..1].make_ascii_uppercase();
+        }
+        clauses.join(". ") + "."
+    }
+
+    /// Returns a sentence for each cause of an outage. Omits stopped and paused processes and the
+    /// cluster state, which reports already show with the nodes.
+    #[must_use]
+    pub fn causes(&self, names: &Names) -> Vec<String> {
+        let mut groups: BTreeMap<SlotService, (SlotSet, Vec<NodeNo>)> = BTreeMap::new();
+        for &OwnedRun { first, last, owner: service } in self.clients.slots().runs() {
+            let is_evident = matches!(
+                service.access,
+                Access::Served
+                    | Access::Down(Obstacle::Stopped | Obstacle::Frozen | Obstacle::ClusterDown(_))
+            );
+            if is_evident && service.veto.is_none() && service.asked_by.is_none() {
+                continue;
+            }
+
+            let mut cause = service;
+            cause.node = None;
+            cause.served_by = None;
+            let (slots, nodes) = groups.entry(cause).or_default();
+            slots.insert_run(first, last);
+            nodes.extend(service.node);
+        }
+
+        let mut sentences = Vec::new();
+        for (cause, (slots, mut nodes)) in groups.into_iter().rev().take(ITEMS_MAX) {
+            nodes.sort_unstable();
+            nodes.dedup();
+            let state = state_name(cause.access);
+            let reason = reason(&cause, &nodes, names);
+            sentences.push(format!("{state} ({}): {reason}.", the_slots(&slots)));
+        }
+        sentences
+    }
+
+    /// Returns a sentence for each master that accepts doomed writes, and each side of a partition.
+    #[must_use]
+    pub fn divisions(&self, names: &Names) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for period in self.doomed.iter().take(ITEMS_MAX) {
+            sentences.push(format!(
+                "Writes doomed ({}): any that {} accepts never reach its successor {}.",
+                the_slots(&period.slots),
+                names.of_node(period.node),
+                names.of_node(period.successor)
+            ));
+        }
+
+        for (&index, side) in self.sides.iter().take(ITEMS_MAX) {
+            let mut clauses = outage_clauses(side, names);
+            if clauses.is_empty() {
+                clauses.push("all slots are served".to_owned());
+            }
+            let name = side_name(&self.record.sides[index].nodes, names);
+            sentences.push(format!("On the side of {name}, {}.", clauses.join(", and ")));
+        }
+        if self.sides.len() > ITEMS_MAX {
+            sentences.push(format!("There are {} sides in all.", self.sides.len()));
+        }
+        sentences
+    }
+}
+
+/// Returns a clause for each state other than "served", from the worst to the mildest.
+fn outage_clauses(cursor: &ServiceCursor<'_>, names: &Names) -> Vec<String> {
+    #[derive(PartialEq, Eq, PartialOrd, Ord)]
+    enum Outage {
+        Down,
+        Refused,
+        Held,
+    }
+
+    let mut groups: BTreeMap<(Outage, bool), (SlotSet, Vec<NodeNo>)> = BTreeMap::new();
+    for &OwnedRun { first, last, owner: service } in cursor.slots().runs() {
+        let outage = match service.access {
+            Access::Served => continue,
+            Access::WritesHeld(_) => Outage::Held,
+            Access::WritesRefused(_) => Outage::Refused,
+            Access::Down(_) => Outage::Down,
+        };
+        let (slots, others) = groups.entry((outage, service.served_by.is_some())).or_default();
+        slots.insert_run(first, last);
+        others.extend(service.served_by);
+    }
+
+    let mut clauses = Vec::new();
+    for ((outage, _), (slots, mut others)) in groups {
+        let mut clause = match outage {
+            Outage::Down if slots.len() == SLOTS => "no slots are served".to_owned(),
+            Outage::Down => format!("{} not served", slots_are(&slots)),
+            Outage::Refused => format!("writes to {} are refused", the_slots(&slots)),
+            Outage::Held => format!("writes to {} are held", the_slots(&slots)),
+        };
+        if !others.is_empty() {
+            others.sort_unstable();
+            others.dedup();
+            clause += &format!(", except on {}", names.list(&others));
+        }
+        clauses.push(clause);
+    }
+    clauses
+}
+
+fn slots_are(slots: &SlotSet) -> String {
+    format!("{} {}", the_slots(slots), if slots.len() == 1 { "is" } else { "are" })
+}

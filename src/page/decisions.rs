@@ -1,0 +1,108 @@
+//! Remembers the notices that explain a node's later events, so that the page need not guess.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::page::event::PageEventKind;
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{AdminCommand, SwitchCause};
+use sim_runner::story::quorum::Quorum;
+use sim_runner::story::{Act, Story, StoryEvent};
+use sim_store::id::NodeIx;
+use sim_store::time::EventId;
+
+/// The quorum in one node's view.
+#[derive(Serialize, Clone, Copy, PartialEq, Eq)]
+pub(super) struct PageQuorum {
+    masters: u32,
+    needed: u32,
+    counts_itself: bool,
+}
+
+impl PageQuorum {
+    pub(super) fn of(story: &Story<'_>, view: &View, node: NodeNo) -> PageQuorum {
+        let defects = story.plan.nodes[node.index()].config.defects;
+        let Quorum { masters, needed, counts_itself } = Quorum::of(view.node(node), defects);
+        PageQuorum { masters, needed, counts_itself }
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Decisions {
+    /// The replicas with a manual failover in progress.
+    manual: BTreeSet<NodeNo>,
+    /// The reason for each change of master whose new role has not been published yet.
+    switches: BTreeMap<NodeNo, SwitchCause>,
+    /// The last event in which another ID replied at a peer's address, and that peer.
+    lost_address: Option<(EventId, NodeIx)>,
+    quorums: BTreeMap<NodeNo, PageQuorum>,
+    /// The nodes whose quorum may have changed.
+    stale_quorums: BTreeSet<NodeNo>,
+}
+
+impl Decisions {
+    pub(super) fn apply(&mut self, story: &Story<'_>, event: &StoryEvent) {
+        if let Act::Started(node, _) = event.act {
+            self.manual.remove(&node);
+            self.switches.remove(&node);
+        }
+        let Act::Notice(node, notice) = event.act else { return };
+        if matches!(notice, Notice::Slots { .. } | Notice::Role { .. } | Notice::Settings(_)) {
+            self.stale_quorums.insert(node);
+        }
+
+        match notice {
+            Notice::ManualFailover(_) => {
+                self.manual.insert(node);
+            }
+            Notice::ManualFailoverExpired(_)
+            | Notice::Promoted { .. }
+            | Notice::Obeyed(AdminCommand::Reset) => {
+                self.manual.remove(&node);
+            }
+            Notice::MasterSwitched(cause) => {
+                self.manual.remove(&node);
+                self.switches.insert(node, cause);
+            }
+            Notice::Role { of, .. } if story.node(of) == Some(node) => {
+                self.switches.remove(&node);
+            }
+            Notice::AddressLost { about, .. } => self.lost_address = Some((event.event, about)),
+            _ => {}
+        }
+    }
+
+    /// Returns an event for each quorum that has changed since the last call.
+    pub(super) fn quorum_changes(&mut self, story: &Story<'_>, view: &View) -> Vec<PageEventKind> {
+        let mut events = Vec::new();
+        for node in std::mem::take(&mut self.stale_quorums) {
+            let quorum = PageQuorum::of(story, view, node);
+            let before = self.quorums.insert(node, quorum);
+            if before != Some(quorum) {
+                events.push(PageEventKind::Quorum { node: node.0, quorum });
+            }
+        }
+        events
+    }
+
+    /// Returns whether a replica's failover is manual. Runs on real servers do not record this.
+    pub(super) fn is_manual(&self, story: &Story<'_>, replica: NodeNo) -> Option<bool> {
+        (!story.is_real()).then(|| self.manual.contains(&replica))
+    }
+
+    /// Returns the reason why a node has just switched to another master.
+    pub(super) fn switch_cause(&self, node: NodeNo) -> Option<&'static str> {
+        Some(match self.switches.get(&node)? {
+            SwitchCause::Claim => "claim",
+            SwitchCause::SubReplica => "sub-replica",
+            SwitchCause::Reassigned => "reassigned",
+        })
+    }
+
+    pub(super) fn has_lost_address(&self, event: &StoryEvent, peer: NodeIx) -> bool {
+        self.lost_address == Some((event.event, peer))
+    }
+}

@@ -1,0 +1,155 @@
+//! Converts the record of service into the texts and states that the page draws.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+
+use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::initial_state::begin;
+use sim_engine::network::NodeNo;
+use sim_engine::service::Access;
+use sim_runner::story::narration::Names;
+use sim_runner::story::service_moment::ServiceMoment;
+use sim_runner::story::{Story, Timeline, service_text};
+use sim_store::time::Time;
+
+/// The outcome of the whole run, in the words of the timeline's heading.
+#[derive(Serialize)]
+pub(super) struct PageOutcome {
+    downtime_us: u64,
+    summary: String,
+    details: Vec<String>,
+}
+
+impl PageOutcome {
+    pub(super) fn of(story: &Story<'_>, names: &Names) -> PageOutcome {
+        PageOutcome {
+            downtime_us: story.service.clients.downtime().total().as_micros(),
+            summary: service_text::summary(&story.service.clients),
+            details: service_text::details(&story.service, names),
+        }
+    }
+}
+
+/// The service at one time. The default means that it is unknown.
+#[derive(Serialize, Clone, Default, PartialEq)]
+pub(super) struct PageService {
+    #[serde(flatten)]
+    texts: ServiceTexts,
+    /// The state of each shard that clients use, by its initial master. An event lists only the
+    /// shards that change, with `None` for one that clients stop using.
+    shards: BTreeMap<u32, Option<PageShard>>,
+}
+
+#[derive(Serialize, Clone, Default, PartialEq)]
+struct ServiceTexts {
+    has_outage: bool,
+    headline: String,
+    causes: Vec<String>,
+    /// Doomed writes and the sides of a partition.
+    divisions: Vec<String>,
+}
+
+#[derive(Serialize, Clone, PartialEq)]
+struct PageShard {
+    /// The name of an [`Access`], or `doomed`.
+    is: &'static str,
+    label: String,
+    runs: Vec<(u16, u16)>,
+}
+
+impl PageService {
+    /// Returns true if the two differ at most in which shard serves which slots.
+    fn is_alike(&self, other: &PageService) -> bool {
+        let is_served = |shard: &Option<PageShard>| {
+            shard.as_ref().is_some_and(|shard| shard.is == Access::Served.name())
+        };
+        let mut pairs = self.shards.values().zip(other.shards.values());
+        self.texts == other.texts
+            && self.shards.keys().eq(other.shards.keys())
+            && pairs.all(|(one, other)| one == other || is_served(one) && is_served(other))
+    }
+
+    fn changes_since(&self, before: &PageService) -> PageService {
+        let mut changes = self.clone();
+        changes.shards.retain(|master, shard| before.shards.get(master) != Some(shard));
+        for &master in before.shards.keys().filter(|master| !self.shards.contains_key(master)) {
+            changes.shards.insert(master, None);
+        }
+        changes
+    }
+}
+
+/// Adds an event for each change of the service, and returns the service before the first event.
+pub(super) fn add(
+    story: &Story<'_>,
+    timeline: &Timeline,
+    columns: &BTreeMap<NodeNo, u32>,
+    events: &mut Vec<PageEvent>,
+) -> PageService {
+    let zero = timeline.zero;
+    let mut moment = ServiceMoment::new(&story.service);
+
+    // Resharding changes the record for every slot. The page merges those moves, and the banners
+    // follow the merged events.
+    let moves = events.iter().filter(|event| matches!(event.what, PageEventKind::Slots { .. }));
+    let moves: BTreeSet<Time> = moves.map(|event| Time(event.at)).collect();
+    let mut times = moves.clone();
+    times.extend(moment.change_times());
+    times.insert(zero);
+
+    let mut service_at = |at: Time| {
+        moment.seek(at);
+        describe(&moment, &timeline.names, columns)
+    };
+    let acts_at_zero = story.turns.get(begin(story, zero)).is_some_and(|event| event.at == zero);
+    let opening = if !acts_at_zero {
+        service_at(zero)
+    } else if zero > story.service.clients.start() {
+        service_at(Time(zero.0 - 1))
+    } else {
+        // The record has one state per instant, and its first one already includes the fault.
+        PageService::default()
+    };
+
+    let mut shown = opening.clone();
+    for &at in times.range(zero..) {
+        let service = service_at(at);
+        if service == shown || service.is_alike(&shown) && !moves.contains(&at) {
+            continue;
+        }
+
+        // A change that the scenario's clients do not notice needs no caption.
+        let found = service.texts.headline == shown.texts.headline
+            && service.texts.causes == shown.texts.causes;
+        let what = PageEventKind::Service(Box::new(service.changes_since(&shown)));
+        events.push(PageEvent { at: at.0, found, sent: None, what });
+        shown = service;
+    }
+    events.sort_by_key(|event| event.at);
+    opening
+}
+
+fn describe(
+    moment: &ServiceMoment<'_>,
+    names: &Names,
+    columns: &BTreeMap<NodeNo, u32>,
+) -> PageService {
+    let mut shards = BTreeMap::new();
+    for (master, state) in moment.shards(|node| columns.get(&node).copied()) {
+        let shard = PageShard {
+            is: if state.is_doomed { "doomed" } else { state.service.access.name() },
+            label: state.label(names),
+            runs: state.slots.runs().map(|(first, last)| (first.number(), last.number())).collect(),
+        };
+        shards.insert(master, Some(shard));
+    }
+
+    let texts = ServiceTexts {
+        has_outage: moment.has_outage(),
+        headline: moment.headline(names),
+        causes: moment.causes(names),
+        divisions: moment.divisions(names),
+    };
+    PageService { texts, shards }
+}

@@ -1,0 +1,152 @@
+//! Checks that `sim page` and `sim watch` report the same outcome as `sim timeline`.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+/// A scenario file with three masters and their replicas.
+struct Scenario(String);
+
+impl Scenario {
+    fn new(name: &str, config: &str, steps: &[&str]) -> Scenario {
+        let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(format!("views-{name}.toml"));
+        let text = format!(
+            "cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}\n\
+             config = {{ {config} }}\nscript.steps = {steps:?}"
+        );
+        std::fs::write(&path, text).unwrap();
+        Scenario(path.to_str().unwrap().to_owned())
+    }
+
+    fn output(&self, command: &str, options: &[&str]) -> String {
+        let mut sim = Command::new(env!("CARGO_BIN_EXE_sim"));
+        let output = sim.args([command, &self.0]).args(options).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    fn page(&self, options: &[&str]) -> Value {
+        let file = format!("{}.html", self.0);
+        self.output("page", &[&["-o", &file], options].concat());
+        let html = std::fs::read_to_string(file).unwrap();
+        let (_, data) = html.split_once(r#"<script type="application/json">"#).unwrap();
+        serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap()
+    }
+
+    /// Compares the outcomes, and asserts that both views show `texts` after `seconds`.
+    #[track_caller]
+    fn assert_views_agree(&self, seconds: u64, texts: &[&str]) {
+        let timeline = unwrapped(&self.output("timeline", &[]));
+        let (heading, _) = timeline.split_once(" Seconds since").unwrap();
+        let json = self.output("timeline", &["--format", "json"]);
+        let json: Value = serde_json::from_str(json.lines().next().unwrap()).unwrap();
+        let clients = &json["service"]["clients"];
+
+        let page = self.page(&[]);
+        let outcome = &page["outcome"];
+        let mut sentences = vec![outcome["summary"].as_str().unwrap()];
+        sentences.extend(outcome["details"].as_array().unwrap().iter().filter_map(Value::as_str));
+        assert_eq!(sentences.join(" - "), heading);
+        assert_eq!(outcome["downtime_us"], clients["downtime_us"]);
+
+        // The outages that the page draws add up to the same figure.
+        let changes = events(&page, "service");
+        let time = |event: &Value| event["at"].as_u64().unwrap();
+        let mut drawn = 0;
+        let mut end = clients["to_us"].as_u64().unwrap();
+        for change in changes.iter().rev() {
+            if change["has_outage"] == true {
+                drawn += end - time(change);
+            }
+            end = time(change);
+        }
+        assert_eq!(clients["downtime_us"], drawn);
+
+        let frames = unwrapped(&self.output("watch", &["--at", &format!("{seconds}s,end")]));
+        let (during, last) = frames.split_once("░ no answer").unwrap();
+        assert!(last.contains(heading), "{last}");
+
+        let now = page["zero"].as_u64().unwrap() + seconds * 1_000_000;
+        let shown = changes.iter().rfind(|change| time(change) <= now).unwrap().to_string();
+        for text in texts {
+            assert!(during.contains(text), "{text}: {during}");
+            assert!(shown.contains(text), "{text}: {shown}");
+        }
+    }
+}
+
+fn unwrapped(text: &str) -> String {
+    Vec::from_iter(text.split_whitespace()).join(" ")
+}
+
+fn events<'a>(page: &'a Value, kind: &str) -> Vec<&'a Value> {
+    page["events"].as_array().unwrap().iter().filter(|event| event["is"] == kind).collect()
+}
+
+const SHORT_TIMEOUT: &str = "cluster-node-timeout = 2000";
+
+#[test]
+fn paused_master_is_down() {
+    Scenario::new("pause", "", &["wait 3s", "pause 7000 for 10s", "wait 12s"])
+        .assert_views_agree(5, &["Slots 0-5460 are not served."]);
+}
+
+#[test]
+fn sleeping_master_is_down() {
+    Scenario::new("sleep", "", &["wait 3s", "send on 7000 debug sleep 10", "wait 12s"])
+        .assert_views_agree(5, &["Slots 0-5460 are not served.", "7000 was blocked in a command"]);
+}
+
+#[test]
+fn stalled_manual_failover_holds_writes() {
+    let hold = "hold REPLICATION 7000 -> 7003 for 12s";
+    let steps = ["wait 3s", hold, "set b 1", "failover 7003", "wait 13s"];
+    Scenario::new("held", "", &steps)
+        .assert_views_agree(7, &["Writes to slots 0-5460 are held.", "for a manual failover"]);
+}
+
+#[test]
+fn lone_master_refuses_writes() {
+    let config = format!("{SHORT_TIMEOUT}, min-replicas-to-write = 1");
+    let texts = ["Writes to slots 0-5460 are refused.", "because of min-replicas-to-write"];
+    Scenario::new("refused", &config, &["wait 3s", "kill 7000", "wait 10s"])
+        .assert_views_agree(8, &texts);
+}
+
+#[test]
+fn long_partition_has_sides_and_doomed_writes() {
+    let steps = ["wait 3s", "partition 7000 | rest", "wait 2m", "heal", "wait 10s"];
+    let texts = [
+        "Writes doomed (slots 0-5460): any that 7000 accepts never reach its successor 7003.",
+        "On the side of 7000, slots 5461-16383 are not served.",
+        "On the side of 7001 and 4 others, slots 0-5460 are not served.",
+    ];
+    Scenario::new("partition", "", &steps).assert_views_agree(5, &texts);
+}
+
+#[test]
+fn only_a_requested_election_is_manual() {
+    let elections = |name: &str, steps: &[&str]| -> Vec<Value> {
+        let page = Scenario::new(name, SHORT_TIMEOUT, steps).page(&["--as", "valkey-9.1"]);
+        events(&page, "candidate").iter().map(|it| json!([it["manual"], it["delay"]])).collect()
+    };
+    let automatic = ["set b 1", "wait 1s", "kill 7000", "wait 5s"];
+    assert_eq!(elections("automatic", &automatic), [json!([false, 0])]);
+    assert_eq!(elections("manual", &["wait 1s", "failover 7003", "wait 1s"]), [json!([true, 0])]);
+
+    let expired = ["set b 1", "hold MFSTART 7003 -> 7000", "failover 7003", "wait 6s"];
+    assert_eq!(elections("expired", &[expired, automatic].concat()), [json!([false, 0])]);
+}
+
+#[test]
+fn master_without_slots_counts_itself_only_in_older_versions() {
+    let steps = ["wait 1s", "redis-cli -p 7000 cluster flushslots", "wait 1ms"];
+    let scenario = Scenario::new("quorum", "", &steps);
+    for (version, counts_itself) in [("6.2", true), ("valkey-9.1", false)] {
+        let page = scenario.page(&["--as", version]);
+        let last = events(&page, "quorum").into_iter().rfind(|event| event["node"] == 0).unwrap();
+        let expected = json!({ "masters": 2, "needed": 2, "counts_itself": counts_itself });
+        assert_eq!(last["quorum"], expected, "{version}");
+    }
+}
