@@ -23,6 +23,7 @@ mod cli;
 mod client_audit;
 mod commands;
 mod counterfactual;
+mod data_loss;
 mod databases;
 mod detection_times;
 mod determinism;

@@ -9,6 +9,7 @@
 
 pub mod admission;
 pub mod end;
+pub mod key_log;
 pub mod memory;
 pub mod notice;
 pub(crate) mod unframe;
@@ -255,6 +256,8 @@ pub struct Outbox {
     pub memory: memory::MemoryLedger,
     /// The requests to any node for features that are not modelled.
     pub unmodelled: UnmodelledRequests,
+    /// The keys that the current node has removed.
+    pub keys: key_log::KeyLog,
 }
 
 /// A clone keeps the connection numbers and the ledgers, but has no pending effects and no

@@ -142,7 +142,7 @@ fn findings_are_sorted_by_lost_keys_and_then_by_downtime() {
     results.add(4, known(), 7, 1);
     let screen = results.screen(&ReportContext::default());
     assert_eq!(seeds(&screen), [4, 3, 2, 1], "{screen}");
-    assert!(screen.contains("\n7 keys lost, down for 1s. Known: "), "{screen}");
+    assert!(screen.contains("\n7 keys lost writes, down for 1s. Known: "), "{screen}");
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn failures_that_were_not_shrunk_are_listed() {
     let signature = Signature { invariant: Invariant::Durability, way: "a write is lost".into() };
     results.add_unshrunk(signature, 17, Harm { lost_keys: 3, ..Harm::default() });
     let screen = results.screen(&ReportContext::default());
-    let entry = "3 keys lost, no downtime. Not shrunk: durability: a write is lost\n  \
+    let entry = "3 keys lost writes, no downtime. Not shrunk: durability: a write is lost\n  \
                  sim fuzz --show 17 | sim run -\n";
     assert!(screen.contains(entry), "{screen}");
     assert_eq!(results.report().worst_new(), None);

@@ -109,7 +109,8 @@ invariants! {
         "once a quorum and a copy of each shard are healthy and connected, their slots are \
             served within a bounded time";
     Convergence = "convergence", Liveness, Some(Convergence),
-        "once faults stop, roles and slot owners stop changing and the nodes agree";
+        "once faults stop, roles and slot owners stop changing, the nodes agree, and \
+            replicas are in sync";
     SingleOwner = "single-owner", Safety, Some(SingleOwner),
         "two masters accept writes for the same slot only for a bounded time";
 }

@@ -198,6 +198,12 @@ violation_kinds! {
     Convergence {
         RolesKeepChanging = "roles-keep-changing",
             "a shard keeps failing over after the last fault";
+        ReplicaUsesWrongAddress = "replica-uses-wrong-address",
+            "a replica keeps connecting to an address that is not its master's";
+        ReplicaLinkDown = "replica-link-down",
+            "a replica has no link to its master, although it can reach it";
+        ReplicaDataDiffers = "replica-data-differs",
+            "a replica's data differs from its master's at the same offset";
     }
     NodesComeToAgree {
         SlotsDisowned = "slots-disowned",

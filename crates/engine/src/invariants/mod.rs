@@ -23,6 +23,7 @@ mod state;
 
 pub use catalogue::{Exemption, Invariant, InvariantKind};
 pub use messages::{violation_id, violation_message, violation_property};
+pub use properties::replication::ReplicaState;
 pub use properties::{PropertyChecker, recovery_bound, settling_bound};
 pub use report::{Harm, Report, Violation, WritesDone};
 
@@ -45,6 +46,8 @@ pub struct InvariantChecker {
     report: Report,
     /// The last write audit, and the [fingerprint](World::fingerprint) of the run at that point.
     audits: Option<(u64, Vec<AuditedWrites>)>,
+    /// The last results that needed a scan of all keys, with the fingerprint and the time.
+    data_results: Option<((u64, Time), Report)>,
     last_event_at: Time,
     /// The time until which the cluster is known not to change.
     stable_until: Time,
@@ -66,6 +69,7 @@ impl InvariantChecker {
             safety_report: Report::default(),
             report: Report::default(),
             audits: None,
+            data_results: None,
             last_event_at: world.now(),
             stable_until: Time::ZERO,
             skipped: Span::ZERO,
@@ -88,7 +92,32 @@ impl InvariantChecker {
         safety::check_key_copies(world, &mut self.report);
         self.report.merge(self.properties.report_unless_stalled(now, audits, is_stalled));
         self.report.set_service(self.properties.service_log.clone(), world.now() + self.skipped);
+
+        self.add_data_results(world, now, is_stalled);
         &self.report
+    }
+
+    /// Adds the record of data and the state of the replicas to the report.
+    fn add_data_results(&mut self, world: &World, now: Time, is_stalled: bool) {
+        let state = (world.fingerprint(), now);
+        self.data_results.take_if(|(inspected, _)| *inspected != state);
+        let (_, results) = self.data_results.get_or_insert_with(|| {
+            let inspect = |replica, master| {
+                if is_stalled {
+                    ReplicaState::Undecided
+                } else {
+                    ReplicaState::simulated(world, replica, master)
+                }
+            };
+            let mut results = Report::default();
+            self.properties.check_replication(now, &inspect, &mut results);
+            results.data = world.data_record();
+            (state, results)
+        });
+
+        let mut results = results.clone();
+        self.report.data = std::mem::take(&mut results.data);
+        self.report.merge(results);
     }
 
     /// Returns the results of the safety checks so far. Unlike [`InvariantChecker::report`], this
@@ -171,5 +200,9 @@ impl Observer for InvariantChecker {
         self.properties.record(record.at, &record.what);
         let ctx = EventContext { record, ids, epoch_before, state: &self.properties.state };
         self.safety.record(&ctx, &mut self.safety_report);
+    }
+
+    fn wants_data_record(&self) -> bool {
+        true
     }
 }

@@ -8,6 +8,7 @@ use crate::invariants::messages::ViolationKind;
 use crate::invariants::{Exemption, Invariant, InvariantKind, violation_id, violation_property};
 use crate::network::NodeNo;
 use crate::service::{Obstacle, ServiceLog, ServiceRecord};
+use crate::world::data::DataRecord;
 use crate::world::observe::Record;
 use sim_store::time::{EventId, Span, Time};
 
@@ -111,6 +112,8 @@ pub struct Report {
     service: Option<Box<(ServiceLog, Time)>>,
     /// The number of keys with lost writes, for each kind of violation.
     pub(super) lost_keys: BTreeMap<ViolationKind, u64>,
+    /// The keys that the run has lost, whether or not that violates an invariant.
+    pub data: DataRecord,
 }
 
 impl Report {
@@ -204,6 +207,10 @@ impl Report {
             self.undecided.insert(kind.invariant());
             self.undecided.extend(kind.property());
         }
+    }
+
+    pub(super) fn leave_undecided(&mut self, invariant: Invariant) {
+        self.undecided.insert(invariant);
     }
 
     /// Removes the violations that occurred at or after `time`.

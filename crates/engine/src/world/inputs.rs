@@ -338,6 +338,7 @@ impl<P: Program> World<P> {
         debug_assert!(!matches!(running.busy, Busy::Crashing), "input for a crashing process");
         let mut ctx = Ctx { now, ids: &mut self.ids, out: &mut self.out };
         running.program.handle(input, &mut ctx);
+        self.record_key_events(node);
         if !self.out.effects.is_empty() {
             self.execute_effects(node);
         }

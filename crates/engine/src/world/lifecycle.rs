@@ -6,6 +6,7 @@ use crate::network::message::Message;
 use crate::network::ports::PortService;
 use crate::network::{NodeNo, Site};
 use crate::world::LinkEvent;
+use crate::world::data::DropCause;
 use crate::world::disk::{DiskConfig, DurationModel, VirtualDisk};
 use crate::world::event::{Incarnation, ProcessTimer, WorldEvent};
 use crate::world::fingerprint::EventTag;
@@ -170,6 +171,7 @@ impl<P: Program> World<P> {
 
     /// Removes a process and cleans up after it. `death` determines what survives on disk.
     pub(super) fn reap(&mut self, node: NodeNo, exit: Option<Exit>, death: Death) {
+        let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];
         let Some(running) = machine.running.take() else { return };
         if let Some(config) = running.program.config_file() {
@@ -180,6 +182,12 @@ impl<P: Program> World<P> {
             }
         }
         machine.disk.write_keys(running.program.surviving_keys(death));
+        let cause = match death {
+            Death::PowerFailure(_) => DropCause::PowerLoss,
+            Death::Killed | Death::Shutdown => DropCause::Exit,
+        };
+        self.record_replaced_copy(node, at_risk, cause);
+
         let mut unread = BTreeSet::new();
         for pending in running.inbox {
             if let Some(link) = pending.input.link() {

@@ -12,7 +12,9 @@ mod addresses;
 mod audit;
 mod box_pool;
 mod calls;
+pub mod claims;
 pub mod clients;
+pub mod data;
 pub mod disk;
 mod effects;
 pub mod error;
@@ -339,6 +341,7 @@ impl<P: Program> World<P> {
     pub fn observe(&mut self, observer: Box<dyn Observer>) {
         self.out.audience += u32::from(observer.wants().beliefs);
         self.observers.add(observer);
+        self.out.keys.is_enabled = self.observers.ledger.is_some();
         self.out.log_level = self.observers.wants.log;
         self.out.notices = self.observers.wants.notices;
         self.out.beliefs = self.observers.wants.beliefs;

@@ -17,6 +17,7 @@ use std::rc::Rc;
 use crate::network::message::Kind;
 use crate::network::{NodeNo, Site};
 use crate::world::clients::{ClientEvent, ClientNo};
+use crate::world::data::KeyLedger;
 pub use crate::world::fault::Fault;
 use crate::world::interception::{Interception, MessageFilter};
 use crate::world::queue::EventId;
@@ -37,6 +38,12 @@ pub trait Observer {
 
     /// Handles one record from a subscribed category.
     fn record(&mut self, record: &Record<'_>, ids: &Ids);
+
+    /// Returns true if the world should keep the [record of data](crate::world::data). This is only
+    /// read at registration.
+    fn wants_data_record(&self) -> bool {
+        false
+    }
 }
 
 /// Lets the caller keep a handle to an observer after registering it.
@@ -47,6 +54,10 @@ impl<T: Observer> Observer for Rc<RefCell<T>> {
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
         self.borrow_mut().record(record, ids);
+    }
+
+    fn wants_data_record(&self) -> bool {
+        self.borrow().wants_data_record()
     }
 }
 
@@ -291,6 +302,7 @@ pub(crate) struct Observers {
     all: Vec<(Wants, Box<dyn Observer>)>,
     /// The union of all subscriptions.
     pub(crate) wants: Wants,
+    pub(super) ledger: Option<Box<KeyLedger>>,
 }
 
 /// Observers are not cloned, so a cloned world starts with none.
@@ -310,6 +322,9 @@ impl Observers {
     pub(crate) fn add(&mut self, observer: Box<dyn Observer>) {
         let wants = observer.wants();
         self.wants = self.wants.or(wants);
+        if observer.wants_data_record() {
+            self.ledger.get_or_insert_default();
+        }
         self.all.push((wants, observer));
     }
 

@@ -55,6 +55,7 @@ impl<P: Program> World<P> {
         self.boot(node);
         while self.remove_effects(|effect| matches!(effect, Effect::BootStepIn(_))) {
             self.with_program(node, |program, ctx| program.handle(Input::BootStep, ctx));
+            self.record_key_events(node);
         }
         let listens = self.remove_effects(|effect| matches!(effect, Effect::Listen));
         self.execute_effects(node);

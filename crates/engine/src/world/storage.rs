@@ -1,6 +1,7 @@
 //! Disk faults and snapshots.
 
 use crate::network::NodeNo;
+use crate::world::data::DropCause;
 use crate::world::disk::{DurationModel, VirtualDisk};
 use crate::world::machine::Busy;
 use crate::world::observe::Fault;
@@ -147,6 +148,7 @@ impl<P: Program> World<P> {
     /// Returns an error if the node is running, has no snapshot, or its disk has not changed.
     pub fn restore(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
+        let at_risk = self.keys_only_on(node);
         let Some(Snapshot { disk, id }) = self.snapshots.get(&node) else {
             return Err(FaultError::NoSnapshot);
         };
@@ -160,6 +162,7 @@ impl<P: Program> World<P> {
         machine.disk = disk.clone();
         machine.setup.id = *id;
         self.begin_fault(&Fault::Restore(node));
+        self.record_replaced_copy(node, at_risk, DropCause::DiskRestored);
         self.review_bulk_change();
         Ok(())
     }
@@ -170,6 +173,7 @@ impl<P: Program> World<P> {
     /// Returns an error if the node is running or its disk is already empty.
     pub fn lose_disk(&mut self, node: NodeNo) -> Result<(), FaultError> {
         self.check_node(node)?;
+        let at_risk = self.keys_only_on(node);
         let machine = &mut self.machines[node.index()];
         if machine.running.is_some() {
             return Err(FaultError::ReadsNothing);
@@ -179,6 +183,7 @@ impl<P: Program> World<P> {
         }
         machine.setup.id = None;
         self.begin_fault(&Fault::LoseDisk(node));
+        self.record_replaced_copy(node, at_risk, DropCause::DiskLost);
         self.review_bulk_change();
         Ok(())
     }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::config::DisklessLoad;
+use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId, LinkLoss};
 use crate::wire::replication::{Position, ReplMessage};
 use sim_store::keys::dump::{self, Dump, DumpOffset, MEMORY_WHEN_CREATED, MIN_SCHEDULED_DURATION};
@@ -366,6 +367,7 @@ impl Node {
                 self.loaded_at_start(ctx, &loading.dump, in_all);
             }
             LoadPurpose::Synchronize { link, goal } => {
+                ctx.out.keys.replaced(DropCause::FullResync, || loading.before);
                 if self.replication.upstream.link() == Some(link) {
                     self.bus.open_slots_of_master(&loading.dump.open_slots);
                 }
@@ -399,6 +401,8 @@ impl Node {
         self.empty_keys();
         if self.config.repl_diskless_load == DisklessLoad::SwapDb {
             self.keys = loading.before;
+        } else {
+            ctx.out.keys.replaced(DropCause::FailedResync, || loading.before);
         }
     }
 

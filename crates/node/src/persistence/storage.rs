@@ -12,6 +12,7 @@ use std::sync::Arc;
 use crate::Node;
 use crate::config::Config;
 use crate::effect::end::Death;
+use crate::effect::key_log::{DropCause, WriteOrigin};
 use crate::effect::{Ctx, Effect};
 use crate::persistence::append_only::{self, AofSyncState};
 use crate::persistence::child::{Child, ChildTask, LOGS_DUMP_SUMMARY};
@@ -22,6 +23,7 @@ use sim_store::keys::position::ReplicationId;
 use sim_store::keys::rdb::{LoadError, RdbFormat};
 use sim_store::resp::args;
 use sim_store::rules::{ByRelease, Rule, Since};
+use sim_store::slot::Slot;
 use sim_store::time::{Millis, Span};
 
 const LOGS_CLEANING: Since = Since::valkey(9, 0);
@@ -146,8 +148,11 @@ impl Node {
         self.server.storage.last_save = now;
         let is_multi_part = AOF_IS_MULTI_PART.is_in(self.config.version.release());
         // Older releases do not look into the directory that holds a multi-part file.
-        let found = self.process.disk.keys.take().filter(|it| is_multi_part || !it.is_multi_part);
-        let Some(found) = found else {
+        let ignored = self.process.disk.keys.take_if(|keys| keys.is_multi_part && !is_multi_part);
+        if let Some(ignored) = ignored {
+            ctx.out.keys.replaced(DropCause::FileIgnored, || ignored);
+        }
+        let Some(found) = self.process.disk.keys.take() else {
             // A multi-part file starts with a base, even if there are no keys.
             self.server.storage.aof_base = self.config.aof_base_format().filter(|_| is_multi_part);
             return self.serve(ctx);
@@ -204,7 +209,7 @@ impl Node {
             if self.is_master() {
                 // Replicas that resync partially still have the keys that expired in the meantime.
                 self.in_each_database(&mut |node| {
-                    for key in node.drop_expired_keys(ctx.now.millis()) {
+                    for key in node.drop_expired_keys(ctx) {
                         node.propagate_to_replicas(ctx, args([b"DEL".as_slice(), &key]));
                     }
                 });
@@ -230,22 +235,23 @@ impl Node {
     /// Replaces the keys with those in the RDB file (`DEBUG RELOAD`). Returns false if there is no
     /// file.
     pub(crate) fn load_file(&mut self, ctx: &mut Ctx<'_>) -> bool {
-        self.empty_keys();
+        self.drop_dataset(ctx, DropCause::Reload);
         let Some(file) = self.server.storage.file.clone() else { return false };
         self.log_rdb_metadata(ctx, file.keys.saved_at, file.keys.format);
         self.keys = file.keys.loaded();
         self.keys.end_journal();
         if self.is_master() {
-            self.in_each_database(&mut |node| drop(node.drop_expired_keys(ctx.now.millis())));
+            self.in_each_database(&mut |node| drop(node.drop_expired_keys(ctx)));
         }
         true
     }
 
     /// Removes and returns the expired keys, because a master skips them when it loads an RDB file.
-    fn drop_expired_keys(&mut self, now: Millis) -> Vec<Vec<u8>> {
-        let expired = self.expired_keys(now);
+    fn drop_expired_keys(&mut self, ctx: &mut Ctx<'_>) -> Vec<Vec<u8>> {
+        let expired = self.expired_keys(ctx.now.millis());
         for key in &expired {
             self.keys.remove(key);
+            ctx.out.keys.changed(&self.keys, key, WriteOrigin::Client);
         }
         expired
     }
@@ -277,6 +283,18 @@ impl Node {
         self.touch_watched_keys();
         self.signal_flush();
         self.keys.clear()
+    }
+
+    /// Deletes all keys although no client has asked for it.
+    pub(crate) fn drop_dataset(&mut self, ctx: &mut Ctx<'_>, cause: DropCause) {
+        ctx.out.keys.replaced(cause, || self.keys.clone());
+        self.empty_keys();
+    }
+
+    /// Deletes the keys of a slot that this shard does not own, and returns how many there were.
+    pub(crate) fn drop_slot(&mut self, ctx: &mut Ctx<'_>, slot: Slot) -> usize {
+        ctx.out.keys.dropping_slot(&self.keys, slot, ctx.now.millis());
+        self.keys.delete_slot(slot)
     }
 
     /// Like [`Node::empty_keys`], for the selected database only.
@@ -453,6 +471,16 @@ impl Node {
             return Some(self.keys);
         }
         self.server.storage.file.map(|file| Arc::unwrap_or_clone(file).keys)
+    }
+
+    /// Returns this process's copy of the data. During startup, that is the file on disk. During a
+    /// full resync, it is the previous dataset, which a failed load may bring back.
+    #[must_use]
+    pub fn dataset(&self) -> &Keyspace {
+        if let Some(unloaded) = &self.process.disk.keys {
+            return unloaded;
+        }
+        self.loading.as_ref().map_or(&self.keys, Loading::keys_on_disk)
     }
 
     /// Returns the keys that are currently on disk, as a backup would capture them.

@@ -4,6 +4,7 @@
 use crate::Node;
 use crate::bus::{Bus, BusCtx, BusStep, Decision, Publication};
 use crate::effect::Notice;
+use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, Effect, LinkEnd};
 use crate::wire::packet::Packet;
 use sim_store::rules::Rule;
@@ -79,7 +80,7 @@ impl Node {
     pub(crate) fn delete_lost_keys(&mut self, ctx: &mut Ctx<'_>, slot: Slot) {
         match self.bus.rules.version.has(Rule::LostKeysLeaveReplicas) {
             true => self.delete_keys_of(ctx, slot),
-            false => _ = self.keys.delete_slot(slot),
+            false => _ = self.drop_slot(ctx, slot),
         }
     }
 
@@ -99,7 +100,7 @@ impl Node {
                     self.replication.down_since = self.unix_now();
                 }
             }
-            Decision::FlushKeys => _ = self.empty_keys(),
+            Decision::FlushKeys => self.drop_dataset(ctx, DropCause::Reset),
             Decision::FlushFile => self.flush_file(ctx),
             Decision::ReleaseSlots { slots, keeps_keys } => {
                 if !keeps_keys {

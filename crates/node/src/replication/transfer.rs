@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use crate::Node;
 use crate::config::DisklessLoad;
+use crate::effect::key_log::DropCause;
 use crate::effect::{Ctx, LinkId, Notice};
 use crate::persistence::storage::CLEANING;
 use crate::replication::upstream::Upstream;
@@ -140,7 +141,7 @@ impl Node {
             || error.is_in_header()
                 && CHECKS_HEADER_BEFORE_FLUSH.is_in(self.config.version.release());
         if !keeps_keys {
-            self.empty_keys();
+            self.drop_dataset(ctx, DropCause::FailedResync);
         }
         if !is_diskless {
             self.delete_sync_file(ctx, FROM_MASTER);

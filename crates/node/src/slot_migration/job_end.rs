@@ -168,7 +168,7 @@ impl Node {
                 node.propagate_in(ctx, Some(slot), args([b"DEL".to_vec(), key]));
             }
         });
-        self.keys.delete_slot(slot);
+        self.drop_slot(ctx, slot);
     }
 
     /// Fails all running jobs. If `of` is set, only the jobs on that side are affected.

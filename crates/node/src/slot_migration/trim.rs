@@ -53,7 +53,7 @@ impl Node {
     }
 
     fn trim(&mut self, ctx: &mut Ctx<'_>, slots: &SlotSet) {
-        let keys: usize = slots.iter().map(|slot| self.keys.delete_slot(slot)).sum();
+        let keys: usize = slots.iter().map(|slot| self.drop_slot(ctx, slot)).sum();
         let slots = ranges(slots);
         notice!(self, ctx, "Background trim started for slots: {slots} to trim {keys} keys.");
     }

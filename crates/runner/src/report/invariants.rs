@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::report::data_loss;
 use crate::report::width::Width;
 use crate::runner::describe_violation;
 use crate::story::narration::Names;
@@ -46,6 +47,7 @@ impl fmt::Display for ViolationReport<'_> {
         for detail in service_text::details(&report.service(), &Names::in_full(&plan.roster)) {
             write!(f, "{}", Width::default().hanging("- ", &detail))?;
         }
+        data_loss::write_lines(f, &report.data, plan)?;
         for exemption in report.exemptions() {
             writeln!(f, "exemption {}: {}", exemption.name(), exemption.description())?;
         }

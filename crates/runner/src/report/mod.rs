@@ -3,6 +3,7 @@
 //! *Architecture invariant:* reports only read records and plans.
 
 pub mod csv;
+pub mod data_loss;
 pub mod invariants;
 pub mod json;
 pub mod lesson;

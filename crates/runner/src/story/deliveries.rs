@@ -287,4 +287,8 @@ impl<T: Observer> Observer for WithDeliveries<T> {
         self.0.record(record, ids);
         self.1.record(record, ids);
     }
+
+    fn wants_data_record(&self) -> bool {
+        self.0.wants_data_record()
+    }
 }

@@ -12,6 +12,7 @@
 mod causes;
 pub mod clients;
 pub mod contents;
+pub mod data_loss;
 pub mod deliveries;
 mod event;
 mod moments;
@@ -47,6 +48,7 @@ use sim_engine::invariants::Violation;
 use sim_engine::network::NodeNo;
 use sim_engine::service::ServiceRecord;
 use sim_engine::workload;
+use sim_engine::world::data::DataRecord;
 use sim_engine::world::{Observer, Record, View, Wants, World};
 use sim_scenario::condition::Condition;
 use sim_scenario::inquiry::ClientQuery;
@@ -84,6 +86,8 @@ pub struct Story<'a> {
     /// Sampled values of the keys used in the script's commands. Empty unless deliveries were
     /// recorded.
     pub contents: Vec<KeySample>,
+    /// The keys that were lost or stranded.
+    pub data: DataRecord,
     /// The view of every node before the first event.
     initial_view: View,
     /// Maps every ID that a node has ever had, in interned form, to that node.
@@ -121,6 +125,10 @@ struct ObserverPair([(Wants, Box<dyn Observer>); 2]);
 impl Observer for ObserverPair {
     fn wants(&self) -> Wants {
         self.0[0].0.or(self.0[1].0)
+    }
+
+    fn wants_data_record(&self) -> bool {
+        self.0.iter().any(|(_, observer)| observer.wants_data_record())
     }
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
@@ -204,6 +212,7 @@ impl<'a> Story<'a> {
             changes,
             breaches: report.map_or_else(Vec::new, |report| report.violations().cloned().collect()),
             contents,
+            data: finished.world.data_record(),
             ..Story::recorded(plan, recorder.take(), finished.summary, finished.began, ended)
         };
         (story, finished.world)
@@ -230,6 +239,7 @@ impl<'a> Story<'a> {
             breaches: Vec::new(),
             deliveries: Deliveries::default(),
             contents: Vec::new(),
+            data: DataRecord::default(),
             initial_view: recorder.initial_view,
             names: recorder.names,
             ids: recorder.ids,

@@ -9,7 +9,7 @@ use crate::story::timeline::builder::{Draft, TimelineBuilder};
 use crate::story::timeline::sentence::RowFormatter;
 use crate::story::timeline::{RowContent, StartKind, StopCause};
 use crate::story::why::describe_loss;
-use crate::story::{Causes, Story};
+use crate::story::{Causes, Story, data_loss};
 use sim_engine::world::Fault;
 use sim_store::time::{Span, Time};
 
@@ -99,6 +99,7 @@ pub fn moments(story: &Story<'_>) -> Vec<Moment> {
     let mut moments: Vec<Moment> = found.into_iter().map(|open| open.moment).collect();
     only_first_suspicions(&mut moments);
     moments.extend(losses(story, &names, hindsight.zero(story)));
+    moments.extend(data_loss::moments(&story.data, &names));
     if story.is_real() {
         // The causes were inferred from incomplete evidence.
         moments.iter_mut().for_each(|moment| moment.because = None);

@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 use crate::runner::record::{Record, RecordEvent, Sink, Summary};
 use crate::story::recorder::Recorder;
 use crate::story::{Act, Story};
+use sim_engine::world::data::DataRecord;
 use sim_scenario::plan::Plan;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Time};
@@ -50,6 +51,8 @@ pub struct ObservedStory<'a> {
     script: VecDeque<Record>,
     at: Time,
     event: EventId,
+    /// The record of data, if the keys were read back.
+    pub data: DataRecord,
 }
 
 impl<'a> ObservedStory<'a> {
@@ -57,7 +60,14 @@ impl<'a> ObservedStory<'a> {
     #[must_use]
     pub fn new(plan: &'a Plan, script: Vec<Record>) -> ObservedStory<'a> {
         let recorder = Recorder::new(plan, false);
-        ObservedStory { plan, recorder, script: script.into(), at: Time::ZERO, event: EventId(0) }
+        ObservedStory {
+            plan,
+            recorder,
+            script: script.into(),
+            at: Time::ZERO,
+            event: EventId(0),
+            data: DataRecord::default(),
+        }
     }
 
     /// Begins a group of acts that happened together. If the script sent a command at `at`, its
@@ -88,6 +98,6 @@ impl<'a> ObservedStory<'a> {
         self.script.iter().for_each(|record| self.recorder.script(record));
         self.recorder.expire_pauses(ended);
         let story = Story::recorded(self.plan, self.recorder, summary, began, ended);
-        Story { real_servers: Some(servers), ..story }
+        Story { real_servers: Some(servers), data: self.data, ..story }
     }
 }

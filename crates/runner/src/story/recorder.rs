@@ -245,6 +245,10 @@ impl Observer for Recorder {
         Wants { packets: true, commands: self.refusals, ..View::FULL }
     }
 
+    fn wants_data_record(&self) -> bool {
+        true
+    }
+
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
         self.service.absorb(record.at, &record.what);
         if let RecordPayload::Delivered { from: Some(Site::Node(from)), .. } = record.what {

@@ -5,6 +5,7 @@ use crate::runner::record::{Record, RecordEvent, Sink};
 use crate::sweep::measure::BadMeasure;
 use crate::sweep::service::ServedTime;
 use sim_engine::workload::{Figure, Summary};
+use sim_engine::world::data::DataRecord;
 use sim_engine::world::stats::Stats;
 use sim_scenario::plan::Plan;
 use sim_scenario::suggest;
@@ -35,11 +36,17 @@ pub enum Total {
     Packets,
     /// The number of bus bytes sent.
     Bytes,
+    /// The number of keys that lost their last copy.
+    LostKeys,
+    /// The number of keys that end up where clients cannot read them.
+    StrandedKeys,
 }
 
 /// The name of each total.
-pub const TOTALS: [(&str, Total); 6] = [
+pub const TOTALS: [(&str, Total); 8] = [
     ("lost-writes", Total::LostWrites),
+    ("lost-keys", Total::LostKeys),
+    ("stranded-keys", Total::StrandedKeys),
     ("failovers", Total::Failovers),
     ("slot-seconds", Total::SlotSeconds),
     ("up", Total::Up),
@@ -130,6 +137,7 @@ impl Count {
     pub(super) fn read(
         &self,
         writes: &WriteCounts,
+        data: &DataRecord,
         service: &ServedTime,
         stats: &Stats,
     ) -> Option<u64> {
@@ -142,6 +150,8 @@ impl Count {
             Count::Total(Total::Up) => service.up(stats.time),
             Count::Total(Total::Packets) => Some(stats.packets()),
             Count::Total(Total::Bytes) => Some(stats.bytes),
+            Count::Total(Total::LostKeys) => data.lost_keys(),
+            Count::Total(Total::StrandedKeys) => data.stranded_keys(),
             Count::Workload(name, figure) => writes
                 .0
                 .iter()

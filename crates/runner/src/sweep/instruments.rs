@@ -1,9 +1,10 @@
 //! Combines the observers that take the measurements of a run.
 
 use crate::sweep::clock::Clocks;
-use crate::sweep::count::{Count, WriteCounts};
+use crate::sweep::count::{Count, Total, WriteCounts};
 use crate::sweep::measure::{Measure, Quantity};
 use crate::sweep::service::ServedTime;
+use sim_engine::world::data::DataRecord;
 use sim_engine::world::stats::Stats;
 use sim_engine::world::{Observer, Record, Wants};
 use sim_store::id::Ids;
@@ -15,6 +16,9 @@ pub struct Instruments {
     clocks: Clocks,
     /// `None` if all measures are durations.
     service: Option<ServedTime>,
+    counts_keys: bool,
+    /// The record of data, which the caller provides once the run has ended.
+    pub data: DataRecord,
 }
 
 impl Instruments {
@@ -32,6 +36,13 @@ impl Instruments {
         Instruments {
             clocks: Clocks::new(measures.iter().filter_map(interval)),
             service: tracks_slots.map(ServedTime::new),
+            counts_keys: measures.iter().any(|measure| {
+                matches!(
+                    measure.quantity,
+                    Quantity::Count(Count::Total(Total::LostKeys | Total::StrandedKeys))
+                )
+            }),
+            data: DataRecord::default(),
         }
     }
 
@@ -43,7 +54,7 @@ impl Instruments {
         stats: &Stats,
     ) -> Vec<Option<u64>> {
         let mut times = self.clocks.read().into_iter();
-        let count = |count: &Count| count.read(writes, self.service.as_ref()?, stats);
+        let count = |count: &Count| count.read(writes, &self.data, self.service.as_ref()?, stats);
         let value = |measure: &Measure| match &measure.quantity {
             Quantity::Time(_) => times.next().flatten().map(Span::as_micros),
             Quantity::Count(counter) => count(counter),
@@ -56,6 +67,10 @@ impl Observer for Instruments {
     fn wants(&self) -> Wants {
         let counts = self.service.as_ref().map(Observer::wants);
         counts.into_iter().fold(self.clocks.wants(), Wants::or)
+    }
+
+    fn wants_data_record(&self) -> bool {
+        self.counts_keys
     }
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {

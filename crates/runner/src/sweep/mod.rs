@@ -128,6 +128,7 @@ impl Sweep<'_> {
         let observer = Box::new(Rc::clone(&instruments));
         let finished = runner::run_paced(self.plan, &options, &mut writes, Some(observer), pacer);
         let summary = finished.summary;
+        instruments.borrow_mut().data = finished.world.data_record();
         let values = instruments.borrow_mut().read(self.measures, &writes, &summary.stats);
         Run { seed, ending: summary.ending, failure: summary.failure.map(Box::new), values }
     }

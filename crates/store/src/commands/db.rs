@@ -49,6 +49,8 @@ pub trait DbHost {
     fn touch(&mut self, key: &[u8], changes: usize);
     /// Like [`DbHost::touch`], for the deletion of a key.
     fn touch_deleted(&mut self, key: &[u8]);
+    /// Reports to observers that the command has removed a key.
+    fn key_removed(&mut self, _key: &[u8]) {}
     /// Adds `changes` to the dirty counter without notifying any client.
     fn count_changes(&mut self, changes: usize);
     /// Notifies only the clients that are blocked on the key.
@@ -293,9 +295,16 @@ impl<'a> Db<'a> {
         deadline <= self.now && !self.server.is_replica()
     }
 
+    /// Removes a key without notifying any client.
+    pub fn remove(&mut self, key: Key<'_>) -> Option<StoredValue> {
+        let entry = self.keys_mut().remove(key)?;
+        self.server.key_removed(&key);
+        Some(entry)
+    }
+
     /// Deletes a key because the command gave it a deadline in the past.
     pub(super) fn expire_now(&mut self, key: Key<'_>) {
-        if self.keys_mut().remove(key).is_none() {
+        if self.remove(key).is_none() {
             return;
         }
         match PAST_DEADLINE_EXPIRES.is_in(self.release) {
@@ -309,7 +318,7 @@ impl<'a> Db<'a> {
     /// Deletes a key and reports a `del` event. Returns true if the key existed.
     pub fn delete<'k>(&mut self, key: impl Into<Key<'k>>) -> bool {
         let key = key.into();
-        let deleted = self.keys_mut().remove(key).is_some();
+        let deleted = self.remove(key).is_some();
         if deleted {
             self.server.touch_deleted(&key);
             self.notify(EventClass::GENERIC, "del", &key);
@@ -355,7 +364,7 @@ impl<'a> Db<'a> {
             _ => false,
         };
         if is_empty {
-            self.keys_mut().remove(key);
+            self.remove(key);
             self.notify(EventClass::GENERIC, "del", &key);
         }
     }

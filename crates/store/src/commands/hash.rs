@@ -96,7 +96,7 @@ pub fn hdel(db: &mut Db<'_>) -> CommandResult {
         db.notify_fields("hdel", &key, deleted);
     }
     if is_empty {
-        db.keys_mut().remove(key);
+        db.remove(key);
         db.notify(EventClass::GENERIC, "del", &key);
     }
     db.changed(&key, count);

@@ -219,7 +219,7 @@ fn rename_to(db: &mut Db<'_>, overwrite: bool) -> Result<bool, CommandError> {
     if from == to || (db.exists(to) && !overwrite) {
         return Ok(false);
     }
-    if let Some(entry) = db.keys_mut().remove(from) {
+    if let Some(entry) = db.remove(from.into()) {
         db.touch(from);
         db.recreate(to.into(), entry, &[("rename_from", from), ("rename_to", to)]);
     }

@@ -39,6 +39,10 @@ pub enum HarmKind {
     TwoMasters,
     /// Some slots are not served when the run ends. Measured in microseconds of downtime.
     EndedDown,
+    /// Keys lose their last copy. Measured in keys.
+    LostKeys,
+    /// Keys end up where clients cannot read them. Measured in keys.
+    StrandedKeys,
 }
 
 impl HarmKind {
@@ -46,10 +50,14 @@ impl HarmKind {
     pub(super) fn of(report: &Report) -> impl Iterator<Item = (HarmKind, u64)> {
         let Harm { lost_writes, downtime, is_down, served_twice, .. } = report.harm();
         let is_allowed = !report.violations().any(|it| it.violates(Invariant::Durability));
+        let lost = report.data.lost().len() as u64;
+        let stranded = report.data.stranded.len() as u64;
         let outcomes = [
             (lost_writes > 0 && is_allowed).then_some((HarmKind::AllowedLoss, lost_writes)),
             (served_twice.0 > 0).then_some((HarmKind::TwoMasters, served_twice.0)),
             is_down.then_some((HarmKind::EndedDown, downtime.0)),
+            (lost > 0).then_some((HarmKind::LostKeys, lost)),
+            (stranded > 0).then_some((HarmKind::StrandedKeys, stranded)),
         ];
         outcomes.into_iter().flatten()
     }

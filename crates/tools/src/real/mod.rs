@@ -6,6 +6,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)] // Real servers run on the wall clock.
 
 pub mod allowlist;
+pub(crate) mod audit;
 pub mod checked;
 pub mod child;
 pub mod client;

@@ -24,6 +24,7 @@ impl Trace {
 
     /// Adds the events of the run to a story.
     pub fn add_to(&self, plan: &Plan, story: &mut ObservedStory<'_>) {
+        story.data = self.data_record();
         events::read(plan, self, StoryEvents { story, is_in_script: false });
     }
 }

@@ -3,6 +3,7 @@
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::interpreter::info_field;
 use sim_scenario::listing::NodeLine;
+use sim_store::id::NodeId;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::slot::Slot;
 
@@ -48,6 +49,13 @@ impl NodeSnapshot {
     pub fn importing(&self) -> impl Iterator<Item = Slot> {
         let entries = self.nodes.split('[').skip(1);
         entries.filter_map(|entry| Slot::new(entry.split_once("-<-")?.0.parse().ok()?))
+    }
+
+    /// Returns the node to which a slot is MIGRATING.
+    #[must_use]
+    pub fn migration_target(&self, slot: Slot) -> Option<NodeId> {
+        let (_, rest) = self.nodes.split_once(&format!("[{slot}->-"))?;
+        rest.split_once(']')?.0.parse().ok()
     }
 
     /// Returns the node's line for itself.

@@ -68,6 +68,7 @@ pub fn sweep(
         }
         let mut instruments = Instruments::new(measures);
         finished.trace.replay(plan, &mut instruments);
+        instruments.data = finished.trace.data_record();
         let values = instruments.read(measures, &sink.writes, &summary.stats);
         let failure = summary.failure.clone().map(Box::new);
         done();

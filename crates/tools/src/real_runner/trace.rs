@@ -6,6 +6,7 @@ use std::sync::Arc;
 use crate::real_runner::NodeSnapshot;
 use sim_engine::network::NodeNo;
 use sim_engine::world::Fault;
+use sim_engine::world::data::DataRecord;
 use sim_runner::runner::record::Outcome;
 use sim_store::resp::Args;
 use sim_store::time::{Span, Time};
@@ -43,6 +44,20 @@ pub enum TraceEvent {
     Stalled(NodeNo, Span),
     /// A workload was stopped and audited.
     Workload(Box<Outcome>),
+    /// The keys were read back after the run.
+    Data(Box<DataRecord>),
+}
+
+impl Trace {
+    /// Returns the record of data, which is unobserved unless the keys were read back.
+    #[must_use]
+    pub fn data_record(&self) -> DataRecord {
+        let found = self.events.iter().rev().find_map(|(_, event)| match event {
+            TraceEvent::Data(record) => Some(DataRecord::clone(record)),
+            _ => None,
+        });
+        found.unwrap_or_default()
+    }
 }
 
 impl TraceEvent {
@@ -58,7 +73,10 @@ impl TraceEvent {
             | TraceEvent::MasterLink { node, .. }
             | TraceEvent::Loaded(node)
             | TraceEvent::Stalled(node, _) => Some(node),
-            TraceEvent::Step(_) | TraceEvent::Fault(_) | TraceEvent::Workload(_) => None,
+            TraceEvent::Step(_)
+            | TraceEvent::Fault(_)
+            | TraceEvent::Workload(_)
+            | TraceEvent::Data(_) => None,
         }
     }
 }

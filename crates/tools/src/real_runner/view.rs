@@ -47,9 +47,23 @@ pub(crate) trait NodeSource {
     /// Returns the ID in a node's nodes.conf.
     fn saved_id(&self, node: NodeNo) -> Option<NodeId>;
 
+    /// Executes a batch that ends with `count` reads, and returns their replies. This also works on
+    /// a node that considers the cluster to be down.
+    fn read_last(&self, node: NodeNo, batch: &[Args], count: usize) -> Option<Vec<Reply>> {
+        let mut replies = self.call(node, batch)?;
+        if replies.iter().any(|it| it.error() == Some("CLUSTERDOWN The cluster is down")) {
+            // On virtual time, no other client sees the setting. On the wall clock, a concurrent read
+            // may succeed, but no write can.
+            let allow = |value| [args(["CONFIG", "SET", "cluster-allow-reads-when-down", value])];
+            replies = self.call(node, &[&allow("yes")[..], batch, &allow("no")].concat())?;
+            replies.pop();
+        }
+        Some(replies.split_off(replies.len().checked_sub(count)?))
+    }
+
     /// Executes a read-only command on a node's own data.
     fn read(&self, node: NodeNo, command: Args) -> Option<Reply> {
-        self.call(node, &read_batch(command))?.pop()
+        self.read_last(node, &read_batch(command), 1)?.pop()
     }
 }
 
@@ -117,7 +131,8 @@ impl ClusterView for RealView<'_> {
         Some(match self.source.read(node, args(["GET", key]))? {
             Reply::Bulk(value) => KeyValue::String(value),
             reply if reply.error().is_some_and(|it| it.starts_with("WRONGTYPE")) => KeyValue::Other,
-            _ => KeyValue::Missing,
+            Reply::Nil => KeyValue::Missing,
+            reply => KeyValue::Unreadable(reply.error().unwrap_or("unexpected reply").to_owned()),
         })
     }
 

@@ -28,16 +28,17 @@ fn name_of(bus: &Bus) -> NodeIx {
 }
 
 impl ShardLayout {
-    /// Takes the snapshot. If several masters claim a slot, the highest config epoch wins.
+    /// Takes the snapshot. If several masters claim a slot, the strongest claim wins.
     #[must_use]
     pub fn of(world: &World) -> ShardLayout {
-        let mut claimants: Vec<_> = members(world).filter(|(_, bus)| bus.is_master()).collect();
-        claimants.sort_by_key(|(_, bus)| bus.table.peer(bus.myself).config_epoch.0);
+        let mut claimants: Vec<_> =
+            world.claimants().filter(|master| master.server.dataset_state().is_serving).collect();
+        claimants.sort_by_key(|master| master.priority);
         let mut layout = ShardLayout { masters: Vec::new(), owners: Owners::new() };
-        for (node, bus) in claimants {
-            for (first, last, _) in bus.slots.runs().filter(|&(_, _, owner)| owner == bus.myself) {
-                layout.owners.assign(first, last, Some(node));
-                layout.masters.push(node);
+        for master in claimants {
+            for (first, last) in master.slots.runs() {
+                layout.owners.assign(first, last, Some(master.node));
+                layout.masters.push(master.node);
             }
         }
         layout.masters.dedup();

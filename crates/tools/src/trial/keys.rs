@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{LazyLock, Mutex, PoisonError};
 
 use sim_engine::network::NodeNo;
+use sim_engine::world::data::KeyName;
 use sim_engine::world::{ClientNo, FormedMaster, World};
 use sim_node::Node;
 use sim_scenario::plan::Plan;
@@ -18,8 +19,7 @@ pub const KEYS_PER_SHARD: usize = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct KeyCount {
     pub written: u32,
-    /// The keys that every running master that claims their slot has, or is migrating and has
-    /// passed on to another master.
+    /// The keys that the record of data lists as neither lost nor stranded.
     pub kept: u32,
     /// The keys that only exist elsewhere: on a replica, on a master that does not own the slot, or
     /// on the disk of a stopped node.
@@ -119,6 +119,8 @@ impl KeyCensus {
 
     /// Counts the keys of each of `masters`' shards.
     pub(super) fn count(&self, masters: &[FormedMaster], world: &World) -> Vec<KeyCount> {
+        let record = world.data_record();
+        let lost = record.lost();
         let mut counts = vec![KeyCount::default(); masters.len()];
         for key in &self.0 {
             let slot = Slot::of_key(key);
@@ -127,10 +129,11 @@ impl KeyCensus {
             };
             let count = &mut counts[shard];
             count.written += 1;
-            if is_kept(world, key, slot) {
-                count.kept += 1;
-            } else if has_copy(world, key) {
+            let name = KeyName::new(0, key);
+            if record.stranded.contains(&name) {
                 count.stranded += 1;
+            } else if !lost.contains(&name) {
+                count.kept += 1;
             }
         }
         counts
@@ -143,26 +146,4 @@ fn nodes(world: &World) -> impl Iterator<Item = NodeNo> {
 
 fn running(world: &World) -> impl Iterator<Item = &Node> {
     nodes(world).filter_map(|node| world.node(node))
-}
-
-fn is_kept(world: &World, key: &[u8], slot: Slot) -> bool {
-    let is_member = |node: &&Node| node.cluster().is_some_and(|bus| !bus.table.is_empty());
-    let masters = || running(world).filter(is_member).filter(|node| node.bus.is_master());
-    let has_key = |node: &Node| node.keys.get(key).is_some();
-    let is_imported =
-        || masters().any(|node| has_key(node) && node.bus.slots.importing.contains_key(&slot));
-    let serves_key = |node: &Node| {
-        has_key(node) || (node.bus.slots.migrating.contains_key(&slot) && is_imported())
-    };
-    let mut owners =
-        masters().filter(|node| node.bus.slots.owner(slot) == Some(node.bus.myself)).peekable();
-    owners.peek().is_some() && owners.all(serves_key)
-}
-
-fn has_copy(world: &World, key: &[u8]) -> bool {
-    nodes(world).any(|node| {
-        let on_disk = || world.disk(node)?.keys.as_ref();
-        let in_memory = world.node(node).filter(|it| !it.is_loading()).map(|it| &it.keys);
-        in_memory.or_else(on_disk).is_some_and(|keys| keys.get(key).is_some())
-    })
 }

@@ -34,6 +34,10 @@ impl Observer for ActivityWatch {
         View::FULL
     }
 
+    fn wants_data_record(&self) -> bool {
+        true
+    }
+
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
         self.service.absorb(record.at, &record.what);
         self.ongoing = None;

@@ -4,12 +4,14 @@
 //! slow script step does not look like an outage.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use crate::real::allowlist::Allowlist;
+use crate::real::audit::read_count;
 use crate::real::checked::CheckedClient;
 use crate::verify::cluster::RealCluster;
 use crate::verify::poller::lock;
@@ -17,7 +19,7 @@ use crate::verify::sockets::Sockets;
 use sim_engine::network::NodeNo;
 use sim_engine::stage::NEVER;
 use sim_engine::workload::{Figure, Summary, Transport, Workload, Write};
-use sim_store::resp::{Reply, args};
+use sim_store::resp::{Args, Reply};
 use sim_store::rng::Seed;
 use sim_store::time::Time;
 
@@ -86,7 +88,7 @@ impl RealWorkload {
             timeout: AUDIT_TIMEOUT,
         };
         thread::spawn(move || {
-            let read = |key: &str| u32::try_from(reader.count(key, command)?.max(0)).ok();
+            let read = |key: &str| reader.count(key, command);
             acks.audit(&mut summary, read);
             summary
         })
@@ -114,7 +116,7 @@ pub(super) fn can_be_counted(figure: Figure) -> bool {
     )
 }
 
-/// Reads keys for the audit, following MOVED redirects.
+/// Reads keys for the audit.
 struct AuditReader {
     /// The ports of the nodes that have not failed a request so far.
     ports: Vec<u16>,
@@ -124,43 +126,41 @@ struct AuditReader {
 
 impl AuditReader {
     /// Returns a key's counter value or list length, or `None` if no node can provide it.
-    fn count(&mut self, key: &str, command: Write) -> Option<i64> {
+    fn count(&mut self, key: &str, command: Write) -> Option<u32> {
         // Try every node, since a node that was removed or reset cannot redirect to the key's
         // owner.
-        self.ports.clone().into_iter().find_map(|port| self.count_from(port, key, command))
+        self.ports.clone().into_iter().find_map(|port| {
+            let first = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+            read_count(first, command, key, |address, commands| self.call(address.port(), commands))
+        })
     }
 
-    /// Reads a key from the node at `port`, following redirects. Gives up after eight requests.
-    fn count_from(&mut self, mut port: u16, key: &str, command: Write) -> Option<i64> {
-        for _ in 0..8 {
-            if !self.ports.contains(&port) {
-                return None;
-            }
-            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-            if !self.connections.contains_key(&port) {
-                let allowlist = Allowlist::loopback(self.ports.iter().copied());
-                let Ok(client) = CheckedClient::connect(&allowlist, address, self.timeout) else {
-                    self.ports.retain(|other| *other != port);
-                    return None;
-                };
-                self.connections.insert(port, client);
-            }
-            let verb = if command == Write::Count { "GET" } else { "LLEN" };
-            let Ok(reply) = self.connections.get_mut(&port)?.call(&args([verb, key])) else {
-                self.ports.retain(|other| *other != port);
-                return None;
-            };
-            match &reply {
-                Reply::Nil => return Some(0),
-                Reply::Int(count) => return Some(*count),
-                Reply::Bulk(_) => return reply.text()?.parse().ok(),
-                _ => {
-                    port =
-                        reply.error()?.strip_prefix("MOVED ")?.rsplit_once(':')?.1.parse().ok()?
-                }
-            }
+    /// Returns the last reply to `commands`. A node that fails is not tried again.
+    fn call(&mut self, port: u16, commands: &[Args]) -> Option<Reply> {
+        if !self.ports.contains(&port) {
+            return None;
         }
-        None
+        let reply = self.exchange(port, commands);
+        if reply.is_none() {
+            self.ports.retain(|other| *other != port);
+        }
+        reply
+    }
+
+    fn exchange(&mut self, port: u16, commands: &[Args]) -> Option<Reply> {
+        let client = match self.connections.entry(port) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
+                let allowlist = Allowlist::loopback(self.ports.iter().copied());
+                let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+                entry.insert(CheckedClient::connect(&allowlist, address, self.timeout).ok()?)
+            }
+        };
+        let mut last = None;
+        for command in commands {
+            last = Some(client.call(command).ok()?);
+        }
+        last
     }
 }
 

@@ -10,6 +10,7 @@ mod core;
 mod durability;
 mod failovers;
 mod replicas;
+pub(super) mod replication;
 mod service;
 
 use crate::invariants::properties::core::Core;
@@ -181,14 +182,19 @@ impl PropertyChecker {
         self.quiet_since + recovery_bound(self.state.faults.timeout())
     }
 
-    /// Returns each check of the core with its deadline in the current quiet period.
-    fn deadlines(&self) -> [(CoreCheck, Time); 5] {
+    fn convergence_deadline(&self) -> Time {
         let timeout = self.state.faults.timeout();
         // A FAIL flag lasts for 2 T, plus the T/2 until the next ping (§6.5). Each later change
         // needs T/2 to reach all nodes.
         let last_change = self.last_change.max(self.quiet_since + timeout.times(2));
-        let converged = (last_change + timeout.half() + FIXED_DELAYS)
-            .min(self.quiet_since + settling_bound(timeout));
+        (last_change + timeout.half() + FIXED_DELAYS)
+            .min(self.quiet_since + settling_bound(timeout))
+    }
+
+    /// Returns each check of the core with its deadline in the current quiet period.
+    fn deadlines(&self) -> [(CoreCheck, Time); 5] {
+        let timeout = self.state.faults.timeout();
+        let converged = self.convergence_deadline();
         [
             (service::check_minority_partitions, self.quiet_since + handover_bound(timeout)),
             (availability::check, self.recovery_deadline()),

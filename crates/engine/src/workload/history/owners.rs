@@ -1,13 +1,13 @@
 //! Determines slot ownership from the state of all nodes.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::network::NodeNo;
 use crate::world::World;
+use crate::world::claims::ClaimPriority;
 use sim_node::Node;
 use sim_node::bus::Bus;
-use sim_store::id::{NodeId, NodeIx};
+use sim_store::id::NodeIx;
 use sim_store::slot::owners::Owners;
 use sim_store::slot::{Slot, SlotSet};
 
@@ -25,7 +25,7 @@ pub(super) fn own_slots(bus: &Bus) -> SlotSet {
 pub(super) fn claimed_by_newer_masters(world: &World, bus: &Bus) -> SlotSet {
     let own = bus.table.peer(bus.myself).config_epoch.0;
     let mut slots = SlotSet::default();
-    for (_, newer, _) in masters(world).filter(|&(_, _, (epoch, _))| epoch > own) {
+    for (_, newer, _) in masters(world).filter(|&(_, _, claim)| claim.config_epoch() > own) {
         slots.union_with(&own_slots(newer));
     }
     slots
@@ -43,17 +43,8 @@ pub(super) fn find_by_id(world: &World, name: NodeIx) -> Option<(NodeNo, &Node)>
     running.find(|(_, server)| bus_of(server).is_some_and(|bus| bus.table.node(bus.myself) == name))
 }
 
-/// Returns the masters that have finished loading, each with the priority of its slot claims. The
-/// higher config epoch wins, and the smaller ID breaks ties (§5.11).
-fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, (u64, Reverse<NodeId>))> {
-    let nodes = (0..world.node_count() as u32).map(NodeNo);
-    let serving = nodes.filter_map(|node| Some((node, world.node(node)?)));
-    let serving = serving.filter(|(_, server)| !server.is_loading());
-    let masters = serving.filter_map(|(node, server)| Some((node, bus_of(server)?)));
-    masters.filter(|(_, bus)| bus.is_master()).map(|(node, bus)| {
-        let epoch = bus.table.peer(bus.myself).config_epoch.0;
-        (node, bus, (epoch, Reverse(bus.id_of(world.ids(), bus.myself))))
-    })
+fn masters(world: &World) -> impl Iterator<Item = (NodeNo, &Bus, ClaimPriority)> {
+    world.claimants().map(|master| (master.node, &master.server.bus, master.priority))
 }
 
 /// Returns the effective owner of every slot.

@@ -6,6 +6,7 @@ use crate::clients::client::KeyChange;
 use crate::clients::command::error::{self, CommandError};
 use crate::clients::command::spec::Spec;
 use crate::clients::command::{help, lookup, unknown};
+use crate::effect::key_log::WriteOrigin;
 use crate::effect::{Ctx, LinkId};
 use sim_store::commands::EventClass;
 use sim_store::commands::hash_expiry;
@@ -163,6 +164,7 @@ impl Node {
                 fields.iter().for_each(|field| _ = hash.remove(field));
                 if hash.fields.is_empty() {
                     self.keys.remove(&key);
+                    ctx.out.keys.changed(&self.keys, &key, WriteOrigin::Client);
                     self.notify(ctx, EventClass::GENERIC, "del", &key);
                 }
             }
@@ -178,6 +180,7 @@ impl Node {
     /// Deletes an expired key and propagates the deletion.
     pub(crate) fn expire(&mut self, ctx: &mut Ctx<'_>, key: &[u8]) {
         self.keys.remove(key);
+        ctx.out.keys.changed(&self.keys, key, WriteOrigin::Client);
         self.clients.signal_change(key, KeyChange::Expiry);
         self.server.stats.expired += 1;
         self.notify(ctx, EventClass::EXPIRED, "expired", key);

@@ -72,7 +72,7 @@ pub(super) fn move_key(call: &mut CommandCall<'_, '_>) -> CommandResult {
     if is_taken {
         return Ok(Reply::Int(0));
     }
-    let Some(entry) = call.node.keys.remove(key) else { return Ok(Reply::Int(0)) };
+    let Some(entry) = call.db().remove(key.into()) else { return Ok(Reply::Int(0)) };
     call.node.clients.touch(key);
     call.node.select_database(target);
     call.db().recreate(key.into(), entry, &[]);
@@ -109,7 +109,10 @@ pub(super) fn swapdb(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
     };
     touch_both(node);
+    let is_swapped = |database| database == one || database == other;
+    call.ctx.out.keys.all_changed(&node.keys, is_swapped);
     node.keys.swap_databases(one, other);
+    call.ctx.out.keys.all_changed(&node.keys, is_swapped);
     touch_both(node);
     node.clients.signal_all_ready();
     node.clients.memory_limit = None;

@@ -3,6 +3,7 @@
 use crate::clients::client::KeyChange;
 use crate::clients::command::{CommandCall, CommandError};
 use crate::effect::end::Bug;
+use crate::effect::key_log::WriteOrigin;
 use sim_store::commands::{Db, DbHost, EventClass};
 use sim_store::keys::keyspace::{Key, Keyspace, StoredValue};
 use sim_store::keys::stream::StreamSettings;
@@ -17,6 +18,14 @@ impl CommandCall<'_, '_> {
         let (now, release) = (self.now(), self.release());
         let (name, events) = (self.spec.name, self.node.config.keyspace_events);
         Db { name, args: self.args, slot: self.slot, now, release, events, server: self }
+    }
+
+    /// Reports to observers that this command has written or removed a key.
+    #[cold]
+    pub(super) fn report_change(&mut self, key: &[u8]) {
+        let is_copy = CommandCall::is_from_master(self) || self.spec.name == "restore-asking";
+        let origin = if is_copy { WriteOrigin::Peer } else { WriteOrigin::Client };
+        self.ctx.out.keys.changed(&self.node.keys, key, origin);
     }
 }
 
@@ -62,6 +71,9 @@ impl DbHost for CommandCall<'_, '_> {
     }
 
     fn touch(&mut self, key: &[u8], changes: usize) {
+        if self.ctx.out.keys.wants_writes {
+            self.report_change(key);
+        }
         self.node.clients.touch(key);
         self.add_dirty(changes);
     }
@@ -69,6 +81,12 @@ impl DbHost for CommandCall<'_, '_> {
     fn touch_deleted(&mut self, key: &[u8]) {
         self.node.clients.signal_change(key, KeyChange::Deletion);
         self.add_dirty(1);
+    }
+
+    fn key_removed(&mut self, key: &[u8]) {
+        if self.ctx.out.keys.is_enabled {
+            self.report_change(key);
+        }
     }
 
     fn notify(&mut self, class: EventClass, event: &str, key: &[u8], fields: &[&[u8]]) {

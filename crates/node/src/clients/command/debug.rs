@@ -237,6 +237,9 @@ fn populate(call: &mut CommandCall<'_, '_>) -> CommandResult {
         }
         call.node.keys.insert_string(key.as_bytes(), &value);
         call.node.clients.touch(key.as_bytes());
+        if call.ctx.out.keys.wants_writes {
+            call.report_change(key.as_bytes());
+        }
     }
     Ok(Reply::ok())
 }

@@ -5,6 +5,7 @@ use crate::clients::command::error::{CommandResult, integer, text};
 use crate::clients::command::outcome::{CommandOutcome, conclude};
 use crate::clients::command::transaction::{self, Execution};
 use crate::clients::command::{CommandCall, CommandError, ControlResult, known, wait};
+use crate::effect::key_log::WriteOrigin;
 use crate::effect::{CallError, CallResult, Ctx, Effect, LinkId};
 use sim_store::commands::EventClass;
 use sim_store::commands::key::PROPAGATES_ABSOLUTE_TTL;
@@ -117,6 +118,8 @@ pub(crate) struct PendingMigrate {
     retry: Option<MigratePayload>,
     /// The database that the keys are in.
     database: u32,
+    /// True if the keys go to a database with another number.
+    changes_database: bool,
     /// The keys that were sent, in order.
     keys: Vec<Vec<u8>>,
     /// The number of replies (AUTH, SELECT) that precede the per-key replies.
@@ -212,6 +215,7 @@ pub(super) fn migrate(call: &mut CommandCall<'_, '_>) -> ControlResult {
         client: call.client,
         retry: Some(sending),
         database: call.node.keys.selected(),
+        changes_database: options.database != i64::from(call.node.keys.selected()),
         keys: present,
         preamble,
         copy: options.copy,
@@ -249,10 +253,10 @@ pub fn call_done(node: &mut Node, result: CallResult, ctx: &mut Ctx<'_>) {
         node.clients.pending_migrate = Some(awaited);
         return;
     }
-    let PendingMigrate { client, database, keys, preamble, copy, execution, .. } = *awaited;
-    node.select_database(database);
+    node.select_database(awaited.database);
     let release = node.config.version.release();
-    let settled = apply_restore_replies(node, ctx, &keys, preamble, copy, &replies);
+    let settled = apply_restore_replies(node, ctx, &awaited, &replies);
+    let PendingMigrate { client, execution, .. } = *awaited;
     let reply = match (settled, error.map(|error| failure(error, release))) {
         // An error reply from the target takes precedence over an I/O error.
         (Err(refusal), _) => refusal.into(),
@@ -287,11 +291,10 @@ fn failure(error: CallError, release: Release) -> CommandError {
 fn apply_restore_replies(
     node: &mut Node,
     ctx: &mut Ctx<'_>,
-    keys: &[Vec<u8>],
-    preamble: usize,
-    copy: bool,
+    migrate: &PendingMigrate,
     replies: &[resp::Reply],
 ) -> CommandResult {
+    let PendingMigrate { ref keys, preamble, copy, changes_database, .. } = *migrate;
     let (before, key_replies) = replies.split_at(preamble.min(replies.len()));
     let refused = before.iter().find_map(resp::Reply::error);
     // An AUTH or SELECT error is only reported once at least one RESTORE reply has arrived.
@@ -302,6 +305,12 @@ fn apply_restore_replies(
             Some(text) => error = error.or(Some(text)),
             None if !copy => {
                 node.keys.remove(key);
+                if changes_database {
+                    // As with MOVE, the key lives on under another identity.
+                    ctx.out.keys.changed(&node.keys, key, WriteOrigin::Client);
+                } else {
+                    ctx.out.keys.migrated(&node.keys, key);
+                }
                 node.clients.touch(key);
                 node.notify(ctx, EventClass::GENERIC, "del", key);
                 node.server.storage.dirty += 1;

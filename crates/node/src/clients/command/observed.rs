@@ -1,6 +1,7 @@
 //! Supports the audit of client traffic.
 
 use crate::Node;
+use crate::clients::command::spec::CommandFlags;
 use crate::clients::command::spec_of;
 use crate::effect::{Ctx, Effect, LinkId};
 
@@ -11,6 +12,19 @@ pub fn name_and_key(args: &[Vec<u8>]) -> Option<(&'static str, Option<&[u8]>)> {
     let has_keys = spec.may_have_keys() && spec.accepts_argc(args.len());
     let first = has_keys.then(|| spec.key_positions(args).next()).flatten();
     Some((spec.name, first.and_then(|at| args.get(at)).map(Vec::as_slice)))
+}
+
+/// Returns the keys of a write command. Any other command has none.
+#[must_use]
+pub fn keys_of_write(args: &[Vec<u8>]) -> Vec<&[u8]> {
+    let Some(spec) = spec_of(args) else { return Vec::new() };
+    if !spec.flags.any(CommandFlags::WRITE)
+        || !spec.may_have_keys()
+        || !spec.accepts_argc(args.len())
+    {
+        return Vec::new();
+    }
+    spec.key_positions(args).filter_map(|at| args.get(at)).map(Vec::as_slice).collect()
 }
 
 /// Returns true while the node postpones the writes of its clients.

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
+use crate::report::data_loss::DataJson;
 use crate::report::json::VERSION;
 use crate::report::service_json::ServiceJson;
 use crate::report::stats::fingerprint;
@@ -30,6 +31,7 @@ enum Object<'a> {
         zero_us: u64,
         zero_clock: String,
         nodes: Vec<String>,
+        data: Box<DataJson>,
         not_served: Vec<OutageRecord>,
         service: Box<ServiceJson>,
     },
@@ -91,6 +93,7 @@ impl TimelineReport<'_> {
                 plan.header.start + sim_store::time::Span(timeline.zero.0),
             ),
             nodes: plan.roster.names(),
+            data: Box::new(DataJson::new(&self.story.data, plan)),
             not_served: outages.collect(),
             service: Box::new(ServiceJson::new(&self.story.service, plan)),
         };

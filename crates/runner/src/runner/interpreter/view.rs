@@ -31,6 +31,8 @@ pub enum KeyValue {
     String(Vec<u8>),
     /// The key holds a non-string value.
     Other,
+    /// A real server refused the read with this error.
+    Unreadable(String),
 }
 
 /// Read-only access to all nodes at one point in time.

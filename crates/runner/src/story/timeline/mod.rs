@@ -24,6 +24,7 @@ pub use sim_engine::service::SlotsOutage;
 
 use crate::story::Story;
 use crate::story::clients::ClientRow;
+use crate::story::data_loss;
 use crate::story::narration::Names;
 use crate::story::service_text::is_only_held;
 use crate::story::timeline::annotations::Hindsight;
@@ -101,6 +102,7 @@ impl Timeline {
         let opening = opening.unwrap_or_else(|| builder.view.clone());
         let names = Names::of(&story.plan.roster);
         let mut client_rows = outages::rows(story, &names);
+        client_rows.extend(data_loss::rows(&story.data, &names));
         let first_outage = client_rows.iter().map(|row| row.at).min();
         client_rows.extend(story.clients.iter().flat_map(|clients| clients.rows.iter().cloned()));
         client_rows.sort_by_key(|row| row.at);

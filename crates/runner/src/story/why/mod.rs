@@ -12,6 +12,7 @@ mod claim;
 mod decisions;
 mod incident;
 mod loss;
+mod lost_keys;
 mod membership;
 mod natural_language;
 mod no_failover;
@@ -133,7 +134,7 @@ pub fn answer(
         Question::WhyNot(subject) => explainer.why_not(subject, at),
         Question::Incident(incident) => explainer.happened(*incident, at),
         Question::Missing(incident) => explainer.missing(*incident, at),
-        Question::Lost(key) => explainer.lost(key.as_deref()),
+        Question::Lost(key) => explainer.lost_data(key.as_deref()),
         Question::Refused(node, command) => explainer
             .refused(Some(*node), command, at)
             .or_else(|none| explainer.with_downtime(Err(none))),

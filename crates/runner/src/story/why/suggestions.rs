@@ -29,6 +29,7 @@ pub fn prompts(story: &Story<'_>) -> Vec<Prompt> {
     let explainer = Explainer::new(story);
     let mut all = Vec::new();
     for find in [
+        Explainer::key_losses,
         Explainer::losses,
         Explainer::outages,
         Explainer::not_replaced,

@@ -6,7 +6,7 @@
 
 use std::mem::swap;
 
-use crate::keys::keyspace::{Keyspace, StoredValue};
+use crate::keys::keyspace::{Key, Keyspace, StoredValue};
 use crate::rules::Since;
 use crate::slot::{Slot, SlotSet};
 
@@ -79,6 +79,15 @@ impl Keyspace {
     #[must_use]
     pub fn database(&self, number: u32) -> Option<&Keyspace> {
         self.databases().find(|(own, _)| *own == number).map(|(_, keys)| keys)
+    }
+
+    /// Like [`Keyspace::get`], for any database.
+    #[must_use]
+    pub fn get_in(&self, database: u32, key: Key<'_>) -> Option<&StoredValue> {
+        if database == self.selected() {
+            return self.get(key);
+        }
+        self.database(database)?.get(key)
     }
 
     /// Returns the number of keys in all databases.

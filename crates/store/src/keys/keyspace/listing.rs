@@ -31,6 +31,17 @@ impl Keyspace {
         self.table.occupied_from(0).flat_map(|(_, keys)| keys.unordered())
     }
 
+    /// Visits the keys of all databases, each with the number of its database. No slot is computed.
+    pub fn for_each_entry(&self, visit: &mut dyn FnMut(u32, Key<'_>, &StoredValue)) {
+        for (database, keys) in self.databases() {
+            keys.table.for_each_slot(|slot, keys| {
+                for (bytes, entry) in keys.unordered() {
+                    visit(database, Key { bytes, slot }, entry);
+                }
+            });
+        }
+    }
+
     /// Iterates over the non-empty slots in ascending order.
     pub fn slots(&self) -> impl Iterator<Item = Slot> {
         self.table.occupied_from(0).map(|(slot, _)| slot)

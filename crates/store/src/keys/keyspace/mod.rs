@@ -45,6 +45,11 @@ pub struct StoredValue {
 }
 
 impl StoredValue {
+    #[must_use]
+    pub fn has_expired(&self, now: Millis) -> bool {
+        self.expires.is_some_and(|deadline| deadline < now)
+    }
+
     /// Returns the OBJECT ENCODING name in Redis 6.2.
     #[must_use]
     pub fn encoding(&self) -> &'static str {

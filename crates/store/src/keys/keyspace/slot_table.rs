@@ -21,6 +21,8 @@ pub(super) struct SlotKeyTable(Vec<CountedPage>);
 struct CountedPage {
     /// The number of keys in the page, which lets a search by index skip whole pages.
     len: usize,
+    /// A bit for each slot that has keys.
+    occupied: u64,
     slots: Option<Box<SlotPage>>,
 }
 
@@ -46,6 +48,7 @@ impl SlotKeyTable {
         }
         let page = &mut self.0[at];
         page.len += 1;
+        page.occupied |= 1 << (slot.index() % PAGE_SLOTS);
         let slots = page.slots.get_or_insert_with(|| Box::new([const { None }; PAGE_SLOTS]));
         Arc::make_mut(slots[slot.index() % PAGE_SLOTS].get_or_insert_default()).insert(key, entry);
     }
@@ -67,6 +70,7 @@ impl SlotKeyTable {
         let page = self.0.get_mut(slot.index() / PAGE_SLOTS)?;
         let keys = page.slots.as_mut()?[slot.index() % PAGE_SLOTS].take()?;
         page.len -= keys.len();
+        page.occupied &= !(1 << (slot.index() % PAGE_SLOTS));
         Some(keys)
     }
 
@@ -96,6 +100,23 @@ impl SlotKeyTable {
         })
     }
 
+    /// Visits the non-empty slots in ascending order. This is faster than `occupied_from` for a
+    /// sparse table, because it does not test the empty slots.
+    pub(super) fn for_each_slot(&self, mut visit: impl FnMut(Slot, &SlotKeys)) {
+        for (number, page) in self.0.iter().enumerate() {
+            let Some(slots) = &page.slots else { continue };
+            let mut remaining = page.occupied;
+            while remaining != 0 {
+                let offset = remaining.trailing_zeros() as usize;
+                remaining &= remaining - 1;
+                let slot = Slot::new((number * PAGE_SLOTS + offset) as u16);
+                if let (Some(slot), Some(keys)) = (slot, &slots[offset]) {
+                    visit(slot, keys);
+                }
+            }
+        }
+    }
+
     /// Iterates mutably over the keys of each non-empty slot.
     pub(super) fn occupied_mut(&mut self) -> impl Iterator<Item = &mut Arc<SlotKeys>> {
         self.0.iter_mut().filter_map(|page| page.slots.as_deref_mut()).flatten().flatten()
@@ -106,14 +127,17 @@ impl SlotKeyTable {
         for (number, page) in self.0.iter().enumerate() {
             let Some(slots) = &page.slots else { continue };
             let mut len = 0;
+            let mut occupied = 0;
             for (offset, keys) in slots.iter().enumerate() {
                 if let Some(keys) = keys {
                     keys.audit();
                     len += keys.len();
+                    occupied |= 1 << offset;
                     visit(number * PAGE_SLOTS + offset, keys);
                 }
             }
             assert_eq!(page.len, len, "wrong key count of a page");
+            assert_eq!(page.occupied, occupied, "wrong occupied slots of a page");
         }
     }
 }

@@ -133,6 +133,8 @@ pub enum WeaknessTrigger {
     HandoverSkipped,
     /// A node that knows no peers claims slots without a command.
     LoneNodeClaimsSlots,
+    /// A master loses a slot to another node and gets it back, without being a replica in between.
+    SlotRegained,
 
     /// A node adopts a role or epoch that is already outdated.
     StaleMessage,

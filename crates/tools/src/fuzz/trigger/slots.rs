@@ -8,7 +8,7 @@ use sim_engine::network::NodeNo;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, NodeRole};
 use sim_store::id::NodeIx;
-use sim_store::slot::Slot;
+use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::{Span, Time};
 
 /// How long the source of an atomic migration pauses writes.
@@ -40,10 +40,34 @@ pub(super) struct MigrationHistory {
     bumped: BTreeSet<NodeNo>,
     /// The masters that each node has seen step down in its current batch of notices.
     demoted: BTreeSet<(NodeNo, NodeIx)>,
+    /// The slots that each master has lost to other nodes.
+    lost: BTreeMap<NodeNo, SlotSet>,
 }
 
 impl MigrationHistory {
+    fn track_lost_slots(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: Notice) {
+        match notice {
+            Notice::Slots { first, last, from, to: to @ Some(_) } => {
+                let myself = cluster.view.node(node).name();
+                if from == myself && !cluster.is_replica(node) {
+                    self.lost.entry(node).or_default().insert_run(first, last);
+                } else if to == myself {
+                    let is_back =
+                        self.lost.get(&node).is_some_and(|lost| lost.touches(first, last));
+                    cluster.fire_everywhere(Trigger::SlotRegained, is_back);
+                }
+            }
+            Notice::Role { of, role: NodeRole::Replica(_) }
+                if cluster.view.node(node).name() == Some(of) =>
+            {
+                self.lost.remove(&node);
+            }
+            _ => {}
+        }
+    }
+
     pub(super) fn notice(&mut self, cluster: &mut ClusterState, node: NodeNo, notice: Notice) {
+        self.track_lost_slots(cluster, node, notice);
         let view = cluster.view.node(node);
         let owner = |slot| view.slots().owner(slot).and_then(|name| cluster.view.named(name));
         // A replica executes SETSLOT only to mirror its master.

@@ -218,6 +218,11 @@ impl Cluster {
         self.nodes[node.index()].disk.copy_to(to)
     }
 
+    /// Returns false if a node is known to have neither an RDB nor an append-only file.
+    pub(crate) fn may_have_data_files(&self, node: NodeNo) -> bool {
+        self.nodes[node.index()].disk.has_data_files().unwrap_or(true)
+    }
+
     /// Replaces a node's redis.conf.
     ///
     /// # Errors

@@ -124,6 +124,14 @@ impl NodeDisk {
         &self.directory
     }
 
+    pub(super) fn has_data_files(&self) -> io::Result<bool> {
+        let mut files = Vec::new();
+        list(&self.directory, Path::new(""), &mut files)?;
+        // The allowlist enforces these extensions.
+        let mut extensions = files.iter().filter_map(|(path, _)| path.extension());
+        Ok(extensions.any(|extension| extension == "rdb" || extension == "aof"))
+    }
+
     /// Copies the server's files and its log into the directory `to`.
     pub(super) fn copy_to(&self, to: &Path) -> io::Result<()> {
         let mut files = vec![(PathBuf::from(LOG), 0)];

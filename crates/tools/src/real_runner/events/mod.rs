@@ -118,7 +118,7 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
             TraceEvent::Stalled(node, span) => {
                 self.notice(*node, Notice::Stalled(Millis(span.as_millis() as i64)));
             }
-            TraceEvent::Step(_) | TraceEvent::Workload(_) => {}
+            TraceEvent::Step(_) | TraceEvent::Workload(_) | TraceEvent::Data(_) => {}
         }
     }
 

@@ -9,6 +9,7 @@ use crate::real::lockstep::{ClientId, ClientKey, ClientState, LockstepError, Ste
 use crate::real_runner::TraceEvent;
 use crate::real_runner::run::crashes::Requested;
 use crate::real_runner::run::nodes::RealNodes;
+use crate::real_runner::run::written_keys::WrittenKeys;
 use crate::real_runner::servers::release;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::admin::tools::{ToolNo, ToolTransport};
@@ -24,6 +25,7 @@ use sim_store::time::{EventId, Time, Wall};
 /// Decodes the byte streams of clients into the events that they get from simulated nodes.
 pub(super) struct Connections {
     pub(super) nodes: RealNodes,
+    pub(super) written: WrittenKeys,
     open: BTreeMap<ClientNo, StreamClient>,
     numbers: BTreeMap<ClientKey, ClientNo>,
     inbox: ClientInbox,
@@ -72,6 +74,7 @@ impl Connections {
     pub(super) fn new(nodes: RealNodes) -> Connections {
         Connections {
             nodes,
+            written: WrittenKeys::default(),
             open: BTreeMap::new(),
             numbers: BTreeMap::new(),
             inbox: ClientInbox::default(),
@@ -131,6 +134,7 @@ impl Connections {
         while let Some(reply) =
             self.nodes.checked(stream.replies.take_typed().map_err(invalid)).flatten()
         {
+            self.written.answered(client, &reply);
             report(match owner {
                 // redis-cli shows RESP3 types.
                 Some(ClientOwner::Tool(_)) => {
@@ -165,6 +169,8 @@ impl Connections {
         self.commands += 1;
         let result = self.nodes.cluster().send(&stream.id, &command);
         self.nodes.checked(result);
+        let server_slots = || self.nodes.claimed_slots(self.nodes.node_at(stream.to)?);
+        self.written.sent(client, &command, server_slots);
         if matches!(stream.owner, Some(ClientOwner::Workload(_))) {
             return;
         }
@@ -189,6 +195,7 @@ impl Connections {
     fn disconnect(&mut self, client: ClientNo) {
         if let Some(StreamClient { id, .. }) = self.open.remove(&client) {
             self.numbers.remove(&id.key());
+            self.written.closed(client);
             self.nodes.cluster().disconnect(id);
         }
     }

@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::real::audit::{count_command, parse_count};
 use crate::real_runner::run::nodes::RealNodes;
-use crate::real_runner::run::workloads::{count_command, parse_count};
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Event, Loss, Workload};
@@ -280,7 +280,7 @@ fn read_keys(
         let mut values = BTreeMap::new();
         for keys in keys.chunks(BATCH_SIZE) {
             let mut batch = vec![args(["READONLY"])];
-            batch.extend(keys.iter().map(|key| count_command(workload, key)));
+            batch.extend(keys.iter().map(|key| count_command(workload.settings().command, key)));
             let replies = nodes.read_last(node, &batch, keys.len()).unwrap_or_default();
             let value = |(&key, reply): (&&str, _)| Some((key.to_owned(), parse_count(reply)?));
             values.extend(keys.iter().zip(&replies).filter_map(value));

@@ -10,6 +10,7 @@ use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Ack, Cause};
+use sim_engine::world::claims::ClaimPriority;
 use sim_store::slot::{Slot, SlotSet};
 use sim_store::time::Time;
 
@@ -56,9 +57,10 @@ impl RealNodes {
         let is_live = |id| snapshots().any(|(_, it)| it.myself().is_some_and(|it| it.id == id));
         let claims = snapshots().filter_map(|(node, snapshot)| {
             let line = snapshot.lines.iter().find(|line| line.slots.contains(slot))?;
+            let priority = ClaimPriority::new(line.config_epoch, line.id);
             match snapshot.myself()?.id == line.id {
-                true => Some((line.config_epoch, Some(node))),
-                false => (!is_live(line.id)).then_some((line.config_epoch, None)),
+                true => Some((priority, Some(node))),
+                false => (!is_live(line.id)).then_some((priority, None)),
             }
         });
         claims.max()?.1

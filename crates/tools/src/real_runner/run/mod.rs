@@ -10,15 +10,18 @@ mod machines;
 mod nodes;
 mod polling;
 mod properties;
+mod read_back;
 mod recording;
+mod replicas;
 mod startup;
 mod workloads;
+mod written_keys;
 
 pub use recording::TurnRecording;
 
 use crate::real::lockstep::{Breakpoint, LockstepError};
 use crate::real_runner::allowed::refusal_at;
-use crate::real_runner::{DebuggerStop, RealFinished, RunError, Servers, preflight};
+use crate::real_runner::{DebuggerStop, RealFinished, RunError, Servers, TraceEvent, preflight};
 use connections::Connections;
 use logs::ShownLogs;
 use machines::MachineActions;
@@ -186,7 +189,12 @@ impl<'a> VirtualRun<'a> {
         let _ = self.emit(RecordEvent::End(Box::new(summary.clone())));
         // This queries the nodes, so it must not count towards the fingerprint or the recording.
         let recording = TurnRecording::of(&self.net.nodes);
-        let report = self.property_report();
+        let mut report = self.property_report();
+        let data = read_back::data_record(&self.net.nodes, &self.net.written);
+        if let Some(report) = &mut report {
+            report.data = data.clone();
+        }
+        self.net.nodes.record(TraceEvent::Data(Box::new(data)));
         if let Some(error) = self.net.nodes.take_error() {
             return Err(error.into());
         }

@@ -10,7 +10,7 @@ use crate::real::lockstep::{Cluster, LockstepError, MachineStatus, Stepped};
 use crate::real_runner::initial_files::InitialFiles;
 use crate::real_runner::run::crashes::{Crash, Requested};
 use crate::real_runner::run::polling::Polling;
-use crate::real_runner::view::{NodeSource, cluster_node_timeout, own_id, read_batch};
+use crate::real_runner::view::{NodeSource, cluster_node_timeout, own_id};
 use crate::real_runner::{NodeSnapshot, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::graph::Paths;
@@ -19,7 +19,7 @@ use sim_engine::world::{Fault, FaultError, ProcessStatus};
 use sim_scenario::files::NodeFile;
 use sim_scenario::plan::Plan;
 use sim_store::id::NodeId;
-use sim_store::resp::{Args, Reply, args};
+use sim_store::resp::{Args, Reply};
 use sim_store::time::{Span, Time, Wall};
 
 /// The driver, and everything that is known about its nodes. All times are the scenario's.
@@ -224,24 +224,6 @@ impl RealNodes {
         lines[lines.len().saturating_sub(count)..].join("\n")
     }
 
-    /// Executes a batch that ends with `count` reads, and returns their replies. This also works on
-    /// a node that considers the cluster to be down.
-    pub(super) fn read_last(
-        &self,
-        node: NodeNo,
-        batch: &[Args],
-        count: usize,
-    ) -> Option<Vec<Reply>> {
-        let mut replies = self.call(node, batch)?;
-        if replies.iter().any(|it| it.error() == Some("CLUSTERDOWN The cluster is down")) {
-            // The server executes the whole batch at once, so no other client sees the setting.
-            let allow = |value| [args(["CONFIG", "SET", "cluster-allow-reads-when-down", value])];
-            replies = self.call(node, &[&allow("yes")[..], batch, &allow("no")].concat())?;
-            replies.pop();
-        }
-        Some(replies.split_off(replies.len().checked_sub(count)?))
-    }
-
     fn text_of(&self, node: NodeNo, name: &str) -> Option<String> {
         Some(String::from_utf8_lossy(&self.with(|it| it.read_file(node, name))?).into_owned())
     }
@@ -301,9 +283,5 @@ impl NodeSource for RealNodes {
 
     fn saved_id(&self, node: NodeNo) -> Option<NodeId> {
         own_id(&self.text_of(node, "nodes.conf")?)
-    }
-
-    fn read(&self, node: NodeNo, command: Args) -> Option<Reply> {
-        self.read_last(node, &read_batch(command), 1)?.pop()
     }
 }

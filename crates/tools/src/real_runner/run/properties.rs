@@ -100,7 +100,13 @@ impl VirtualRun<'_> {
     pub(super) fn property_report(&mut self) -> Option<Report> {
         let (checks, nodes) = (self.properties.as_mut()?, &mut self.net.nodes);
         let audits = self.workloads.audit_all(nodes);
-        Some(checks.catch_up(&nodes.trace).report(nodes.now(), &audits))
+        let checker = checks.catch_up(&nodes.trace);
+        let mut report = checker.report(nodes.now(), &audits);
+
+        let databases = self.net.written.databases();
+        let inspect = |replica, master| nodes.replica_state(self.plan, &databases, replica, master);
+        checker.check_replication(nodes.now(), &inspect, &mut report);
+        Some(report)
     }
 
     /// Executes `expect invariants`.

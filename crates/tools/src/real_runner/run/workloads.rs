@@ -1,18 +1,16 @@
 //! Runs the scenario's workloads, and audits their writes by reading the keys back.
 
-use std::net::SocketAddr;
-
+use crate::real::audit::read_count;
 use crate::real_runner::run::connections::Connections;
 use crate::real_runner::run::copies::ReplicaCopies;
 use crate::real_runner::run::losses::{DataDivergence, explain};
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::view::NodeSource as _;
 use sim_engine::network::NodeNo;
-use sim_engine::workload::{Ack, AuditedWrites, Cause, Loss, Summary, Workload, Write};
+use sim_engine::workload::{Ack, AuditedWrites, Cause, Loss, Summary, Workload};
 use sim_engine::world::{ClientNotification, WorkloadClient};
 use sim_runner::runner::setup;
 use sim_scenario::plan::Plan;
-use sim_store::resp::{Args, Reply, args};
 use sim_store::rng::Seed;
 use sim_store::slot::Slot;
 use sim_store::time::Time;
@@ -148,25 +146,7 @@ impl WorkloadRuns {
 
 /// Returns a key's counter value or list length on a node, or on the target of its migration.
 fn count(nodes: &RealNodes, node: NodeNo, workload: &Workload, key: &str) -> Option<u32> {
-    let read = |node| nodes.read(node, count_command(workload, key));
-    let mut reply = read(node)?;
-    if let Some(redirect) = reply.error().filter(|error| error.starts_with("ASK ")) {
-        let target: SocketAddr = redirect.rsplit(' ').next()?.parse().ok()?;
-        reply = nodes.all().filter(|&node| nodes.address(node) == target).find_map(read)?;
-    }
-    parse_count(&reply)
-}
-
-pub(super) fn count_command(workload: &Workload, key: &str) -> Args {
-    args([if workload.settings().command == Write::Count { "GET" } else { "LLEN" }, key])
-}
-
-pub(super) fn parse_count(reply: &Reply) -> Option<u32> {
-    let count = match *reply {
-        Reply::Nil => 0,
-        Reply::Int(count) => count,
-        Reply::Bulk(_) => reply.text()?.parse().ok()?,
-        _ => return None,
-    };
-    u32::try_from(count.max(0)).ok()
+    read_count(nodes.address(node), workload.settings().command, key, |address, commands| {
+        nodes.read(nodes.node_at(address)?, commands.last()?.clone())
+    })
 }

@@ -18,6 +18,8 @@ pub(super) fn harm(tally: &Tally) -> Vec<String> {
             HarmKind::AllowedLoss => {
                 ("write loss that Redis allows", plural(max as usize, "write"))
             }
+            HarmKind::LostKeys => ("keys lost their last copy", plural(max as usize, "key")),
+            HarmKind::StrandedKeys => ("keys stranded at the end", plural(max as usize, "key")),
             HarmKind::TwoMasters => ("two masters served a slot", rounded(Span(max))),
             HarmKind::EndedDown => ("still down at the end", rounded(Span(max))),
         };

@@ -99,12 +99,12 @@ impl<'a> RankedResult<'a> {
     }
 }
 
-/// Describes harm as in `3 keys lost, down for 12.5s`.
+/// Describes harm as in `3 keys lost writes, down for 12.5s`.
 pub(super) fn describe_harm(harm: Harm) -> String {
     let Harm { lost_writes, lost_keys, downtime, is_down, served_twice } = harm;
-    let mut parts = vec![match (lost_keys, lost_writes) {
-        (0, 1..) => format!("{} lost", plural(lost_writes as usize, "write")),
-        _ => format!("{} lost", plural(lost_keys as usize, "key")),
+    let mut parts = vec![match lost_keys {
+        0 => format!("{} lost", plural(lost_writes as usize, "write")),
+        _ => format!("{} lost writes", plural(lost_keys as usize, "key")),
     }];
     parts.push(match downtime {
         _ if is_down => format!("still down after {}", rounded(downtime)),

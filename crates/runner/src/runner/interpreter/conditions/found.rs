@@ -200,6 +200,7 @@ fn describe_key(key: &str, value: &KeyValue) -> String {
     match value {
         KeyValue::Missing => format!("has no key `{key}`"),
         KeyValue::String(value) => format!("has `{key}` = {:?}", String::from_utf8_lossy(value)),
+        KeyValue::Unreadable(error) => format!("refuses to read `{key}`: {error}"),
         KeyValue::Other => format!("has the key `{key}`, but it is not a string"),
     }
 }

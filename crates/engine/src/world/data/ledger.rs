@@ -1,0 +1,239 @@
+//! Builds the record of data from the events that remove keys from a node.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::network::NodeNo;
+use crate::world::data::copies::{CopySearch, ServedKeys};
+use crate::world::data::{DataEvidence, DataRecord, DropCause, KeyLoss, KeyName, LossEvent};
+use crate::world::{Program, World};
+use sim_node::effect::key_log::{KeyEvent, WriteOrigin};
+use sim_store::keys::keyspace::Keyspace;
+use sim_store::time::Span;
+
+/// A node that drops keys one by one, for one reason, has a single loss within this time.
+const MERGE_WINDOW: Span = Span::millis(100);
+
+#[derive(Debug, Default)]
+pub(in crate::world) struct KeyLedger {
+    losses: Vec<KeyLoss>,
+    /// The lost keys that no client has written since, each with its index in `losses`.
+    missing: BTreeMap<KeyName, usize>,
+    /// The keys that clients have deleted and not written since. Their stale copies do not count.
+    deleted: BTreeSet<KeyName>,
+}
+
+impl KeyLedger {
+    /// Handles the events of one input, whose changes `node` has already made.
+    fn apply<P: Program>(
+        &mut self,
+        world: &World<P>,
+        node: NodeNo,
+        events: impl Iterator<Item = KeyEvent>,
+    ) {
+        let mut served = None;
+        for event in events {
+            match event {
+                KeyEvent::Changed(name, WriteOrigin::Client) => {
+                    self.missing.remove(&name);
+                    if world.has_copy_on(node, &name) {
+                        self.deleted.remove(&name);
+                        continue;
+                    }
+                    // Flushing a stale copy does not delete the key that the owner serves.
+                    let served = served.get_or_insert_with(|| ServedKeys::new(world));
+                    if !served.contains(name.database, name.key()) {
+                        self.deleted.insert(name);
+                    }
+                }
+                KeyEvent::Changed(name, WriteOrigin::Peer) => {
+                    if !world.has_copy_on(node, &name) {
+                        self.check_dropped(world, node, name, DropCause::MasterDropped);
+                    } else if let Some(index) = self.missing.remove(&name) {
+                        self.losses[index].keys.remove(&name);
+                    }
+                }
+                KeyEvent::Dropped(name, cause) => self.check_dropped(world, node, name, cause),
+                KeyEvent::Replaced(previous, cause) => {
+                    let gone =
+                        world.keys_missing_from(CopySearch::new(world, None), node, &previous);
+                    self.check_replaced(world, node, gone, cause);
+                }
+            }
+        }
+    }
+
+    fn check_dropped<P: Program>(
+        &mut self,
+        world: &World<P>,
+        node: NodeNo,
+        name: KeyName,
+        cause: DropCause,
+    ) {
+        if self.is_expected(&name) && !world.copies().any(|(_, keys)| holds(keys, &name)) {
+            self.add_loss(world.loss_event(node, cause), name);
+        }
+    }
+
+    /// Handles a new dataset on `node`. No other node has the keys in `at_risk`.
+    fn check_replaced<P: Program>(
+        &mut self,
+        world: &World<P>,
+        node: NodeNo,
+        mut at_risk: Vec<KeyName>,
+        cause: DropCause,
+    ) {
+        if let Some(keys) = world.copy_on(node) {
+            self.withdraw_losses(keys);
+        }
+
+        at_risk.retain(|name| !world.has_copy_on(node, name) && self.is_expected(name));
+        if at_risk.is_empty() {
+            return;
+        }
+        let event = world.loss_event(node, cause);
+        for name in at_risk {
+            self.add_loss(event, name);
+        }
+    }
+
+    /// Withdraws the loss of every missing key that has turned up in `keys`.
+    fn withdraw_losses(&mut self, keys: &Keyspace) {
+        self.missing.retain(|name, &mut index| {
+            let is_back = holds(keys, name);
+            if is_back {
+                self.losses[index].keys.remove(name);
+            }
+            !is_back
+        });
+    }
+
+    /// Returns true unless a key is already accounted for as deleted or lost.
+    fn is_expected(&self, name: &KeyName) -> bool {
+        !self.deleted.contains(name) && !self.missing.contains_key(name)
+    }
+
+    fn add_loss(&mut self, event: LossEvent, name: KeyName) {
+        let continues_last = self.losses.last().and_then(|loss| loss.event).is_some_and(|last| {
+            (last.node, last.cause) == (event.node, event.cause)
+                && event.at.elapsed_since(last.at) <= MERGE_WINDOW
+        });
+        if !continues_last {
+            self.losses.push(KeyLoss { event: Some(event), keys: BTreeSet::new() });
+        }
+        let index = self.losses.len() - 1;
+        self.losses[index].keys.insert(name.clone());
+        self.missing.insert(name, index);
+    }
+}
+
+fn holds(keys: &Keyspace, name: &KeyName) -> bool {
+    keys.get_in(name.database, name.key()).is_some()
+}
+
+impl<P: Program> World<P> {
+    /// Returns the record of data up to now. It is [unobserved](DataEvidence::Unobserved) unless an
+    /// observer [has asked for it](crate::world::Observer::wants_data_record).
+    #[must_use]
+    pub fn data_record(&self) -> DataRecord {
+        let mut record = DataRecord::default();
+        let Some(ledger) = &self.observers.ledger else { return record };
+        record.losses.extend(ledger.losses.iter().filter(|loss| !loss.keys.is_empty()).cloned());
+
+        let served = ServedKeys::new(self);
+        let mut had_keys = !ledger.losses.is_empty() || !ledger.deleted.is_empty();
+        for (node, keys) in self.copies() {
+            let now = self.clock(node).millis();
+            keys.for_each_entry(&mut |database, key, entry| {
+                had_keys = true;
+                if entry.has_expired(now) || served.contains(database, key) {
+                    return;
+                }
+                let name = KeyName::new(database, key);
+                if !ledger.deleted.contains(&name) {
+                    record.stranded.insert(name);
+                    record.stranded_on.insert(node);
+                }
+            });
+        }
+        record.evidence = if had_keys { DataEvidence::AllCopies } else { DataEvidence::NoKeys };
+        record
+    }
+
+    /// Passes the key events that `node` has just reported to the ledger.
+    #[inline]
+    pub(in crate::world) fn record_key_events(&mut self, node: NodeNo) {
+        if self.out.keys.events.is_empty() {
+            return;
+        }
+        let mut events = std::mem::take(&mut self.out.keys.events);
+        self.update_ledger(|ledger, world| ledger.apply(world, node, events.drain(..)));
+        self.out.keys.events = events;
+    }
+
+    /// Returns the keys that only `node` has. A fault that replaces the node's copy calls this
+    /// first, and passes the result to [`World::record_replaced_copy`] afterwards.
+    pub(in crate::world) fn keys_only_on(&self, node: NodeNo) -> Vec<KeyName> {
+        match (&self.observers.ledger, self.copy_on(node)) {
+            (Some(_), Some(keys)) => {
+                self.keys_missing_from(CopySearch::new(self, Some(node)), node, keys)
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    pub(in crate::world) fn record_replaced_copy(
+        &mut self,
+        node: NodeNo,
+        at_risk: Vec<KeyName>,
+        cause: DropCause,
+    ) {
+        self.update_ledger(|ledger, world| ledger.check_replaced(world, node, at_risk, cause));
+    }
+
+    #[cold]
+    fn update_ledger(&mut self, update: impl FnOnce(&mut KeyLedger, &World<P>)) {
+        let Some(mut ledger) = self.observers.ledger.take() else { return };
+        update(&mut ledger, self);
+        self.out.keys.wants_writes = !ledger.missing.is_empty() || !ledger.deleted.is_empty();
+        self.observers.ledger = Some(ledger);
+    }
+
+    /// Returns the `keys` that `copies` lack, except those that have expired on `node`.
+    fn keys_missing_from(
+        &self,
+        mut copies: CopySearch<'_>,
+        node: NodeNo,
+        keys: &Keyspace,
+    ) -> Vec<KeyName> {
+        let now = self.clock(node).millis();
+        let mut missing = Vec::new();
+        keys.for_each_entry(&mut |database, key, entry| {
+            if !entry.has_expired(now) && !copies.contains(database, key) {
+                missing.push(KeyName::new(database, key));
+            }
+        });
+        missing
+    }
+
+    fn has_copy_on(&self, node: NodeNo, name: &KeyName) -> bool {
+        self.copy_on(node).is_some_and(|keys| holds(keys, name))
+    }
+
+    fn loss_event(&self, node: NodeNo, cause: DropCause) -> LossEvent {
+        let master = match cause {
+            DropCause::FullResync | DropCause::FailedResync | DropCause::MasterDropped => {
+                self.upstream_of(node)
+            }
+            _ => None,
+        };
+        let leaves_empty = self.copy_on(node).is_none_or(|keys| keys.total_len() == 0);
+        LossEvent { at: self.now, node, cause, master, leaves_empty }
+    }
+
+    /// Returns the running node at the address from which `replica` replicates.
+    pub(crate) fn upstream_of(&self, replica: NodeNo) -> Option<NodeNo> {
+        let master = self.node(replica)?.as_node()?.replication.master?;
+        let address = (master.ip?, master.port).into();
+        self.servers().map(|(node, _)| node).find(|&node| self.address(node) == address)
+    }
+}

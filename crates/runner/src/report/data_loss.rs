@@ -1,0 +1,101 @@
+//! The record of data in `--check` and in JSON.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::report::width::Width;
+use crate::story::data_loss;
+use crate::story::narration::Names;
+use sim_engine::world::data::{
+    DataEvidence, DataRecord, DropCause, KeyLoss, KeyName, slots_of_keys,
+};
+use sim_scenario::plan::Plan;
+use sim_scenario::units::human;
+use sim_store::time::Span;
+
+/// Writes the totals, and a line for each loss. Writes nothing if all keys are intact.
+pub(super) fn write_lines(
+    f: &mut fmt::Formatter<'_>,
+    data: &DataRecord,
+    plan: &Plan,
+) -> fmt::Result {
+    if data.evidence == DataEvidence::Unobserved {
+        return writeln!(f, "whether keys were lost is unknown");
+    }
+    let names = Names::of(&plan.roster);
+    let problems = data_loss::problems(data, &names);
+    let Some((first, others)) = problems.split_first() else { return Ok(()) };
+
+    writeln!(f, "{first}")?;
+    for (event, text) in data_loss::events(data, &names) {
+        let line = format!("at +{}, {text}", human(Span(event.at.0)));
+        write!(f, "{}", Width::default().hanging("- ", &line))?;
+    }
+    others.iter().try_for_each(|text| writeln!(f, "{text}"))
+}
+
+/// The JSON form of a [`DataRecord`]. Unknown values are null.
+#[derive(Debug, Serialize)]
+pub struct DataJson {
+    lost_keys: Option<u64>,
+    losses: Vec<KeyLossJson>,
+    stranded_keys: Option<u64>,
+    stranded_slots: Vec<(u16, u16)>,
+    stranded_on: Vec<String>,
+    unknown_keys: usize,
+}
+
+#[derive(Debug, Serialize)]
+struct KeyLossJson {
+    at_us: Option<u64>,
+    keys: usize,
+    slots: Vec<(u16, u16)>,
+    node: Option<String>,
+    master: Option<String>,
+    cause: Option<&'static str>,
+}
+
+impl DataJson {
+    #[must_use]
+    pub fn new(data: &DataRecord, plan: &Plan) -> DataJson {
+        let loss = |KeyLoss { event, keys, .. }: &KeyLoss| KeyLossJson {
+            at_us: event.map(|event| event.at.0),
+            keys: keys.len(),
+            slots: slot_ranges(keys),
+            node: event.map(|event| plan.name(event.node)),
+            master: event.and_then(|event| event.master).map(|master| plan.name(master)),
+            cause: event.map(|event| cause_name(event.cause)),
+        };
+        DataJson {
+            lost_keys: data.lost_keys(),
+            losses: data.losses.iter().map(loss).collect(),
+            stranded_keys: data.stranded_keys(),
+            stranded_slots: slot_ranges(&data.stranded),
+            stranded_on: data.stranded_on.iter().map(|&node| plan.name(node)).collect(),
+            unknown_keys: data.unknown.len(),
+        }
+    }
+}
+
+fn slot_ranges(keys: &BTreeSet<KeyName>) -> Vec<(u16, u16)> {
+    slots_of_keys(keys).runs().map(|(first, last)| (first.number(), last.number())).collect()
+}
+
+fn cause_name(cause: DropCause) -> &'static str {
+    match cause {
+        DropCause::Exit => "exit",
+        DropCause::PowerLoss => "power-loss",
+        DropCause::DiskLost => "disk-lost",
+        DropCause::DiskRestored => "disk-restored",
+        DropCause::FileIgnored => "file-ignored",
+        DropCause::FullResync => "full-resync",
+        DropCause::FailedResync => "failed-resync",
+        DropCause::SlotLost => "slot-lost",
+        DropCause::Migrated => "migrated",
+        DropCause::MasterDropped => "master-dropped",
+        DropCause::Reset => "reset",
+        DropCause::Reload => "reload",
+    }
+}

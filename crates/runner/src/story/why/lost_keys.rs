@@ -1,0 +1,59 @@
+//! Adds the record of data to the questions and answers about losses.
+
+use crate::story::data_loss;
+use crate::story::why::suggestions::Prompt;
+use crate::story::why::{Answer, Explainer, NoAnswer, Reason};
+use sim_engine::world::data::KeyLoss;
+use sim_scenario::step::quote_word;
+
+impl Explainer<'_> {
+    /// Explains a lost write, and the event that dropped the last copy of its key. Without `key`,
+    /// the first loss of each kind is used.
+    pub(super) fn lost_data(&self, key: Option<&str>) -> Result<Answer, NoAnswer> {
+        let lost_write = self.lost(key);
+        let is_match = |loss: &&KeyLoss| {
+            key.is_none_or(|key| loss.keys.iter().any(|name| *name.bytes == *key.as_bytes()))
+        };
+        let Some(loss @ &KeyLoss { event: Some(event), .. }) =
+            self.story.data.losses.iter().find(is_match)
+        else {
+            return lost_write;
+        };
+        let text = data_loss::describe(loss, event, &self.names);
+
+        if let Ok(mut answer) = lost_write {
+            // The write may have been lost earlier, so this event is not one of its causes.
+            answer.notes.push(text);
+            return Ok(answer);
+        }
+
+        // A copy may still be in flight, and the write audit waits for a new master before it decides.
+        let is_undecided = self
+            .story
+            .clients
+            .as_ref()
+            .is_some_and(|clients| key.is_some_and(|key| clients.undecided.contains(key)));
+        if is_undecided {
+            return lost_write;
+        }
+
+        let claim =
+            key.map_or_else(|| "a key is lost".to_owned(), |key| format!("the key {key} is lost"));
+        let mut answer = self.answer(claim, &[]);
+        answer.because = Some(format!("{} drops its last copy", self.names.of_node(event.node)));
+        answer.reasons.push(Reason { at: event.at, until: event.at, text, after: Vec::new() });
+        Ok(answer)
+    }
+
+    pub(super) fn key_losses(&self) -> Vec<Prompt> {
+        let prompt = |loss: &KeyLoss| {
+            let event = loss.event?;
+            let key = loss.keys.iter().find_map(|name| str::from_utf8(&name.bytes).ok())?;
+            let node = self.names.of_node(event.node);
+            let what =
+                format!("{node} drops the last copy of {}", data_loss::keys(loss.keys.len()));
+            Some(Prompt { at: event.at, what, question: format!("lost {}", quote_word(key)) })
+        };
+        self.story.data.losses.iter().filter_map(prompt).collect()
+    }
+}

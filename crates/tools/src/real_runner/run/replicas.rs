@@ -1,0 +1,148 @@
+//! Compares a real replica with its master. DEBUG DIGEST is often disabled, so the keys are read.
+
+use std::collections::BTreeSet;
+
+use crate::real_runner::run::nodes::RealNodes;
+use crate::real_runner::view::NodeSource as _;
+use sim_engine::invariants::ReplicaState;
+use sim_engine::network::NodeNo;
+use sim_engine::world::data::KeyName;
+use sim_runner::runner::interpreter::info_field;
+use sim_scenario::plan::Plan;
+use sim_store::resp::{Args, Reply, args};
+
+impl RealNodes {
+    /// Inspects a replica. `databases` are those that clients have written to.
+    pub(super) fn replica_state(
+        &self,
+        plan: &Plan,
+        databases: &BTreeSet<u32>,
+        replica: NodeNo,
+        master: NodeNo,
+    ) -> ReplicaState {
+        let is_linked = self.states[replica.index()].master_link == Some(master);
+        if is_linked && databases.is_empty() {
+            return ReplicaState::InSync;
+        }
+
+        let (Some(follower), Some(leader)) = (self.info(replica), self.info(master)) else {
+            return ReplicaState::Undecided;
+        };
+        if ["loading", "async_loading"].iter().any(|name| info_field(&follower, name) == Some("1"))
+        {
+            return ReplicaState::Undecided;
+        }
+        let address = self.address(master);
+        if info_field(&follower, "master_host") != Some(&address.ip().to_string())
+            || info_field(&follower, "master_port") != Some(&address.port().to_string())
+        {
+            return ReplicaState::WrongAddress;
+        }
+        if info_field(&follower, "master_link_status") != Some("up") {
+            let config = |node: NodeNo| &plan.nodes[node.index()].config;
+            return ReplicaState::without_link(config(replica), config(master));
+        }
+        if position(&follower) != position(&leader) {
+            return ReplicaState::Streaming;
+        }
+
+        let is_same = self.has_same_data(databases, replica, master);
+        // A query also lets the master execute the commands that have already reached it.
+        if self.info(master).is_some_and(|after| position(&after) != position(&leader)) {
+            return ReplicaState::Streaming;
+        }
+        match is_same {
+            Some(true) => ReplicaState::InSync,
+            Some(false) => ReplicaState::Diverged,
+            None => ReplicaState::Undecided,
+        }
+    }
+
+    fn info(&self, node: NodeNo) -> Option<String> {
+        let reply = self.call(node, &[args(["INFO"])])?.pop()?;
+        reply.text().filter(|_| reply.error().is_none()).map(str::to_owned)
+    }
+
+    fn has_same_data(
+        &self,
+        databases: &BTreeSet<u32>,
+        replica: NodeNo,
+        master: NodeNo,
+    ) -> Option<bool> {
+        let slots = self.claimed_slots(master)?;
+        let on_master = self.list_keys(master, databases)?;
+        let on_replica = self.list_keys(replica, databases)?;
+
+        for key in on_master.union(&on_replica).filter(|key| slots.contains(key.slot)) {
+            if on_master.contains(key) && on_replica.contains(key) {
+                if self.value(master, key)? != self.value(replica, key)? {
+                    return Some(false);
+                }
+                continue;
+            }
+            // Each node hides the keys that have expired on its own clock.
+            let holder = if on_master.contains(key) { master } else { replica };
+            if self.read_key(holder, key, "PTTL", &[])? == Reply::Int(-1) {
+                return Some(false);
+            }
+        }
+        Some(true)
+    }
+
+    /// Returns the elements of a value, in an order that does not depend on its encoding.
+    fn value(&self, node: NodeNo, key: &KeyName) -> Option<Vec<Reply>> {
+        if let Some(string) = self.read_key(node, key, "GET", &[]) {
+            return Some(vec![string]);
+        }
+        let kind = self.read_key(node, key, "TYPE", &[])?;
+        let reply = match kind.text()? {
+            "list" => self.read_key(node, key, "LRANGE", &["0", "-1"]),
+            "zset" => self.read_key(node, key, "ZRANGE", &["0", "-1", "WITHSCORES"]),
+            "stream" => self.read_key(node, key, "XRANGE", &["-", "+"]),
+            "set" => self.read_key(node, key, "SMEMBERS", &[]),
+            "hash" => self.read_key(node, key, "HGETALL", &[]),
+            _ => None,
+        };
+        let Reply::Array(mut elements) = reply? else { return None };
+
+        match kind.text()? {
+            "set" => elements.sort_by(|one, other| bytes(one).cmp(bytes(other))),
+            "hash" => {
+                let mut pairs: Vec<&[Reply]> = elements.chunks(2).collect();
+                pairs.sort_by_key(|pair| bytes(&pair[0]));
+                elements = pairs.concat();
+            }
+            // Releases print the same score with different numbers of digits.
+            "zset" => {
+                for score in elements.iter_mut().skip(1).step_by(2) {
+                    *score =
+                        Reply::Bulk(score.text()?.parse::<f64>().ok()?.to_string().into_bytes());
+                }
+            }
+            _ => {}
+        }
+        elements.push(kind);
+        Some(elements)
+    }
+
+    /// Executes `verb key options` on a node's own data. Returns `None` if that fails.
+    fn read_key(&self, node: NodeNo, key: &KeyName, verb: &str, options: &[&str]) -> Option<Reply> {
+        let mut command: Args = args([verb.as_bytes(), &key.bytes]);
+        command.extend(args(options));
+        let select = |database: u32| args(["SELECT", &database.to_string()]);
+        let batch = [args(["READONLY"]), select(key.database), command, select(0)];
+        let reply = self.read_last(node, &batch, 2)?.swap_remove(0);
+        reply.error().is_none().then_some(reply)
+    }
+}
+
+fn position(info: &str) -> [Option<&str>; 2] {
+    ["master_replid", "master_repl_offset"].map(|name| info_field(info, name))
+}
+
+fn bytes(reply: &Reply) -> &[u8] {
+    match reply {
+        Reply::Bulk(bytes) => bytes,
+        _ => &[],
+    }
+}

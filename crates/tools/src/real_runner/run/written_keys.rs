@@ -1,0 +1,242 @@
+//! Derives from the clients' traffic which keys should exist. Querying the servers instead would
+//! change the run.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use sim_engine::world::ClientNo;
+use sim_engine::world::data::KeyName;
+use sim_node::clients::command::keys_of_write;
+use sim_store::resp::Args;
+use sim_store::resp3::Reply;
+use sim_store::slot::SlotSet;
+use sim_store::text::number;
+
+/// The state in which the clients have left a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum KeyExpectation {
+    Present,
+    Deleted,
+    /// A command may have deleted the key or given it a TTL.
+    Either,
+}
+
+/// The effect of a successful command on the existence of its keys.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum WriteEffect {
+    /// The keys exist, without a TTL.
+    Sets,
+    /// The keys exist, and keep any TTL.
+    Extends,
+    Deletes,
+    Unknown,
+}
+
+#[derive(Default)]
+pub(super) struct WrittenKeys {
+    pub(super) expected: BTreeMap<KeyName, KeyExpectation>,
+    /// The counters and lists that have started again from 1, so they may have been lost before.
+    pub(super) restarted: BTreeSet<KeyName>,
+    sessions: BTreeMap<ClientNo, ClientSession>,
+}
+
+#[derive(Default)]
+struct ClientSession {
+    database: u32,
+    /// True once replies can no longer be matched to commands by their order.
+    is_unordered: bool,
+    unanswered: VecDeque<SentCommand>,
+}
+
+struct SentCommand {
+    command: Arc<Args>,
+    effect: WriteEffect,
+    keys: Vec<KeyName>,
+}
+
+impl WrittenKeys {
+    /// Notes a command. `server_slots` returns the receiver's slots, or `None` if it is standalone.
+    pub(super) fn sent(
+        &mut self,
+        client: ClientNo,
+        command: &Arc<Args>,
+        server_slots: impl FnOnce() -> Option<SlotSet>,
+    ) {
+        let name = word(command, 0);
+        let session = self.sessions.entry(client).or_default();
+        let database = session.database;
+        session.is_unordered |= name.ends_with("subscribe")
+            || name == "monitor"
+            || (name == "client" && word(command, 1) == "reply");
+        let is_unordered = session.is_unordered;
+
+        let mut effect = effect_of(&name, command);
+        let keys: Vec<KeyName> = match name.as_str() {
+            "flushall" | "flushdb" => {
+                let slots = server_slots();
+                if slots.is_some() {
+                    effect = WriteEffect::Deletes;
+                }
+                let is_flushed = |key: &&KeyName| {
+                    (name == "flushall" || key.database == database)
+                        && slots.as_ref().is_none_or(|slots| slots.contains(key.slot))
+                };
+                self.expected.keys().filter(is_flushed).cloned().collect()
+            }
+            "swapdb" => self.expected.keys().cloned().collect(),
+            "migrate" if integer(command, 4) == Some(database) => Vec::new(),
+            _ => {
+                keys_of_write(command).into_iter().map(|key| KeyName::new(database, key)).collect()
+            }
+        };
+
+        // The server may execute the command even if no reply arrives.
+        if is_unordered || matches!(effect, WriteEffect::Deletes | WriteEffect::Unknown) {
+            self.doubt(&keys);
+        }
+        if !is_unordered {
+            let sent = SentCommand { command: Arc::clone(command), effect, keys };
+            self.sessions.entry(client).or_default().unanswered.push_back(sent);
+        }
+    }
+
+    /// Notes that `keys` may be removed, possibly after a write that is still unanswered.
+    fn doubt(&mut self, keys: &[KeyName]) {
+        if keys.is_empty() {
+            return;
+        }
+        for key in keys {
+            if let Some(state @ KeyExpectation::Present) = self.expected.get_mut(key) {
+                *state = KeyExpectation::Either;
+            }
+        }
+        for sent in self.sessions.values_mut().flat_map(|session| &mut session.unanswered) {
+            if sent.effect != WriteEffect::Deletes && sent.keys.iter().any(|key| keys.contains(key))
+            {
+                sent.effect = WriteEffect::Unknown;
+            }
+        }
+    }
+
+    pub(super) fn answered(&mut self, client: ClientNo, reply: &Reply) {
+        let Some(session) = self.sessions.get_mut(&client) else { return };
+        if matches!(reply, Reply::Push(_)) {
+            return;
+        }
+        let Some(SentCommand { command, mut effect, mut keys }) = session.unanswered.pop_front()
+        else {
+            return;
+        };
+        if reply.error().is_some() {
+            return;
+        }
+
+        let name = word(&command, 0);
+        match name.as_str() {
+            "select" => session.database = integer(&command, 1).unwrap_or(session.database),
+            "reset" => session.database = 0,
+            "debug" if word(&command, 1) == "populate" => {
+                keys = populated_keys(&command, session.database);
+                effect = WriteEffect::Extends;
+            }
+            _ => {}
+        }
+        if matches!(reply, Reply::Status(status) if status == "QUEUED") {
+            effect = WriteEffect::Unknown;
+        }
+
+        let is_first =
+            matches!(name.as_str(), "incr" | "lpush" | "rpush") && *reply == Reply::Int(1);
+        for key in keys {
+            let before = self.expected.get(&key).copied();
+            if is_first && before == Some(KeyExpectation::Present) {
+                self.restarted.insert(key.clone());
+            }
+            let after = match effect {
+                WriteEffect::Extends if before == Some(KeyExpectation::Either) => {
+                    KeyExpectation::Either
+                }
+                WriteEffect::Sets | WriteEffect::Extends => KeyExpectation::Present,
+                WriteEffect::Deletes => KeyExpectation::Deleted,
+                WriteEffect::Unknown => KeyExpectation::Either,
+            };
+            self.expected.insert(key, after);
+        }
+    }
+
+    /// Returns the databases that clients have written to.
+    pub(super) fn databases(&self) -> BTreeSet<u32> {
+        self.expected.keys().map(|key| key.database).collect()
+    }
+
+    pub(super) fn closed(&mut self, client: ClientNo) {
+        self.sessions.remove(&client);
+    }
+}
+
+fn effect_of(name: &str, command: &Args) -> WriteEffect {
+    match name {
+        "set" if command.len() == 3 => WriteEffect::Sets,
+        "mset" | "getset" => WriteEffect::Sets,
+        "append" | "decr" | "decrby" | "hincrby" | "hincrbyfloat" | "hmset" | "hset" | "hsetnx"
+        | "incr" | "incrby" | "incrbyfloat" | "lpush" | "pfadd" | "rpush" | "sadd" | "setbit"
+        | "setnx" | "zincrby" => WriteEffect::Extends,
+        "zadd" | "geoadd" if !has_word(command, "xx") => WriteEffect::Extends,
+        "xadd" if !has_word(command, "nomkstream") => WriteEffect::Extends,
+        "del" | "getdel" | "unlink" => WriteEffect::Deletes,
+        _ => WriteEffect::Unknown,
+    }
+}
+
+/// Returns the keys of `DEBUG POPULATE count [prefix]`.
+fn populated_keys(command: &Args, database: u32) -> Vec<KeyName> {
+    let prefix = command.get(3).map_or(b"key".as_slice(), Vec::as_slice);
+    let name = |index| KeyName::new(database, &[prefix, format!(":{index}").as_bytes()].concat());
+    (0..integer(command, 2).unwrap_or(0)).map(name).collect()
+}
+
+fn word(command: &Args, index: usize) -> String {
+    command
+        .get(index)
+        .map_or_else(String::new, |word| String::from_utf8_lossy(word).to_ascii_lowercase())
+}
+
+fn has_word(command: &Args, wanted: &str) -> bool {
+    command.iter().any(|word| word.eq_ignore_ascii_case(wanted.as_bytes()))
+}
+
+fn integer(command: &Args, index: usize) -> Option<u32> {
+    u32::try_from(number::parse(command.get(index)?)?).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::resp::args;
+
+    /// Returns the state of the key `k` after commands with the given replies.
+    fn state_after(exchanges: &[(&str, Option<Reply>)]) -> Option<KeyExpectation> {
+        let mut keys = WrittenKeys::default();
+        for (command, reply) in exchanges {
+            keys.sent(ClientNo(0), &Arc::new(args(command.split(' '))), || Some(SlotSet::full()));
+            if let Some(reply) = reply {
+                keys.answered(ClientNo(0), reply);
+            }
+        }
+        keys.expected.get(&KeyName::new(0, b"k")).copied()
+    }
+
+    #[test]
+    fn a_key_is_only_expected_if_no_command_can_have_removed_it() {
+        use KeyExpectation::{Deleted, Either, Present};
+        let ok = |command| (command, Some(Reply::ok()));
+        assert_eq!(state_after(&[ok("set k v"), ok("get k")]), Some(Present));
+        assert_eq!(state_after(&[ok("set k v"), ok("migrate h 1 k 0 9")]), Some(Present));
+        assert_eq!(state_after(&[ok("set k v"), ok("flushall")]), Some(Deleted));
+        assert_eq!(state_after(&[ok("set k v"), ("del k", None)]), Some(Either));
+        assert_eq!(state_after(&[ok("set k 1 ex 5"), ok("incr k")]), Some(Either));
+        assert_eq!(state_after(&[("set k v", Some(Reply::Status("QUEUED".into())))]), Some(Either));
+        assert_eq!(state_after(&[("set k v", Some(Reply::Error("MOVED".into())))]), None);
+        assert_eq!(state_after(&[ok("select 1"), ok("set k v")]), None);
+    }
+}

@@ -1,0 +1,118 @@
+//! The record of data and the convergence of replicas on real servers.
+
+use std::net::SocketAddr;
+
+use sim_engine::network::NodeNo;
+use sim_runner::runner::Options;
+use sim_runner::runner::interpreter::ClusterView as _;
+use sim_runner::runner::record::Ending;
+use sim_store::resp::{Args, Reply};
+use sim_tools::fuzz::on_server::FuzzedServer;
+use sim_tools::fuzz::profile::Profile;
+use sim_tools::real_runner::{self, RealFinished};
+
+use crate::data_loss::closed_loop::{self, Acknowledgements, Comparison, Reader};
+use crate::real_nodes::run::{scenario, with_real_servers};
+use crate::real_nodes::servers;
+use crate::support::project::{Finished, Project};
+
+const CLUSTER: &str = "\
+    config = { cluster-node-timeout = 1000, repl-diskless-sync = 'no', repl-timeout = 12, save = '' }\n\
+    cluster = { masters = 3, replicas-per-master = 1, formed = true }\n";
+
+struct RealReader {
+    run: RealFinished,
+    nodes: u32,
+}
+
+impl Reader for RealReader {
+    fn addresses(&self) -> Vec<SocketAddr> {
+        (0..self.nodes).map(|node| self.run.view().address(NodeNo(node))).collect()
+    }
+
+    fn call(&mut self, node: NodeNo, commands: &[Args]) -> Option<Reply> {
+        self.run.peek(node, commands)?.pop()
+    }
+}
+
+#[test]
+#[ignore = "real servers"]
+fn clients_miss_exactly_the_lost_keys() {
+    let servers: Vec<_> = servers().iter().map(|path| FuzzedServer::probe(path).unwrap()).collect();
+    let mut comparison = Comparison::default();
+    for seed in closed_loop::seeds(0..=5) {
+        let server = &servers[seed as usize % servers.len()];
+        let mut profile = Profile::default();
+        server.restrict(&mut profile);
+        let (plan, text) = closed_loop::scenario(seed, profile);
+
+        let mut acks = Acknowledgements::default();
+        let run = real_runner::run_coarse(&plan, server.servers(), &Options::default(), &mut acks)
+            .unwrap();
+        assert_eq!(run.script_ending, Ending::Done, "{:?}\n{text}", run.summary.failure);
+        let record = run.trace.data_record();
+        comparison.add(
+            &text,
+            &record,
+            &acks,
+            &mut RealReader { run, nodes: plan.nodes.len() as u32 },
+        );
+    }
+    comparison.assert_agreement();
+}
+
+fn assert_output(command: &str, steps: &[&str], code: i32, text: &str) {
+    let (project, servers) = with_real_servers(&scenario(CLUSTER, steps));
+    for server in servers {
+        project.sim(&format!("{command} a.toml --server {server}")).assert(code, &[text]);
+    }
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_report_admits_what_was_not_observed() {
+    let write = "send 50 times via 7000 set {a}{n} v";
+    let wipe = [write, "wait 100ms", "kill 7002", "start 7002", "wait 3s"];
+    assert_output("timeline", &wipe, 0, "50 keys were lost; the time and cause are unknown");
+    let on_disk = [write, "send on 7002 save", "kill 7002 7005"];
+    assert_output("run --check", &on_disk, 0, "50 keys may have been lost");
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_replica_must_be_linked_and_equal() {
+    let equal = [
+        "hset h a 1 b 2",
+        "sadd s a b",
+        "zadd z 0.1 a",
+        "rpush l a",
+        "xadd x 1 a b",
+        "wait 20s",
+        "expect invariant convergence holds",
+    ];
+    assert_output("run --check", &equal, 0, "no invariant was violated");
+    let flushed = [
+        "set b 1",
+        "wait 1s",
+        "send on 7003 config set replica-read-only no",
+        "send on 7003 flushall",
+        "wait 20s",
+    ];
+    assert_output("run --check", &flushed, 3, "data differs");
+    let unlinked = [
+        "send on 7003 config set masterauth wrong",
+        "send on 7003 client kill type master",
+        "wait 40s",
+    ];
+    assert_output("run --check", &unlinked, 3, "no link to its master");
+}
+
+#[test]
+#[ignore = "real servers"]
+fn a_key_is_read_on_the_wall_clock_while_the_cluster_is_down() {
+    let steps = ["set foo bar", "kill 7000", "wait until cluster is down", "expect 7002 foo = bar"];
+    let cluster = CLUSTER.replace("replicas-per-master = 1, ", "");
+    let project = Project::with(&[("a.toml", &scenario(&cluster, &steps))]);
+    let mut command = project.command("verify a.toml --backend wall-clock --server");
+    Finished::of(command.arg(&servers()[0])).assert(0, &[]).assert_lacks("has no key");
+}
