@@ -93,17 +93,22 @@ impl InvariantChecker {
         self.report.merge(self.properties.report_unless_stalled(now, audits, is_stalled));
         self.report.set_service(self.properties.service_log.clone(), world.now() + self.skipped);
 
-        self.add_data_results(world, now, is_stalled);
+        let mut results = self.inspect_data(world, now).clone();
+        self.report.data = std::mem::take(&mut results.data);
+        self.report.merge(results);
         &self.report
     }
 
-    /// Adds the record of data and the state of the replicas to the report.
-    fn add_data_results(&mut self, world: &World, now: Time, is_stalled: bool) {
+    /// Returns the record of data and the results for the replicas.
+    fn inspect_data(&mut self, world: &World, now: Time) -> &Report {
         let state = (world.fingerprint(), now);
         self.data_results.take_if(|(inspected, _)| *inspected != state);
         let (_, results) = self.data_results.get_or_insert_with(|| {
             let inspect = |replica, master| {
-                if is_stalled {
+                if [replica, master]
+                    .iter()
+                    .any(|&node| world.status(node) == ProcessStatus::Blocked)
+                {
                     ReplicaState::Undecided
                 } else {
                     ReplicaState::simulated(world, replica, master)
@@ -114,10 +119,7 @@ impl InvariantChecker {
             results.data = world.data_record();
             (state, results)
         });
-
-        let mut results = results.clone();
-        self.report.data = std::mem::take(&mut results.data);
-        self.report.merge(results);
+        results
     }
 
     /// Returns the results of the safety checks so far. Unlike [`InvariantChecker::report`], this
@@ -156,7 +158,11 @@ impl InvariantChecker {
     /// Returns true if the cluster has already recovered and converged. A quiescent cluster in this
     /// state does not need to run until the deadlines.
     pub fn try_settle_early(&mut self, world: &World) -> bool {
-        self.properties.is_settled(world.now())
+        if !self.properties.is_settled(world.now()) {
+            return false;
+        }
+        // A replica with other data leaves no trace in the nodes' views.
+        !self.inspect_data(world, world.now()).is_undecided(Invariant::Convergence)
     }
 
     /// Returns the time of the last record.
