@@ -48,7 +48,8 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
         "crates/tools/src",
         &[
             &["real", "settings", "traffic"],
-            &["real_runner", "trial"],
+            &["trial"],
+            &["real_runner"],
             &["remedy"],
             &["fuzz", "whatif", "diagnosis", "incident", "verify"],
             &["differential"],

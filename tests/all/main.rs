@@ -72,6 +72,7 @@ mod serve_network;
 mod serve_steps;
 mod serve_tls;
 mod served_replies;
+mod service_probes;
 mod session_logs;
 mod signals;
 mod slot_migration;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use redis_cluster_sim::report::page::{PageRun, html};
 use serde_json::{Value, json};
 use sim_engine::network::NodeNo;
+use sim_engine::service::{Access, Obstacle, PauseReason};
 use sim_engine::world::{Fault, Stats};
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::record::{Ending, Job, Record, RecordEvent, Summary};
@@ -16,7 +17,7 @@ use sim_runner::story::{Story, Timeline};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
 use sim_store::time::{Span, Time, Wall};
-use sim_tools::real_runner::{NodeSnapshot, Trace, TraceEvent};
+use sim_tools::real_runner::{NodeSnapshot, ObservedService, Trace, TraceEvent};
 
 use crate::common;
 
@@ -319,15 +320,30 @@ fn stale_snapshot_does_not_undo_a_logged_fail() {
 }
 
 #[test]
-fn timed_out_manual_failover_ends_the_write_pause() {
-    // Redis 6.2 keeps writes paused for twice the timeout.
-    for (version, micros) in [("redis-8.10", 5_000_000), ("6.2.3", 10_000_000)] {
-        let mut run = Run::new(&[&format!("cluster.version={version}")]);
-        run.command(3, "cluster failover").log(0, "Manual failover requested by replica @3 ().");
-        run.wait(5_000).log(0, "Manual failover timed out.").wait(20_000);
-        let outages = &run.json()[0]["not_served"];
-        assert_eq!(*outages, json!([{"slots": [[0, 5460]], "for_us": micros, "lasts": false}]));
-    }
+fn write_pause_takes_its_length_from_dry_runs_and_its_cause_from_the_log() {
+    let tested = |access, holds_writes| {
+        TraceEvent::Service(NodeNo(0), ObservedService::Tested { access, holds_writes })
+    };
+    let mut run = Run::new(&[]);
+    run.command(3, "cluster failover").log(0, "Manual failover requested by replica @3 ().");
+    run.add(tested(Access::WritesHeld(Obstacle::Pause(PauseReason::Unknown)), true));
+    run.wait(5_000).log(0, "Manual failover timed out.");
+    run.wait(5_000).add(tested(Access::Served, false)).wait(20_000);
+
+    let heading = &run.json()[0];
+    assert_eq!(
+        heading["not_served"],
+        json!([{"slots": [[0, 5460]], "for_us": 10_000_000, "lasts": false}])
+    );
+    assert_eq!(heading["service"]["clients"]["outages"][0]["cause"], "failover-pause");
+}
+
+#[test]
+fn untested_server_is_not_reported_as_serving() {
+    let mut run = Run::new(&[]);
+    run.add(TraceEvent::Service(NodeNo(0), ObservedService::Unknown)).kill(3).wait(1_000);
+    let text = sim_runner::story::service_text::summary(&run.story().service.clients);
+    assert!(text.contains("No outage was observed, but"), "{text}");
 }
 
 #[test]

@@ -74,6 +74,7 @@ static void receive_data(uint32_t id, size_t length) {
 void exchange(uint64_t deadline) {
     static const char stray[] = "a thread that was not created with pthread_create";
     if (node->has_stray_thread) emit_bytes(UNSUPPORTED, 0, stray, sizeof stray - 1);
+    if (event_loop.polls) emit(EVENT_LOOP, 0, event_loop.is_waiting, event_loop.polls);
     emit(WAIT, 0, deadline, node->now);
     flush_output();
     for (;;) {
@@ -93,6 +94,12 @@ void exchange(uint64_t deadline) {
         case SYNC_TIME: node->sync_time = record.a; break;
         /* Yama otherwise only lets a process's ancestors attach to it. */
         case DEBUGGER: prctl(PR_SET_PTRACER, PR_SET_PTRACER_ANY, 0, 0, 0); break;
+        case DRY_RUN:
+            node->dry_run.commands_length = record.a;
+            receive(node->dry_run.commands, record.a);
+            dry_run(record.socket);
+            if (is_dry_run) return;
+            break;
         case RESUME:
             node->now = record.a;
             node->turn_ends = node->now + MAX_DRIFT;

@@ -16,6 +16,7 @@
 /* Preempts a task that stays busy. The rest of the cluster must catch up, and the task may be
  * polling the clock until another thread has done something. */
 void tick(void) {
+    if (is_dry_run) return;
     if (is_forking || (node->is_observed && ++node->observed_ticks % OBSERVED_SPEEDUP)) return;
     if (++node->now >= node->turn_ends) yield();
 }
@@ -45,6 +46,7 @@ uint64_t deadline_at(clockid_t clock, const struct timespec *time) {
 /* Returns true if the caller must use the real clock. In a server, that reveals a thread that was
  * created without the replacement for pthread_create, and so runs outside the node's turns. */
 static bool is_unscheduled(void) {
+    if (is_dry_run) return false;
     if (!self && node && !has_ended) node->has_stray_thread = true;
     return !self;
 }

@@ -9,6 +9,7 @@
 #include <sys/uio.h>
 
 EXPORT ssize_t read(int fd, void *bytes, size_t length) {
+    if (is_dry_run) return dry_run_read(fd, bytes, length);
     if (!self) return syscall(SYS_read, fd, bytes, length);
     if (socket_of(fd)) return socket_read(fd, bytes, length, 0);
     if (is_blocking(fd) && !wait_for_fd(fd, POLLIN, NEVER)) return -1;
@@ -53,6 +54,7 @@ static ssize_t write_to_pipe(int fd, const char *bytes, size_t length) {
 }
 
 EXPORT ssize_t write(int fd, const void *bytes, size_t length) {
+    if (is_dry_run) return dry_run_write(fd, bytes, length);
     if (!self) return syscall(SYS_write, fd, bytes, length);
     if (socket_of(fd)) return socket_write(fd, bytes, length, 0);
     if (is_blocking_pipe(fd)) return write_to_pipe(fd, bytes, length);
@@ -66,7 +68,7 @@ EXPORT ssize_t send(int fd, const void *bytes, size_t length, int flags) {
 }
 
 EXPORT ssize_t writev(int fd, const struct iovec *parts, int count) {
-    if (!self) return REAL(writev)(fd, parts, count);
+    if (!self && !is_dry_run) return REAL(writev)(fd, parts, count);
     ssize_t total = 0;
     for (const struct iovec *part = parts; part < parts + count; part++) {
         ssize_t written = write(fd, part->iov_base, part->iov_len);

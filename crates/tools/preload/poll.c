@@ -27,6 +27,8 @@ static struct catch_up {
     uint64_t registrations; /* The count before the first of these polls. */
 } catch_up;
 
+struct event_loop event_loop;
+
 bool is_blocking(int fd) { return !(fcntl(fd, F_GETFL) & O_NONBLOCK); }
 
 static uint64_t deadline_in(int millis) { return millis < 0 ? NEVER : node->now + millis * 1000LL; }
@@ -152,8 +154,17 @@ static int collect_events(int epoll, struct epoll_event *events, int capacity) {
     return count;
 }
 
+static int dry_run_events(struct epoll_event *events) {
+    events[0] = (struct epoll_event){EPOLLIN, interests[dry_run_poll()].event.data};
+    return 1;
+}
+
 EXPORT int epoll_wait(int epoll, struct epoll_event *events, int capacity, int timeout) {
+    if (is_dry_run) return dry_run_events(events);
     if (!self) return REAL(epoll_wait)(epoll, events, capacity, timeout);
+    bool is_main = self == node->processes[0].main;
+    if (is_main) event_loop.polls++;
+
     /* An event loop that always has work must not starve the other tasks. */
     tick();
     uint64_t deadline = deadline_in(timeout);
@@ -166,6 +177,9 @@ EXPORT int epoll_wait(int epoll, struct epoll_event *events, int capacity, int t
         /* Linux interrupts this call after SIGSTOP and SIGCONT, but not poll or a sleep. A server
          * therefore runs its overdue timers before it reads the data that arrived meanwhile. */
         uint32_t resumptions = node->resumptions;
-        if (!wait_on(IO, deadline) || node->resumptions != resumptions) return fail(EINTR);
+        if (is_main) event_loop.is_waiting = true;
+        bool is_interrupted = !wait_on(IO, deadline);
+        if (is_dry_run) return dry_run_events(events);
+        if (is_interrupted || node->resumptions != resumptions) return fail(EINTR);
     }
 }

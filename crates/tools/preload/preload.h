@@ -34,9 +34,10 @@ _Static_assert(sizeof(void *) == 8, "only 64-bit targets are supported");
 #define MAX_TASKS 256
 #define MAX_PROCESSES 32
 #define MAX_FDS 16384
-/* The next two limits and the records must match src/real/lockstep/protocol.rs. */
+/* The next three limits and the records must match src/real/lockstep/protocol.rs. */
 #define MAX_SOCKETS 4096
 #define WINDOW 65536
+#define DRY_RUN_BYTES 512
 #define OUTPUT_SIZE (4 * WINDOW)
 /* The number of bytes that a socket can send before its peer reads any, like Linux's tcp_wmem. */
 #define SEND_BUFFER (4 << 20)
@@ -46,12 +47,13 @@ _Static_assert(sizeof(void *) == 8, "only 64-bit targets are supported");
 enum record_kind {
     /* From the node to the driver. */
     HELLO = 1, WAIT, LISTEN, CONNECT, SEND, CONSUMED, SHUTDOWN, CLOSE, UNSUPPORTED,
-    NO_DELAY, KEEPALIVE, SYNC,
+    NO_DELAY, KEEPALIVE, SYNC, EVENT_LOOP, DRY_REPLIES,
     /* From the driver to the node. */
     START = 32, RESUME, SIGNAL, ACCEPTED, CONNECTED, DATA, ENDED, DRAINED, SYNC_TIME, DEBUGGER,
+    DRY_RUN,
 };
 
-/* SEND, UNSUPPORTED and DATA are followed by `a` bytes. */
+/* SEND, UNSUPPORTED, DRY_REPLIES, DATA and DRY_RUN are followed by `a` bytes. */
 struct record {
     uint32_t kind, socket;
     uint64_t a, b;
@@ -90,6 +92,12 @@ struct socket {
     uint32_t start, length; /* The unread part of the receive buffer. */
 };
 
+struct dry_run {
+    size_t commands_length, replies_length;
+    bool is_complete;
+    char commands[DRY_RUN_BYTES], replies[WINDOW];
+};
+
 struct node {
     /* Times are microseconds since the start of the run. */
     uint64_t now, turn_ends, sync_time;
@@ -107,6 +115,7 @@ struct node {
     struct process processes[MAX_PROCESSES]; /* The server itself is process 0. */
     struct socket sockets[MAX_SOCKETS];
     char buffers[MAX_SOCKETS][WINDOW];
+    struct dry_run dry_run;
 };
 
 /* The records that have not been sent yet. They are in a mapped file, so that the driver can still
@@ -165,6 +174,7 @@ bool has_exited(int process, bool blocks);
 
 /* sockets.c */
 struct socket *socket_of(int fd);
+int descriptor_of(const struct socket *socket);
 uint32_t id_of(const struct socket *socket);
 int take_error(struct socket *socket);
 short socket_events(const struct socket *socket);
@@ -175,7 +185,20 @@ void socket_event(const struct record *record);
 void sockets_inherit(int process);
 void sockets_release(int process);
 
+/* dry_run.c */
+/* Set in the copy of the server that executes a dry run. */
+extern bool is_dry_run;
+void dry_run(uint32_t socket);
+int dry_run_poll(void);
+ssize_t dry_run_read(int fd, void *bytes, size_t length);
+ssize_t dry_run_write(int fd, const void *bytes, size_t length);
+
 /* poll.c */
+/* The main thread's calls to epoll_wait. */
+extern struct event_loop {
+    bool is_waiting;
+    uint64_t polls;
+} event_loop;
 bool is_blocking(int fd);
 bool wait_for_fd(int fd, short events, uint64_t deadline);
 void epoll_forget(int fd);

@@ -15,6 +15,13 @@ static int fd_limit;
 
 struct socket *socket_of(int fd) { return self && fd >= 0 && fd < fd_limit ? by_fd[fd] : NULL; }
 
+int descriptor_of(const struct socket *socket) {
+    for (int fd = 0; fd < fd_limit; fd++) {
+        if (by_fd[fd] == socket) return fd;
+    }
+    return -1;
+}
+
 uint32_t id_of(const struct socket *socket) { return socket - node->sockets; }
 
 static int attach(int fd, struct socket *socket) {

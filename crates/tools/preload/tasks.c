@@ -88,8 +88,11 @@ static void run(struct task *task) {
 }
 
 static void schedule(void) {
-    for (;;) {
-        if (node->now >= node->turn_ends) exchange(node->now);
+    while (!is_dry_run) {
+        if (node->now >= node->turn_ends) {
+            exchange(node->now);
+            continue;
+        }
         struct task *task = next_runnable();
         if (task == SCHEDULER) return;
         if (task) run(task);
@@ -127,6 +130,8 @@ bool wait_on(const void *object, uint64_t deadline) {
     self->object = object, self->deadline = deadline, self->is_woken = false;
     if (self == SCHEDULER) {
         schedule();
+        if (is_dry_run) return true;
+        event_loop.is_waiting = false;
     } else {
         return_turn();
         await_turn(self);

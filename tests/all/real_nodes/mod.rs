@@ -12,6 +12,7 @@ mod properties;
 mod random;
 mod run;
 mod search;
+mod service;
 mod story;
 mod upstream;
 

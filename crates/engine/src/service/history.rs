@@ -58,6 +58,7 @@ impl SlotService {
 pub struct ServiceHistory {
     pub(super) start: Time,
     pub(super) end: Time,
+    pub(super) is_partial: bool,
     pub(super) changes: Vec<(Time, OwnedRun<SlotService>)>,
 }
 
@@ -91,6 +92,13 @@ impl ServiceHistory {
     #[must_use]
     pub fn end(&self) -> Time {
         self.end
+    }
+
+    /// Returns true if held or refused writes may be missing, because a real server could not be
+    /// tested.
+    #[must_use]
+    pub fn is_partial(&self) -> bool {
+        self.is_partial
     }
 
     /// Returns true if no node ever claimed a slot.

@@ -8,9 +8,7 @@ use crate::service::{FailoverVeto, ServiceHistory, ServiceRecord};
 use crate::world::observe::{LONG_STALL, ServiceUpdate};
 use crate::world::{Fault, Observer, Record, RecordPayload, View, Wants};
 use sim_node::effect::Notice;
-use sim_node::effect::admission::{
-    Access, Admission, DownReason, Obstacle, PauseReason, SlotRoute,
-};
+use sim_node::effect::admission::{Access, Admission, SlotRoute};
 use sim_node::effect::notice::{AdminCommand, NodeRole};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::{Ids, NodeIx};
@@ -25,6 +23,7 @@ pub struct ServiceLog {
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
     nodes: Vec<LoggedNode>,
     has_claims: bool,
+    pub(super) is_partial: bool,
     /// The first fault or failover command after a slot was assigned.
     pub(super) first_disturbance: Option<Time>,
 }
@@ -66,7 +65,6 @@ struct LoggedNode {
     master: Option<NodeIx>,
     never_fails_over: bool,
     has_old_data: bool,
-    has_yielded: bool,
     /// The setting that keeps this node's replicas from replacing it.
     veto: Option<FailoverVeto>,
 }
@@ -94,6 +92,7 @@ impl ServiceLog {
             }
             RecordPayload::Service(node, ServiceUpdate::Blocked) => self.begin_stall(at, node),
             RecordPayload::Service(node, ServiceUpdate::Unblocked) => self.end_stall(at, node),
+            RecordPayload::Service(_, ServiceUpdate::Unobservable) => self.is_partial = true,
             RecordPayload::Crashed { node } | RecordPayload::Ended { node, .. } => {
                 self.stop(at, node);
             }
@@ -160,9 +159,6 @@ impl ServiceLog {
 
     fn notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
         let name = self.node(node).name;
-        if self.node(node).admission.is_none() {
-            self.infer_access(at, node, notice);
-        }
         match notice {
             // The node's whole view follows.
             Notice::Myself(name) => {
@@ -203,34 +199,6 @@ impl ServiceLog {
                 self.update_veto(at, self.nodes[node.index()].master);
             }
             _ => {}
-        }
-    }
-
-    /// Estimates the access to a server that reveals only its cluster state and its log.
-    fn infer_access(&mut self, at: Time, node: NodeNo, notice: Notice) {
-        let state = self.node(node);
-        let access = match notice {
-            Notice::State { ok: true, .. } => Access::Served,
-            Notice::State { .. } => Access::Down(Obstacle::ClusterDown(DownReason::Unknown)),
-            Notice::Yields(_) => Access::WritesHeld(Obstacle::Pause(PauseReason::Failover)),
-            Notice::Role { of, .. } if state.has_yielded && Some(of) == state.name => {
-                Access::Served
-            }
-            _ => return,
-        };
-        state.has_yielded = matches!(notice, Notice::Yields(_));
-        self.push(at, node, NodeChange::Admission { access, holds_writes: false });
-    }
-
-    /// Ends a write pause that was inferred from a server's log.
-    pub fn end_inferred_pause(&mut self, at: Time, node: NodeNo) {
-        if self.node(node).has_yielded {
-            self.node(node).has_yielded = false;
-            self.push(
-                at,
-                node,
-                NodeChange::Admission { access: Access::Served, holds_writes: false },
-            );
         }
     }
 

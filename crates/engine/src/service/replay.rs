@@ -76,11 +76,13 @@ pub(super) fn replay(log: &ServiceLog, end: Time, detail: Detail) -> ServiceReco
     replay.set_sides(end, Vec::new());
     let mut clients = replay.clients.history;
     clients.end = end;
+    clients.is_partial = log.is_partial;
     clients.skip_startup(log.first_disturbance);
 
     let mut sides = replay.past_sides;
     for side in &mut sides {
         side.history.start = side.history.start.max(clients.start);
+        side.history.is_partial = log.is_partial;
     }
     sides.retain(|side| side.history.start < side.history.end);
     sides.sort_by_key(|side| (side.history.start, side.nodes[0]));

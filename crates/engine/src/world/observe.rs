@@ -283,6 +283,8 @@ pub enum ServiceUpdate<'a> {
     /// need not be reported.
     Blocked,
     Unblocked,
+    /// A real server could not be tested, so its admission reflects only its cluster state.
+    Unobservable,
 }
 
 /// The observers registered with a world.

@@ -9,6 +9,8 @@ use std::ops::ControlFlow;
 use crate::runner::record::{Record, RecordEvent, Sink, Summary};
 use crate::story::recorder::Recorder;
 use crate::story::{Act, Story};
+use sim_engine::network::NodeNo;
+use sim_engine::world::observe::{RecordPayload, ServiceUpdate};
 use sim_scenario::plan::Plan;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Time};
@@ -76,6 +78,11 @@ impl<'a> ObservedStory<'a> {
         self.recorder.observed(self.at, self.event, act, is_found, ids);
     }
 
+    /// Adds a change in a node's treatment of clients to the current event.
+    pub fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>) {
+        self.recorder.service.absorb(self.at, &RecordPayload::Service(node, update));
+    }
+
     /// Completes the story of a run on `servers` whose script started at `began`.
     #[must_use]
     pub fn finish(
@@ -86,7 +93,6 @@ impl<'a> ObservedStory<'a> {
         ended: Time,
     ) -> Story<'a> {
         self.script.iter().for_each(|record| self.recorder.script(record));
-        self.recorder.expire_pauses(ended);
         let story = Story::recorded(self.plan, self.recorder, summary, began, ended);
         Story { real_servers: Some(servers), ..story }
     }

@@ -30,8 +30,6 @@ pub(super) struct Recorder {
     pub(super) initial_view: View,
     pub(super) events: Vec<StoryEvent>,
     pub(super) service: ServiceLog,
-    /// The time at which the failover pause of each real server expires. This is not logged.
-    pause_ends: BTreeMap<NodeNo, Time>,
     pub(super) workloads: Vec<workload::Summary>,
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
     pub(super) ids: BTreeMap<NodeNo, NodeId>,
@@ -115,33 +113,14 @@ impl Recorder {
         if let Act::Notice(node, notice) = act {
             self.learn(node, notice, ids);
         }
-        self.expire_pauses(at);
-        if let Act::Notice(node, Notice::Yields(_)) = act {
-            self.pause_ends
-                .insert(node, at + self.initial_view.node(node).timing().failover_pause().span());
-        }
         if let Some(what) = act.payload() {
             self.service.absorb(at, &what);
-        }
-        if let Act::Observed(node, observation) = &act
-            && observation.ends_pause()
-        {
-            self.service.end_inferred_pause(at, *node);
         }
         // A real server can crash on any command, so show the one that was running.
         let is_crash = matches!(act, Act::Ended(_, Some(Exit::Crash)));
         let typed = self.command_behind(&act).filter(|_| is_crash || act.may_be_ordered());
         let cause = EventId::OUTSIDE;
         self.keep(StoryEvent { at, event, cause, heard_from: None, is_found, typed, act });
-    }
-
-    pub(super) fn expire_pauses(&mut self, now: Time) {
-        let ends = self.pause_ends.iter().map(|(&node, &end)| (end, node));
-        let expired: BTreeSet<_> = ends.filter(|&(end, _)| end <= now).collect();
-        for (end, node) in expired {
-            self.pause_ends.remove(&node);
-            self.service.end_inferred_pause(end, node);
-        }
     }
 
     /// Records the commands and workload results of the script.

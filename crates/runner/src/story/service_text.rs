@@ -25,6 +25,14 @@ pub fn summary(clients: &ServiceHistory) -> String {
     }
     let downtime = clients.downtime();
     let groups = downtime.by_slots();
+    if clients.is_partial() {
+        let caveat = "a server could not be tested for held or refused writes";
+        if groups.is_empty() {
+            return format!("No outage was observed, but {caveat}.");
+        }
+        let times = slot_times(&downtime, " (until the end of the run)");
+        return format!("Not served: {times}. This is a lower bound, because {caveat}.");
+    }
     let Some(longest) = groups.first() else {
         return "All slots were served throughout.".to_owned();
     };

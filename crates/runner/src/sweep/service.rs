@@ -22,9 +22,11 @@ impl ServedTime {
         self.failovers
     }
 
-    /// Returns the service until `end`, or `None` if no slot was ever assigned.
+    /// Returns the service until `end`, or `None` if no slot was ever assigned or outages may be
+    /// missing.
     fn history(&self, end: Time) -> Option<ServiceHistory> {
-        Some(self.log.as_ref()?.clients(end)).filter(|history| !history.is_empty())
+        Some(self.log.as_ref()?.clients(end))
+            .filter(|history| !history.is_empty() && !history.is_partial())
     }
 
     /// Returns the total slot downtime, rounded to whole seconds.

@@ -13,6 +13,7 @@
 pub(crate) mod allowed;
 mod debugging;
 mod events;
+mod extra_clients;
 mod finished;
 #[cfg(all(feature = "servers", unix))]
 pub(crate) mod initial_files;
@@ -32,12 +33,13 @@ mod unavailable;
 pub(crate) mod view;
 
 pub use debugging::{DebuggerStop, Repetition};
+pub use extra_clients::{ClientNetwork, ExtraClients};
 pub use finished::{RealFinished, RunError};
 #[cfg(all(feature = "servers", target_os = "linux"))]
-pub use run::run_coarse;
+pub use run::{run_coarse, run_with_clients};
 pub use snapshot::NodeSnapshot;
 pub use sweep::{SweepError, sweep, unobservable};
-pub use trace::{Trace, TraceEvent};
+pub use trace::{ObservedService, Trace, TraceEvent};
 #[cfg(not(all(feature = "servers", target_os = "linux")))]
 pub use unavailable::run_coarse;
 #[cfg(not(all(feature = "servers", target_os = "linux")))]

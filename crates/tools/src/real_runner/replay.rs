@@ -8,7 +8,7 @@ use crate::real_runner::events::{self, BUG_REPORT_START, EventSink};
 use crate::real_runner::{Trace, TraceEvent};
 use sim_engine::network::NodeNo;
 use sim_engine::network::message::Kind;
-use sim_engine::world::observe::{Fault, Observer, Record, RecordPayload, Wants};
+use sim_engine::world::observe::{Fault, Observer, Record, RecordPayload, ServiceUpdate, Wants};
 use sim_node::effect::{LinkId, Notice};
 use sim_runner::story::Act;
 use sim_runner::story::observed::ObservedStory;
@@ -79,6 +79,10 @@ impl<O: DerefMut<Target: Observer>> EventSink for ObserverRecords<O> {
         self.record(what, ids);
     }
 
+    fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids) {
+        self.record(RecordPayload::Service(node, update), ids);
+    }
+
     fn push(&mut self, act: Act, _: bool, ids: &Ids) {
         if let Some(what) = act.payload() {
             self.record(what, ids);
@@ -95,6 +99,10 @@ impl EventSink for StoryEvents<'_, '_> {
     fn begin(&mut self, at: Time, event: &TraceEvent, _: &Ids) {
         self.is_in_script |= matches!(event, TraceEvent::Step(_));
         self.story.begin_event(at, matches!(event, TraceEvent::Command(..)));
+    }
+
+    fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, _: &Ids) {
+        self.story.service(node, update);
     }
 
     fn push(&mut self, act: Act, is_found: bool, ids: &Ids) {

@@ -3,6 +3,7 @@
 use sim_node::wire::flags::Flags;
 use sim_runner::runner::interpreter::info_field;
 use sim_scenario::listing::NodeLine;
+use sim_store::id::NodeId;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::slot::Slot;
 
@@ -48,6 +49,14 @@ impl NodeSnapshot {
     pub fn importing(&self) -> impl Iterator<Item = Slot> {
         let entries = self.nodes.split('[').skip(1);
         entries.filter_map(|entry| Slot::new(entry.split_once("-<-")?.0.parse().ok()?))
+    }
+
+    /// Returns the slots that the node has in the MIGRATING state, each with its target.
+    pub fn migrating(&self) -> impl Iterator<Item = (Slot, NodeId)> {
+        self.nodes.split('[').skip(1).filter_map(|entry| {
+            let (slot, target) = entry.split_once(']')?.0.split_once("->-")?;
+            Some((Slot::new(slot.parse().ok()?)?, target.parse().ok()?))
+        })
     }
 
     /// Returns the node's line for itself.

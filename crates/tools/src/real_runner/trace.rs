@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::real_runner::NodeSnapshot;
 use sim_engine::network::NodeNo;
+use sim_engine::service::Access;
 use sim_engine::world::Fault;
 use sim_runner::runner::record::Outcome;
 use sim_store::resp::Args;
@@ -43,6 +44,26 @@ pub enum TraceEvent {
     Stalled(NodeNo, Span),
     /// A workload was stopped and audited.
     Workload(Box<Outcome>),
+    /// A node's treatment of clients has changed. This is only observed on virtual time.
+    Service(NodeNo, ObservedService),
+}
+
+/// Evidence on a server's treatment of clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ObservedService {
+    /// The result of a GET and a SET, without the reason for a pause or for CLUSTERDOWN.
+    Tested {
+        access: Access,
+        holds_writes: bool,
+    },
+    /// The node neither owns nor imports a slot, so there is nothing to test.
+    Redirects,
+    /// The test failed, so only the cluster state is known.
+    Unknown,
+    /// The server has ended a turn in the middle of an iteration of its event loop.
+    Blocked,
+    Unblocked,
 }
 
 impl TraceEvent {
@@ -56,6 +77,7 @@ impl TraceEvent {
             | TraceEvent::Command(node, _)
             | TraceEvent::Executed(node, _)
             | TraceEvent::MasterLink { node, .. }
+            | TraceEvent::Service(node, _)
             | TraceEvent::Loaded(node)
             | TraceEvent::Stalled(node, _) => Some(node),
             TraceEvent::Step(_) | TraceEvent::Fault(_) | TraceEvent::Workload(_) => None,

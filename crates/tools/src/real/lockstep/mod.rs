@@ -8,6 +8,7 @@ mod clients;
 mod cluster;
 mod debugger;
 mod disk;
+mod dry_run;
 mod error;
 mod faults;
 mod history;

@@ -10,6 +10,7 @@ use rustix::process::Signal;
 use crate::real::allowlist::Allowlist;
 use crate::real::checked::{ServerFiles, prepare_server_in};
 use crate::real::lockstep::disk::NodeDisk;
+use crate::real::lockstep::dry_run::EventLoop;
 use crate::real::lockstep::faults::WallClock;
 use crate::real::lockstep::log::Log;
 use crate::real::lockstep::peek::PeekState;
@@ -68,6 +69,7 @@ pub(super) struct Running {
     pub(super) process: PreloadedProcess,
     pub(super) sockets: NodeSockets,
     pub(super) observer: PeekState,
+    pub(super) event_loop: Option<EventLoop>,
     pub(super) is_paused: bool,
     pub(super) is_crashing: bool,
     /// Encoded records for the next turn, other than socket events.
@@ -135,6 +137,7 @@ impl LockstepNode {
             process,
             sockets: NodeSockets::new(self.number, ip),
             observer: PeekState::default(),
+            event_loop: None,
             is_paused: false,
             is_crashing: false,
             input,
@@ -214,7 +217,10 @@ impl LockstepNode {
                 },
                 NodeRecord::Unsupported(what) => return Err(unsupported(what)),
                 NodeRecord::Sync(inode) => synced = Some(inode),
-                NodeRecord::Hello(_) => return Err(running.process.protocol_error()),
+                NodeRecord::EventLoop(state) => running.event_loop = Some(state),
+                NodeRecord::Hello(_) | NodeRecord::DryReplies(_) => {
+                    return Err(running.process.protocol_error());
+                }
             }
         }
         let (status, log_start) = (running.process.exit_status()?, running.log_start);

@@ -173,8 +173,8 @@ impl PreloadedProcess {
             let unparsed = &self.buffer[self.start..self.end];
             let parsed = NodeRecord::parse(unparsed).map_err(|_| self.protocol_error())?;
             if let Some((request, length)) = parsed {
-                // Inode numbers differ between runs.
-                if !matches!(request, NodeRecord::Sync(_)) {
+                // Inode numbers differ between runs, and peeks also advance the event loop.
+                if !matches!(request, NodeRecord::Sync(_) | NodeRecord::EventLoop(_)) {
                     fingerprint.absorb_bytes(&unparsed[..length]);
                 }
                 self.start += length;

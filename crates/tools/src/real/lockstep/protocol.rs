@@ -7,12 +7,14 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use rustix::io::Errno;
 
+use crate::real::lockstep::dry_run::EventLoop;
 use sim_engine::network::streams::KeepaliveSettings;
 use sim_store::time::{Span, Time};
 
 pub(super) const MAX_SOCKETS: u32 = 4096;
 /// The size of a socket's receive buffer in the library, and the limit for a record's payload.
 pub(super) const WINDOW: usize = 65536;
+pub(super) const DRY_RUN_BYTES: usize = 512;
 const HEADER: usize = 24;
 
 /// A record from a node.
@@ -29,6 +31,10 @@ pub(super) enum NodeRecord {
     /// The server is syncing the file with this inode number, and ends its turn next.
     Sync(u64),
     Unsupported(String),
+    /// Precedes `Wait`, once the server has entered its event loop.
+    EventLoop(EventLoop),
+    /// The only reply to `DryRun`. Holds `None` if the dry run failed.
+    DryReplies(Option<Vec<u8>>),
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -85,6 +91,11 @@ pub(super) enum DriverRecord<'a> {
     SyncTime(Span),
     /// Allows a debugger to attach.
     Debugger,
+    /// Passes bytes to a copy of the server, between two turns.
+    DryRun {
+        socket: u32,
+        bytes: &'a [u8],
+    },
 }
 
 /// The bytes from a node are not a valid record.
@@ -110,12 +121,13 @@ impl DriverRecord<'_> {
             DriverRecord::Drained { socket, count } => (39, socket, count as u64, 0),
             DriverRecord::SyncTime(span) => (40, 0, span.0, 0),
             DriverRecord::Debugger => (41, 0, 0, 0),
+            DriverRecord::DryRun { socket, bytes } => (42, socket, bytes.len() as u64, 0),
         };
         out.extend_from_slice(&kind.to_ne_bytes());
         out.extend_from_slice(&socket.to_ne_bytes());
         out.extend_from_slice(&a.to_ne_bytes());
         out.extend_from_slice(&b.to_ne_bytes());
-        if let DriverRecord::Data { bytes, .. } = self {
+        if let DriverRecord::Data { bytes, .. } | DriverRecord::DryRun { bytes, .. } = self {
             out.extend_from_slice(bytes);
         }
     }
@@ -128,7 +140,7 @@ impl NodeRecord {
         let (halves, words) = (header.as_chunks().0, header.as_chunks().0);
         let (kind, socket) = (u32::from_ne_bytes(halves[0]), u32::from_ne_bytes(halves[1]));
         let (a, b) = (u64::from_ne_bytes(words[1]), u64::from_ne_bytes(words[2]));
-        let length = if matches!(kind, 5 | 9) { a } else { 0 };
+        let length = if matches!(kind, 5 | 9 | 14) { a } else { 0 };
         if length > WINDOW as u64 || socket >= MAX_SOCKETS {
             return Err(Malformed);
         }
@@ -154,6 +166,8 @@ impl NodeRecord {
                 probes: b as u32,
             })),
             12 => NodeRecord::Sync(a),
+            13 => NodeRecord::EventLoop(EventLoop { is_waiting: a != 0, polls: b }),
+            14 => NodeRecord::DryReplies((socket != 0).then(|| payload.to_vec())),
             _ => return Err(Malformed),
         };
         Ok(Some((request, HEADER + payload.len())))

@@ -169,6 +169,10 @@ impl NodeSockets {
         self.hidden.socket.is_some()
     }
 
+    pub(super) fn hidden_socket(&self) -> Option<u32> {
+        self.hidden.socket
+    }
+
     /// Opens the hidden connection. Returns false if the server is not listening.
     pub(super) fn connect_hidden(&mut self, to: SocketAddr) -> bool {
         let socket = self.enqueue(to, SocketAddr::new(self.ip, HIDDEN_PORT), None);

@@ -8,15 +8,19 @@
 mod exit;
 mod log_event;
 mod logged;
+mod service;
 mod snapshot;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::real_runner::events::log_event::LogEvent;
+use crate::real_runner::events::service::TracedService;
 use crate::real_runner::{Trace, TraceEvent};
 use sim_engine::network::NodeNo;
+use sim_engine::world::observe::ServiceUpdate;
 use sim_engine::world::{Fault, View};
 use sim_node::effect::Notice;
+use sim_node::effect::admission::PauseReason;
 use sim_node::effect::notice::AdminCommand;
 use sim_node::wire::packet::Epoch;
 use sim_runner::story::Act;
@@ -36,6 +40,8 @@ pub(super) trait EventSink {
 
     /// Receives an act. `is_found` marks state that a node had when it started.
     fn push(&mut self, act: Act, is_found: bool, ids: &Ids);
+
+    fn service(&mut self, node: NodeNo, update: ServiceUpdate<'_>, ids: &Ids);
 }
 
 pub(super) fn read(plan: &Plan, trace: &Trace, sink: impl EventSink) {
@@ -63,6 +69,7 @@ struct TracedProcess {
     role_change: Option<RoleChange>,
     /// True if the end of an atomic slot import was logged since the last snapshot.
     has_imported: bool,
+    service: TracedService,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +104,7 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
             TraceEvent::Log(node, line) => {
                 let Some(process) = self.processes.get_mut(node) else { return };
                 process.log.push(line.clone());
+                process.service.note_log(line);
                 if let Some(event) = LogEvent::parse(line) {
                     self.logged(at, *node, event);
                 }
@@ -118,6 +126,7 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
             TraceEvent::Stalled(node, span) => {
                 self.notice(*node, Notice::Stalled(Millis(span.as_millis() as i64)));
             }
+            TraceEvent::Service(node, observed) => self.observed_service(*node, *observed),
             TraceEvent::Step(_) | TraceEvent::Workload(_) => {}
         }
     }
@@ -151,6 +160,12 @@ impl<'p, S: EventSink> TraceReader<'p, S> {
             && subcommand.eq_ignore_ascii_case(b"sleep")
         {
             self.notice(node, Notice::Asleep(Span::micros(micros_of_seconds(seconds))));
+        } else if let [name, subcommand, ..] = args.as_slice()
+            && name.eq_ignore_ascii_case(b"client")
+            && subcommand.eq_ignore_ascii_case(b"pause")
+            && let Some(process) = self.processes.get_mut(&node)
+        {
+            process.service.pause_reason = PauseReason::Command;
         }
     }
 

@@ -167,6 +167,7 @@ impl<S: EventSink> TraceReader<'_, S> {
         let state = (ok != view.state_ok()).then_some(Notice::State { ok, why });
         notices.into_iter().for_each(|notice| self.push(Act::Notice(node, notice), is_first));
         state.into_iter().for_each(|notice| self.notice(node, notice));
+        self.listed_service(node, snapshot, why);
     }
 
     /// Returns the notice for a replica that has replaced its master or migrated to another one.

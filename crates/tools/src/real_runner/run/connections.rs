@@ -6,13 +6,14 @@ use std::sync::Arc;
 
 use crate::real::allowlist::Allowlist;
 use crate::real::lockstep::{ClientId, ClientKey, ClientState, LockstepError, Stepped};
-use crate::real_runner::TraceEvent;
 use crate::real_runner::run::crashes::Requested;
 use crate::real_runner::run::nodes::RealNodes;
 use crate::real_runner::servers::release;
 use crate::real_runner::view::NodeSource as _;
+use crate::real_runner::{ClientNetwork, TraceEvent};
 use sim_engine::admin::tools::{ToolNo, ToolTransport};
 use sim_engine::codec::Replies;
+use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Probe, Site};
 use sim_engine::workload::{Cause, Transport};
 use sim_engine::world::{ClientEvent, ClientNo, ClientNotification, ClientOwner, WorkloadClient};
@@ -169,6 +170,8 @@ impl Connections {
             return;
         }
         let Some(node) = self.nodes.node_at(stream.to) else { return };
+        let now = self.nodes.now();
+        self.nodes.states[node.index()].service.note_command(now, &command);
         let requested = &mut self.nodes.states[node.index()].requested;
         *requested = Requested::by(&command).max(*requested);
         if command.first().is_some_and(|name| !Allowlist::is_unrestricted(name)) {
@@ -222,6 +225,16 @@ impl Transport for Connections {
     fn close(&mut self, client: ClientNo) {
         self.inbox.mailboxes.remove(&client);
         self.disconnect(client);
+    }
+}
+
+impl ClientNetwork for Connections {
+    fn connect_at(&mut self, from: Site, to: SocketAddr) -> ClientNo {
+        self.dial(None, from, to)
+    }
+
+    fn current_paths(&self) -> Paths {
+        self.nodes.paths()
     }
 }
 

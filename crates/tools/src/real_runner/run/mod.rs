@@ -11,6 +11,7 @@ mod nodes;
 mod polling;
 mod properties;
 mod recording;
+mod service;
 mod startup;
 mod workloads;
 
@@ -18,7 +19,7 @@ pub use recording::TurnRecording;
 
 use crate::real::lockstep::{Breakpoint, LockstepError};
 use crate::real_runner::allowed::refusal_at;
-use crate::real_runner::{DebuggerStop, RealFinished, RunError, Servers, preflight};
+use crate::real_runner::{DebuggerStop, ExtraClients, RealFinished, RunError, Servers, preflight};
 use connections::Connections;
 use logs::ShownLogs;
 use machines::MachineActions;
@@ -62,7 +63,7 @@ pub fn run_with_stop(
     stop: Option<DebuggerStop>,
     sink: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
-    run_adjusted(plan, servers, options, sink, |nodes| {
+    run_adjusted(plan, servers, options, sink, None, |nodes| {
         nodes.poll_as_needed_by(plan);
         if let Some(DebuggerStop { node, at, announce }) = stop {
             let at = Time(at.0.saturating_add(nodes.warm_up.0));
@@ -82,7 +83,7 @@ pub fn run_coarse(
     options: &Options,
     sink: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
-    run_adjusted(plan, servers, options, sink, RealNodes::poll_rarely)
+    run_adjusted(plan, servers, options, sink, None, RealNodes::poll_rarely)
 }
 
 /// Like [`run()`] for a copy of `original` from which expectations have been removed. The nodes are
@@ -97,7 +98,21 @@ pub fn run_variant(
     options: &Options,
     sink: &mut dyn Sink,
 ) -> Result<RealFinished, RunError> {
-    run_adjusted(plan, servers, options, sink, |nodes| nodes.poll_as_needed_by(original))
+    run_adjusted(plan, servers, options, sink, None, |nodes| nodes.poll_as_needed_by(original))
+}
+
+/// Like [`run()`], with further clients that act from the start of the script.
+///
+/// # Errors
+/// See [`run()`].
+pub fn run_with_clients(
+    plan: &Plan,
+    servers: &Servers,
+    options: &Options,
+    clients: ExtraClients<'_>,
+    sink: &mut dyn Sink,
+) -> Result<RealFinished, RunError> {
+    run_adjusted(plan, servers, options, sink, Some(clients), |nodes| nodes.poll_as_needed_by(plan))
 }
 
 fn run_adjusted(
@@ -105,6 +120,7 @@ fn run_adjusted(
     servers: &Servers,
     options: &Options,
     sink: &mut dyn Sink,
+    extra_clients: Option<ExtraClients<'_>>,
     adjust: impl FnOnce(&mut RealNodes),
 ) -> Result<RealFinished, RunError> {
     preflight(plan, servers).map_err(RunError::Refused)?;
@@ -124,6 +140,8 @@ fn run_adjusted(
         actions: MachineActions::default(),
         logs: ShownLogs::new(plan, options.live_logs.clone()),
         properties: PropertyChecks::new(plan, options, paths),
+        extra_clients: extra_clients.map(|clients| clients as ExtraClients<'_>),
+        extra_clients_due: None,
         crash_step: None,
         began: Time::ZERO,
         next_progress: Time::ZERO,
@@ -144,6 +162,8 @@ struct VirtualRun<'a> {
     actions: MachineActions,
     logs: ShownLogs,
     properties: Option<PropertyChecks<'a>>,
+    extra_clients: Option<ExtraClients<'a>>,
+    extra_clients_due: Option<Time>,
     /// The step during which the first crash began.
     crash_step: Option<ByteSpan>,
     began: Time,
@@ -217,6 +237,7 @@ impl<'a> VirtualRun<'a> {
         })?;
         self.start_cluster()?;
         self.began = self.now();
+        self.extra_clients_due = self.extra_clients.is_some().then_some(self.began);
         self.interpreter().run_script()?;
         self.interpreter().end_script()
     }
@@ -230,6 +251,7 @@ impl<'a> VirtualRun<'a> {
             self.workloads.next_alarm(),
             self.actions.next_fault(),
             self.net.nodes.next_poll(),
+            self.extra_clients_due,
         ];
         let due = alarms.into_iter().flatten().fold(self.script.next_timer(), Time::min);
         let has_stepped = self.net.step(end.min(due));
@@ -270,6 +292,11 @@ impl<'a> VirtualRun<'a> {
         }
         self.tools.advance(&mut self.net);
         self.workloads.advance(&mut self.net);
+        if self.extra_clients_due.is_some_and(|due| due <= self.now())
+            && let Some(clients) = &mut self.extra_clients
+        {
+            self.extra_clients_due = Some(clients(&mut self.net));
+        }
     }
 
     /// Notes the first crash, and halts the run if the driver has reported an error.

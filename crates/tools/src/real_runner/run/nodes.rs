@@ -10,6 +10,7 @@ use crate::real::lockstep::{Cluster, LockstepError, MachineStatus, Stepped};
 use crate::real_runner::initial_files::InitialFiles;
 use crate::real_runner::run::crashes::{Crash, Requested};
 use crate::real_runner::run::polling::Polling;
+use crate::real_runner::run::service::ServiceWatch;
 use crate::real_runner::view::{NodeSource, cluster_node_timeout, own_id, read_batch};
 use crate::real_runner::{NodeSnapshot, Trace, TraceEvent};
 use sim_engine::network::NodeNo;
@@ -46,6 +47,7 @@ pub(super) struct NodeState {
     /// The status of the process, if there is one and it is not paused.
     pub(super) phase: ProcessStatus,
     pub(super) snapshot: Option<Arc<NodeSnapshot>>,
+    pub(super) service: ServiceWatch,
     pub(super) requested: Requested,
     /// The node's ID when it last replied.
     pub(super) id: Option<NodeId>,
@@ -71,6 +73,7 @@ impl RealNodes {
             node_timeout: cluster_node_timeout(&node.config),
             phase: ProcessStatus::Down,
             snapshot: None,
+            service: ServiceWatch::new(&node.config),
             requested: Requested::Nothing,
             id: None,
             is_loading: false,
@@ -154,6 +157,7 @@ impl RealNodes {
         if let Stepped::Turn(node) = stepped {
             let has_logged = self.collect();
             self.after_turn(node, has_logged);
+            self.all().for_each(|node| self.observe_service(node));
         }
         Some(stepped)
     }
@@ -164,6 +168,7 @@ impl RealNodes {
         let has_logged = !lines.is_empty();
         for line in lines {
             self.check_log_line(line.node, &line.text);
+            self.states[line.node.index()].service.note_log(&line.text);
             self.record(TraceEvent::Log(line.node, line.text));
         }
         while let Some(exit) = self.cluster.get_mut().exits().get(self.exits_seen).cloned() {
@@ -240,6 +245,12 @@ impl RealNodes {
             replies.pop();
         }
         Some(replies.split_off(replies.len().checked_sub(count)?))
+    }
+
+    /// Executes commands in a copy of a node. See [`Cluster::dry_run`].
+    pub(super) fn dry_run(&self, node: NodeNo, commands: &[Args]) -> Option<Vec<Reply>> {
+        let replies = self.cluster.borrow_mut().dry_run(node, commands);
+        self.checked(replies)?
     }
 
     fn text_of(&self, node: NodeNo, name: &str) -> Option<String> {

@@ -182,6 +182,7 @@ impl RealNodes {
             _ => {}
         }
         self.collect();
+        self.observe_service(node);
     }
 
     fn set_master_link(&mut self, node: NodeNo, master: Option<NodeNo>) {
@@ -230,6 +231,7 @@ impl RealNodes {
                 self.data_changes.push(Cause::Failover { heir: node, master, epoch });
             }
         }
+        self.note_snapshot(node, &snapshot);
         self.record(TraceEvent::Snapshot(node, snapshot));
         self.note_activity();
     }

@@ -86,7 +86,9 @@ impl<'p> PropertyChecks<'p> {
                 }
                 self.reader.read(*at, event);
             }
-            if let Some(node) = batch[0].1.node() {
+            let has_notices =
+                batch.iter().any(|(_, event)| !matches!(event, TraceEvent::Service(..)));
+            if has_notices && let Some(node) = batch[0].1.node() {
                 let end_of_batch = RecordPayload::Notice { node, notice: Notice::AllTold };
                 self.reader.sink.observer.0.record(batch[0].0, &end_of_batch);
             }

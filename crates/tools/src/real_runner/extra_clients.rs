@@ -1,0 +1,30 @@
+//! Clients that are not part of the scenario, and work alike on real and simulated nodes.
+
+use std::net::SocketAddr;
+
+use sim_engine::network::Site;
+use sim_engine::network::graph::Paths;
+use sim_engine::workload::Transport;
+use sim_engine::world::{ClientNo, World};
+use sim_store::time::Time;
+
+/// A callback that acts for the clients, and returns the later time at which to call it again.
+pub type ExtraClients<'a> = &'a mut dyn FnMut(&mut dyn ClientNetwork) -> Time;
+
+/// A transport whose clients can be anywhere in the network.
+pub trait ClientNetwork: Transport {
+    /// Like [`Transport::connect`], for a client at `from`.
+    fn connect_at(&mut self, from: Site, to: SocketAddr) -> ClientNo;
+
+    fn current_paths(&self) -> Paths;
+}
+
+impl ClientNetwork for World {
+    fn connect_at(&mut self, from: Site, to: SocketAddr) -> ClientNo {
+        self.client_connect_at(from, to.ip(), to.port())
+    }
+
+    fn current_paths(&self) -> Paths {
+        self.graph().clone()
+    }
+}

@@ -1,0 +1,132 @@
+//! Checks the record of service against clients in the same run.
+//!
+//! `PROBE_SEEDS=FIRST..LAST` selects the random scenarios, and `--nocapture` shows the counts.
+
+pub mod clients;
+pub mod compare;
+mod oracle;
+pub mod scenario;
+
+use std::cell::RefCell;
+use std::ops::{ControlFlow, RangeInclusive};
+use std::rc::Rc;
+
+use sim_engine::service::{ServiceLog, ServiceRecord};
+use sim_engine::stage::Stage;
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Options, Sampler};
+use sim_store::time::{Span, Time};
+use sim_tools::fuzz::profile::Profile;
+
+use clients::ProbingClients;
+use compare::Comparison;
+use scenario::ProbedScenario;
+
+pub fn seeds(default: RangeInclusive<u64>) -> RangeInclusive<u64> {
+    let Ok(range) = std::env::var("PROBE_SEEDS") else { return default };
+    let (first, last) = range.split_once("..").expect("PROBE_SEEDS has the form FIRST..LAST");
+    first.parse().unwrap()..=last.parse().unwrap()
+}
+
+struct ProbeSampler {
+    clients: ProbingClients,
+    now: Time,
+    due: Time,
+}
+
+impl Sampler for ProbeSampler {
+    fn interval(&self) -> Span {
+        self.due.since(self.now)
+    }
+
+    fn sample(&mut self, stage: &mut Stage, _: bool) -> ControlFlow<()> {
+        self.now = stage.now();
+        if self.now >= self.due {
+            self.due = self.clients.act(&mut stage.world);
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+fn probe(scenario: &ProbedScenario) -> (ProbingClients, ServiceRecord) {
+    let log = Rc::new(RefCell::new(ServiceLog::default()));
+    let clients = ProbingClients::new(scenario);
+    let mut sampler = ProbeSampler { clients, now: Time::ZERO, due: Time::ZERO };
+    let options = Options { without_logs: true, ..Options::default() };
+    let finished = runner::run_sampled(
+        &scenario.plan,
+        &options,
+        &mut Silence,
+        Box::new(log.clone()),
+        &mut sampler,
+    );
+    assert!(finished.world.now() >= scenario.end, "{}\n{:?}", scenario.text, finished.summary);
+    (sampler.clients, log.take().to_record(finished.world.now()))
+}
+
+fn assert_observers_keep_the_fingerprint(scenario: &ProbedScenario) {
+    let options = Options { without_logs: true, ..Options::default() };
+    let plain = runner::run(&scenario.plan, &options, &mut Silence);
+    let log = Box::new(ServiceLog::default());
+    let observed =
+        runner::run_watched(&scenario.plan, &options.check_invariants(), &mut Silence, Some(log));
+    assert_eq!(plain.summary.fingerprint, observed.summary.fingerprint, "{}", scenario.text);
+}
+
+fn compare_seeds(seeds: RangeInclusive<u64>) {
+    let mut comparison = Comparison::default();
+    for seed in seeds {
+        let scenario = ProbedScenario::generate(seed, Profile::default());
+        let (clients, record) = probe(&scenario);
+        comparison.add(&scenario, &clients, &record);
+        assert_observers_keep_the_fingerprint(&scenario);
+    }
+    comparison.finish();
+}
+
+/// Returns a scenario of three masters in which delayed steps run within `millis`.
+pub fn scripted(cluster: &str, steps: &[&str], millis: u64) -> ProbedScenario {
+    let wait = format!("wait {millis}ms");
+    let steps = [steps, &[&wait]].concat();
+    let text = format!(
+        "cluster = {{ masters = 3, formed = true, {cluster} }}\nconfig.cluster-node-timeout = 1000\nscript.steps = {steps:?}"
+    );
+    ProbedScenario::new(text, Time::ZERO + Span::millis(millis))
+}
+
+#[test]
+fn probes_match_the_record_of_a_random_scenario() {
+    compare_seeds(1..=1);
+}
+
+#[test]
+#[ignore = "slow"]
+fn probes_match_the_record_of_many_random_scenarios() {
+    compare_seeds(seeds(0..=149));
+}
+
+#[test]
+fn probes_contradict_the_record_of_any_other_run() {
+    let commands = [
+        "ping",
+        "client pause 300 write",
+        "client pause 600 write",
+        "client pause 600 all",
+        "config set maxmemory 1",
+    ];
+    let scenarios = commands.map(|it| {
+        scripted(
+            "replicas-per-master = 0",
+            &[&format!("after 200ms redis-cli -p 7000 {it}")],
+            1_000,
+        )
+    });
+    let runs = scenarios.each_ref().map(probe);
+    for (probed, (clients, _)) in runs.iter().enumerate() {
+        for (recorded, (_, record)) in runs.iter().enumerate() {
+            let mut comparison = Comparison::default();
+            comparison.add(&scenarios[probed], clients, record);
+            assert_eq!(comparison.mismatches.is_empty(), probed == recorded, "{probed} {recorded}");
+        }
+    }
+}
