@@ -343,7 +343,7 @@ fn untested_server_is_not_reported_as_serving() {
     let mut run = Run::new(&[]);
     run.add(TraceEvent::Service(NodeNo(0), ObservedService::Unknown)).kill(3).wait(1_000);
     let text = sim_runner::story::service_text::summary(&run.story().service.clients);
-    assert!(text.contains("No outage was observed, but"), "{text}");
+    assert_eq!(text, "The downtime is not known.");
 }
 
 #[test]

@@ -106,6 +106,30 @@ fn probes_match_the_record_of_many_random_scenarios() {
 }
 
 #[test]
+fn write_stays_held_after_the_old_master_begins_to_refuse_new_ones() {
+    let steps = ["send on 7000 config set min-replicas-to-write 1", "after 200ms failover 7003"];
+    let scenario = scripted("replicas-per-master = 1", &steps, 1_000);
+    let (clients, record) = probe(&scenario);
+
+    let mut comparison = Comparison::default();
+    comparison.add(&scenario, &clients, &record);
+    comparison.finish();
+    assert!(record.clients.downtime().lasts());
+}
+
+#[test]
+fn replaced_master_keeps_its_clients_while_it_replies_clusterdown() {
+    let steps = ["cut 7000 <-> 7001 7002", "after 2s redis-cli -p 7003 cluster failover takeover"];
+    let scenario = scripted("replicas-per-master = 1", &steps, 3_000);
+    let (clients, record) = probe(&scenario);
+
+    let mut comparison = Comparison::default();
+    comparison.add(&scenario, &clients, &record);
+    comparison.finish();
+    assert!(record.clients.outages().iter().any(|it| it.lasts && it.service.served_by.is_some()));
+}
+
+#[test]
 fn probes_contradict_the_record_of_any_other_run() {
     let commands = [
         "ping",

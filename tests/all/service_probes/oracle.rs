@@ -32,10 +32,13 @@ pub struct Client {
     node: Option<NodeNo>,
     /// True if that node may have failed or redirected the client since the last probe.
     is_searching: bool,
+    /// True if that node holds a write of the client.
+    is_held: bool,
 }
 
 impl Client {
-    pub const NEW: Client = Client { state: State::Down, node: None, is_searching: true };
+    pub const NEW: Client =
+        Client { state: State::Down, node: None, is_searching: true, is_held: false };
 
     /// Returns the possible states of the client after a round. There are several if two masters
     /// work, or if the order of two events between the probes decides which one the client uses.
@@ -44,11 +47,12 @@ impl Client {
         if let Some(node) = self.node
             && let Some(survey) = sight.surveys.get(&node)
         {
-            let is_held = !self.is_searching
-                && self.state <= State::Held
-                && matches!(survey.waiting, Some(Request::Write(_) | Request::Publish));
-            if let Some(state) = sight.result(node, slot).or(is_held.then_some(State::Held)) {
-                possible.push(Client { state, node: self.node, is_searching: survey.was_closed });
+            let result = sight.result(node, slot);
+            let was_writing = self.is_held || !self.is_searching && self.state <= State::Held;
+            let is_paused = matches!(survey.waiting, Some(Request::Write(_) | Request::Publish));
+            let is_held = is_paused && (was_writing || result == Some(State::Held));
+            if let Some(state) = result.or(is_held.then_some(State::Held)) {
+                possible.push(Client { state, is_searching: survey.was_closed, is_held, ..self });
                 if !self.is_searching {
                     return possible;
                 }
@@ -62,13 +66,14 @@ impl Client {
                     state: State::Served,
                     node: Some(node),
                     is_searching: survey.was_closed,
+                    is_held: false,
                 }),
                 result => results.extend(result),
             }
         }
         if possible.is_empty() {
             let state = results.into_iter().min().unwrap_or(State::Down);
-            possible.push(Client { state, node: self.node, is_searching: true });
+            possible.push(Client { state, is_searching: true, ..self });
         }
         possible
     }

@@ -42,7 +42,6 @@ impl ProbedScenario {
         profile.latencies.retain(|&(_, highest)| highest <= Span::millis(5));
         profile.node_timeouts = vec![Span::secs(1), Span::secs(2)];
         profile.longest_cut = 12;
-        profile.rest = Span::secs(8);
         profile.settings.extend([
             VariedSetting::new("min-replicas-to-write", ["0", "0", "0", "1"]),
             VariedSetting::new("min-replicas-max-lag", ["10", "2"]),
@@ -58,6 +57,8 @@ impl ProbedScenario {
 
         let steps = table["script"]["steps"].as_array_mut().unwrap();
         steps.retain(|step| !step.as_str().unwrap().starts_with("expect"));
+        // The fuzzer ends with a long wait for convergence, in which probes would find little.
+        *steps.last_mut().unwrap() = "wait 8s".into();
         let millis: u64 = steps.iter().filter_map(|step| waited_millis(step.as_str()?)).sum();
         let mut random = Seed(seed).small_stream(Purpose::Schedule, u64::MAX, u64::MAX);
         for _ in 0..random.below(4) {

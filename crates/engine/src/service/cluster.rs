@@ -27,6 +27,8 @@ pub(super) struct ServingNode {
     /// `None` while the node does not listen.
     admitted: Option<Access>,
     pub(super) holds_writes: bool,
+    /// True if the slots that the node lost last went to a peer, instead of becoming unassigned.
+    has_handed_over: bool,
     is_frozen: bool,
     is_blocked: bool,
     pub(super) epoch: Epoch,
@@ -40,6 +42,8 @@ pub(super) struct ServingNode {
 pub(super) struct SlotClient {
     /// The node that last served the client.
     pub(super) home: Option<NodeNo>,
+    /// The pause in which `home` holds a write of the client.
+    pub(super) held_by: Option<Obstacle>,
     pub(super) service: SlotService,
 }
 
@@ -57,9 +61,15 @@ impl ServingNode {
             }
             NodeChange::Frozen(is_frozen) => self.is_frozen = is_frozen,
             NodeChange::Blocked(is_blocked) => self.is_blocked = is_blocked,
+            NodeChange::HandedOver(has_handed_over) => self.has_handed_over = has_handed_over,
             NodeChange::Epoch(epoch) => self.epoch = epoch,
             NodeChange::Veto(veto) => self.veto = veto,
         }
+    }
+
+    /// Returns true if the node replies CLUSTERDOWN instead of MOVED for the slots that it has lost.
+    pub(super) fn withholds_redirects(&self) -> bool {
+        self.has_handed_over && matches!(self.access(), Access::Down(Obstacle::ClusterDown(_)))
     }
 
     pub(super) fn access(&self) -> Access {
@@ -123,7 +133,7 @@ impl<'a> ServingNodes<'a> {
     /// Otherwise it finds the best node at once.
     pub(super) fn serve(
         &self,
-        client: SlotClient,
+        mut client: SlotClient,
         slot: Slot,
         claimants: &[NodeNo],
         reach: &[bool],
@@ -137,12 +147,21 @@ impl<'a> ServingNodes<'a> {
         let best = offers.min_by_key(rank);
         let serving = best.filter(|(_, service)| service.is_served()).map(|(node, _)| node);
 
+        if client.home.is_some_and(|home| !self.nodes[home.index()].holds_writes) {
+            client.held_by = None;
+        }
         if let Some(mut service) = self.service_at_home(client, slot, claimants, reach) {
             service.served_by = serving.filter(|_| !service.is_served());
+            if let Access::WritesHeld(pause) = service.access
+                && service.node == client.home
+            {
+                client.held_by = Some(pause);
+            }
             return SlotClient { service, ..client };
         }
         SlotClient {
             home: serving.or(client.home),
+            held_by: client.held_by.filter(|_| serving.is_none()),
             service: best.map_or(SlotService::UNCLAIMED, |(_, service)| service),
         }
     }
@@ -156,15 +175,22 @@ impl<'a> ServingNodes<'a> {
         reach: &[bool],
     ) -> Option<SlotService> {
         let home = client.home.filter(|&home| self.access(home, reach).is_responsive())?;
+        let state = &self.nodes[home.index()];
+        if state.is_blocked {
+            // A slow load can keep a server from even replying LOADING.
+            return None;
+        }
         if claimants.contains(&home) {
             return Some(self.request(home, slot, reach));
         }
 
-        // A postponed write is not redirected until the pause ends (§8.5.4).
-        let is_waiting = matches!(client.service.access, Access::WritesHeld(_))
-            && client.service.node == Some(home)
-            && self.nodes[home.index()].holds_writes;
-        is_waiting.then_some(client.service)
+        let access = if state.withholds_redirects() {
+            state.access()
+        } else {
+            // A postponed write is not redirected until the pause ends (§8.5.4).
+            Access::WritesHeld(client.held_by?)
+        };
+        Some(SlotService { access, node: Some(home), ..SlotService::UNCLAIMED })
     }
 
     fn access(&self, node: NodeNo, reach: &[bool]) -> Access {

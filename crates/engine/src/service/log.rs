@@ -49,9 +49,14 @@ pub(super) enum ServiceChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NodeChange {
     Stopped,
-    Admission { access: Access, holds_writes: bool },
+    Admission {
+        access: Access,
+        holds_writes: bool,
+    },
     Frozen(bool),
     Blocked(bool),
+    /// See `ServingNode::has_handed_over`.
+    HandedOver(bool),
     Epoch(Epoch),
     Veto(Option<FailoverVeto>),
 }
@@ -63,6 +68,7 @@ struct LoggedNode {
     /// The index of the change that began the current stall.
     stall: Option<usize>,
     master: Option<NodeIx>,
+    has_handed_over: bool,
     never_fails_over: bool,
     has_old_data: bool,
     /// The setting that keeps this node's replicas from replacing it.
@@ -164,6 +170,7 @@ impl ServiceLog {
             Notice::Myself(name) => {
                 self.node(node).name = Some(name);
                 self.names.insert(name, node);
+                self.set_handed_over(at, node, false);
                 let (first, last) = (Slot::FIRST, Slot::LAST);
                 self.changes
                     .push((at, ServiceChange::Claim { node, first, last, is_owner: false }));
@@ -171,6 +178,9 @@ impl ServiceLog {
             Notice::Slots { first, last, from, to } if from == name || to == name => {
                 let is_owner = to == name;
                 self.has_claims = true;
+                if !is_owner {
+                    self.set_handed_over(at, node, to.is_some());
+                }
                 self.changes.push((at, ServiceChange::Claim { node, first, last, is_owner }));
             }
             Notice::ConfigEpoch { of, epoch } if Some(of) == name => {
@@ -199,6 +209,13 @@ impl ServiceLog {
                 self.update_veto(at, self.nodes[node.index()].master);
             }
             _ => {}
+        }
+    }
+
+    fn set_handed_over(&mut self, at: Time, node: NodeNo, has_handed_over: bool) {
+        if self.node(node).has_handed_over != has_handed_over {
+            self.node(node).has_handed_over = has_handed_over;
+            self.push(at, node, NodeChange::HandedOver(has_handed_over));
         }
     }
 

@@ -94,14 +94,16 @@ impl ServiceReplay<'_> {
         match *change {
             ServiceChange::Node(node, change) => {
                 let state = &mut self.cluster.nodes[node.index()];
-                // Held writes and ASK redirects tie clients to nodes that do not own their slots.
-                if state.holds_writes || !self.cluster.routes.is_empty() {
+                let kept_clients = state.holds_writes || state.withholds_redirects();
+                state.apply(change);
+
+                // Held writes, CLUSTERDOWN and ASK tie clients to nodes that do not own their slots.
+                if kept_clients || state.withholds_redirects() || !self.cluster.routes.is_empty() {
                     self.affected.push(ALL_SLOTS);
                 } else {
                     self.affected
                         .extend(state.claims.runs().iter().map(|run| (run.first, run.last)));
                 }
-                state.apply(change);
             }
             ServiceChange::Claim { node, first, last, is_owner } => {
                 if is_owner || !self.cluster.nodes[node.index()].claims.runs().is_empty() {
@@ -161,7 +163,8 @@ impl ServiceReplay<'_> {
 
 impl Viewpoint {
     fn new(start: Time, reach: Vec<bool>) -> Viewpoint {
-        let clients = Owners::full(SlotClient { home: None, service: SlotService::UNCLAIMED });
+        let clients =
+            Owners::full(SlotClient { home: None, held_by: None, service: SlotService::UNCLAIMED });
         Viewpoint { reach, clients, history: ServiceHistory { start, ..ServiceHistory::default() } }
     }
 

@@ -20,6 +20,8 @@ struct HistoryJson {
     from_us: u64,
     to_us: u64,
     downtime_us: u64,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    partial: bool,
     outages: Vec<PeriodJson>,
 }
 
@@ -70,6 +72,7 @@ fn history(nodes: &[NodeNo], history: &ServiceHistory, plan: &Plan) -> HistoryJs
         from_us: history.start().0,
         to_us: history.end().0,
         downtime_us: downtime.total().as_micros(),
+        partial: history.is_partial(),
         outages: downtime.periods().iter().map(|outage| period(outage, plan)).collect(),
     }
 }

@@ -25,19 +25,17 @@ pub fn summary(clients: &ServiceHistory) -> String {
     }
     let downtime = clients.downtime();
     let groups = downtime.by_slots();
-    if clients.is_partial() {
-        let caveat = "a server could not be tested for held or refused writes";
-        if groups.is_empty() {
-            return format!("No outage was observed, but {caveat}.");
-        }
-        let times = slot_times(&downtime, " (until the end of the run)");
-        return format!("Not served: {times}. This is a lower bound, because {caveat}.");
+    if clients.is_partial() && !downtime.lasts() && groups.iter().all(|it| it.time < LONG_STALL) {
+        return "The downtime is not known.".to_owned();
     }
     let Some(longest) = groups.first() else {
         return "All slots were served throughout.".to_owned();
     };
 
     let time = duration(longest.time);
+    if clients.is_partial() {
+        return format!("Not served for at least {time}: {}.", the_slots(&longest.slots));
+    }
     if is_only_held(&downtime) {
         let ongoing = if downtime.lasts() { " (until the end of the run)" } else { "" };
         let up_to = if groups.len() > 1 { "up to " } else { "" };
@@ -59,6 +57,10 @@ pub fn details(record: &ServiceRecord, names: &Names) -> Vec<String> {
     let mut sentences = causes(&record.clients.downtime(), names);
     sentences.extend(shortened(doomed_writes(record, names), "failovers with doomed writes"));
     sentences.extend(shortened(sides(record, names), "sides of partitions"));
+    if record.clients.is_partial() {
+        sentences
+            .push("Outages may be missing: a server could not be tested with GET and SET.".into());
+    }
     sentences
 }
 

@@ -57,7 +57,7 @@ pub enum ObservedService {
         access: Access,
         holds_writes: bool,
     },
-    /// The node neither owns nor imports a slot, so there is nothing to test.
+    /// The process has never owned or imported a slot, so there is nothing to test.
     Redirects,
     /// The test failed, so only the cluster state is known.
     Unknown,

@@ -195,6 +195,10 @@ impl RealNodes {
             // A paused node cannot be queried, so it is described by its last snapshot.
             self.refresh_node(node);
         }
+        if let Fault::Start(_) = fault {
+            // The previous process may have exited during a query, and its exit must come first.
+            self.collect();
+        }
         match change(self.cluster()) {
             Err(LockstepError::Fault(error)) => return Err(error),
             other => self.checked(other),

@@ -45,8 +45,10 @@ struct WatchedProcess {
     /// The iteration of the event loop in which the process is blocked.
     blocked_in: Option<u64>,
     is_state_ok: bool,
-    /// A slot for which the node does not redirect commands that follow ASKING, with a key in it.
-    sample: Option<(Slot, String)>,
+    /// A slot for which the node does not redirect commands that follow ASKING.
+    slot: Option<Slot>,
+    /// A key in the last such slot. A node that has lost its slots can still keep their clients.
+    key: Option<String>,
     last: Option<ObservedService>,
     /// The time and the iteration of the event loop of the last dry run.
     sampled_at: Time,
@@ -121,15 +123,18 @@ impl WatchedProcess {
         for (slot, _) in snapshot.migrating() {
             stable.remove(slot);
         }
-        if self.sample.as_ref().is_some_and(|(slot, _)| stable.contains(*slot)) {
+        if self.slot.is_some_and(|slot| stable.contains(slot)) {
             return;
         }
 
         // Slots are usually migrated in ascending order, so the last one stays longest.
         let last_stable = stable.runs().last().map(|(_, last)| last);
         let slot = last_stable.or(snapshot.importing().next()).or(myself.slots.first_from(0));
-        self.sample = slot.map(|slot| (slot, format!("{}:dry-run", key_in(slot))));
-        self.is_due = true;
+        self.is_due |= self.slot != slot;
+        self.slot = slot;
+        if let Some(slot) = slot {
+            self.key = Some(format!("{}:dry-run", key_in(slot)));
+        }
     }
 }
 
@@ -188,11 +193,7 @@ impl RealNodes {
 
     fn test_admission(&self, node: NodeNo) -> ObservedService {
         let process = &self.states[node.index()].service.process;
-        let key = match &process.sample {
-            Some((_, key)) => key,
-            None if process.holds_writes() => "dry-run",
-            None => return ObservedService::Redirects,
-        };
+        let Some(key) = &process.key else { return ObservedService::Redirects };
 
         // A write pause also holds PUBLISH, which reveals it where the SET gets an error first.
         let commands = [
