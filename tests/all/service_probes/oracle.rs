@@ -92,9 +92,12 @@ impl<'a> Sight<'a> {
         Sight { surveys, addresses: &round.addresses }
     }
 
-    /// Returns the result of using a node, or `None` if it is silent or does not own the slot.
+    /// Returns the result of using a node, or `None` if it is silent, has failed or does not own the slot.
     fn result(&self, node: NodeNo, slot: Slot) -> Option<State> {
         let mut survey = self.surveys[&node];
+        if survey.was_closed && survey.reply(Request::Write(slot)).is_none() {
+            return None;
+        }
         let mut read = survey.reply(Request::Read(slot)).filter(|it| !denies_ownership(it))?;
 
         let mut worst = State::Served;
