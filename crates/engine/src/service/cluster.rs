@@ -1,7 +1,7 @@
 //! The state of all nodes at one instant, and the node that a client would use for a slot.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::NodeNo;
 use crate::service::log::NodeChange;
@@ -19,6 +19,8 @@ pub(super) struct ServingNodes<'a> {
     /// The claimants of every slot, as an index into `groups`.
     claimants: Owners<usize>,
     groups: Vec<Vec<NodeNo>>,
+    /// The slots after which an unassigned range of some node has begun or ended.
+    boundaries: BTreeSet<Slot>,
     group_indexes: BTreeMap<Vec<NodeNo>, usize>,
 }
 
@@ -27,8 +29,10 @@ pub(super) struct ServingNode {
     /// `None` while the node does not listen.
     admitted: Option<Access>,
     pub(super) holds_writes: bool,
-    /// True if the slots that the node lost last went to a peer, instead of becoming unassigned.
+    /// True if the process has lost slots to a peer.
     has_handed_over: bool,
+    /// The slots whose owner the node has dropped. It denies owning them in any cluster state.
+    unassigned: Owners<()>,
     is_frozen: bool,
     is_blocked: bool,
     pub(super) epoch: Epoch,
@@ -90,6 +94,7 @@ impl<'a> ServingNodes<'a> {
             routes: BTreeMap::new(),
             names,
             claimants: Owners::full(0),
+            boundaries: BTreeSet::new(),
             groups: vec![Vec::new()],
             group_indexes: BTreeMap::from([(Vec::new(), 0)]),
         }
@@ -114,8 +119,15 @@ impl<'a> ServingNodes<'a> {
         }
     }
 
+    pub(super) fn unassign(&mut self, node: NodeNo, first: Slot, last: Slot, is_unassigned: bool) {
+        self.nodes[node.index()].unassigned.assign(first, last, is_unassigned.then_some(()));
+        self.boundaries.extend(first.number().checked_sub(1).and_then(Slot::new));
+        self.boundaries.insert(last);
+    }
+
     /// Returns the claimants of `first`, and the last slot up to `limit` that is treated alike.
     pub(super) fn claimants(&self, first: Slot, limit: Slot) -> (&[NodeNo], Slot) {
+        let limit = self.boundaries.range(first..limit).next().copied().unwrap_or(limit);
         let run = self.claimants.within(first, limit).next().expect("the map covers all slots");
         let last = match self.routes.range((first, NodeNo(0))..).next() {
             Some((&(open, _), _)) if open == first => first,
@@ -184,7 +196,7 @@ impl<'a> ServingNodes<'a> {
             return Some(self.request(home, slot, reach));
         }
 
-        let access = if state.withholds_redirects() {
+        let access = if state.withholds_redirects() && state.unassigned.owner(slot).is_none() {
             state.access()
         } else {
             // A postponed write is not redirected until the pause ends (§8.5.4).

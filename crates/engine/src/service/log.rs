@@ -38,6 +38,13 @@ pub(super) enum ServiceChange {
         last: Slot,
         is_owner: bool,
     },
+    /// A node drops the owner of a slot range, or learns of one again.
+    Unassigned {
+        node: NodeNo,
+        first: Slot,
+        last: Slot,
+        is_unassigned: bool,
+    },
     Route(NodeNo, Slot, Option<SlotRoute>),
     Network(Box<Fault>),
     Promoted {
@@ -69,6 +76,7 @@ struct LoggedNode {
     stall: Option<usize>,
     master: Option<NodeIx>,
     has_handed_over: bool,
+    has_unassigned: bool,
     never_fails_over: bool,
     has_old_data: bool,
     /// The setting that keeps this node's replicas from replacing it.
@@ -165,6 +173,14 @@ impl ServiceLog {
 
     fn notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
         let name = self.node(node).name;
+        if let Notice::Slots { first, last, from, to } = notice
+            && (to.is_none() || from.is_none() && self.node(node).has_unassigned)
+        {
+            self.node(node).has_unassigned = true;
+            let is_unassigned = to.is_none();
+            self.changes.push((at, ServiceChange::Unassigned { node, first, last, is_unassigned }));
+        }
+
         match notice {
             // The node's whole view follows.
             Notice::Myself(name) => {
@@ -178,8 +194,8 @@ impl ServiceLog {
             Notice::Slots { first, last, from, to } if from == name || to == name => {
                 let is_owner = to == name;
                 self.has_claims = true;
-                if !is_owner {
-                    self.set_handed_over(at, node, to.is_some());
+                if !is_owner && to.is_some() {
+                    self.set_handed_over(at, node, true);
                 }
                 self.changes.push((at, ServiceChange::Claim { node, first, last, is_owner }));
             }

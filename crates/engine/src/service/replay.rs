@@ -111,6 +111,10 @@ impl ServiceReplay<'_> {
                     self.affected.push((first, last));
                 }
             }
+            ServiceChange::Unassigned { node, first, last, is_unassigned } => {
+                self.cluster.unassign(node, first, last, is_unassigned);
+                self.affected.push((first, last));
+            }
             ServiceChange::Route(node, slot, route) => {
                 match route {
                     Some(route) => self.cluster.routes.insert((slot, node), route),
