@@ -50,6 +50,9 @@ pub trait Program: Sized {
     /// Sets the replication offsets that the process knows for the members of its cluster.
     fn settle_offsets(&mut self, _offsets: &[(PeerIx, u64)]) {}
 
+    /// See [`Node::publish_initial_admission`].
+    fn publish_initial_admission(&mut self, _ctx: &mut Ctx<'_>) {}
+
     /// Replaces the process's random streams.
     fn reseed(&mut self, _stream: &dyn Fn(Purpose) -> Stream) {}
 
@@ -125,6 +128,10 @@ impl Program for Node {
 
     fn settle_offsets(&mut self, offsets: &[(PeerIx, u64)]) {
         Node::settle_offsets(self, offsets);
+    }
+
+    fn publish_initial_admission(&mut self, ctx: &mut Ctx<'_>) {
+        Node::publish_initial_admission(self, ctx);
     }
 
     fn reseed(&mut self, stream: &dyn Fn(Purpose) -> Stream) {

@@ -47,6 +47,7 @@ impl<P: Program> World<P> {
         }
         for &node in members.iter().filter(|node| present(node)) {
             self.with_program(node, |program, _| program.settle_offsets(&offsets));
+            self.call_and_execute(node, |program, ctx| program.publish_initial_admission(ctx));
         }
     }
 

@@ -35,6 +35,15 @@ pub(crate) struct PublishedAdmission {
 }
 
 impl Node {
+    /// Publishes the admission of a node that starts settled, and so serves before its first input.
+    pub fn publish_initial_admission(&mut self, ctx: &mut Ctx<'_>) {
+        if ctx.out.beliefs {
+            self.publish_admission(ctx);
+            // The first input must still compare the settings.
+            self.clients.admission.is_stale = true;
+        }
+    }
+
     /// Emits [`Effect::Admission`] if the admission has changed, or if a new observer has attached.
     #[inline(never)]
     pub(crate) fn publish_admission(&mut self, ctx: &mut Ctx<'_>) {
