@@ -1,7 +1,7 @@
 //! The state of all nodes at one instant, and the node that a client would use for a slot.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::network::NodeNo;
 use crate::service::log::NodeChange;
@@ -19,6 +19,8 @@ pub(super) struct ServingNodes<'a> {
     /// The claimants of every slot, as an index into `groups`.
     claimants: Owners<usize>,
     groups: Vec<Vec<NodeNo>>,
+    /// The slots after which an unassigned range of some node has begun or ended.
+    boundaries: BTreeSet<Slot>,
     group_indexes: BTreeMap<Vec<NodeNo>, usize>,
 }
 
@@ -27,6 +29,10 @@ pub(super) struct ServingNode {
     /// `None` while the node does not listen.
     admitted: Option<Access>,
     pub(super) holds_writes: bool,
+    /// True if the process has lost slots to a peer.
+    has_handed_over: bool,
+    /// The slots whose owner the node has dropped. It denies owning them in any cluster state.
+    unassigned: Owners<()>,
     is_frozen: bool,
     is_blocked: bool,
     pub(super) epoch: Epoch,
@@ -40,6 +46,8 @@ pub(super) struct ServingNode {
 pub(super) struct SlotClient {
     /// The node that last served the client.
     pub(super) home: Option<NodeNo>,
+    /// The pause in which `home` holds a write of the client.
+    pub(super) held_by: Option<Obstacle>,
     pub(super) service: SlotService,
 }
 
@@ -57,9 +65,15 @@ impl ServingNode {
             }
             NodeChange::Frozen(is_frozen) => self.is_frozen = is_frozen,
             NodeChange::Blocked(is_blocked) => self.is_blocked = is_blocked,
+            NodeChange::HandedOver(has_handed_over) => self.has_handed_over = has_handed_over,
             NodeChange::Epoch(epoch) => self.epoch = epoch,
             NodeChange::Veto(veto) => self.veto = veto,
         }
+    }
+
+    /// Returns true if the node replies CLUSTERDOWN instead of MOVED for the slots that it has lost.
+    pub(super) fn withholds_redirects(&self) -> bool {
+        self.has_handed_over && matches!(self.access(), Access::Down(Obstacle::ClusterDown(_)))
     }
 
     pub(super) fn access(&self) -> Access {
@@ -80,6 +94,7 @@ impl<'a> ServingNodes<'a> {
             routes: BTreeMap::new(),
             names,
             claimants: Owners::full(0),
+            boundaries: BTreeSet::new(),
             groups: vec![Vec::new()],
             group_indexes: BTreeMap::from([(Vec::new(), 0)]),
         }
@@ -104,8 +119,15 @@ impl<'a> ServingNodes<'a> {
         }
     }
 
+    pub(super) fn unassign(&mut self, node: NodeNo, first: Slot, last: Slot, is_unassigned: bool) {
+        self.nodes[node.index()].unassigned.assign(first, last, is_unassigned.then_some(()));
+        self.boundaries.extend(first.number().checked_sub(1).and_then(Slot::new));
+        self.boundaries.insert(last);
+    }
+
     /// Returns the claimants of `first`, and the last slot up to `limit` that is treated alike.
     pub(super) fn claimants(&self, first: Slot, limit: Slot) -> (&[NodeNo], Slot) {
+        let limit = self.boundaries.range(first..limit).next().copied().unwrap_or(limit);
         let run = self.claimants.within(first, limit).next().expect("the map covers all slots");
         let last = match self.routes.range((first, NodeNo(0))..).next() {
             Some((&(open, _), _)) if open == first => first,
@@ -123,7 +145,7 @@ impl<'a> ServingNodes<'a> {
     /// Otherwise it finds the best node at once.
     pub(super) fn serve(
         &self,
-        client: SlotClient,
+        mut client: SlotClient,
         slot: Slot,
         claimants: &[NodeNo],
         reach: &[bool],
@@ -137,12 +159,21 @@ impl<'a> ServingNodes<'a> {
         let best = offers.min_by_key(rank);
         let serving = best.filter(|(_, service)| service.is_served()).map(|(node, _)| node);
 
+        if client.home.is_some_and(|home| !self.nodes[home.index()].holds_writes) {
+            client.held_by = None;
+        }
         if let Some(mut service) = self.service_at_home(client, slot, claimants, reach) {
             service.served_by = serving.filter(|_| !service.is_served());
+            if let Access::WritesHeld(pause) = service.access
+                && service.node == client.home
+            {
+                client.held_by = Some(pause);
+            }
             return SlotClient { service, ..client };
         }
         SlotClient {
             home: serving.or(client.home),
+            held_by: client.held_by.filter(|_| serving.is_none()),
             service: best.map_or(SlotService::UNCLAIMED, |(_, service)| service),
         }
     }
@@ -156,15 +187,22 @@ impl<'a> ServingNodes<'a> {
         reach: &[bool],
     ) -> Option<SlotService> {
         let home = client.home.filter(|&home| self.access(home, reach).is_responsive())?;
+        let state = &self.nodes[home.index()];
+        if state.is_blocked {
+            // A slow load can keep a server from even replying LOADING.
+            return None;
+        }
         if claimants.contains(&home) {
             return Some(self.request(home, slot, reach));
         }
 
-        // A postponed write is not redirected until the pause ends (§8.5.4).
-        let is_waiting = matches!(client.service.access, Access::WritesHeld(_))
-            && client.service.node == Some(home)
-            && self.nodes[home.index()].holds_writes;
-        is_waiting.then_some(client.service)
+        let access = if state.withholds_redirects() && state.unassigned.owner(slot).is_none() {
+            state.access()
+        } else {
+            // A postponed write is not redirected until the pause ends (§8.5.4).
+            Access::WritesHeld(client.held_by?)
+        };
+        Some(SlotService { access, node: Some(home), ..SlotService::UNCLAIMED })
     }
 
     fn access(&self, node: NodeNo, reach: &[bool]) -> Access {

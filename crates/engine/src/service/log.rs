@@ -8,9 +8,7 @@ use crate::service::{FailoverVeto, ServiceHistory, ServiceRecord};
 use crate::world::observe::{LONG_STALL, ServiceUpdate};
 use crate::world::{Fault, Observer, Record, RecordPayload, View, Wants};
 use sim_node::effect::Notice;
-use sim_node::effect::admission::{
-    Access, Admission, DownReason, Obstacle, PauseReason, SlotRoute,
-};
+use sim_node::effect::admission::{Access, Admission, SlotRoute};
 use sim_node::effect::notice::{AdminCommand, NodeRole};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::{Ids, NodeIx};
@@ -25,6 +23,7 @@ pub struct ServiceLog {
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
     nodes: Vec<LoggedNode>,
     has_claims: bool,
+    pub(super) is_partial: bool,
     /// The first fault or failover command after a slot was assigned.
     pub(super) first_disturbance: Option<Time>,
 }
@@ -39,6 +38,13 @@ pub(super) enum ServiceChange {
         last: Slot,
         is_owner: bool,
     },
+    /// A node drops the owner of a slot range, or learns of one again.
+    Unassigned {
+        node: NodeNo,
+        first: Slot,
+        last: Slot,
+        is_unassigned: bool,
+    },
     Route(NodeNo, Slot, Option<SlotRoute>),
     Network(Box<Fault>),
     Promoted {
@@ -50,9 +56,14 @@ pub(super) enum ServiceChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NodeChange {
     Stopped,
-    Admission { access: Access, holds_writes: bool },
+    Admission {
+        access: Access,
+        holds_writes: bool,
+    },
     Frozen(bool),
     Blocked(bool),
+    /// See `ServingNode::has_handed_over`.
+    HandedOver(bool),
     Epoch(Epoch),
     Veto(Option<FailoverVeto>),
 }
@@ -64,9 +75,10 @@ struct LoggedNode {
     /// The index of the change that began the current stall.
     stall: Option<usize>,
     master: Option<NodeIx>,
+    has_handed_over: bool,
+    has_unassigned: bool,
     never_fails_over: bool,
     has_old_data: bool,
-    has_yielded: bool,
     /// The setting that keeps this node's replicas from replacing it.
     veto: Option<FailoverVeto>,
 }
@@ -94,6 +106,7 @@ impl ServiceLog {
             }
             RecordPayload::Service(node, ServiceUpdate::Blocked) => self.begin_stall(at, node),
             RecordPayload::Service(node, ServiceUpdate::Unblocked) => self.end_stall(at, node),
+            RecordPayload::Service(_, ServiceUpdate::Unobservable) => self.is_partial = true,
             RecordPayload::Crashed { node } | RecordPayload::Ended { node, .. } => {
                 self.stop(at, node);
             }
@@ -160,14 +173,20 @@ impl ServiceLog {
 
     fn notice(&mut self, at: Time, node: NodeNo, notice: Notice) {
         let name = self.node(node).name;
-        if self.node(node).admission.is_none() {
-            self.infer_access(at, node, notice);
+        if let Notice::Slots { first, last, from, to } = notice
+            && (to.is_none() || from.is_none() && self.node(node).has_unassigned)
+        {
+            self.node(node).has_unassigned = true;
+            let is_unassigned = to.is_none();
+            self.changes.push((at, ServiceChange::Unassigned { node, first, last, is_unassigned }));
         }
+
         match notice {
             // The node's whole view follows.
             Notice::Myself(name) => {
                 self.node(node).name = Some(name);
                 self.names.insert(name, node);
+                self.set_handed_over(at, node, false);
                 let (first, last) = (Slot::FIRST, Slot::LAST);
                 self.changes
                     .push((at, ServiceChange::Claim { node, first, last, is_owner: false }));
@@ -175,6 +194,9 @@ impl ServiceLog {
             Notice::Slots { first, last, from, to } if from == name || to == name => {
                 let is_owner = to == name;
                 self.has_claims = true;
+                if !is_owner && to.is_some() {
+                    self.set_handed_over(at, node, true);
+                }
                 self.changes.push((at, ServiceChange::Claim { node, first, last, is_owner }));
             }
             Notice::ConfigEpoch { of, epoch } if Some(of) == name => {
@@ -206,31 +228,10 @@ impl ServiceLog {
         }
     }
 
-    /// Estimates the access to a server that reveals only its cluster state and its log.
-    fn infer_access(&mut self, at: Time, node: NodeNo, notice: Notice) {
-        let state = self.node(node);
-        let access = match notice {
-            Notice::State { ok: true, .. } => Access::Served,
-            Notice::State { .. } => Access::Down(Obstacle::ClusterDown(DownReason::Unknown)),
-            Notice::Yields(_) => Access::WritesHeld(Obstacle::Pause(PauseReason::Failover)),
-            Notice::Role { of, .. } if state.has_yielded && Some(of) == state.name => {
-                Access::Served
-            }
-            _ => return,
-        };
-        state.has_yielded = matches!(notice, Notice::Yields(_));
-        self.push(at, node, NodeChange::Admission { access, holds_writes: false });
-    }
-
-    /// Ends a write pause that was inferred from a server's log.
-    pub fn end_inferred_pause(&mut self, at: Time, node: NodeNo) {
-        if self.node(node).has_yielded {
-            self.node(node).has_yielded = false;
-            self.push(
-                at,
-                node,
-                NodeChange::Admission { access: Access::Served, holds_writes: false },
-            );
+    fn set_handed_over(&mut self, at: Time, node: NodeNo, has_handed_over: bool) {
+        if self.node(node).has_handed_over != has_handed_over {
+            self.node(node).has_handed_over = has_handed_over;
+            self.push(at, node, NodeChange::HandedOver(has_handed_over));
         }
     }
 

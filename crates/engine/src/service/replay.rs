@@ -76,11 +76,13 @@ pub(super) fn replay(log: &ServiceLog, end: Time, detail: Detail) -> ServiceReco
     replay.set_sides(end, Vec::new());
     let mut clients = replay.clients.history;
     clients.end = end;
+    clients.is_partial = log.is_partial;
     clients.skip_startup(log.first_disturbance);
 
     let mut sides = replay.past_sides;
     for side in &mut sides {
         side.history.start = side.history.start.max(clients.start);
+        side.history.is_partial = log.is_partial;
     }
     sides.retain(|side| side.history.start < side.history.end);
     sides.sort_by_key(|side| (side.history.start, side.nodes[0]));
@@ -92,20 +94,26 @@ impl ServiceReplay<'_> {
         match *change {
             ServiceChange::Node(node, change) => {
                 let state = &mut self.cluster.nodes[node.index()];
-                // Held writes and ASK redirects tie clients to nodes that do not own their slots.
-                if state.holds_writes || !self.cluster.routes.is_empty() {
+                let kept_clients = state.holds_writes || state.withholds_redirects();
+                state.apply(change);
+
+                // Held writes, CLUSTERDOWN and ASK tie clients to nodes that do not own their slots.
+                if kept_clients || state.withholds_redirects() || !self.cluster.routes.is_empty() {
                     self.affected.push(ALL_SLOTS);
                 } else {
                     self.affected
                         .extend(state.claims.runs().iter().map(|run| (run.first, run.last)));
                 }
-                state.apply(change);
             }
             ServiceChange::Claim { node, first, last, is_owner } => {
                 if is_owner || !self.cluster.nodes[node.index()].claims.runs().is_empty() {
                     self.cluster.claim(node, first, last, is_owner);
                     self.affected.push((first, last));
                 }
+            }
+            ServiceChange::Unassigned { node, first, last, is_unassigned } => {
+                self.cluster.unassign(node, first, last, is_unassigned);
+                self.affected.push((first, last));
             }
             ServiceChange::Route(node, slot, route) => {
                 match route {
@@ -159,7 +167,8 @@ impl ServiceReplay<'_> {
 
 impl Viewpoint {
     fn new(start: Time, reach: Vec<bool>) -> Viewpoint {
-        let clients = Owners::full(SlotClient { home: None, service: SlotService::UNCLAIMED });
+        let clients =
+            Owners::full(SlotClient { home: None, held_by: None, service: SlotService::UNCLAIMED });
         Viewpoint { reach, clients, history: ServiceHistory { start, ..ServiceHistory::default() } }
     }
 

@@ -54,8 +54,15 @@ impl NodeSnapshot {
     /// Returns the node to which a slot is MIGRATING.
     #[must_use]
     pub fn migration_target(&self, slot: Slot) -> Option<NodeId> {
-        let (_, rest) = self.nodes.split_once(&format!("[{slot}->-"))?;
-        rest.split_once(']')?.0.parse().ok()
+        self.migrating().find(|&(open, _)| open == slot).map(|(_, target)| target)
+    }
+
+    /// Returns the slots that the node has in the MIGRATING state, each with its target.
+    pub fn migrating(&self) -> impl Iterator<Item = (Slot, NodeId)> {
+        self.nodes.split('[').skip(1).filter_map(|entry| {
+            let (slot, target) = entry.split_once(']')?.0.split_once("->-")?;
+            Some((Slot::new(slot.parse().ok()?)?, target.parse().ok()?))
+        })
     }
 
     /// Returns the node's line for itself.

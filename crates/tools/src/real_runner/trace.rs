@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::real_runner::NodeSnapshot;
 use sim_engine::network::NodeNo;
+use sim_engine::service::Access;
 use sim_engine::world::Fault;
 use sim_engine::world::data::DataRecord;
 use sim_runner::runner::record::Outcome;
@@ -44,6 +45,8 @@ pub enum TraceEvent {
     Stalled(NodeNo, Span),
     /// A workload was stopped and audited.
     Workload(Box<Outcome>),
+    /// A node's treatment of clients has changed. This is only observed on virtual time.
+    Service(NodeNo, ObservedService),
     /// The keys were read back after the run.
     Data(Box<DataRecord>),
 }
@@ -60,6 +63,24 @@ impl Trace {
     }
 }
 
+/// Evidence on a server's treatment of clients.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ObservedService {
+    /// The result of a GET and a SET, without the reason for a pause or for CLUSTERDOWN.
+    Tested {
+        access: Access,
+        holds_writes: bool,
+    },
+    /// The process has never owned or imported a slot, so there is nothing to test.
+    Redirects,
+    /// The test failed, so only the cluster state is known.
+    Unknown,
+    /// The server has ended a turn in the middle of an iteration of its event loop.
+    Blocked,
+    Unblocked,
+}
+
 impl TraceEvent {
     /// Returns the node that an observation is about. Faults and steps have none.
     #[must_use]
@@ -71,6 +92,7 @@ impl TraceEvent {
             | TraceEvent::Command(node, _)
             | TraceEvent::Executed(node, _)
             | TraceEvent::MasterLink { node, .. }
+            | TraceEvent::Service(node, _)
             | TraceEvent::Loaded(node)
             | TraceEvent::Stalled(node, _) => Some(node),
             TraceEvent::Step(_)
