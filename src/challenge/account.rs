@@ -45,7 +45,7 @@ pub(super) fn describe_run(story: &Story<'_>, timeline: &Timeline, since: Time) 
         sentences.splice(1..=omitted, [format!("{omitted} more events followed")]);
     }
 
-    let mut outcome = vec![service_text::summary(&story.service.clients)];
+    let mut outcome = story.outcome(&timeline.names);
     outcome.extend(service_text::details(&story.service, &timeline.names));
     sentences.extend(outcome.iter().map(|sentence| sentence.trim_end_matches('.').to_owned()));
     sentences

@@ -125,8 +125,9 @@ fn failed_attempt_is_explained_by_its_events() {
     assert_eq!(
         explanation(&short("lost-write"), &["after 5s kill 7000"]),
         "7000 was marked as FAIL. 7003 was elected in epoch 7 and replaced 7000 after 3.78 s. \
-         Not served: slots 0-5460 for 3.78 s, all others for 1.09 s. Down for 3.78 s (slots \
-         0-5460): 7000 was down. Down for 1.09 s (slots 5461-16383): 7001 and 7002 replied \
+         Not served: slots 0-5460 for 3.78 s, all others for 1.09 s. No keys were lost. \
+         Down for 3.78 s (slots 0-5460): 7000 was down. \
+         Down for 1.09 s (slots 5461-16383): 7001 and 7002 replied \
          CLUSTERDOWN because of cluster-require-full-coverage. No acknowledged write was lost; the \
          goal is at least 10"
     );

@@ -25,7 +25,7 @@ impl PageOutcome {
     pub(super) fn of(story: &Story<'_>, names: &Names) -> PageOutcome {
         PageOutcome {
             downtime_us: story.service.clients.downtime().total().as_micros(),
-            summary: service_text::summary(&story.service.clients),
+            summary: story.outcome(names).join(" "),
             details: service_text::details(&story.service, names),
         }
     }

@@ -36,7 +36,8 @@ use sim_tools::report::fuzz::replay::{self, Replay};
 /// versions are still accepted, but their results are kept apart (see [`super::earlier`]). Version 1
 /// identifies violations by message instead of by ID. Up to version 3, the end of a fault also ended
 /// the faults that overlapped it.
-const VERSION: u32 = 4;
+/// Up to version 4, convergence ignored replication, and downtime ignored refused and held writes.
+const VERSION: u32 = 5;
 /// The program version. Seeds and results are not comparable across versions.
 const PROGRAM: &str = env!("CARGO_PKG_VERSION");
 

@@ -84,7 +84,7 @@ impl WatchedRun<'_> {
     /// Renders the outcome of the whole run, in the words of the timeline's heading.
     pub(super) fn outcome(&self, columns: usize) -> Vec<StyledLine> {
         let record = &self.story.service;
-        let summary = service_text::summary(&record.clients);
+        let summary = self.story.outcome(&self.timeline.names).join(" ");
         let summary = wrap(&Visible(&summary).to_string(), Width::of_terminal(columns));
 
         let mut lines: Vec<_> = summary.iter().map(|line| StyledLine::of(line, STRONG)).collect();

@@ -30,7 +30,8 @@ const OLD_KEYS: u32 = 20;
 const NEW_KEYS: RangeInclusive<u32> = 900_000..=900_059;
 
 pub fn seeds(default: RangeInclusive<u64>) -> RangeInclusive<u64> {
-    let Ok(text) = std::env::var("DATA_SEEDS") else { return default };
+    let Some(text) = std::env::var_os("DATA_SEEDS") else { return default };
+    let text = text.into_string().unwrap();
     let (first, last) = text.split_once("..").expect("DATA_SEEDS is FIRST..LAST");
     first.parse().unwrap()..=last.parse().unwrap()
 }

@@ -199,7 +199,7 @@ mod wall_clock {
         cluster = { masters = 3, formed = true }
         script.steps = ['kill 7000', 'wait until all sees 7000 fail within 10s', 'wait 100ms']";
         let project = Project::with(&[("a.toml", scenario)]);
-        let server = std::env::var("REAL_VALKEY").expect("set REAL_VALKEY to a valkey-server");
+        let server = std::env::var_os("REAL_VALKEY").expect("set REAL_VALKEY to a valkey-server");
         let command = "verify a.toml --against virtual --seeds 50 --jobs 8 --format json";
         let finished = with_server(&project, command, Path::new(&server));
         let report: Value = serde_json::from_str(&finished.assert(0, &[]).stdout).unwrap();

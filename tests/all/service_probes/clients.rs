@@ -132,9 +132,12 @@ impl ProbingClients {
             }
         }
 
-        for (_, unused) in self.connections.extract_if(.., |route, _| !surveys.contains_key(route))
-        {
-            unused.client.into_iter().for_each(|client| net.close(client));
+        for (route, connection) in std::mem::take(&mut self.connections) {
+            if surveys.contains_key(&route) {
+                self.connections.insert(route, connection);
+                continue;
+            }
+            connection.client.into_iter().for_each(|client| net.close(client));
         }
         self.current = Some(Round { from: now, to: now, paths, addresses, surveys });
         now + INTERVAL

@@ -23,7 +23,8 @@ use compare::Comparison;
 use scenario::ProbedScenario;
 
 pub fn seeds(default: RangeInclusive<u64>) -> RangeInclusive<u64> {
-    let Ok(range) = std::env::var("PROBE_SEEDS") else { return default };
+    let Some(range) = std::env::var_os("PROBE_SEEDS") else { return default };
+    let range = range.into_string().unwrap();
     let (first, last) = range.split_once("..").expect("PROBE_SEEDS has the form FIRST..LAST");
     first.parse().unwrap()..=last.parse().unwrap()
 }

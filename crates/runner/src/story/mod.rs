@@ -248,6 +248,14 @@ impl<'a> Story<'a> {
         }
     }
 
+    /// Returns the sentences on downtime and data loss with which every report on the run opens.
+    #[must_use]
+    pub fn outcome(&self, names: &narration::Names) -> Vec<String> {
+        let mut sentences = vec![service_text::summary(&self.service.clients)];
+        sentences.extend(data_loss::summary(self, names));
+        sentences
+    }
+
     /// Returns true if the run was [observed] on real servers.
     #[must_use]
     pub fn is_real(&self) -> bool {

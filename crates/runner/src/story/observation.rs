@@ -57,10 +57,6 @@ impl Observation {
         }
     }
 
-    pub(super) fn ends_pause(&self) -> bool {
-        matches!(self, Observation::FailoverTimedOut { ends_pause: true })
-    }
-
     /// Describes the event on the node with the given display name.
     #[must_use]
     pub fn sentence(&self, node: &str) -> String {

@@ -11,7 +11,6 @@ use std::io::{self, Write};
 use crate::report::stats::fingerprint;
 use crate::report::timeline::columns::{TimelineColumn, columns, total_width};
 use crate::report::width::Width;
-use crate::story::data_loss;
 use crate::story::narration::{count, duration};
 use crate::story::timeline::{Cell, Line, NodeSymbol, Timeline};
 use crate::story::{Story, service_text};
@@ -92,12 +91,9 @@ impl TimelineReport<'_> {
             title => format!("{}\n", Visible(title)),
         };
         let (clock, seed) = (clock(header.start + Span(zero.0)), header.seed.0);
-        let mut heading = title + &service_text::summary(&self.story.service.clients);
+        let mut heading = title + &self.story.outcome(names).join("\n");
         for detail in service_text::details(&self.story.service, names) {
             heading += &format!("\n- {detail}");
-        }
-        if let Some(losses) = data_loss::summary(self.story, names) {
-            heading += &format!("\n{losses}");
         }
         heading += &format!("\nSeconds since {clock} UTC. Seed {seed}{}.", self.timeout());
         if self.story.is_real() {
