@@ -100,6 +100,12 @@ fn probes_match_the_record_of_a_random_scenario() {
     compare_seeds(1..=1);
 }
 
+/// In this run, a batch of nothing but notices precedes a write that Nagle's algorithm may delay.
+#[test]
+fn notices_do_not_delay_a_write() {
+    assert_observers_keep_the_fingerprint(&ProbedScenario::generate(10_024, Profile::default()));
+}
+
 #[test]
 #[ignore = "slow"]
 fn probes_match_the_record_of_many_random_scenarios() {

@@ -29,6 +29,13 @@ enum EffectFlow {
     Stop,
 }
 
+fn is_for_observers(effect: &Effect) -> bool {
+    matches!(
+        effect,
+        Effect::Notice(_) | Effect::Admission(_) | Effect::Log { .. } | Effect::Wrote { .. }
+    )
+}
+
 impl<P: Program> World<P> {
     /// Executes a node's pending effects in order.
     pub(super) fn execute_effects(&mut self, node: NodeNo) {
@@ -36,7 +43,11 @@ impl<P: Program> World<P> {
             self.record_dataset(node);
         }
         let mut effects = std::mem::take(&mut self.out.effects);
-        self.pass = 0;
+        // The number outlives this call and affects Nagle's algorithm, so a batch that exists only
+        // because of an observer must leave it alone.
+        if self.pass != 0 && !effects.iter().all(is_for_observers) {
+            self.pass = 0;
+        }
         let death = self.prepare_effects(node, &mut effects);
         let mut remaining = effects.drain(..);
         while let Some(effect) = remaining.next() {
