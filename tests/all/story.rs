@@ -311,7 +311,10 @@ fn timeline_fits_the_terminal_width() {
             let text = plain(|out| report.text_within(Width::of_terminal(columns), out));
             let longest = text.lines().max_by_key(|line| line.chars().count()).unwrap();
             assert!(longest.chars().count() <= columns, "{name}, {columns}: {longest}");
-            let head = text.lines().find(|line| line.ends_with(" slots")).unwrap();
+            let head = text
+                .lines()
+                .find(|line| line.starts_with("    ") && line.ends_with(" slots"))
+                .unwrap();
             let served = head.rfind("slots").unwrap();
             let shares = text.lines().filter_map(|line| line.get(served..served + 4));
             assert!(shares.filter(|share| share.ends_with('%')).count() > 5, "{text}");

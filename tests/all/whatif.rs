@@ -114,7 +114,11 @@ fn losing_half_of_the_masters_loses_the_quorum() {
         ["10.0.0.1:6380"]
     );
     assert!(lost.worst() == 0 && harm.median() > 0 && *is_fine_with_aof && moved.len() == 1);
-    assert_eq!((first.len(), outage.worst()), (3, Span::ZERO));
+    assert_eq!(first.len(), 3);
+
+    // This release keeps holding writes after a manual failover, until the old master is killed.
+    assert_eq!(answer.plan.version().title(), "Redis 6.2.3");
+    assert!((100..500).contains(&outage.worst().as_millis()), "{outage:?}");
 }
 
 #[test]

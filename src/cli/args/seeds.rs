@@ -26,9 +26,9 @@ pub(in crate::cli) struct SweepArgs {
     pub(in crate::cli) servers: ServerArgs,
 
     /// The metrics to report. Durations: pfail, fail-first, fail-last, election, promotion, ok,
-    /// rejoin, restart-ok, known, or `FROM -> TO`. Counts: lost-writes, failovers, slot-seconds,
-    /// up, packets, bytes (see `sim man sweep`). By default, all durations that apply to the
-    /// scenario are reported.
+    /// rejoin, restart-ok, known, or `FROM -> TO`. Counts: lost-writes, lost-keys, stranded-keys,
+    /// failovers, slot-seconds, up, packets, bytes (see `sim man sweep`). By default, all durations
+    /// that apply to the scenario are reported.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub(in crate::cli) measure: Vec<String>,
 

@@ -139,7 +139,16 @@ impl WatchedRun<'_> {
         };
         let what = match latest {
             Some(event) => (age(event.at), sentence(event.text)),
-            None => (age(now), "Nothing has happened yet.".to_owned()),
+            // A command or a setting can cause an outage without any event in the protocol.
+            None => match self
+                .timeline
+                .lines
+                .iter()
+                .rfind(|line| line.at <= now && line.told.is_empty())
+            {
+                Some(line) => (age(line.at), sentence(&line.text)),
+                None => (age(now), "Nothing has happened yet.".to_owned()),
+            },
         };
         [what, cause.or_else(wait).unwrap_or_default()]
     }

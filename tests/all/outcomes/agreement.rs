@@ -4,7 +4,7 @@ use serde_json::Value;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_runner::story::Story;
-use sim_scenario::units::human;
+use sim_runner::story::narration::duration;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
 use sim_tools::fuzz::campaign::Campaign;
@@ -47,7 +47,7 @@ fn assert_commands_agree(text: &str) {
     assert!(sweep.stdout.ends_with(&row), "{row}{}\n{text}", sweep.stdout);
 
     let check = unwrapped(&project.sim("run a.toml --seed 1 --check").stderr);
-    let total = format!("some slots were not served for {}", human(Span(downtime)));
+    let total = format!("some slots were not served for {}", duration(Span(downtime)));
     assert_eq!(check.contains(&total), downtime > 0, "{total}\n{check}\n{text}");
 
     let timeline = project.sim("timeline a.toml --seed 1").stdout.replace("\n  ", " ");

@@ -7,6 +7,8 @@ use sim_runner::runner::Options;
 use sim_runner::runner::record::{Ending, Silence};
 use sim_runner::story::Story;
 
+use crate::support::project::{Finished, Project};
+
 /// Returns a scenario with three masters that have one replica each.
 fn scenario(version: &str, node_timeout: u64, config: &str, steps: &[&str]) -> String {
     format!(
@@ -128,4 +130,25 @@ fn a_partition_without_a_failover_dooms_no_writes() {
         "down unreachable 5461 slots 2s ongoing"
     );
     assert!(record.doomed.is_empty());
+}
+
+#[test]
+fn writes_that_are_refused_from_the_start_are_an_outage() {
+    let steps = ["wait 4s", "send on all config set min-replicas-to-write 0", "wait 1s"];
+    let text = scenario("6.2.3", 2_000, "min-replicas-to-write = 2", &steps);
+    let downtime = record(&text).clients.downtime();
+    assert_eq!(main_cause(&downtime), "writes-refused min-replicas-to-write 16384 slots 4s");
+
+    let project = Project::with(&[("a.toml", &text)]);
+    Finished::of(project.command("why a.toml").arg("why was there an outage?"))
+        .assert(0, &["from 0.000"]);
+    project.sim("watch a.toml --at end").assert(0, &["served again"]).assert_lacks("Nothing has");
+}
+
+#[test]
+fn why_explains_an_ongoing_outage_before_a_longer_one() {
+    let steps = ["pause 7001 for 3s", "wait 4s", "pause 7000", "wait 1s"];
+    let project = Project::with(&[("a.toml", &scenario("6.2.3", 15_000, "", &steps))]);
+    let answer = Finished::of(project.command("why a.toml").arg("why was there an outage?"));
+    answer.assert(0, &["from 4.000"]);
 }

@@ -67,6 +67,16 @@ fn check_violation(story: &Story<'_>, violation: &Violation, name: &str) {
     assert!(answer.reasons.len() > 1 || is_unknown, "{name}: {answer:?}");
 }
 
+/// Returns the time at which the first write to `key` is known to be lost.
+fn first_lost_write(story: &Story<'_>, key: Option<&str>) -> Option<Time> {
+    story.workloads.iter().find_map(|summary| {
+        let loss = summary.losses.iter().find(|loss| key.is_none_or(|key| loss.key == key))?;
+        // An acknowledgement can still be in flight when its write is lost.
+        let acknowledged = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
+        Some(summary.events[loss.event].at.max(acknowledged))
+    })
+}
+
 fn check_suggested_questions(story: &Story<'_>, name: &str) {
     for prompt in why::prompts(story) {
         let question = Question::parse(&prompt.question, story.plan).unwrap();
@@ -80,13 +90,7 @@ fn check_suggested_questions(story: &Story<'_>, name: &str) {
         let Ok(mut answer) = answer else { continue };
 
         let effect = match question {
-            Question::Lost(_) => {
-                let summary = story.workloads.iter().find(|it| !it.losses.is_empty()).unwrap();
-                let loss = &summary.losses[0];
-                // An acknowledgement can still be in flight when its write is lost.
-                let acknowledged = loss.acknowledged.map_or(Time::ZERO, |(at, _)| at);
-                summary.events[loss.event].at.max(acknowledged)
-            }
+            Question::Lost(key) => first_lost_write(story, key.as_deref()).unwrap_or(prompt.at),
             Question::Why(_) => {
                 // The last row is the change itself, whose notice waits until nodes.conf is saved.
                 answer.reasons.pop();

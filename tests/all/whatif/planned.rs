@@ -173,7 +173,7 @@ fn recovery_by_reboot_does_not_count_as_survival() {
     let text = run_whatif("together.txt", &together, &["reboot each host"]);
     let headline = "Redis survives the loss of 2 of 3 hosts. Without 10.0.0.1, ";
     assert!(text.starts_with(headline) && text.contains("unavailable until it is back"), "{text}");
-    assert!(text.contains("\"reboot host 10.0.0.1\""), "{text}");
+    assert!(text.contains("'reboot host 10.0.0.1'"), "{text}");
 }
 
 #[test]

@@ -146,23 +146,25 @@ impl ServiceHistory {
         periods
     }
 
-    /// Moves the start to the first time at which all slots were served, or to an earlier fault.
+    /// Moves the start to the first time at which no slot was down, or to an earlier fault. Writes
+    /// that are refused from the beginning are an outage, not a part of the startup.
     pub(super) fn skip_startup(&mut self, first_disturbance: Option<Time>) {
         let mut cursor = self.cursor();
-        let mut most_served = 0;
+        let mut fewest_down = SLOTS;
         let mut start = self.changes.first().map_or(self.end, |change| change.0);
-        for &(at, _) in &self.changes {
-            if most_served == SLOTS || first_disturbance.is_some_and(|fault| fault < at) {
+        for instant in self.changes.chunk_by(|one, other| one.0 == other.0) {
+            let at = instant[0].0;
+            if fewest_down == 0 || first_disturbance.is_some_and(|fault| fault < at) {
                 break;
             }
-            cursor.seek(at);
             // A cluster that never covers all slots starts at its best.
-            if cursor.served_count() > most_served {
-                most_served = cursor.served_count();
+            let down = cursor.seek(at).down_count();
+            if down < fewest_down {
+                fewest_down = down;
                 start = at;
             }
         }
-        self.start = first_disturbance.filter(|_| most_served < SLOTS).unwrap_or(start);
+        self.start = first_disturbance.filter(|_| fewest_down > 0).unwrap_or(start);
     }
 }
 
@@ -205,6 +207,14 @@ impl ServiceCursor<'_> {
     #[must_use]
     pub fn served_count(&self) -> u16 {
         self.served
+    }
+
+    /// Returns the number of slots that cannot even be read.
+    #[must_use]
+    pub fn down_count(&self) -> u16 {
+        let down =
+            self.slots.runs().iter().filter(|run| matches!(run.owner.access, Access::Down(_)));
+        down.map(|run| run.last.number() - run.first.number() + 1).sum()
     }
 
     /// Returns the slots whose state matches.

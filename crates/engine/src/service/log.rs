@@ -23,6 +23,7 @@ pub struct ServiceLog {
     pub(super) names: BTreeMap<NodeIx, NodeNo>,
     nodes: Vec<LoggedNode>,
     has_claims: bool,
+    has_total_loss: bool,
     pub(super) is_partial: bool,
     /// The first fault or failover command after a slot was assigned.
     pub(super) first_disturbance: Option<Time>,
@@ -143,6 +144,14 @@ impl ServiceLog {
     }
 
     fn fault(&mut self, at: Time, fault: &Fault) {
+        // Partial packet loss is latency, and only matters if it replaces a total one.
+        if let Fault::Loss(.., per_mille) = *fault {
+            self.has_total_loss |= per_mille >= 1_000;
+            if !self.has_total_loss {
+                return;
+            }
+        }
+
         if let Some(highest) = fault.nodes().into_iter().max() {
             self.node(highest);
         }

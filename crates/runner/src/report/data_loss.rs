@@ -24,7 +24,7 @@ pub(super) fn write_lines(
     if data.evidence == DataEvidence::Unobserved {
         return writeln!(f, "whether keys were lost is unknown");
     }
-    let names = Names::of(&plan.roster);
+    let names = Names::in_full(&plan.roster);
     let problems = data_loss::problems(data, &names);
     let Some((first, others)) = problems.split_first() else { return Ok(()) };
 

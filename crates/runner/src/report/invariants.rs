@@ -5,11 +5,10 @@ use std::fmt;
 use crate::report::data_loss;
 use crate::report::width::Width;
 use crate::runner::describe_violation;
-use crate::story::narration::Names;
+use crate::story::narration::{Names, duration};
 use crate::story::service_text;
 use sim_engine::invariants::{Harm, Invariant, Report};
 use sim_scenario::plan::Plan;
-use sim_scenario::units::human;
 use sim_store::time::Span;
 
 /// Lists the time and nodes of each violation in a run. Also lists the harm, the exemptions that
@@ -42,7 +41,7 @@ impl fmt::Display for ViolationReport<'_> {
         }
         if downtime > Span::ZERO {
             let end = if is_down { ", and still are not" } else { "" };
-            writeln!(f, "some slots were not served for {}{end}", human(downtime))?;
+            writeln!(f, "some slots were not served for {}{end}", duration(downtime))?;
         }
         for detail in service_text::details(&report.service(), &Names::in_full(&plan.roster)) {
             write!(f, "{}", Width::default().hanging("- ", &detail))?;

@@ -85,7 +85,13 @@ pub fn cause(cause: &OutageCause, names: &Names) -> String {
     let state = state_name(service.access);
     let groups = downtime.by_slots();
     let up_to = if groups.len() > 1 { "up to " } else { "" };
-    let time = duration(groups.first().map_or(Span::ZERO, |longest| longest.time));
+    let longest = groups.first().map_or(Span::ZERO, |group| group.time);
+    let mut time = duration(longest);
+    if downtime.total() > longest + longest.half() {
+        time += " each";
+    } else if downtime.intervals().len() > 1 {
+        time += " in total";
+    }
     let ongoing = match groups.iter().filter(|group| group.lasts).count() {
         0 => "",
         lasting if lasting == groups.len() => ", ongoing",
@@ -97,8 +103,8 @@ pub fn cause(cause: &OutageCause, names: &Names) -> String {
 
     let others: BTreeSet<NodeNo> =
         downtime.periods().iter().filter_map(|it| it.service.served_by).collect();
-    if !others.is_empty() {
-        let unavoidable = downtime.filter(|period| period.service.served_by.is_none()).by_slots();
+    let unavoidable = downtime.filter(|period| period.service.served_by.is_none()).by_slots();
+    if !others.is_empty() && unavoidable.first().is_none_or(|it| it.time + LONG_STALL <= longest) {
         let wait = match unavoidable.first() {
             Some(longest) => format!("affected for {up_to}{}", duration(longest.time)),
             None => "not affected".to_owned(),

@@ -3,11 +3,9 @@
 use crate::trial::{Outage, OutageDetails, ShardOutcome};
 use sim_engine::service::{Downtime, OutagePeriod, ServiceHistory, ServiceRecord};
 use sim_engine::world::FormedMaster;
+use sim_engine::world::observe::LONG_STALL;
 use sim_store::slot::SlotSet;
 use sim_store::time::{Span, Time};
-
-/// Shorter interruptions, such as the write pause of a manual failover, only delay a request.
-const MIN_OUTAGE: Span = Span::millis(150);
 
 /// The outages of a run from its fault on.
 pub(super) struct TrialDowntime<'a> {
@@ -60,12 +58,18 @@ impl<'a> TrialDowntime<'a> {
     }
 
     fn outages(&self, downtime: &Downtime) -> Vec<Outage> {
-        let mut outages = Vec::new();
+        let mut outages: Vec<Outage> = Vec::new();
         for (from, to) in downtime.intervals() {
             let outage =
                 Outage { from: from.max(self.fault).since(self.fault), to: to.since(self.fault) };
-            if outage.length() >= MIN_OUTAGE || to == self.record.clients.end() {
-                outages.push(outage);
+            // A short interruption, such as the pause of a manual failover, only delays a request.
+            if outage.length() < LONG_STALL && to < self.record.clients.end() {
+                continue;
+            }
+            match outages.last_mut() {
+                // A resumed master serves for a moment before it reads that it has failed.
+                Some(last) if outage.from < last.to + LONG_STALL => last.to = outage.to,
+                _ => outages.push(outage),
             }
         }
         outages

@@ -10,7 +10,7 @@ use sim_engine::world::view::NodeView;
 use sim_node::effect::Notice;
 use sim_node::effect::notice::{FailEvidence, NodeRole};
 use sim_store::id::NodeIx;
-use sim_store::slot::{SLOTS, SlotSet};
+use sim_store::slot::SlotSet;
 use sim_store::time::{EventId, Time};
 
 /// The results of a first pass over a story. Events are identified by their indices.
@@ -75,11 +75,11 @@ impl Hindsight {
     /// Commands such as CLIENT PAUSE and DEL leave no notice, so their first harm counts instead.
     pub(in crate::story) fn zero(&self, story: &Story<'_>) -> Time {
         let action = story.turns.get(self.first).map_or(story.ended, |event| event.at);
-        let clients = &story.service.clients;
-        let outage = clients.outages().iter().map(|it| it.from).find(|&at| at > clients.start());
+        let outage = story.service.clients.outages().first().map(|period| period.from);
+        let lost_keys = story.data.losses.iter().filter_map(|loss| Some(loss.event?.at));
         let events = story.workloads.iter().flat_map(|summary| &summary.events);
         let losses = events.filter(|event| event.lost > 0).map(|event| event.at);
-        losses.chain(outage).fold(action, Time::min)
+        losses.chain(outage).chain(lost_keys).fold(action, Time::min)
     }
 
     fn first_action(&self, story: &Story<'_>, begun: usize) -> usize {
@@ -109,7 +109,7 @@ fn end_of_startup(story: &Story<'_>) -> usize {
     let start = clients.start();
     // A fault at the same instant hides that all slots were served.
     let has_fault = |event: &StoryEvent| event.at == start && matches!(event.act, Act::Fault(_));
-    if clients.cursor().seek(start).served_count() < SLOTS && !story.turns.iter().any(has_fault) {
+    if clients.cursor().seek(start).down_count() > 0 && !story.turns.iter().any(has_fault) {
         return 0;
     }
     story.turns.partition_point(|event| event.at < start)

@@ -103,14 +103,13 @@ impl Timeline {
         let names = Names::of(&story.plan.roster);
         let mut client_rows = outages::rows(story, &names);
         client_rows.extend(data_loss::rows(&story.data, &names));
-        let first_outage = client_rows.iter().map(|row| row.at).min();
         client_rows.extend(story.clients.iter().flat_map(|clients| clients.rows.iter().cloned()));
         client_rows.sort_by_key(|row| row.at);
 
         // Without a fault, times count from the first row about clients.
         let first_row = client_rows.first().filter(|_| hindsight.first >= story.turns.len());
-        let zero = first_row.map_or_else(|| hindsight.zero(story), |row| row.at);
-        let zero = first_outage.map_or(zero, |at| at.min(zero));
+        let zero = hindsight.zero(story);
+        let zero = first_row.map_or(zero, |row| row.at.min(zero));
 
         let downtime = story.service.clients.downtime();
         let outages = downtime.by_slots();

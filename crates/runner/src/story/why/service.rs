@@ -45,7 +45,9 @@ impl Explainer<'_> {
     fn of_outage(&self, cause: &OutageCause) -> Answer {
         let intervals = cause.downtime.intervals().into_iter().rev();
         let (from, to) = intervals
-            .max_by_key(|&(from, to)| to.since(from))
+            .max_by_key(|&(from, to)| {
+                (cause.downtime.lasts() && to == self.story.ended, to.since(from))
+            })
             .expect("a cause has at least one outage");
         let downtime = cause.downtime.filter(|period| (from..=to).contains(&period.from));
         let mut nodes: Vec<NodeNo> =

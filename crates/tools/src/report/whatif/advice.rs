@@ -11,6 +11,7 @@ use crate::whatif::advice::Repair;
 use crate::whatif::{self, Advice, FaultOutcome, SortedSample, roles_at};
 use sim_engine::network::NodeNo;
 use sim_runner::story::narration::count;
+use sim_store::rules::Rule;
 use sim_store::time::Span;
 
 impl WhatifReport<'_> {
@@ -229,7 +230,12 @@ impl WhatifReport<'_> {
         outage: &SortedSample<Span>,
         out: &mut WrappingWriter<'_>,
     ) -> io::Result<()> {
+        let keeps_pause = !self.answer.plan.version().has(Rule::FailoverPauseEnds);
         let then = match outage.worst() {
+            // The trial stops the old master at once, which hides most of the pause.
+            _ if keeps_pause => "in this release, a replaced master then holds its clients' \
+                writes for 10 s or until you stop it"
+                .to_owned(),
             Span::ZERO => "clients then see no outage".to_owned(),
             _ => format!("some slots are then unavailable for {}", median_and_worst(outage)),
         };

@@ -96,13 +96,11 @@ impl WhatifReport<'_> {
     fn down_already(&self, out: &mut WrappingWriter<'_>) -> io::Result<()> {
         if !outages(&Diagnosis::of(&self.question.cluster), out)? {
             let absent = self.answer.plan.absent();
-            return explain_no_failover(
-                "",
-                &self.answer.plan,
-                &Reason::of(&self.answer.plan, &absent),
-                &absent,
-                out,
-            );
+            let Answer { plan, trial, .. } = self.answer;
+            let reason = match (Reason::of(plan, &absent), Reason::of_trial(plan, trial)) {
+                (Reason::Unclear, reason @ Reason::TooFewReplicas(_)) | (reason, _) => reason,
+            };
+            return explain_no_failover("", plan, &reason, &absent, out);
         }
         Ok(())
     }
