@@ -108,6 +108,12 @@ fn notices_do_not_delay_a_write() {
 
 #[test]
 #[ignore = "slow"]
+fn writes_are_not_doomed_if_their_master_is_promoted_again_before_it_resyncs() {
+    compare_seeds(10_708..=10_708);
+}
+
+#[test]
+#[ignore = "slow"]
 fn probes_match_the_record_of_many_random_scenarios() {
     compare_seeds(seeds(0..=149));
 }

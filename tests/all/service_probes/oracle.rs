@@ -44,6 +44,7 @@ impl Client {
     /// work, or if the order of two events between the probes decides which one the client uses.
     pub fn next(self, sight: &Sight<'_>, slot: Slot) -> Vec<Client> {
         let mut possible = Vec::new();
+        let mut only_held = 0;
         if let Some(node) = self.node
             && let Some(survey) = sight.surveys.get(&node)
         {
@@ -51,6 +52,22 @@ impl Client {
             let was_writing = self.is_held || !self.is_searching && self.state <= State::Held;
             let is_paused = matches!(survey.waiting, Some(Request::Write(_) | Request::Publish));
             let is_held = is_paused && (was_writing || result == Some(State::Held));
+
+            // The read is older than a write that was held, so the two describe different times.
+            let has_read = survey.reply(Request::Read(slot)).is_some_and(|it| code(it).is_none());
+            let has_failed = survey
+                .reply(Request::Write(slot))
+                .map_or(survey.was_closed, |it| code(it).is_some());
+            if self.is_held && has_read && has_failed && !is_paused {
+                only_held = 1;
+                possible.push(Client {
+                    state: State::Held,
+                    is_searching: survey.was_closed,
+                    is_held: false,
+                    ..self
+                });
+            }
+
             if let Some(state) = result.or(is_held.then_some(State::Held)) {
                 possible.push(Client { state, is_searching: survey.was_closed, is_held, ..self });
                 if !self.is_searching {
@@ -71,7 +88,7 @@ impl Client {
                 result => results.extend(result),
             }
         }
-        if possible.is_empty() {
+        if possible.len() == only_held {
             let state = results.into_iter().min().unwrap_or(State::Down);
             possible.push(Client { state, is_searching: true, ..self });
         }

@@ -77,7 +77,9 @@ impl Takeovers {
                     let is_writable = cluster.nodes[node.index()].access() == Access::Served;
                     self.set_writable(at, node, is_writable);
                 }
-                ServiceChange::Promoted { new, old } => {
+                ServiceChange::Promoted { new, old, synced_at } => {
+                    // A replaced master that is promoted before it has resynced keeps its writes.
+                    self.doomed.retain(|period| period.node != new || period.from < synced_at);
                     self.promotions.insert(new, old);
                 }
                 _ => {}

@@ -51,6 +51,8 @@ pub(super) enum ServiceChange {
     Promoted {
         new: NodeNo,
         old: NodeNo,
+        /// The last time at which the new master finished a sync.
+        synced_at: Time,
     },
 }
 
@@ -80,6 +82,7 @@ struct LoggedNode {
     has_unassigned: bool,
     never_fails_over: bool,
     has_old_data: bool,
+    synced_at: Time,
     /// The setting that keeps this node's replicas from replacing it.
     veto: Option<FailoverVeto>,
 }
@@ -213,7 +216,8 @@ impl ServiceLog {
             }
             Notice::Promoted { over, .. } => {
                 if let Some(&old) = self.names.get(&over) {
-                    self.changes.push((at, ServiceChange::Promoted { new: node, old }));
+                    let synced_at = self.node(node).synced_at;
+                    self.changes.push((at, ServiceChange::Promoted { new: node, old, synced_at }));
                 }
             }
             Notice::Ordered(AdminCommand::ForceFailOver | AdminCommand::TakeOver) => {
@@ -230,6 +234,9 @@ impl ServiceLog {
             Notice::DataTooOld { .. }
             | Notice::Candidate { .. }
             | Notice::MasterLink { up: true } => {
+                if matches!(notice, Notice::MasterLink { .. }) {
+                    self.node(node).synced_at = at;
+                }
                 self.node(node).has_old_data = matches!(notice, Notice::DataTooOld { .. });
                 self.update_veto(at, self.nodes[node.index()].master);
             }
