@@ -153,7 +153,7 @@ impl Node {
 
     /// Notifies observers of changes in this node's view of the cluster. If `ends_batch` is true,
     /// also ends the current batch of notices.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn publish_view(&mut self, ctx: &mut Ctx<'_>, ends_batch: bool) {
         let master_link = self.replication.upstream.is_connected();
         // Any command that can change a setting also makes the admission stale.

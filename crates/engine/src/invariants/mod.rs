@@ -29,6 +29,7 @@ pub use report::{Harm, Report, Violation, WritesDone};
 
 use crate::invariants::safety::{EventContext, SafetyChecks};
 use crate::network::NodeNo;
+use crate::service::Downtime;
 use crate::workload::{AuditedWrites, ClientGroups};
 use crate::world::RecordPayload;
 use crate::world::observe::{Observer, Record, Wants};
@@ -53,8 +54,8 @@ pub struct InvariantChecker {
     stable_until: Time,
     /// The virtual time that the run has skipped by ending early.
     skipped: Span,
-    /// Whether an outage is going on, unless a record has arrived since this was computed.
-    has_outage: Option<bool>,
+    /// The downtime up to some time, unless a record has arrived since it was computed.
+    downtime: Option<(Time, Downtime)>,
 }
 
 impl InvariantChecker {
@@ -73,7 +74,7 @@ impl InvariantChecker {
             last_event_at: world.now(),
             stable_until: Time::ZERO,
             skipped: Span::ZERO,
-            has_outage: None,
+            downtime: None,
         }
     }
 
@@ -91,7 +92,12 @@ impl InvariantChecker {
         self.report = self.safety_report.clone();
         safety::check_key_copies(world, &mut self.report);
         self.report.merge(self.properties.report_unless_stalled(now, audits, is_stalled));
-        self.report.set_service(self.properties.service_log.clone(), world.now() + self.skipped);
+
+        let end = world.now() + self.skipped;
+        let log = &self.properties.service_log;
+        self.downtime.take_if(|(until, downtime)| *until != end && downtime.lasts());
+        let (_, downtime) = self.downtime.get_or_insert_with(|| (end, log.clients(end).downtime()));
+        self.report.set_service(log.clone(), end, downtime);
 
         let mut results = self.inspect_data(world, now).clone();
         self.report.data = std::mem::take(&mut results.data);
@@ -147,7 +153,8 @@ impl InvariantChecker {
             return false;
         }
         let log = &self.properties.service_log;
-        !*self.has_outage.get_or_insert_with(|| log.clients(now).downtime().lasts())
+        let (_, downtime) = self.downtime.get_or_insert_with(|| (now, log.clients(now).downtime()));
+        !downtime.lasts()
     }
 
     /// Extends the ongoing outages over time that is not simulated, because nothing would change.
@@ -194,7 +201,7 @@ impl Observer for InvariantChecker {
     }
 
     fn record(&mut self, record: &Record<'_>, ids: &Ids) {
-        self.has_outage = None;
+        self.downtime = None;
         // This only describes the result of other events, and must not delay the end of a run.
         if let RecordPayload::Service(..) = record.what {
             return self.properties.record(record.at, &record.what);

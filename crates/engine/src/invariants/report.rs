@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::invariants::messages::ViolationKind;
 use crate::invariants::{Exemption, Invariant, InvariantKind, violation_id, violation_property};
 use crate::network::NodeNo;
-use crate::service::{Obstacle, ServiceLog, ServiceRecord};
+use crate::service::{Downtime, Obstacle, ServiceLog, ServiceRecord};
 use crate::world::data::DataRecord;
 use crate::world::observe::Record;
 use sim_store::time::{EventId, Span, Time};
@@ -176,10 +176,9 @@ impl Report {
     }
 
     /// Adds the downtime of a run that ends at `end`.
-    pub(super) fn set_service(&mut self, log: ServiceLog, end: Time) {
+    pub(super) fn set_service(&mut self, log: ServiceLog, end: Time, downtime: &Downtime) {
         use Obstacle::{ClusterDown, Frozen, Stopped, Unclaimed, Unreachable};
 
-        let downtime = log.clients(end).downtime();
         self.harm.downtime = downtime.total();
         self.harm.is_down = downtime.lasts();
         self.service = Some(Box::new((log, end)));

@@ -251,7 +251,8 @@ impl PropertyChecker {
     #[must_use]
     pub fn report(&self, now: Time, audits: &[AuditedWrites]) -> Report {
         let mut report = self.report_unless_stalled(now, audits, false);
-        report.set_service(self.service_log.clone(), now);
+        let downtime = self.service_log.clients(now).downtime();
+        report.set_service(self.service_log.clone(), now, &downtime);
         report
     }
 
