@@ -167,7 +167,12 @@ fn compare(cluster: &RandomCluster, fault: &str) {
         // Only compare durations if the outage ended. Otherwise, the duration depends on the length
         // of the run.
         if is_over {
-            let predicted = answer.trial.outage(&[shard]).worst();
+            // The clients time out on a paused master, and do not return to it if it was replaced.
+            let predicted = if fault.starts_with("pause") {
+                answer.trial.results()[0].shards[shard].details.if_switching
+            } else {
+                answer.trial.outage(&[shard]).worst()
+            };
             let late = lasted.as_millis() as i64 - predicted.as_millis() as i64;
             let is_close = CLIENT_LAG.contains(&late);
             assert!(is_close, "slot {first}: {predicted:?}, {:?}: {shown}", observed.outages);

@@ -29,6 +29,10 @@ impl Explainer<'_> {
             self.answer(claim, &decisions)
         };
 
+        if answer.reasons.is_empty() && !answer.notes.iter().any(|note| note == UNKNOWN_CAUSE) {
+            answer.notes.push(UNKNOWN_CAUSE.to_owned());
+        }
+
         // Many decisions have no row, and nothing happens at a deadline.
         if answer.reasons.last().is_none_or(|last| last.until < violation.at) {
             let text = format!("the check fails: {}", violation.way);
