@@ -303,7 +303,7 @@ impl<'s> Playback<'s> {
         Some(most.0)
     }
 
-    /// Returns the record of service at the current time.
+    /// Returns the state of every slot at the current time.
     #[must_use]
     pub fn service_moment(&self) -> &ServiceMoment<'s> {
         &self.service

@@ -32,7 +32,7 @@ const LOG_WORDS: [&str; 8] =
 /// The state of the observation of one node.
 #[derive(Default)]
 pub(super) struct ServiceWatch {
-    /// True once a setting or a command allows for changes that are not logged.
+    /// True if the node can start to refuse or hold writes without logging it.
     is_volatile: bool,
     eager_until: Time,
     process: WatchedProcess,

@@ -35,7 +35,7 @@ enum WriteEffect {
 #[derive(Default)]
 pub(super) struct WrittenKeys {
     pub(super) expected: BTreeMap<KeyName, KeyExpectation>,
-    /// The counters and lists that have started again from 1, so they may have been lost before.
+    /// Counters and lists whose value or length restarted at 1, which suggests an earlier loss.
     pub(super) restarted: BTreeSet<KeyName>,
     sessions: BTreeMap<ClientNo, ClientSession>,
 }
