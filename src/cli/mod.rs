@@ -126,7 +126,7 @@ fn run(args: &CliArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliR
         CliCommand::Lesson(args) => lesson::run(args, color, out),
         CliCommand::Challenge(args) => challenge::run(args, out),
         CliCommand::Tradeoff(args) => tradeoff::run(args, out),
-        CliCommand::Playground(args) => playground::run(args),
+        CliCommand::Playground(args) => playground::run(args, out),
         CliCommand::Examples(args) => examples::run(args, out),
         CliCommand::New(args) => new::run(args, out),
         CliCommand::Completions { shell } => manual::completions(*shell, out),

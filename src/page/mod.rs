@@ -1,7 +1,7 @@
 //! Renders a run as a self-contained HTML page that shows failure detection and failover step by
 //! step.
 //!
-//! The page embeds each run as one JSON object, together with the scripts in `assets/page` that
+//! The page embeds each run as one JSON object, together with the scripts in `web/viewer` that
 //! draw it. It makes no network requests, so it can be opened straight from disk.
 
 mod data;
@@ -35,31 +35,31 @@ use sim_store::time::Time;
 pub const NODES_MAX: usize = 200;
 
 /// The HTML template, with placeholder comments for the stylesheet, the data and the scripts.
-const TEMPLATE: &str = include_str!("../../assets/page/page.html");
+const TEMPLATE: &str = include_str!("../../web/viewer/page.html");
 
 const STYLE: [&str; 5] = [
-    include_str!("../../assets/page/theme.css"),
-    include_str!("../../assets/page/page.css"),
-    include_str!("../../assets/page/stage.css"),
-    include_str!("../../assets/page/timeline.css"),
-    include_str!("../../assets/page/details.css"),
+    include_str!("../../web/viewer/theme.css"),
+    include_str!("../../web/viewer/page.css"),
+    include_str!("../../web/viewer/stage.css"),
+    include_str!("../../web/viewer/timeline.css"),
+    include_str!("../../web/viewer/details.css"),
 ];
 
 /// The entry point of the page's JavaScript, which wraps all other scripts.
-const OPEN: &str = include_str!("../../assets/page/open.js");
+const OPEN: &str = include_str!("../../web/viewer/open.js");
 
 /// The placeholder in `open.js` that is replaced by `SCRIPTS`.
 const PAGE_SCRIPTS_MARKER: &str = "  // The page-level scripts are inserted here.\n";
 
 /// The page-level scripts, in dependency order.
 const SCRIPTS: [&str; 7] = [
-    include_str!("../../assets/page/util.js"),
-    include_str!("../../assets/page/slots.js"),
-    include_str!("../../assets/page/run.js"),
-    include_str!("../../assets/page/axis.js"),
-    include_str!("../../assets/page/difference.js"),
-    include_str!("../../assets/page/player.js"),
-    include_str!("../../assets/page/controls.js"),
+    include_str!("../../web/viewer/util.js"),
+    include_str!("../../web/viewer/slots.js"),
+    include_str!("../../web/viewer/run.js"),
+    include_str!("../../web/viewer/axis.js"),
+    include_str!("../../web/viewer/difference.js"),
+    include_str!("../../web/viewer/player.js"),
+    include_str!("../../web/viewer/controls.js"),
 ];
 
 /// The placeholder in `run.js` that is replaced by `RUN_SCRIPTS`.
@@ -67,22 +67,22 @@ const RUN_SCRIPTS_MARKER: &str = "  // The per-run scripts are inserted here.\n"
 
 /// The scripts that are evaluated once for each run, in dependency order.
 const RUN_SCRIPTS: [&str; 16] = [
-    include_str!("../../assets/page/names.js"),
-    include_str!("../../assets/page/state.js"),
-    include_str!("../../assets/page/service.js"),
-    include_str!("../../assets/page/steps.js"),
-    include_str!("../../assets/page/captions.js"),
-    include_str!("../../assets/page/situation.js"),
-    include_str!("../../assets/page/headline.js"),
-    include_str!("../../assets/page/stage.js"),
-    include_str!("../../assets/page/cards.js"),
-    include_str!("../../assets/page/messages.js"),
-    include_str!("../../assets/page/menu.js"),
-    include_str!("../../assets/page/heartbeats.js"),
-    include_str!("../../assets/page/matrix.js"),
-    include_str!("../../assets/page/timeline.js"),
-    include_str!("../../assets/page/milestones.js"),
-    include_str!("../../assets/page/log.js"),
+    include_str!("../../web/viewer/names.js"),
+    include_str!("../../web/viewer/state.js"),
+    include_str!("../../web/viewer/service.js"),
+    include_str!("../../web/viewer/steps.js"),
+    include_str!("../../web/viewer/captions.js"),
+    include_str!("../../web/viewer/situation.js"),
+    include_str!("../../web/viewer/headline.js"),
+    include_str!("../../web/viewer/stage.js"),
+    include_str!("../../web/viewer/cards.js"),
+    include_str!("../../web/viewer/messages.js"),
+    include_str!("../../web/viewer/menu.js"),
+    include_str!("../../web/viewer/heartbeats.js"),
+    include_str!("../../web/viewer/matrix.js"),
+    include_str!("../../web/viewer/timeline.js"),
+    include_str!("../../web/viewer/milestones.js"),
+    include_str!("../../web/viewer/log.js"),
 ];
 
 /// A timestamped line from a node's log.

@@ -103,6 +103,9 @@ pub(super) fn set(text: &str, key: &str, value: &str) -> Result<String, PageErro
     }
     let parent: &mut Item =
         if table.is_empty() { document.as_item_mut() } else { &mut document[table] };
+    if !parent.is_table_like() {
+        return Err(vec![PageError::plain(format!("`{table}` is not a table"))]);
+    }
     match parent.get_mut(key).and_then(Item::as_value_mut) {
         Some(old) => {
             let decor = old.decor().clone();

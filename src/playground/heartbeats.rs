@@ -6,14 +6,13 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
-use crate::playground::{PageErrors, error};
+use crate::playground::{PageErrors, load_to_run};
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{Observer, Record, RecordPayload, Wants};
 use sim_node::effect::LinkId;
 use sim_node::wire::packet::MessageType;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
-use sim_scenario::load;
 use sim_store::id::Ids;
 use sim_store::time::{EventId, Span, Time};
 
@@ -87,7 +86,7 @@ impl Observer for HeartbeatRecorder {
 
 /// Runs the scenario and returns the heartbeats in the ten seconds starting at `from`.
 pub(super) fn beats(text: &str, from: u64) -> Result<Heartbeats, PageErrors> {
-    let plan = load("scenario", text.as_bytes(), &[]).map_err(|bad| error::of(&bad))?;
+    let plan = load_to_run("scenario", text)?;
     let from = Time(from);
     let options = Options { until: Some(from + PERIOD), without_logs: true, ..Options::default() };
     let recorder =

@@ -11,6 +11,7 @@ mod edit;
 mod error;
 mod heartbeats;
 mod integer;
+pub(crate) mod limits;
 mod run;
 mod tour;
 mod tradeoff;
@@ -23,10 +24,11 @@ use crate::playground::error::PageError;
 use crate::playground::integer::JsInteger;
 use crate::playground::tradeoff::Disturbances;
 use crate::shipped::{BuiltIn, GLOSSARY};
-use crate::tradeoff::TradeoffSample;
+use crate::tradeoff::{RUNS_MAX, TradeoffSample};
 use sim_runner::lesson::{self, GoalResult, prepare_figure};
 use sim_runner::sweep::{Seeds, Sweep};
 use sim_scenario::load;
+use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::{Check, Lesson};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
@@ -98,6 +100,23 @@ pub fn answer(request: &[u8]) -> Vec<u8> {
         .map_err(|error| vec![PageError::plain(format!("invalid request: {error}"))])
         .and_then(reply);
     reply.unwrap_or_else(|mistakes| to_json(&json!({ "mistakes": mistakes })))
+}
+
+/// Returns the reply to a request that could not be completed.
+#[cfg(feature = "terminal")]
+pub(crate) fn error_reply(message: String, hint: &str) -> Vec<u8> {
+    to_json(&json!({ "mistakes": [PageError::plain(message).hint(hint)] }))
+}
+
+/// Loads a scenario that is about to be run, and checks it against the [`limits`].
+fn load_to_run(name: &str, text: &str) -> Result<Plan, PageErrors> {
+    let too_large = |limit: limits::PlaygroundLimit| {
+        vec![PageError::plain(limit.to_string()).hint("save the scenario and use `sim run`")]
+    };
+    limits::check_text(text).map_err(too_large)?;
+    let plan = load(name, text.as_bytes(), &[]).map_err(|rejected| error::of(&rejected))?;
+    limits::check_plan(&plan).map_err(too_large)?;
+    Ok(plan)
 }
 
 fn to_json(reply: &impl Serialize) -> Vec<u8> {
@@ -208,6 +227,7 @@ fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
 }
 
 fn judge(name: &str, text: &str) -> Result<serde_json::Value, PageErrors> {
+    load_to_run("scenario", text)?;
     let (_, lesson) = lesson_named(name)?;
     let Some(Check::Goal(goal)) = &lesson.check else {
         return Err(vec![PageError::plain("this lesson has no goal")]);
@@ -228,6 +248,10 @@ fn figure(
     runs: u64,
     mut values: Vec<Option<u64>>,
 ) -> Result<serde_json::Value, PageErrors> {
+    if runs > u64::from(RUNS_MAX) {
+        return Err(vec![PageError::plain(format!("too many runs: the limit is {RUNS_MAX}"))]);
+    }
+
     let (text, lesson) = lesson_named(name)?;
     let figure = usize::try_from(number).ok().and_then(|number| lesson.figures.get(number));
     let figure = figure

@@ -5,11 +5,10 @@ use std::ops::ControlFlow;
 
 use serde::Serialize;
 
-use crate::page::{Data, NODES_MAX, RecordedRun};
-use crate::playground::error::{self, PageError};
-use crate::playground::{PageErrors, to_json};
+use crate::page::{Data, RecordedRun};
+use crate::playground::error::PageError;
+use crate::playground::{PageErrors, load_to_run, to_json};
 use sim_runner::runner::record::{Job, Record, RecordEvent, Sink};
-use sim_scenario::load;
 use sim_scenario::plan::Plan;
 
 /// The result of running a scenario. Times are in microseconds since the start of the run.
@@ -128,15 +127,7 @@ impl Sink for Terminals {
 
 /// Runs a scenario and returns the serialised reply.
 pub(super) fn reply(name: &str, text: &str) -> Result<Vec<u8>, PageErrors> {
-    let plan = load(name, text.as_bytes(), &[]).map_err(|rejected| error::of(&rejected))?;
-    if plan.nodes.len() > NODES_MAX {
-        let message = format!(
-            "too many nodes for the playground: {} (the limit is {NODES_MAX})",
-            plan.nodes.len()
-        );
-        let hint = "save the scenario and use `sim run`, which supports up to 10,000 nodes";
-        return Err(vec![PageError::plain(message).hint(hint)]);
-    }
+    let plan = load_to_run(name, text)?;
     let mut terminals = Terminals::default();
     let played = RecordedRun::of(&plan, &mut terminals);
     let story = &played.story;

@@ -22,7 +22,7 @@ use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::Defects;
 use sim_store::time::EventId;
 
-/// A scenario in `assets/playground/tour/scenarios`.
+/// A scenario in `web/tour/scenarios`.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum TourScenario {
@@ -35,12 +35,12 @@ pub(super) enum TourScenario {
 impl TourScenario {
     fn text(self) -> &'static str {
         match self {
-            Self::Ping => include_str!("../../assets/playground/tour/scenarios/ping.toml"),
+            Self::Ping => include_str!("../../web/tour/scenarios/ping.toml"),
             Self::BrokenLink => {
-                include_str!("../../assets/playground/tour/scenarios/broken_link.toml")
+                include_str!("../../web/tour/scenarios/broken_link.toml")
             }
-            Self::Crash => include_str!("../../assets/playground/tour/scenarios/crash.toml"),
-            Self::Freeze => include_str!("../../assets/playground/tour/scenarios/freeze.toml"),
+            Self::Crash => include_str!("../../web/tour/scenarios/crash.toml"),
+            Self::Freeze => include_str!("../../web/tour/scenarios/freeze.toml"),
         }
     }
 }

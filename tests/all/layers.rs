@@ -61,7 +61,8 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
         &[
             &["api", "shipped", "challenge", "page", "live", "tradeoff"],
             &["catalogue"],
-            &["playground", "cli"],
+            &["playground"],
+            &["cli"],
             &["compat", "main"],
         ],
     ),

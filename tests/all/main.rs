@@ -56,6 +56,7 @@ mod outcomes;
 mod packet_rates;
 mod page;
 mod pasted;
+mod playground_server;
 mod random_commands;
 mod real_nodes;
 mod real_redis;

@@ -94,7 +94,7 @@ pub(super) enum CliCommand {
     Challenge(ChallengeArgs),
     /// Compare node timeouts by detection time and false failovers.
     Tradeoff(TradeoffArgs),
-    /// Generate a web page that runs the simulator in a browser.
+    /// Open a guided tour, lessons or your own scenario in a browser.
     Playground(PlaygroundArgs),
     /// Predict how a fault would affect an existing cluster.
     Whatif(WhatifArgs),
@@ -184,9 +184,21 @@ pub(super) struct ChallengeArgs {
 
 #[derive(Debug, clap::Args)]
 pub(super) struct PlaygroundArgs {
-    /// The HTML file to write. It is self-contained and works offline.
-    #[arg(long, short, value_name = "FILE")]
-    pub(super) output: PathBuf,
+    /// The scenario to open instead of the tour: a file, `@NAME` or `-`.
+    #[arg(value_name = "SCENARIO")]
+    pub(super) scenario: Option<PathBuf>,
+
+    /// The port on 127.0.0.1 [default: the first free port from 8379].
+    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    pub(super) port: Option<u16>,
+
+    /// Only print the address. This is the default if the output is not a terminal.
+    #[arg(long)]
+    pub(super) no_browser: bool,
+
+    /// Write a self-contained HTML file instead of serving. This needs a build with WebAssembly.
+    #[arg(long, short, value_name = "FILE", conflicts_with_all = ["scenario", "port", "no_browser"])]
+    pub(super) output: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]

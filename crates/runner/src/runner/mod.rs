@@ -5,6 +5,7 @@
 //! Steps run sequentially. Virtual time advances only during steps that take time, such as running
 //! a program, typing a line, starting a process or waiting.
 
+pub mod cancellation;
 pub mod interpreter;
 pub mod open_run;
 pub mod record;

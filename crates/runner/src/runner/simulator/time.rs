@@ -121,7 +121,7 @@ impl Runner<'_> {
     }
 
     fn report_progress(&mut self) -> RunResult {
-        self.check_memory_budget()?;
+        self.check_limits()?;
         if self.pacer.as_mut().is_some_and(|pacer| pacer(&mut self.stage).is_break()) {
             return Err(Halt::Cancelled);
         }

@@ -1,8 +1,8 @@
-//! `sim playground`: writes the playground page, if it was embedded at build time.
+//! `sim playground -o`: writes the WebAssembly playground, if it was embedded at build time.
 
 use std::io;
+use std::path::Path;
 
-use crate::cli::args::PlaygroundArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::output::{OutputFile, OutputKind};
 
@@ -17,7 +17,8 @@ const PAGE: Option<&[u8]> = Some(include_bytes!(env!(
 const PAGE: Option<&[u8]> = None;
 
 const HOW_TO_BUILD: &str = "\
-in a clone of the sources, build it with
+`sim playground` without `-o` works in every build. For a file to hand out, run
+this in a clone of the sources:
     rustup target add wasm32-unknown-unknown
     web/build
 and open target/playground/playground.html. This takes about ten minutes. To embed
@@ -31,15 +32,18 @@ const PAGES: OutputKind = OutputKind {
     matches: |head| head.contains("<title>A Redis Cluster to play with"),
 };
 
-pub(super) fn run(args: &PlaygroundArgs) -> CliResult {
-    write(PAGE, args)
+pub(super) fn run(path: &Path) -> CliResult {
+    write(PAGE, path)
 }
 
-fn write(page: Option<&[u8]>, args: &PlaygroundArgs) -> CliResult {
+fn write(page: Option<&[u8]>, path: &Path) -> CliResult {
     let Some(page) = page else {
-        return Err(CliError::usage("this program was built without the playground", HOW_TO_BUILD));
+        return Err(CliError::usage(
+            "this program was built without the WebAssembly playground",
+            HOW_TO_BUILD,
+        ));
     };
-    let output = OutputFile::at(&args.output, PAGES)?;
+    let output = OutputFile::at(path, PAGES)?;
     output.write(|file: &mut dyn io::Write| file.write_all(page))?;
     Ok(ExitStatus::Success)
 }
@@ -53,16 +57,16 @@ mod tests {
     #[test]
     fn page_overwrites_only_another_playground() {
         let dir = tempfile::tempdir().unwrap();
-        let args = |name: &str| PlaygroundArgs { output: dir.path().join(name) };
+        let path = |name: &str| dir.path().join(name);
         let page = b"<!doctype html><title>A Redis Cluster to play with</title>";
         for _ in 0..2 {
-            write(Some(page), &args("play.html")).unwrap();
+            write(Some(page), &path("play.html")).unwrap();
             assert_eq!(fs::read(dir.path().join("play.html")).unwrap(), page);
         }
         fs::write(dir.path().join("letter.html"), "Dear Ann").unwrap();
-        assert!(write(Some(page), &args("letter.html")).is_err());
+        assert!(write(Some(page), &path("letter.html")).is_err());
         assert_eq!(fs::read(dir.path().join("letter.html")).unwrap(), b"Dear Ann");
-        assert!(write(None, &args("none.html")).is_err());
+        assert!(write(None, &path("none.html")).is_err());
         assert!(!dir.path().join("none.html").exists());
     }
 }

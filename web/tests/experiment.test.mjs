@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { test } from "node:test";
 
-import { FILE, axeViolations, cluster, openPage, textOf } from "./browser.mjs";
+import { NATIVE, axeViolations, cluster, openPage, textOf } from "./browser.mjs";
 
 const sim = (args) => execFileSync(process.env.SIM, args, { encoding: "utf8" });
 const complete = (page) => page.locator("#tradeoff-sentence[aria-busy=false]").waitFor({ timeout: 180_000 });
@@ -43,7 +43,7 @@ async function assertFitsAndIsAccessible(page) {
 }
 
 test("the experiment shows the numbers of its command, and opens a false failover", async (t) => {
-  const page = await openPage(t, `${FILE}#experiment`, { isolated: true, viewport: { width: 1280, height: 800 } });
+  const page = await openPage(t, `${NATIVE}#experiment`, { isolated: true, viewport: { width: 1280, height: 800 } });
   const points = await assertMatchesCommand(page);
   await assertFitsAndIsAccessible(page);
 

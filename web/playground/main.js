@@ -108,6 +108,10 @@ const OPENERS = new Map(
       if (!LIBRARY.scenarios.some((known) => known.name === name)) return rejectLink(`There is no scenario ${name}.`);
       await openScenario((await ENGINE.ask({ ask: "open", name })).text);
     },
+    async given() {
+      const text = await ENGINE.givenScenario?.();
+      return text ? openScenario(text) : rejectLink("This playground was started without a scenario.");
+    },
     async s(code) {
       const text = await textFromLink(code).catch(() => null);
       return text === null ? rejectLink(TRUNCATED_LINK) : openScenario(text);

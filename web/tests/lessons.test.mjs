@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { FILE, assertFits, card, cluster, clickAction, open, perform, settle, textOf } from "./browser.mjs";
+import { NATIVE, assertFits, card, cluster, clickAction, open, perform, settle, textOf } from "./browser.mjs";
 import { assertOneMoment } from "./truth.mjs";
 
 // The test data for each lesson. `guess` is the correct prediction. `shows` has one pattern per
@@ -177,7 +177,7 @@ const PHONE = { viewport: { width: 390, height: 844 }, hasTouch: true, isMobile:
 
 for (const [screen, options] of Object.entries({ "a laptop": LAPTOP, "a phone": PHONE })) {
   test(`on ${screen}, every lesson can be completed by clicking`, async (t) => {
-    const page = await open(t, FILE, { ...options, reducedMotion: "reduce" });
+    const page = await open(t, NATIVE, { ...options, reducedMotion: "reduce" });
     assert.equal(await page.evaluate(() => LIBRARY.lessons.length), LESSONS.length);
     for (const [index, lesson] of LESSONS.entries()) await takeLesson(page, index + 1, lesson);
     await page.locator("#kind").getByText("Challenge 1").waitFor();
@@ -185,7 +185,7 @@ for (const [screen, options] of Object.entries({ "a laptop": LAPTOP, "a phone": 
 }
 
 test("the nodes, the sentence and the input fit beside a keyboard and in landscape", async (t) => {
-  const page = await open(t, `${FILE}#lesson=2`, { ...PHONE, reducedMotion: "reduce" });
+  const page = await open(t, `${NATIVE}#lesson=2`, { ...PHONE, reducedMotion: "reduce" });
   await perform(page, "Observe");
   for (let step = 0; step < 2; step++) await click(page, primary(page));
   await perform(page, "7001> cluster nodes");
@@ -199,7 +199,7 @@ test("the nodes, the sentence and the input fit beside a keyboard and in landsca
 });
 
 test("a lesson withdraws its text when the picture shows another moment", async (t) => {
-  const page = await open(t, FILE, LAPTOP);
+  const page = await open(t, NATIVE, LAPTOP);
   await perform(page, "Observe");
   // The lesson also accepts its steps from the node's menu and the terminal.
   for (const action of ["Kill 7000", "7003> get b"]) await perform(page, action);
@@ -220,7 +220,7 @@ test("a lesson withdraws its text when the picture shows another moment", async 
 });
 
 test("a played wait stops at the moment that the next sentence describes", async (t) => {
-  const page = await open(t, `${FILE}#lesson=9`, LAPTOP);
+  const page = await open(t, `${NATIVE}#lesson=9`, LAPTOP);
   await perform(page, "Observe");
   await click(page, primary(page));
   const before = await page.evaluate(() => now);
@@ -230,7 +230,7 @@ test("a played wait stops at the moment that the next sentence describes", async
 });
 
 test("a goal offers only allowed actions, and its verdict waits for the picture", async (t) => {
-  const page = await open(t, `${FILE}#lesson=2`, LAPTOP);
+  const page = await open(t, `${NATIVE}#lesson=2`, LAPTOP);
   await perform(page, "Check");
   await card(page, "7000").click();
   assert.doesNotMatch(await cluster(page).locator(".menu").textContent(), /Kill|Pause|Restart/);

@@ -8,10 +8,14 @@ import { join } from "node:path";
 import { after, before } from "node:test";
 import { pathToFileURL } from "node:url";
 
+import { servePlayground } from "./server.mjs";
+
 const { CHROMIUM, TOOLS, PLAYGROUND } = process.env;
 const { chromium } = createRequire(join(TOOLS, "package.json"))("playwright-core");
 
-export const FILE = pathToFileURL(join(PLAYGROUND, "playground.html")).href;
+// The playground on WebAssembly, and on the native server.
+export const WASM = pathToFileURL(join(PLAYGROUND, "playground.html")).href;
+export const NATIVE = await servePlayground();
 export let browser;
 
 before(async () => {
@@ -88,7 +92,7 @@ export async function openPage(t, address, { script, ...options } = {}) {
 }
 
 // Opens the playground screen and waits for the cluster to appear.
-export async function open(t, address = FILE, options = {}) {
+export async function open(t, address = NATIVE, options = {}) {
   const page = await openPage(t, address.includes("#") ? address : `${address}#playground`, options);
   await cluster(page).locator(".card").first().waitFor();
   await settle(page);

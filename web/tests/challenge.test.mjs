@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { FILE, assertFits, axeViolations, card, cluster, open as openPlayground, settle, textOf } from "./browser.mjs";
+import { NATIVE, assertFits, axeViolations, card, cluster, open as openPlayground, settle, textOf } from "./browser.mjs";
 import { assertOneMoment } from "./truth.mjs";
 
 const LAPTOP = { viewport: { width: 1280, height: 800 }, reducedMotion: "reduce" };
@@ -92,7 +92,7 @@ const opened = (page, name) =>
   page.waitForFunction((name) => challenge?.name === name && challenge.drawn.length, name);
 
 async function open(t, link, options = LAPTOP) {
-  const page = await openPlayground(t, `${FILE}#challenge=${link}`, options);
+  const page = await openPlayground(t, `${NATIVE}#challenge=${link}`, options);
   await opened(page, decodeURIComponent(link).split(".")[1]);
   return page;
 }
@@ -240,7 +240,7 @@ test("a stored attempt of an earlier release keeps its verdict, whatever else wa
 });
 
 test("an invalid link reports the reason", async (t) => {
-  const page = await openPlayground(t, `${FILE}#challenge=9.one-kill.1`);
+  const page = await openPlayground(t, `${NATIVE}#challenge=9.one-kill.1`);
   await page.getByText("this link was created by a newer version of the simulator").waitFor();
   await page.evaluate(() => (location.hash = "#challenge=1.pineapple"));
   await page.getByText("one of: one-kill, lost-write").waitFor();

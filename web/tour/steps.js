@@ -1,4 +1,4 @@
-// The text and the steps of the guided tour. tests/page/tour-claims.mjs checks every sentence
+// The text and the steps of the guided tour. web/tests/tour-claims.mjs checks every sentence
 // against the run.
 //
 // - `action` labels the button that leads to the step. A click on the node `target` does the same.

@@ -26,13 +26,18 @@ function route() {
 }
 
 async function startEngine() {
-  ENGINE = new Engine(await loadModule());
+  if (document.documentElement.dataset.engine === "server") {
+    const { ServerEngine } = await import("#web/playground/server-engine.js");
+    ENGINE = new ServerEngine($("computing"));
+  } else {
+    ENGINE = new Engine(await loadModule());
+  }
   addEventListener("hashchange", route);
   await route();
 }
 
 startEngine().catch((error) => {
-  const isFile = location.protocol === "file:" && !document.getElementById("module");
+  const isFile = location.protocol === "file:" && !window.embeddedEngine;
   if (isFile) return location.replace(`playground.html${location.hash}`);
   $("unsupported").textContent =
     `This browser cannot run the simulator: ${error.message}. ` +

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { FILE, axeViolations, openPage } from "./browser.mjs";
+import { NATIVE, axeViolations, openPage } from "./browser.mjs";
 import { CLAIMS } from "./tour-claims.mjs";
 import { Reference } from "./tour-reference.mjs";
 
@@ -21,7 +21,7 @@ const reach = (page, step, state = "over") =>
   );
 
 async function openTour(t, step, options) {
-  const page = await openPage(t, step > 1 ? `${FILE}#tour=${step}` : FILE, options);
+  const page = await openPage(t, step > 1 ? `${NATIVE}#tour=${step}` : NATIVE, options);
   await reach(page, step);
   return page;
 }
@@ -151,7 +151,7 @@ for (const [screen, options] of Object.entries(SCREENS)) {
 
 // The time depends on the machine, so it is only reported.
 test("the first picture does not wait for the playground", async (t) => {
-  const page = await openPage(t, FILE, { isolated: true });
+  const page = await openPage(t, NATIVE, { isolated: true });
   const shown = await page.waitForFunction(() => document.querySelector("#tour-stages .node") && performance.now());
   t.diagnostic(`first picture after ${Math.round(await shown.jsonValue())} ms`);
   assert.equal(await page.evaluate(() => runResult), null);

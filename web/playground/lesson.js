@@ -264,7 +264,7 @@ addEventListener("resize", drawLesson);
 // Computes the lesson's statistics for as long as `box` is displayed, and updates them after each
 // batch. A separate worker keeps the main engine responsive.
 async function measureFigures({ name, values }, box) {
-  const engine = new Engine(ENGINE.module);
+  const engine = ENGINE.module ? new Engine(ENGINE.module) : new ENGINE.constructor(element("p"));
   engine.isQuiet = true;
   const items = values.map(() => element("li", {}, "Measuring…"));
   const method = element("p", { class: "aside" });

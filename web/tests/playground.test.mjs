@@ -10,8 +10,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 
-import { FILE, card, clickAction, cluster, freezeClock, headline, open, perform, pick } from "./browser.mjs";
+import { NATIVE, WASM, card, clickAction, cluster, freezeClock, headline, open, perform, pick } from "./browser.mjs";
 import { measureCpu, settle, textOf, withTool, write } from "./browser.mjs";
+import { servePlayground } from "./server.mjs";
 
 const { SIM, PLAYGROUND } = process.env;
 const directory = mkdtempSync(join(tmpdir(), "sim-playground-"));
@@ -74,7 +75,7 @@ test("the picker, links and the Back button switch the content", async (t) => {
   await kind("Lesson 4 of 13");
   const problems = { "lesson=14": /no lesson 14/, "scenario=nope": /no scenario nope/, "challenge=%E0": /incomplete/ };
   for (const [hash, problem] of Object.entries(problems)) {
-    await page.goto(`${FILE}#${hash}`);
+    await page.goto(`${NATIVE}#${hash}`);
     await page.locator("#notice").getByText(problem).waitFor();
     await kind("Lesson 1 of 13");
   }
@@ -145,7 +146,7 @@ test("the terminal accepts a redis-cli prefix, and a wait step advances the cloc
 });
 
 test("the terminal does not clip output, and IDs are copied in full", async (t) => {
-  const page = await open(t, FILE, { viewport: { width: 1024, height: 768 } });
+  const page = await open(t, NATIVE, { viewport: { width: 1024, height: 768 } });
   await perform(page, "7001> cluster nodes");
   const { isCut, text } = await page.locator("#printed").evaluate((printed) => {
     getSelection().selectAllChildren(printed);
@@ -260,7 +261,7 @@ test("a link opens its scenario, and a truncated link is reported", async (t) =>
 });
 
 test("a link from a newer version is reported", async (t) => {
-  const page = await open(t, `${FILE}#s2=H4sIAAAA`);
+  const page = await open(t, `${NATIVE}#s2=H4sIAAAA`);
   assert.match(await page.locator("#notice").textContent(), /created by a newer version/);
   assert.match(await headline(page), /All nodes are healthy/);
 });
@@ -287,7 +288,7 @@ const STORED = [
 ].join("");
 
 test("a link from the first release gives the same run", async (t) => {
-  const page = await open(t, `${FILE}#s=${STORED}`);
+  const page = await open(t, `${NATIVE}#s=${STORED}`);
   assert.match(await textOf(page), /^title = "Kill a master"[^]*"after 5\.401s kill 7000",\n  "after 15\.401s redis-cli -c -p 7001 get b",/);
   const { down, commands, ending } = await page.evaluate(() => ({
     down: runResult.page.events.find(({ is }) => is === "down").at - runResult.began,
@@ -299,13 +300,18 @@ test("a link from the first release gives the same run", async (t) => {
 });
 
 test("a challenge link from the second release opens its challenge", async (t) => {
-  const page = await open(t, `${FILE}#challenge=1.lost-write.3`);
+  const page = await open(t, `${NATIVE}#challenge=1.lost-write.3`);
   assert.match(await page.locator("#kind").textContent(), /^Challenge 2\b/);
   assert.match(await page.locator("#task").textContent(), /3 steps/);
 });
 
+test("the scenario on the command line opens", async (t) => {
+  const page = await open(t, await servePlayground("scenarios/segfault.toml"));
+  assert.equal(await textOf(page), readFileSync("scenarios/segfault.toml", "utf8"));
+});
+
 test("the playground works without web workers", async (t) => {
-  const page = await open(t, FILE, { script: "delete window.Worker" });
+  const page = await open(t, WASM, { script: "delete window.Worker" });
   await clickAction(page, "7000", "Kill");
   await cluster(page).getByText(/^7000 is killed/).waitFor();
 });
@@ -333,7 +339,7 @@ test("the playground can be served over HTTP", async (t) => {
 });
 
 test("fingerprints match the native binary", async (t) => {
-  const page = await open(t);
+  const page = await open(t, WASM);
   const names = execFileSync(SIM, ["examples"], { encoding: "utf8" }).match(/^@\S+/gm);
   let compared = 0;
   for (const name of names.filter((name) => name !== "@antirez_partitions")) {

@@ -116,29 +116,10 @@ class Engine {
 // Compiles the WebAssembly module, which is either embedded in the page or fetched from the same
 // directory.
 async function loadModule() {
-  const inside = document.getElementById("module");
-  const bytes = inside
-    ? decodeBase116(inside.textContent).subarray(0, Number(inside.dataset.length))
-    : new Uint8Array(await (await fetch("engine.wasm.gz")).arrayBuffer());
+  const bytes = window.embeddedEngine ?? new Uint8Array(await (await fetch("engine.wasm.gz")).arrayBuffer());
   // If the server sent `Content-Encoding: gzip`, the browser has already decompressed the file.
   const isCompressed = bytes[0] === 0x1f;
   return WebAssembly.compile(isCompressed ? await gunzip(bytes).arrayBuffer() : bytes);
-}
-
-// Reverses the encoding of web/assemble, in which seven characters stand for six bytes.
-function decodeBase116(text) {
-  const digits = new Uint8Array(128);
-  for (let code = 1, digit = 0; code < 128; code++) {
-    if ((code < 7 || code > 15) && code !== 27 && code !== 60) digits[code] = digit++;
-  }
-  const output = new DataView(new ArrayBuffer((text.length / 7) * 6));
-  for (let from = 0, to = 0; from < text.length; to += 6) {
-    let value = 0;
-    for (const end = from + 7; from < end; from++) value = value * 116 + digits[text.charCodeAt(from)];
-    output.setUint16(to, value / 2 ** 32);
-    output.setUint32(to + 2, value);
-  }
-  return new Uint8Array(output.buffer);
 }
 
 // Decompresses gzip data.

@@ -5,7 +5,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
-const SCENARIOS = new URL("../../assets/playground/tour/scenarios/", import.meta.url);
+const SCENARIOS = new URL("../tour/scenarios/", import.meta.url);
 const port = (node) => `${7000 + Number(node)}`;
 const PACKET_TYPES = { "ping": 0, "pong": 1, "fail": 3, "auth-req": 5, "auth-ack": 6 };
 

@@ -1,0 +1,60 @@
+// The client for the engine of `sim playground`. It has the interface of the WebAssembly `Engine`.
+
+/** The delay before the busy indicator appears. */
+const BUSY_DELAY_MS = 500;
+const HEADERS = { "Content-Type": "application/json" };
+
+export class ServerEngine {
+  /** @type {Promise<unknown>} The reply to the latest request. */
+  last = Promise.resolve();
+  /** Identifies this page's running request to the server. */
+  #id = crypto.randomUUID();
+  #indicator;
+
+  /** @param {HTMLElement} indicator The element to show during a slow request. */
+  constructor(indicator) {
+    this.#indicator = indicator;
+    addEventListener("pagehide", () => indicator.hidden || this.cancel());
+  }
+
+  /**
+   * Queues a request and returns a promise for its reply.
+   * @param {object} request
+   * @returns {Promise<any>}
+   */
+  ask(request) {
+    this.last = this.last.then(() => this.#send(request));
+    return this.last;
+  }
+
+  /** Stops the running request, which then replies with an error. */
+  cancel() {
+    // If the server is gone, the running request reports that.
+    fetch(`/cancel?${this.#id}`, { method: "POST", headers: HEADERS, keepalive: true }).catch(() => {});
+  }
+
+  /** @returns {Promise<string | null>} The scenario that was given on the command line. */
+  async givenScenario() {
+    return (await fetch("/scenario")).json();
+  }
+
+  /** @param {object} request */
+  async #send(request) {
+    const timer = setTimeout(() => (this.#indicator.hidden = false), BUSY_DELAY_MS);
+    try {
+      const body = JSON.stringify(request);
+      const response = await fetch(`/engine?${this.#id}`, { method: "POST", headers: HEADERS, body });
+      return response.ok ? await response.json() : failure(await response.text());
+    } catch {
+      return failure(`the server does not answer: start it again with \`sim playground --port ${location.port}\``);
+    } finally {
+      clearTimeout(timer);
+      this.#indicator.hidden = true;
+    }
+  }
+}
+
+/** @param {string} message */
+function failure(message) {
+  return { mistakes: [{ message, label: "", from: 0, to: 0 }] };
+}
