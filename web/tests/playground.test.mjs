@@ -229,7 +229,7 @@ test("errors are underlined, and the last valid run stays visible", async (t) =>
 });
 
 test("the page survives invalid, oversized and endless scenarios", async (t) => {
-  const page = await open(t, undefined, { isolated: true });
+  const page = await open(t, WASM, { isolated: true });
   const errorText = () => page.locator("#mistakes").textContent();
   await write(page, "What happens if a master dies?");
   assert.match(await errorText(), /Line 1/);
@@ -246,6 +246,15 @@ test("the page survives invalid, oversized and endless scenarios", async (t) => 
   assert.match(await errorText(), /the simulation was stopped after \d+ seconds/);
   await write(page, scenario(["kill 7000", "wait 1m"]));
   assert.equal(await errorText(), "");
+});
+
+test("a long run on the server can be cancelled", async (t) => {
+  const page = await open(t);
+  const endless = scenario(["wait 1000h"], "limit = '2000h'");
+  await Promise.all([write(page, endless), page.locator("#computing").click()]);
+  assert.match(await page.locator("#mistakes").textContent(), /the simulation was stopped(?! after)/);
+  await write(page, scenario(["kill 7000", "wait 1m"]));
+  assert.equal(await page.locator("#mistakes").textContent(), "");
 });
 
 test("a link opens its scenario, and a truncated link is reported", async (t) => {
