@@ -4,6 +4,7 @@ mod causes;
 mod cuts;
 mod defects;
 mod exhaustive;
+mod explanations;
 mod first_new;
 mod generation;
 mod own_cluster;

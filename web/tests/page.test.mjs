@@ -169,7 +169,7 @@ test("an unanswered ping is shown even if it never leads to PFAIL", async (t) =>
 test("the caption explains that a replica has never synced", async (t) => {
   const page = await open(t, write("scenarios/replica_died_first.toml", "no-data"));
   await stepTo(page, /^7003 cannot fail over/);
-  assert.equal(await page.locator(".why").textContent(), "It has never synced with its master.");
+  assert.equal(await page.locator(".why").textContent(), "It has not synced since it started or got this master.");
 });
 
 test("a seed above 2^53 is displayed exactly", async (t) => {

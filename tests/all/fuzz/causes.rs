@@ -54,6 +54,7 @@ fn every_collected_weakness_has_a_known_cause() {
 const CAUSES: &[(&str, &str)] = &[
     ("all_nodes_move", "all-addresses-change"),
     ("bump_during_a_manual_failover", "epoch-bump-beats-election"),
+    ("clock_delays_a_wrong_sync", "replica-syncs-from-wrong-node"),
     ("clock_ends_a_pause", "clock-jumps"),
     ("cut_replica_is_too_old", "replica-data-too-old"),
     ("data_ages_over_lost_elections", "replica-data-too-old"),
@@ -83,6 +84,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("old_message_hides_a_master", "stale-demotion-accepted"),
     ("old_votes_after_a_takeover", "stale-votes-reused"),
     ("own_messages", "node-receives-own-message"),
+    ("owner_is_forgotten_before_its_claim", "master-forgotten-before-failover"),
     ("partial_partition", "partial-partition"),
     ("paused_replica_restarts", "pause-outlasts-failover"),
     ("power_loss_undoes_a_forget", "unsynced-forget-lost"),
@@ -91,6 +93,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("restarted_replica_is_too_old", "unsynced-replica-never-takes-over"),
     ("rival_in_a_planned_failover", "winner-votes-for-rival"),
     ("sibling_is_cut_off", "stale-replica-offsets"),
+    ("skipped_handover_lasts", "handover-skipped"),
     ("slot_assigned_during_a_failover", "assignment-without-epoch"),
     ("successor_long_before_the_end", "first-successor-becomes-master"),
     ("takeover_ties_with_an_election", "takeovers-collide"),
@@ -104,6 +107,7 @@ const CAUSES: &[(&str, &str)] = &[
     ("winner_restarts_and_votes", "winner-votes-for-rival"),
     ("wiped_master_rejoins", "newcomer-undercounts-masters"),
     ("wiped_node_in_a_partial_partition", "partial-partition"),
+    ("wiped_replica_is_elected", "keys-claim-slots"),
 ];
 
 #[test]

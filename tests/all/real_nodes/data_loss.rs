@@ -96,7 +96,7 @@ fn keys_outside_their_slots_shard_are_stranded() {
 fn a_stolen_slot_violates_durability_if_its_writes_were_replicated() {
     let cluster = format!("{CLUSTER}workload = [{{ name = 'w', rate = 50, keys = 50 }}]\n");
     for (first_step, code, text) in [
-        ("wait 1ms", 1, "after a replaced master had replicated it (7001, 7003)"),
+        ("wait 1ms", 1, "that the old owner had replicated (7001, 7003)"),
         ("cut 7000 -> 7003", 0, "exemption unreplicated-write"),
         ("kill 7003", 0, "exemption unreplicated-write"),
     ] {

@@ -217,3 +217,11 @@ fn simultaneous_commands_each_explain_their_own_effect() {
         assert!(answer.reasons[0].text.contains(node), "{answer:?}");
     }
 }
+
+#[test]
+fn writes_lost_after_the_workload_has_stopped_are_counted() {
+    let steps = ["wait 2s", "stop workload w", "kill 7000 for 100ms", "wait 5s"];
+    let plan = read(&format!("{CLUSTER}{WORKLOAD}"), &steps);
+    let story = Story::of(&plan, &Options::default(), &mut Silence);
+    assert!(!story.workloads[0].losses.is_empty());
+}

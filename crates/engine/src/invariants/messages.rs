@@ -1,7 +1,7 @@
 //! The kinds of violation that the checks report.
 //!
-//! Stored campaigns refer to a kind by its ID, so an ID must never change. Messages can be reworded
-//! freely, but must be unique and contain no node names or numbers.
+//! Stored campaigns refer to a kind by its ID, so an ID must never change. A message must be unique,
+//! contain no node names or numbers, and state only what its check has established.
 
 use crate::invariants::Invariant;
 
@@ -89,9 +89,9 @@ violation_kinds! {
         ReplicaGivenSlots = "replica-given-slots",
             "slots were assigned to a replica";
         OwnerSeenAsReplica = "owner-seen-as-replica",
-            "a stale message made a node treat a slot owner as a replica";
+            "a node treated a slot owner as a replica";
         DemotedOwnerKeptSlots = "demoted-owner-kept-slots",
-            "a master became a replica but kept its slots";
+            "a node still lists slots for a master that has become a replica";
     }
     NewerClaimsWin {
         ClaimWithoutHigherEpoch = "claim-without-higher-epoch",
@@ -99,7 +99,7 @@ violation_kinds! {
     }
     OwnedSlotsStayAssigned {
         UnassignedByStaleMessage = "unassigned-by-stale-message",
-            "a stale message made a node treat a master as a replica and unassign its slots";
+            "a node treated a master as a replica and unassigned its slots";
         UnassignedBeforeNewClaim = "unassigned-before-new-claim",
             "a node unassigned the slots of a demoted master before the new owner's claim \
                 arrived";
@@ -134,6 +134,8 @@ violation_kinds! {
     ForgottenNodesStayAway {
         BlacklistLostInRestart = "blacklist-lost-in-restart",
             "a node lost its blacklist in a restart and added a forgotten node back";
+        ForgottenNodeReloaded = "forgotten-node-reloaded",
+            "a node restarted with a nodes.conf that still listed a forgotten node";
         ReaddedByGossip = "readded-by-gossip",
             "gossip added a forgotten node back";
     }
@@ -141,7 +143,7 @@ violation_kinds! {
         WinnerLackedData = "winner-lacked-data",
             "the winner did not have its master's data";
         BetterReplicaWaiting = "better-replica-waiting",
-            "a replica with more data was about to request votes";
+            "a replica with a higher offset was about to request votes";
     }
     SavedBeforeSaid {
         ConfigEpochSentUnsaved = "config-epoch-sent-unsaved",
@@ -159,7 +161,7 @@ violation_kinds! {
         WinnerLackedWrite = "winner-lacked-write",
             "the promoted replica lacked a write that reached another replica";
         StaleSideDiscarded = "stale-side-discarded",
-            "a write was discarded after a replaced master had replicated it";
+            "the new owner of a slot lacks a write that the old owner had replicated";
         LostAfterMigration = "lost-after-migration",
             "a replicated write was lost after its key had migrated to another shard";
     }
@@ -168,6 +170,8 @@ violation_kinds! {
             "a master restarted without a replicated write before any replica took over";
         EmptyReplicaPromoted = "empty-replica-promoted",
             "a replica without the shard's data was promoted, and the data was discarded";
+        EmptyReplicaCutOff = "empty-replica-cut-off",
+            "a replica without the shard's data was promoted while a fault separated it from a copy";
         DroppedByWinner = "dropped-by-winner",
             "the elected replica had received a write but no longer has it";
         UnexplainedLoss = "unexplained-loss",
@@ -181,7 +185,7 @@ violation_kinds! {
     }
     Availability {
         SlotsWithoutOwner = "slots-without-owner",
-            "slots stay down because no master claims them";
+            "slots stay down because no master in the healthy majority claims them";
     }
     ShardsGetNewMasters {
         MasterNotReplaced = "master-not-replaced",
@@ -197,7 +201,7 @@ violation_kinds! {
     }
     Convergence {
         RolesKeepChanging = "roles-keep-changing",
-            "a shard keeps failing over after the last fault";
+            "a shard failed over repeatedly after the last fault";
         ReplicaUsesWrongAddress = "replica-uses-wrong-address",
             "a replica keeps connecting to an address that is not its master's";
         ReplicaLinkDown = "replica-link-down",
@@ -223,9 +227,11 @@ violation_kinds! {
     }
     DeadNodesAreDetected {
         NeverPfail = "never-pfail",
-            "a dead node was not flagged as PFAIL";
+            "a dead or unreachable node is not flagged as PFAIL";
         StuckInPfail = "stuck-in-pfail",
             "a dead node stays in PFAIL and is not marked as FAIL";
+        UnreachableStuckInPfail = "unreachable-stuck-in-pfail",
+            "an unreachable node stays in PFAIL and is not marked as FAIL";
     }
     FailIsCleared {
         LiveNodeInPfail = "live-node-in-pfail",

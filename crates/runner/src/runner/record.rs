@@ -47,7 +47,7 @@ pub trait Sink {
     #[doc(hidden)]
     fn look(&mut self, _world: &World, _output: &str) {}
 
-    /// Inspects a workload after a failed expectation has ended the run.
+    /// Inspects a workload at the end of the run, if it has stopped or an expectation has failed.
     #[doc(hidden)]
     fn look_at_unfinished(&mut self, _workload: &workload::Workload, _world: &World) {}
 

@@ -35,6 +35,7 @@ mod names;
 pub mod on_server;
 pub mod profile;
 mod promise;
+pub(crate) mod related;
 pub mod remedy;
 pub mod search;
 pub mod shrink;

@@ -68,12 +68,17 @@ fn check_owner(
                 .shard(run.owner)
                 .is_some_and(|it| ownership.has_copy(node, it, core.quiet_since))
     });
+    // If the shard has a working master, it is only these slots that are down.
+    let has_master = core
+        .masters
+        .iter()
+        .any(|&it| core.contains(it) && ownership.shard(it) == ownership.shard(run.owner));
     match copy {
         None => report.exempt(Exemption::NoCopy),
         Some(_) if core.state.operator.is_range_migrating(run.first, run.last) => {
             report.exempt(Exemption::OpenSlot);
         }
-        Some((id, node, _)) if core.masters.contains(&id) => {
+        Some((id, node, _)) if has_master || core.masters.contains(&id) => {
             report.add_unserved(
                 ViolationKind::SlotsWithoutOwner,
                 deadline,
@@ -111,11 +116,19 @@ fn check_state(
     let is_unfinished = |run: &&OwnedRun<NodeIx>| {
         run.first.up_to(run.last).all(|it| operator.is_partly_assigned(it))
     };
-    let kind = match failing.is_empty() {
-        false if failing.iter().all(is_unfinished) => return report.exempt(Exemption::OpenSlot),
-        false => ViolationKind::DownOwnerFailing,
-        true if gaps(view.slots()).is_empty() => ViolationKind::DownWithoutReason,
-        true => ViolationKind::DownSlotsUnassigned,
+    if !failing.is_empty() && failing.iter().all(is_unfinished) {
+        return report.exempt(Exemption::OpenSlot);
+    }
+
+    // A PFAIL flag does not affect coverage, so a gap takes precedence over it.
+    let gap_decides = view.settings().require_full_coverage
+        && !failing.iter().any(|run| view.marks_failed(run.owner));
+    let kind = if !gaps(view.slots()).is_empty() && (failing.is_empty() || gap_decides) {
+        ViolationKind::DownSlotsUnassigned
+    } else if failing.is_empty() {
+        ViolationKind::DownWithoutReason
+    } else {
+        ViolationKind::DownOwnerFailing
     };
     report.add_outcome(kind, state_deadline(core, node, deadline), vec![node]);
 }

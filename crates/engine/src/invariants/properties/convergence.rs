@@ -153,12 +153,21 @@ pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &
         }
         report.checked(Invariant::DeadNodesAreDetected);
         for (_, node, view) in core.members().filter(|it| !it.2.marks_failed(peer)) {
-            let kind = if view.suspects(peer) {
-                ViolationKind::StuckInPfail
-            } else {
+            let kind = if !view.suspects(peer) {
                 ViolationKind::NeverPfail
+            } else if peer_node.is_some_and(|it| core.state.view.node(it).is_running()) {
+                ViolationKind::UnreachableStuckInPfail
+            } else {
+                ViolationKind::StuckInPfail
             };
-            report.add_outcome(kind, deadline, peer_node.into_iter().chain([node]).collect());
+
+            // An ID that no process has any more cannot be listed as a node, so its slots stand for it.
+            let owned = view.slots().runs().iter().find(|run| run.owner == peer);
+            if let (None, Some(run)) = (peer_node, owned) {
+                report.add_unserved(kind, deadline, vec![node], (run.first, run.last));
+            } else {
+                report.add_outcome(kind, deadline, peer_node.into_iter().chain([node]).collect());
+            }
         }
     }
 }

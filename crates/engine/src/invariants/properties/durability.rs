@@ -123,6 +123,9 @@ fn classify(
                 Some((promotion, before)) if is_write_guaranteed(loss, promotion, before) => {
                     ViolationKind::NewMasterLacksWrites
                 }
+                Some((promotion, _)) if promotion.was_empty && promotion.was_cut_off_from_copy => {
+                    ViolationKind::EmptyReplicaCutOff
+                }
                 Some((promotion, _)) if promotion.was_empty => ViolationKind::EmptyReplicaPromoted,
                 _ if holder? == heir => ViolationKind::DroppedByWinner,
                 _ => ViolationKind::WinnerLackedWrite,

@@ -25,6 +25,8 @@ pub(super) struct Promotion {
     pub(super) is_coordinated: bool,
     /// Whether the winner had never synced, although a running node had the data.
     pub(super) was_empty: bool,
+    /// Whether a fault separated the winner from a running node with the data, which may thus survive.
+    pub(super) was_cut_off_from_copy: bool,
     /// The time at which the old master's process started.
     pub(super) old_master_started: Time,
 }
@@ -159,6 +161,15 @@ impl FailoverLog {
         let is_automatic = by != PromotionBasis::Nobody && view.marks_failed(over);
         let command = self.commands.of(node).take().filter(|_| !is_automatic);
         let is_alive = old_master.is_some_and(|it| state.view.node(it).is_responsive());
+        let was_cut_off_from_copy = state.view.nodes().any(|(other, other_view)| {
+            other != node
+                && other_view.is_running()
+                && !state.faults.is_connected(node, other)
+                && state
+                    .ownership
+                    .shard(over)
+                    .is_some_and(|it| state.ownership.has_copy(other, it, at))
+        });
         self.promotions.push(Promotion {
             at,
             winner: node,
@@ -166,6 +177,7 @@ impl FailoverLog {
             is_automatic,
             is_coordinated: command == Some(AdminCommand::FailOver) && is_alive,
             was_empty: state.ownership.lacks_data(node, over, &state.view),
+            was_cut_off_from_copy,
             old_master_started: old_master.map_or(at, |it| self.started.get(it)),
         });
         if is_automatic {

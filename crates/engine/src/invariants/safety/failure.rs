@@ -55,8 +55,8 @@ impl FailureChecks {
                 // The node was still a replica when it resumed, and replicas do not wait (§6.6.6).
                 Notice::Promoted { .. } => self.nodes.of(node).resumed = None,
                 Notice::AllTold => self.check_delays(ctx, report, node),
-                Notice::Fail { about, by: FailEvidence::Majority { reporters, .. } } => {
-                    self.check_quorum(ctx, report, node, about, ctx.ids.group(reporters));
+                Notice::Fail { about, by: FailEvidence::Majority { reporters, needed } } => {
+                    self.check_quorum(ctx, report, node, about, ctx.ids.group(reporters), needed);
                 }
                 _ => {}
             },
@@ -72,6 +72,7 @@ impl FailureChecks {
         node: NodeNo,
         about: NodeIx,
         reporters: &[NodeIx],
+        needed: u32,
     ) {
         let (view, state) = (ctx.view(node), ctx.state);
         let is_replaced = self.has_address_changed || state.view.named(about).is_none();
@@ -91,8 +92,9 @@ impl FailureChecks {
         };
         let is_starting = self.nodes.get(node).started.is_some_and(|started| {
             ctx.record.at < started + view.timing().writable_delay().span() + REPORT_SLACK
-                || !state.faults.has_steady_clock(node, started)
         });
+        // The cluster size is zero until it is first computed, which makes the quorum one.
+        let lacks_size = needed == 1 && view.voters().len() > 1;
         let kind = if valid >= quorum {
             return;
         } else if voters().count() >= quorum {
@@ -101,7 +103,7 @@ impl FailureChecks {
             ViolationKind::ReplicaReportsCounted
         } else if reporters.len() >= quorum {
             ViolationKind::NonOwnerReportsCounted
-        } else if is_starting {
+        } else if is_starting && lacks_size {
             ViolationKind::FailBeforeClusterSize
         } else if valid >= majority(view.voters().len()) {
             ViolationKind::FailWithStaleMasterSet

@@ -70,7 +70,9 @@ impl MembershipChecks {
             if ctx.record.at < expiry && !is_handshake && state.faults.has_steady_clock(node, since)
             {
                 let has_restarted = self.started.get(node) > since;
-                let kind = if has_restarted {
+                let kind = if state.trigger.is_start {
+                    ViolationKind::ForgottenNodeReloaded
+                } else if has_restarted {
                     ViolationKind::BlacklistLostInRestart
                 } else {
                     ViolationKind::ReaddedByGossip
@@ -108,7 +110,7 @@ mod tests {
     fn forgotten_node_stays_away_for_a_minute() {
         for (seconds, restarts, expected) in [
             (30, false, Some("readded-by-gossip")),
-            (30, true, Some("blacklist-lost-in-restart")),
+            (30, true, Some("forgotten-node-reloaded")),
             (60, false, None),
         ] {
             let (mut mock, peer) = (MockCluster::new(), NodeIx(5));

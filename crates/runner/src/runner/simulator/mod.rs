@@ -205,7 +205,9 @@ impl<'a> Runner<'a> {
         let (ending, failure) = self.script.ending(self.plan, result);
         let Stage { world, crew, .. } = &self.stage;
         world.audit_at_end();
-        for workload in crew.workloads().filter(|_| ending == Ending::Unexpected) {
+        for workload in
+            crew.workloads().filter(|it| ending == Ending::Unexpected || !it.is_running())
+        {
             self.sink.look_at_unfinished(workload, world);
         }
         let summary =

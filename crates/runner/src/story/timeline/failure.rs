@@ -93,7 +93,10 @@ impl TimelineBuilder<'_> {
         let tally = MasterCount { count, needed, with_itself };
         // Valkey needs no failure reports if a different node answers at the address
         // (`other-id-means-fail`).
-        let by = event.heard_from.filter(|_| count >= needed);
+        let has_reported = |sender| {
+            self.story.named(reporters).iter().any(|&it| self.story.node(it) == Some(sender))
+        };
+        let by = event.heard_from.filter(|&it| count >= needed && it != node && has_reported(it));
         Some(RowContent::Decides { node, by, about, tally, again, refuses: false })
     }
 

@@ -104,7 +104,7 @@ impl RowFormatter<'_> {
             }
             RowContent::TooOld { node, age, .. } if was_never_linked(*age) => {
                 format!(
-                    "{} cannot fail over: it has never synced with its master",
+                    "{} cannot fail over: it has not synced since it started or got this master",
                     self.name(*node)
                 )
             }

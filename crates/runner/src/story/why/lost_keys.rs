@@ -4,7 +4,10 @@ use crate::story::data_loss;
 use crate::story::why::suggestions::Prompt;
 use crate::story::why::{Answer, Explainer, NoAnswer, Reason};
 use sim_engine::network::NodeNo;
+use sim_engine::workload::{Cause, Event};
 use sim_engine::world::data::{KeyLoss, KeyName};
+use sim_node::effect::Notice;
+use sim_scenario::durations::offset;
 use sim_scenario::step::quote_word;
 
 impl Explainer<'_> {
@@ -68,6 +71,55 @@ impl Explainer<'_> {
         answer.because = Some(format!("{} drops its last copy", self.names.of_node(event.node)));
         answer.reasons.push(Reason { at: event.at, until: event.at, text, after: Vec::new() });
         Ok(answer)
+    }
+
+    /// Returns notes on what happened to the copies of the writes that were lost in `event`.
+    pub(super) fn fate_of_data(&self, event: Event) -> Vec<String> {
+        let mut writes = Vec::new();
+        for summary in &self.story.workloads {
+            writes
+                .extend(summary.losses.iter().filter(|it| summary.events[it.event].at == event.at));
+        }
+        let Some((written, writer)) = writes.iter().find_map(|it| it.acknowledged) else {
+            return Vec::new();
+        };
+        let is_affected =
+            |name: &KeyName| writes.iter().any(|it| *name.bytes == *it.key.as_bytes());
+
+        let mut notes = Vec::new();
+        let mut add_resync = |node, from, end| {
+            let resyncs =
+                self.decisions_of(node, end).filter(|(_, notice)| *notice == Notice::Loaded);
+            if let Some(at) =
+                resyncs.map(|(index, _)| self.story.turns[index].at).find(|&at| at > from)
+            {
+                let node = self.names.of_node(node);
+                notes.push(format!(
+                    "at {}, {node} replaces its data in a full resync",
+                    offset(at, self.zero)
+                ));
+            }
+        };
+        if let Cause::Failover { heir, .. } = event.cause {
+            add_resync(heir, written, self.events_until(event.at));
+        }
+        if matches!(event.cause, Cause::Failover { .. } | Cause::Merge { .. }) {
+            add_resync(writer, event.at, self.story.turns.len());
+        }
+
+        let data = &self.story.data;
+        for loss in data.losses.iter().filter(|loss| loss.keys.iter().any(is_affected)) {
+            if let Some(dropped) = loss.event.filter(|it| it.at >= written) {
+                let text = data_loss::describe(loss, dropped, &self.names);
+                notes.push(format!("at {}, {text}", offset(dropped.at, self.zero)));
+            }
+        }
+        if data.stranded.iter().any(is_affected) {
+            notes.push(
+                "some of the keys end up stranded on nodes that do not serve them".to_owned(),
+            );
+        }
+        notes
     }
 
     pub(super) fn key_losses(&self) -> Vec<Prompt> {

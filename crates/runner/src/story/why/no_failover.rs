@@ -59,6 +59,16 @@ impl Explainer<'_> {
         Some(latest.unwrap_or_else(|| original.obstacle()))
     }
 
+    /// Explains what keeps a replica from taking over at event `end`, ignoring earlier obstacles.
+    pub(super) fn current_obstacle(&self, replica: NodeNo, end: usize) -> Option<Blocker> {
+        let NodeRole::Replica(Some(name)) = self.view_before(end).node(replica).role() else {
+            return self.candidacy(replica, end)?.departure(end);
+        };
+        let master = self.story.node(name)?;
+        let begin = self.hindsight.first.min(end);
+        Candidacy { explainer: self, replica, master, name, begin, end }.current_obstacle()
+    }
+
     /// Explains why a replica has not replaced its latest master. Returns `None` unless that master
     /// became unavailable after event `begin`.
     pub(super) fn no_failover_since(
@@ -186,7 +196,17 @@ impl Candidacy<'_, '_> {
         let then = Candidacy { end, ..*self };
         let down = absence.and_then(|absence| then.down_with_master(&absence));
         if let Some(&first) = then.refusals(since).first().filter(|_| down.is_none()) {
-            return then.refused(first);
+            let mut blocker = then.refused(first);
+            if let Some(because) = &mut blocker.because
+                && let Some(&last) = then.refusals(since).last()
+                && matches!(
+                    self.explainer.story.turns[last].act,
+                    Act::Notice(_, Notice::DataTooOld { .. })
+                )
+            {
+                because.push_str("; later, its data was too old for another election");
+            }
+            return blocker;
         }
         if let Some(rival) = self.rival() {
             return rival;
@@ -214,6 +234,50 @@ impl Candidacy<'_, '_> {
                 then.departure(end).unwrap_or_else(|| then.no_vote_request(&absence, failed))
             }
         }
+    }
+
+    fn current_obstacle(&self) -> Option<Blocker> {
+        let story = self.explainer.story;
+        let view = self.view();
+        let own = view.node(self.replica);
+        let name = self.name_of(self.master);
+        let mut followed = None;
+        let mut refused = None;
+        let mut cleared = None;
+        for (index, notice) in self.explainer.decisions_of(self.replica, self.end) {
+            match notice {
+                Notice::Role { of, .. } if own.name() == Some(of) => followed = Some(index),
+                Notice::DataTooOld { .. } | Notice::ElectionExpired { .. } => refused = Some(index),
+                Notice::FailCleared(about) if about == self.name => cleared = Some(index),
+                _ => {}
+            }
+        }
+
+        if !own.owns_slots(self.name) {
+            let because = format!("it follows {name}, which has no slots in its view");
+            return Some(Blocker::new(because, Vec::from_iter(followed)));
+        }
+
+        let all = absences(story, self.master, self.begin..self.end);
+        let absence = all.iter().rfind(|it| it.to.is_none() || it.has_new_id);
+        if own.marks_failed(self.name) {
+            if refused > followed {
+                return Some(self.refused(refused?));
+            }
+            let absence = absence?;
+            return Some(self.no_vote_request(absence, *self.failures(absence).first()?));
+        }
+
+        let Some(absence) = absence else { return self.departure(self.end) };
+        let Some(&failed) = self.failures(absence).first() else {
+            return Some(self.not_failed(absence));
+        };
+        if cleared > Some(failed) {
+            let because = format!("it has cleared FAIL for {name} after a reply");
+            let events = [refused, cleared].into_iter().flatten().filter(|&at| at > failed);
+            return Some(Blocker::new(because, events.collect()));
+        }
+        Some(Blocker::new(format!("it has not marked {name} as FAIL"), vec![failed]))
     }
 
     /// Returns true if the replica was running while the master was unavailable.

@@ -264,7 +264,7 @@ impl Explainer<'_> {
             }
             Notice::Promoted { .. } => format!("{it} received CLUSTER FAILOVER TAKEOVER"),
             Notice::DataTooOld { age, .. } if was_never_linked(age) => {
-                format!("{it} had never synced with its master")
+                format!("{it} had not synced since it started or got this master")
             }
             Notice::DataTooOld { age, allowed } => {
                 let node_timeout = node_view().node_timeout();

@@ -83,6 +83,7 @@ impl Explainer<'_> {
 
         let text = format!("a write is lost: {}", describe_loss(&self.names, loss.cause, "it"));
         let after = Vec::from_iter(answer.reasons.len().checked_sub(1));
+        answer.notes.extend(self.fate_of_data(loss));
         answer.reasons.push(Reason { at: loss.at, until: loss.at, text, after });
         answer
     }
@@ -127,7 +128,7 @@ impl Explainer<'_> {
         match (violation.invariant, violation.nodes.as_slice()) {
             (Invariant::ShardsGetNewMasters, &[replica]) => {
                 let step = format!("{} does not take over", self.names.of_node(replica));
-                Some((step, self.no_failover(replica, end)?))
+                Some((step, self.current_obstacle(replica, end)?))
             }
             (Invariant::DeadNodesAreDetected, &[.., observer]) => {
                 let mut decisions = self.decisions_of(observer, end);

@@ -26,6 +26,8 @@ struct Candidacy {
     is_requesting: bool,
     /// The number of consecutive elections in which some voter was unreachable.
     cut_off_elections: u32,
+    /// The voters that have not answered the latest request, which a fault may have delayed.
+    unreached: BTreeSet<NodeNo>,
     rank: u32,
     /// The siblings whose final offset has reached this replica.
     heard: BTreeSet<NodeNo>,
@@ -104,7 +106,13 @@ impl ElectionHistory {
                 self.request_votes(cluster, node, epoch, delay.0 == 0);
                 self.nodes[node.index()].rank = rank;
             }
-            Notice::Vote { epoch, .. } => {
+            Notice::ElectionExpired { .. } => {
+                cluster.fire(Trigger::RequestMistimed, node, !own.unreached.is_empty());
+            }
+            Notice::Vote { epoch, to } => {
+                if let Some(replica) = cluster.view.named(to) {
+                    self.nodes[replica.index()].unreached.remove(&node);
+                }
                 let is_candidate = self.requests.contains(&(node, epoch));
                 cluster.fire_everywhere(Trigger::CandidateVotes, is_candidate);
                 let is_replaced = cluster.node(node).successor.is_some();
@@ -119,6 +127,7 @@ impl ElectionHistory {
             }
             Notice::VoteRefused { to, why, .. } => {
                 if let Some(replica) = cluster.view.named(to) {
+                    self.nodes[replica.index()].unreached.remove(&node);
                     self.deny(cluster, node, replica, why);
                 }
             }
@@ -223,12 +232,16 @@ impl ElectionHistory {
         own.missed_sibling = siblings.iter().any(|sibling| !own.heard.contains(sibling));
         let Some(name) = cluster.master_of(node) else { return };
         let is_unaware = |&sibling: &NodeNo| !cluster.view.node(sibling).marks_failed(name);
-        let skips = at_once && own.manual(cluster.now).is_none() && siblings.iter().any(is_unaware);
+        let skips = at_once
+            && own.manual(cluster.now).is_none()
+            && (own.missed_sibling || siblings.iter().any(is_unaware));
         cluster.fire(Trigger::DelaySkipped, node, skips);
         let master = cluster.view.named(name);
         let is_unreachable =
             |&voter: &NodeNo| Some(voter) != master && !cluster.are_connected(node, voter);
         let is_cut_off = cluster.owners().iter().any(is_unreachable);
+        own.unreached = cluster.owners().into_iter().collect();
+        own.unreached.retain(|&voter| Some(voter) != master && !cluster.delivers(node, voter));
         own.cut_off_elections = if is_cut_off { own.cut_off_elections + 1 } else { 0 };
         cluster.fire(Trigger::RequestMistimed, node, is_cut_off);
         let misses = master.is_some_and(|master| misses_epoch(cluster, node, master));

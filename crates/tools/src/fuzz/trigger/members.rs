@@ -189,6 +189,7 @@ impl MemberHistory {
     pub(super) fn finish(&self, cluster: &mut ClusterState) {
         let up: Vec<NodeNo> = cluster.all().filter(|&node| cluster.is_up(node)).collect();
         let owners = cluster.owners();
+        let mut forgotten_owners = Vec::new();
         for &node in &up {
             let (own, view) = (&self.nodes[node.index()], cluster.view.node(node));
             let Some(name) = view.name() else { continue };
@@ -202,6 +203,11 @@ impl MemberHistory {
                 && !up.iter().any(|&peer| {
                     cluster.master_of(peer) == Some(name) && !cluster.are_cut(peer, node)
                 });
+            for peer in own.forgotten.keys().filter_map(|&peer| cluster.view.named(peer)) {
+                if owners.contains(&node) && owners.contains(&peer) && !cluster.is_up(peer) {
+                    forgotten_owners.push(peer);
+                }
+            }
             let misses_fail = own.missed_fails.iter().any(|&failed| view.owns_slots(failed));
             let is_outdated = serves_by_miscount(cluster, node);
             let is_incomplete = own.forgotten.is_empty()
@@ -230,6 +236,9 @@ impl MemberHistory {
             ] {
                 cluster.fire_everywhere(trigger, condition);
             }
+        }
+        for owner in forgotten_owners {
+            cluster.fire(Trigger::DeadOwnerForgotten, owner, true);
         }
     }
 

@@ -47,7 +47,7 @@ pub enum WeaknessTrigger {
     MissedFail,
     /// A master votes after it has been replaced.
     ReplacedMasterVotes,
-    /// A replica skips the election delay although a sibling has not marked the master as FAIL.
+    /// A replica skips the election delay before a sibling has announced that the master has failed.
     DelaySkipped,
     /// A replica is elected before it has received a sibling's final offset.
     SiblingUnheard,
@@ -190,4 +190,6 @@ pub enum WeaknessTrigger {
     ForgetLostInRestart,
     /// A running node knows a running peer that does not know it.
     OneSidedMembership,
+    /// A running master has forgotten a master that is down and has not been replaced.
+    DeadOwnerForgotten,
 }

@@ -31,6 +31,10 @@ pub fn text(finding: &Finding, replay: &ReplayCommand, replays: &ReplayCache) ->
     }
     if matches!(finding.cause, ViolationCause::SideEffect(_)) {
         lines.push("This is a side effect of the known fixes.".to_owned());
+    } else if !replays.related(finding).is_empty() {
+        lines.push(
+            "The trigger of a known weakness occurs, but is not confirmed as the cause.".to_owned(),
+        );
     } else if finding.cause.weaknesses().is_empty() {
         lines.push("No known weakness matches.".to_owned());
     }

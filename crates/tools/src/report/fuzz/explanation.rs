@@ -18,6 +18,9 @@ use sim_scenario::plan::Plan;
 use sim_scenario::step::Step;
 use sim_store::time::Time;
 
+/// The most rows about single slots and commands that are added to an explanation.
+const DETAILS_MAX: usize = 12;
+
 /// The explanation and timeline of a failing test case.
 #[derive(Debug, Default)]
 pub(super) struct ViolationExplanation {
@@ -115,17 +118,22 @@ fn question_for(promise: &Step) -> Option<Question> {
     }
 }
 
-/// Adds the faults and commands up to `until` that the chain of causes does not mention.
+/// Adds the faults, commands, promotions and replica migrations up to `until` that the chain of
+/// causes does not mention.
 ///
 /// The chain only follows direct causes, and is limited in length. It misses a step that merely
 /// prepares the violation, but every step that survived shrinking is needed.
 fn add_steps(reasons: &mut Vec<Reason>, story: &Story<'_>, timeline: &Timeline, until: Time) {
-    let rows = timeline.lines.iter().filter(|line| {
-        use RowContent::{Back, Disturbed, Gone, Moves, MovesAtOnce, Told};
-        matches!(
-            line.plot,
-            Told(..) | Disturbed(_) | Gone(..) | Back(..) | Moves { .. } | MovesAtOnce { .. }
-        )
+    use RowContent::{Back, Disturbed, Gone, Migrates, Moves, MovesAtOnce, Told, Wins};
+
+    // A reshard can have several rows for each slot, and its command stands for them.
+    let is_detail = |plot: &RowContent| matches!(plot, Told(..) | Moves { .. });
+    let shows_details =
+        timeline.lines.iter().filter(|it| is_detail(&it.plot)).count() <= DETAILS_MAX;
+    let rows = timeline.lines.iter().filter(|line| match &line.plot {
+        Disturbed(_) | Gone(..) | Back(..) | MovesAtOnce { .. } | Migrates { .. } => true,
+        Wins { .. } => !reasons.iter().any(|it| it.at == line.at),
+        plot => shows_details && is_detail(plot),
     });
     // The timeline leaves out commands that have no immediate effect.
     let commands = story.turns.iter().filter_map(|event| match &event.act {

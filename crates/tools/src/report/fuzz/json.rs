@@ -113,6 +113,7 @@ fn result(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Value {
     add_shrunk(&mut record, finding, report.replays);
     record["harms_clients"] = json!(!result.is_anomaly());
     record["also"] = finding.also.iter().map(Signature::id).collect();
+    record["related"] = report.replays.related(finding).into_iter().map(weakness).collect();
     record["versions"] = json!(finding.shrunk.versions);
     record["fix"] = json!(fix(finding, report.replays));
     record

@@ -9,6 +9,12 @@ use crate::report::fuzz::{ReplayCache, list};
 pub(super) fn origin(finding: &Finding, replays: &ReplayCache) -> Vec<String> {
     let Finding { shrunk, also, .. } = finding;
     let mut lines = cause(finding);
+    let related = replays.related(finding);
+    if !related.is_empty() {
+        lines.push("it may be a variant or a combination of these known weaknesses; their triggers occur, \
+             but none is confirmed as the cause".to_owned());
+        lines.extend(related.iter().map(|it| format!("  {}: {}", it.cause().id, it.name)));
+    }
     if let Some((changes, effect)) = replays.known_fix(finding) {
         let place = if shrunk.on_server.is_some() { "in the model, " } else { "" };
         lines.push(format!("{place}{}", describe_fix(&changes, effect, &shrunk.versions)));

@@ -137,6 +137,11 @@ impl<'a> RankedResult<'a> {
             ResultClass::FailedPromise => format!("FAILED: {promise}. Known cause: {known}"),
             ResultClass::Known => format!("Known: {known}"),
             ResultClass::SideEffect => format!("Caused by a fix: {signature}"),
+            ResultClass::New
+                if self.finding.is_some_and(|it| !report.replays.related(it).is_empty()) =>
+            {
+                format!("NEW: {signature} (may be a variant of a known weakness)")
+            }
             ResultClass::New => format!("NEW: {signature}"),
             ResultClass::NotShrunk => format!("Not shrunk: {signature}"),
         };

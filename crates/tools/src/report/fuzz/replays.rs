@@ -6,6 +6,9 @@ use std::sync::{Mutex, PoisonError};
 use crate::fuzz::aftermath::Aftermath;
 use crate::fuzz::campaign::{Campaign, Finding, Hit};
 use crate::fuzz::cause::{FixEffect, RuleChange, fix_effect};
+use crate::fuzz::known::Weakness;
+use crate::fuzz::related::related_weaknesses;
+use crate::report::fuzz::is_new;
 use sim_store::rng::Seed;
 
 /// A cache that all reports of one campaign share.
@@ -14,6 +17,7 @@ pub struct ReplayCache {
     aftermaths: Mutex<BTreeMap<Hit, Aftermath>>,
     seeds: Mutex<BTreeMap<u64, Aftermath>>,
     fixes: Mutex<BTreeMap<Hit, FixEffect>>,
+    related: Mutex<BTreeMap<Hit, Vec<&'static Weakness>>>,
 }
 
 impl ReplayCache {
@@ -29,6 +33,16 @@ impl ReplayCache {
 
     pub(super) fn aftermath_of_seed(&self, campaign: &Campaign, seed: Seed) -> Aftermath {
         cached(&self.seeds, seed.0, || Aftermath::of(&campaign.plan(seed)))
+    }
+
+    /// Returns the known weaknesses of which a new finding may be a variant.
+    pub(super) fn related(&self, finding: &Finding) -> Vec<&'static Weakness> {
+        if !is_new(finding) || finding.shrunk.on_server.is_some() {
+            return Vec::new();
+        }
+        cached(&self.related, finding.hit(), || {
+            related_weaknesses(&finding.shrunk.file, &finding.signature)
+        })
     }
 
     /// Returns the catalogue's rule changes for a known finding, and their effect on it.

@@ -1,0 +1,65 @@
+//! Tests that the header of a finding states only what happened in its run.
+
+use sim_tools::fuzz::{Signature, shrink, trial};
+use sim_tools::report::fuzz::replay;
+
+use super::causes::parse;
+
+/// Returns the explanation of the violation `id` in a scenario, on one line.
+fn header(name: &str, id: &str) -> String {
+    let file = parse(&format!("tests/data/{name}"), &[]);
+    let broken = trial::judge(&trial::load(&file).unwrap()).broken;
+    let target = broken.iter().find(|it| it.id() == id).unwrap_or_else(|| panic!("{broken:?}"));
+    let text = replay::annotated(&file, target).replace('#', "");
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+#[ignore = "slow"]
+fn missing_failover_is_explained_by_the_obstacle_that_lasts() {
+    for (name, because) in [
+        ("explanations/old_election", "its data was"),
+        ("explanations/cleared_fail", "it has cleared FAIL for 7006"),
+        ("causes/restarted_replica_is_too_old", "it had not synced since it started"),
+        ("causes/replicate_names_a_replaced_master", "it follows"),
+    ] {
+        let text = header(name, "master-not-replaced");
+        assert!(text.contains(&format!("does not take over, because {because}")), "{text}");
+    }
+}
+
+#[test]
+fn lost_write_is_traced_to_the_resync() {
+    let text = header("explanations/wrong_sync", "dropped-by-winner");
+    assert!(text.contains("7005 replaces its data in a full resync"), "{text}");
+    assert!(!text.contains("report from 7002"), "{text}");
+}
+
+#[test]
+fn data_behind_a_partition_is_not_called_discarded() {
+    let text = header("explanations/empty_winner_is_cut_off", "empty-replica-cut-off");
+    assert!(!text.contains("discarded"), "{text}");
+}
+
+#[test]
+fn peer_from_nodes_conf_is_not_blamed_on_the_blacklist() {
+    let text = header("causes/power_loss_undoes_a_forget", "forgotten-node-reloaded");
+    assert!(!text.contains("lost its blacklist"), "{text}");
+}
+
+#[test]
+fn undetected_loss_of_an_id_has_the_outage_of_its_slots() {
+    let file = parse("tests/data/explanations/lost_id", &[]);
+    let report = trial::judge(&trial::load(&file).unwrap()).report;
+    let violation = report.violations().find(|it| Signature::of(it).id() == "never-pfail").unwrap();
+    assert!(report.harm_of(violation).is_down);
+}
+
+#[test]
+#[ignore = "slow"]
+fn new_finding_lists_the_unconfirmed_weaknesses() {
+    let file = parse("tests/data/explanations/two_weaknesses", &[]);
+    let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
+    let text = replay::diagnosed(&shrink::shrink(&file, &target).unwrap(), &target);
+    assert!(text.contains("# New") && text.contains("node-receives-own-message"), "{text}");
+}
