@@ -54,7 +54,6 @@ fn every_collected_weakness_has_a_known_cause() {
 const CAUSES: &[(&str, &str)] = &[
     ("all_nodes_move", "all-addresses-change"),
     ("bump_during_a_manual_failover", "epoch-bump-beats-election"),
-    ("clock_delays_a_wrong_sync", "replica-syncs-from-wrong-node"),
     ("clock_ends_a_pause", "clock-jumps"),
     ("cut_replica_is_too_old", "replica-data-too-old"),
     ("data_ages_over_lost_elections", "replica-data-too-old"),

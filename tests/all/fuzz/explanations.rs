@@ -21,7 +21,7 @@ fn missing_failover_is_explained_by_the_obstacle_that_lasts() {
         ("explanations/old_election", "its data was"),
         ("explanations/cleared_fail", "it has cleared FAIL for 7006"),
         ("causes/restarted_replica_is_too_old", "it had not synced since it started"),
-        ("causes/replicate_names_a_replaced_master", "it follows"),
+        ("explanations/follows_a_replica", "it follows 7000, which has no slots"),
     ] {
         let text = header(name, "master-not-replaced");
         assert!(text.contains(&format!("does not take over, because {because}")), "{text}");

@@ -128,11 +128,6 @@ impl Weakness {
         self.variant.violates.iter().any(matches)
     }
 
-    /// Returns true if the weakness can violate some part of `property`.
-    pub(super) fn concerns(&self, property: Option<Invariant>) -> bool {
-        property.is_some() && self.variant.violates.iter().any(|it| it.property() == property)
-    }
-
     /// Returns the known weakness that caused a finding. If there are several, returns the first.
     #[must_use]
     pub fn of(finding: &Finding) -> Option<&'static Weakness> {

@@ -8,7 +8,7 @@ use crate::fuzz::trial::{self, LoggedTrial};
 use sim_scenario::file::ScenarioFile;
 
 /// Returns one variant of each root cause that is triggered before the violation, in any shard, and
-/// that can violate the same property or has a fix that ends the violation with this seed.
+/// that can violate its invariant or has a fix that ends the violation with this seed.
 pub(crate) fn related_weaknesses(
     file: &ScenarioFile,
     target: &Signature,
@@ -33,7 +33,7 @@ pub(crate) fn related_weaknesses(
         if fixed.is_some_and(|fixed| trial::triggered(&fixed, &[target]).is_empty()) {
             // This is the stronger evidence.
             related.insert(0, weakness);
-        } else if weakness.can_cause(target, property) || weakness.concerns(property) {
+        } else if weakness.can_cause(target, property) {
             related.push(weakness);
         }
     }

@@ -95,7 +95,7 @@ impl Explainer<'_> {
             {
                 let node = self.names.of_node(node);
                 notes.push(format!(
-                    "at {}, {node} replaces its data in a full resync",
+                    "{node} replaces its data in a full resync at {}",
                     offset(at, self.zero)
                 ));
             }
@@ -111,7 +111,7 @@ impl Explainer<'_> {
         for loss in data.losses.iter().filter(|loss| loss.keys.iter().any(is_affected)) {
             if let Some(dropped) = loss.event.filter(|it| it.at >= written) {
                 let text = data_loss::describe(loss, dropped, &self.names);
-                notes.push(format!("at {}, {text}", offset(dropped.at, self.zero)));
+                notes.push(format!("{text} (at {})", offset(dropped.at, self.zero)));
             }
         }
         if data.stranded.iter().any(is_affected) {

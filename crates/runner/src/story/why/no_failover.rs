@@ -255,7 +255,9 @@ impl Candidacy<'_, '_> {
 
         if !own.owns_slots(self.name) {
             let because = format!("it follows {name}, which has no slots in its view");
-            return Some(Blocker::new(because, Vec::from_iter(followed)));
+            let mut events = self.rival().map_or_else(Vec::new, |rival| rival.events);
+            events.extend(followed);
+            return Some(Blocker::new(because, events));
         }
 
         let all = absences(story, self.master, self.begin..self.end);

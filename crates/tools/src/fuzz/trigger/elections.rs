@@ -344,7 +344,14 @@ impl ElectionHistory {
         let is_fed = |&sibling: &NodeNo| {
             cluster.master_of(sibling) == Some(over) && cluster.are_connected(old, sibling)
         };
-        let is_live = command.is_none() && cluster.siblings(node).iter().any(is_fed);
+        // A former master on the old master's side can still become its replica.
+        let will_be_fed = |other: NodeNo| {
+            cluster.node(other).successor == Some(old)
+                && cluster.are_connected(old, other)
+                && cluster.are_cut(node, other)
+        };
+        let is_live = command.is_none()
+            && (cluster.siblings(node).iter().any(is_fed) || cluster.all().any(will_be_fed));
         cluster.fire(Trigger::LiveMasterReplaced, node, is_live);
         let is_reachable = |peer| !cluster.is_up(peer) || cluster.are_connected(old, peer);
         if command.is_none() && cluster.all().all(is_reachable) {
