@@ -46,6 +46,16 @@ impl<P: Program> World<P> {
         if self.observers.wants.commands {
             self.record_dataset(node);
         }
+
+        // The most common batch is a single ping or pong.
+        if self.armed.is_empty()
+            && let [Effect::Send(..)] = self.out.effects[..]
+            && let Some(Effect::Send(link, packet)) = self.out.effects.pop()
+        {
+            self.pass = 0;
+            return self.send_packet(node, link, packet);
+        }
+
         let mut effects = std::mem::take(&mut self.out.effects);
         // The number outlives this call and affects Nagle's algorithm, so a batch that exists only
         // because of an observer must leave it alone.

@@ -23,6 +23,20 @@ fn is_fail(input: &ProcessInput) -> bool {
 }
 
 impl<P: Program> World<P> {
+    /// Delivers a message that has arrived on an open link. Most are bus packets that the process
+    /// can read immediately.
+    #[inline]
+    pub(super) fn deliver_message(&mut self, node: NodeNo, link: LinkId, message: Message) {
+        let running = self.machines[node.index()].running.as_ref();
+        let is_ready = running.is_some_and(|running| !running.is_blocked());
+        match message {
+            Message::Packet(packet) if is_ready && packet.kind != MessageType::Fail => {
+                self.read_packet(node, link, packet);
+            }
+            message => self.deliver_input(node, ProcessInput::Message(link, message)),
+        }
+    }
+
     /// Delivers an input to a node, or queues it if the process is blocked or paused.
     #[inline]
     pub(super) fn deliver_input(&mut self, node: NodeNo, input: ProcessInput) {
@@ -187,16 +201,7 @@ impl<P: Program> World<P> {
             return;
         }
         match message {
-            Message::Packet(packet) => {
-                self.absorb_packet(link, &packet);
-                self.stats.delivered += 1;
-                if self.observers.wants.packets {
-                    let from = self.network.connection(link).end(link.other()).site();
-                    self.record(RecordPayload::Delivered { link, from, to: node, packet: &packet });
-                }
-                self.handle(node, Input::Packet(self.network.link_end(link), &packet));
-                self.out.packets.give(packet);
-            }
+            Message::Packet(packet) => self.read_packet(node, link, packet),
             Message::Established => {
                 self.fingerprint.absorb_event(EventTag::Established, link.0);
                 let end = self.network.link_end(link);
@@ -245,6 +250,17 @@ impl<P: Program> World<P> {
         }
     }
 
+    fn read_packet(&mut self, node: NodeNo, link: LinkId, packet: Box<Packet>) {
+        self.absorb_packet(link, &packet);
+        self.stats.delivered += 1;
+        if self.observers.wants.packets {
+            let from = self.network.connection(link).end(link.other()).site();
+            self.record(RecordPayload::Delivered { link, from, to: node, packet: &packet });
+        }
+        self.handle(node, Input::Packet(self.network.link_end(link), &packet));
+        self.out.packets.give(packet);
+    }
+
     #[inline]
     pub(super) fn absorb_packet(&mut self, link: LinkId, packet: &Packet) {
         let length = u64::from(packet.wire_bytes());
@@ -267,7 +283,7 @@ impl<P: Program> World<P> {
         self.tick(tick.node);
     }
 
-    #[inline]
+    #[inline(always)]
     fn tick(&mut self, node: NodeNo) {
         self.stats.ticks += 1;
         self.fingerprint.absorb_event(EventTag::Tick, node.0);
@@ -283,7 +299,7 @@ impl<P: Program> World<P> {
         self.next_tick(node, incarnation, period);
     }
 
-    #[inline]
+    #[inline(always)]
     pub(super) fn next_tick(&mut self, node: NodeNo, incarnation: Incarnation, after: Span) {
         let tick = NextTick { node, incarnation, cause: self.current };
         let key = EventKey { at: self.now + after, id: self.fresh_id() };

@@ -28,14 +28,21 @@ impl<T> Default for Lane<T> {
 
 impl<T> Lane<T> {
     /// Inserts an item. This takes constant time if the item belongs near the back.
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, key: EventKey, item: T) {
-        self.earliest = self.earliest.min(key);
-        if self.ring.back().is_none_or(|(last, _)| *last < key) {
-            self.ring.push_back((key, item));
-        } else {
-            let after = self.ring.iter().rev().take_while(|(other, _)| *other > key).count();
-            self.ring.insert(self.ring.len() - after, (key, item));
+        let is_in_order = self.ring.back().is_some_and(|(last, _)| last.at < key.at);
+        self.ring.push_back((key, item));
+        if !is_in_order {
+            self.earliest = self.earliest.min(key);
+            self.move_last_into_place();
+        }
+    }
+
+    fn move_last_into_place(&mut self) {
+        let mut at = self.ring.len() - 1;
+        while at > 0 && self.ring[at - 1].0 > self.ring[at].0 {
+            self.ring.swap(at - 1, at);
+            at -= 1;
         }
     }
 

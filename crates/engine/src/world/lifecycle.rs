@@ -34,7 +34,7 @@ impl<P: Program> Machine<P> {
         disk_config: DiskConfig,
     ) -> Machine<P> {
         Machine {
-            disk: VirtualDisk::new(setup.disk.clone(), disk_config),
+            disk: Box::new(VirtualDisk::new(setup.disk.clone(), disk_config)),
             clock_offset: setup.clock_offset,
             drift: 0,
             drifts_since: Time::ZERO,

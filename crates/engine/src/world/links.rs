@@ -137,9 +137,7 @@ impl<P: Program> World<P> {
             Some(Site::Node(node)) if connection.kind == Kind::Call && link.is_opener() => {
                 self.call_message(node, link, message);
             }
-            Some(Site::Node(node)) => {
-                self.deliver_input(node, ProcessInput::Message(link, message))
-            }
+            Some(Site::Node(node)) => self.deliver_message(node, link, message),
             _ => self.client_message(link, message),
         }
     }

@@ -34,7 +34,7 @@ pub(crate) struct Machine<P> {
     // Rarely used fields are boxed to keep this struct small, because machines are accessed in
     // random order.
     pub(crate) setup: Box<NodeSetup>,
-    pub(crate) disk: VirtualDisk,
+    pub(crate) disk: Box<VirtualDisk>,
     pub(crate) clock_offset: i64,
     /// The clock drift in microseconds per second.
     pub(crate) drift: i32,

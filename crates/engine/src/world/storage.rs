@@ -23,7 +23,7 @@ pub(crate) struct SlowDisk {
 /// A point-in-time copy of a node's disk.
 #[derive(Debug, Clone)]
 pub(crate) struct Snapshot {
-    disk: VirtualDisk,
+    disk: Box<VirtualDisk>,
     /// The node ID to use if there is no nodes.conf.
     id: Option<NodeId>,
 }

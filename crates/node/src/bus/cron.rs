@@ -37,14 +37,17 @@ impl Bus {
         self.end_cluster_cron(ctx, new_pfail);
     }
 
-    /// A fast path for `cluster_cron` that only checks peers, used when no other work is due
-    /// (§7.1-§7.4).
+    /// A fast path for `cluster_cron` that only pings and checks peers, used when no other work is
+    /// due (§7.1-§7.4).
     pub(crate) fn peers_only_cron(&mut self, ctx: &mut BusCtx<'_>) {
         self.cron_iteration += 1;
         let topology = self.table.topology();
         self.pfail_nodes = self.table.counts().pfail;
         self.resend_meets(ctx);
         self.connect_missing(ctx);
+        if self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
+            self.ping_at_random(ctx);
+        }
         let new_pfail = self.check_peers(ctx);
         if new_pfail || self.table.topology() != topology {
             self.end_cluster_cron(ctx, new_pfail);
@@ -117,6 +120,12 @@ impl Bus {
     /// Returns how long to wait after a peer's last pong before pinging it again (§7.4.3).
     pub(crate) fn ping_interval(config: &Config) -> Millis {
         config.node_timeout.half() + Millis(1)
+    }
+
+    /// Returns true if the next cron run pings a random peer (§7.3).
+    #[inline]
+    pub(crate) fn is_random_ping_next(&self) -> bool {
+        (self.cron_iteration + 1).is_multiple_of(RANDOM_PING_CRONS)
     }
 
     /// Increments the iteration counter for a cron run that had no work to do.

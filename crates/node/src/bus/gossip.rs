@@ -172,9 +172,14 @@ impl Bus {
     ) {
         self.log_gossip(ctx, packet);
         let limit = ((ctx.cached_time + PONG_TOLERANCE).0 as u64 / 1_000) as u32;
-        let mut rest = std::mem::take(&mut ctx.out.drawn.rest);
+        let rest = &mut ctx.out.drawn.rest;
         rest.reserve(packet.gossip.len());
-        self.table.merge_compact(&packet.gossip, limit, &mut rest);
+        self.table.merge_compact(&packet.gossip, limit, rest);
+        if rest.is_empty() && packet.gossip.full().is_empty() {
+            return;
+        }
+
+        let mut rest = std::mem::take(rest);
         self.merge_entries(ctx, sender, &rest, limit);
         rest.clear();
         ctx.out.drawn.rest = rest;

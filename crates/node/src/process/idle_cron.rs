@@ -30,8 +30,8 @@ pub(crate) struct IdleCron {
     needs_recheck: bool,
 }
 
-/// The number of cron runs per second. The replication cron, the random ping and the statistics log
-/// each run at most once a second.
+/// The number of cron runs per second. The replication cron and the statistics log each run at most
+/// once a second.
 const PERIOD: u64 = REPLICATION_CRON_PERIOD.as_millis() / CLUSTER_CRON_PERIOD.as_millis();
 
 /// Returns the number of cron runs between run `number` and the next multiple of `PERIOD`.
@@ -50,6 +50,7 @@ impl Node {
         }
         let table = &self.bus.table;
         let is_quiet = table.counts() == PeerCounts::default()
+            && !self.bus.is_random_ping_next()
             && table.all_answered_since(now - self.process.quiet.ping_interval)
             && self.only_peers_are_due(now);
         if is_quiet {
@@ -130,9 +131,8 @@ impl Node {
             && self.is_idle()
         {
             let loops = self.process.cron_loops;
-            let runs = runs_before(loops).min(runs_before(self.bus.cron_iteration + 1));
             self.process.quiet = IdleCron {
-                until: loops + runs,
+                until: loops + runs_before(loops),
                 topology: self.bus.table.topology(),
                 ping_interval: Bus::ping_interval(&self.config),
                 saves_at: self.next_save(),

@@ -1,8 +1,10 @@
 //! Finds the peers that the cron has to check, without scanning every record (§7.4).
 
-use crate::table::hot_state::RUN;
 use crate::table::{PeerIx, Table, whole_seconds};
 use sim_store::time::Millis;
+
+/// Up to this many nodes, an ordered scan is cheaper than sorting the results.
+const SMALL_TABLE: usize = 64;
 
 impl Table {
     /// Collects all slow-path peers and every peer that may not have replied since `moment`. The
@@ -13,8 +15,7 @@ impl Table {
         if self.vitals.none_before(second) {
             silent.clear();
             silent.extend_from_slice(self.vitals.slow());
-        } else if self.len() <= RUN {
-            // For a small table, an ordered scan is cheaper than sorting the results.
+        } else if self.len() <= SMALL_TABLE {
             let latest = self.vitals.max_offset(second);
             let all = self.order.sequence().iter().copied();
             silent.clear();

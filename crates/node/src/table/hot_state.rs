@@ -10,6 +10,8 @@
 
 use std::collections::BTreeMap;
 
+use wide::u8x16;
+
 use crate::table::PeerIx;
 use crate::table::peer_bits::{
     BUCKET_MAX, ELIGIBLE, FAST_PATH_BITS, HEALTHY, INITIAL_FLAGS, PeerBits, SLOW_PATH,
@@ -306,13 +308,24 @@ impl HotState {
         silent.clear();
         silent.extend_from_slice(&self.slow);
         let limit = self.max_offset(second);
-        for (run, pulses) in self.pong_offsets.chunks(RUN).enumerate() {
-            if pulses.iter().fold(u8::MAX, |earliest, &pulse| earliest.min(pulse)) > limit {
-                continue;
+        let mut add = |at: usize| {
+            if self.traits[at].is_fast_path() {
+                silent.push(PeerIx(at as u16));
             }
-            let places = (run * RUN..).map(|at| PeerIx(at as u16)).zip(pulses);
-            let early = places.filter(|(_, pulse)| **pulse <= limit).map(|(ix, _)| ix);
-            silent.extend(early.filter(|ix| self.traits[ix.index()].is_fast_path()));
+        };
+
+        let (groups, _) = self.pong_offsets.as_chunks::<LANES>();
+        for (group, &offsets) in groups.iter().enumerate() {
+            let mut due = u8x16::new(offsets).simd_le(u8x16::splat(limit)).to_bitmask();
+            while due != 0 {
+                add(group * LANES + due.trailing_zeros() as usize);
+                due &= due - 1;
+            }
+        }
+        for at in groups.len() * LANES..self.pong_offsets.len() {
+            if self.pong_offsets[at] <= limit {
+                add(at);
+            }
         }
     }
 
@@ -380,8 +393,8 @@ impl HotState {
     }
 }
 
-/// The number of pong offsets scanned per chunk.
-pub(super) const RUN: usize = 64;
+/// The number of pong offsets that one SIMD instruction compares.
+const LANES: usize = 16;
 
 #[cfg(test)]
 mod tests;

@@ -108,8 +108,11 @@ impl<'a> Sampler<'a> {
     /// so the CPU can overlap them.
     #[inline]
     fn draw_block(&mut self, wanted: usize) {
+        // A word makes two attempts, and about a third of them fail. Spare samples cost less than a
+        // second batch, and the batch size does not affect the sequence.
+        let words = (wanted * 3 / 4 + 2).min(BLOCK / 2);
         let mut drawn = 0;
-        for _ in 0..(wanted / 2 + 1).min(BLOCK / 2) {
+        for _ in 0..words {
             let word = self.burst.bits();
             for half in [word as u32, (word >> 32) as u32] {
                 let (picked, accepted) = pick(self.traits, half);
