@@ -1,6 +1,6 @@
 //! A ring of NeXosim models that exchange pings and pongs.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nexosim::model::{Context, Model, schedulable};
 use nexosim::ports::Output;
@@ -63,8 +63,9 @@ impl Node {
     }
 }
 
-/// Builds a ring of nodes that send `packets` messages per second in total.
-fn ring(nodes: usize, packets: f64) -> Simulation {
+/// Builds a ring of nodes that send `packets` messages per second in total. It runs on the calling
+/// thread.
+pub fn ring(nodes: usize, packets: f64) -> Simulation {
     let mailboxes: Vec<Mailbox<Node>> = (0..nodes).map(|_| Mailbox::new()).collect();
     let addresses: Vec<_> = mailboxes.iter().map(Mailbox::address).collect();
     let each = NEIGHBOURS.min(nodes - 1) & !1;
@@ -85,15 +86,4 @@ fn ring(nodes: usize, packets: f64) -> Simulation {
         bench = bench.add_model(node, mailbox, &format!("node {place}"));
     }
     bench.init(MonotonicTime::EPOCH).expect("the models are valid")
-}
-
-/// Returns the virtual seconds simulated per wall-clock second.
-pub fn speed(nodes: usize, packets: f64, long_enough: Duration) -> f64 {
-    let mut ring = ring(nodes, packets);
-    let (clock, mut seconds) = (Instant::now(), 0);
-    while clock.elapsed() < long_enough {
-        ring.step_until(Duration::from_secs(1)).expect("the models are valid");
-        seconds += 1;
-    }
-    f64::from(seconds) / clock.elapsed().as_secs_f64()
 }
