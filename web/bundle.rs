@@ -94,7 +94,8 @@ fn data_url(code: &str) -> String {
     url
 }
 
-/// Removes whole-line comments. No line of a template literal may look like one.
+/// Removes whole-line comments. Template literals are not parsed, so their lines must not start
+/// with `//` or `/**`.
 fn without_comments(code: &str) -> String {
     let mut kept = String::new();
     let mut is_in_block = false;

@@ -7,8 +7,10 @@ use crate::fuzz::triage::property;
 use crate::fuzz::trial::{self, LoggedTrial};
 use sim_scenario::file::ScenarioFile;
 
-/// Returns one variant of each root cause that is triggered before the violation, in any shard, and
-/// that can violate its invariant or has a fix that ends the violation with this seed.
+/// Returns the related weaknesses, at most one per root cause.
+///
+/// A weakness is related if its trigger precedes the violation, in any shard. It must also be able
+/// to violate the invariant, or have a fix that ends the violation with this seed.
 pub(crate) fn related_weaknesses(
     file: &ScenarioFile,
     target: &Signature,

@@ -161,7 +161,7 @@ pub(super) fn check_failure_detection(core: &Core<'_>, deadline: Time, report: &
                 ViolationKind::StuckInPfail
             };
 
-            // An ID that no process has any more cannot be listed as a node, so its slots stand for it.
+            // No node has this ID after a reset or a lost nodes.conf, so report its slots instead.
             let owned = view.slots().runs().iter().find(|run| run.owner == peer);
             if let (None, Some(run)) = (peer_node, owned) {
                 report.add_unserved(kind, deadline, vec![node], (run.first, run.last));

@@ -344,7 +344,7 @@ impl ElectionHistory {
         let is_fed = |&sibling: &NodeNo| {
             cluster.master_of(sibling) == Some(over) && cluster.are_connected(old, sibling)
         };
-        // A former master on the old master's side can still become its replica.
+        // A master that `old` replaced earlier can still rejoin as a replica of `old`.
         let will_be_fed = |other: NodeNo| {
             cluster.node(other).successor == Some(old)
                 && cluster.are_connected(old, other)
