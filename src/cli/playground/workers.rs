@@ -105,8 +105,8 @@ mod tests {
 
     use super::*;
 
-    const ENDLESS: &str = "limit = '10000h'\ncluster = { masters = 3, formed = true }\n\
-        script.steps = ['wait 9999h']";
+    const ENDLESS: &str = "limit = '8000h'\ncluster = { masters = 3, formed = true }\n\
+        script.steps = ['wait 7999h']";
 
     #[test]
     fn every_kind_of_long_request_ends_at_the_time_limit() {
