@@ -1,0 +1,36 @@
+// Draws the link between two nodes, which may be cut in one or both directions.
+
+import { pathBetween, placeOf } from "#web/picture/geometry.js";
+import { arrowhead, drawLabel, line, shape } from "#web/picture/shapes.js";
+
+/** @import { Layout, Link } from "./types.d.ts" */
+
+/**
+ * Returns true if the link drops the messages from `from` to `to`.
+ * @param {Link} link
+ * @param {{ from: string, to: string }} direction
+ */
+export function blocks(link, { from, to }) {
+  if (link.from === from && link.to === to) return link.cut !== undefined;
+  return link.from === to && link.to === from && link.cut === "both";
+}
+
+/**
+ * @param {Layout} layout
+ * @param {Link} link
+ */
+export function drawLink(layout, link) {
+  const start = placeOf(layout, link.from);
+  const end = placeOf(layout, link.to);
+  if (!link.cut) return line("link", start, end);
+
+  const path = pathBetween(layout, link, 0);
+  const isOneWay = link.cut === "one-way";
+  return shape(
+    "g",
+    { "class": "cut-link", "data-from": link.from, "data-to": link.to, "data-cut": link.cut },
+    line("link broken", start, end),
+    isOneWay && arrowhead(start, path(1)),
+    drawLabel("cut", path(0.5), isOneWay ? ["cut one way", `${link.from} → ${link.to}`] : ["cut"]),
+  );
+}

@@ -1,0 +1,91 @@
+// Draws a message between two nodes, as a labelled arrow or as a small dart.
+
+import { contains, pathBetween } from "#web/picture/geometry.js";
+import { blocks } from "#web/picture/link.js";
+import { arrowhead, drawLabel, heading, shape } from "#web/picture/shapes.js";
+import { crossesBoundary, sideOf } from "#web/picture/sides.js";
+
+/** @import { Layout, Message, Picture, Point } from "./types.d.ts" */
+
+/** The part of its path that a message covers if it does not arrive. */
+const STUCK_AT = 0.88;
+const CUT_AT = 0.5;
+/** A small distance along a path. */
+const STEP = 0.01;
+const ARROW_SEGMENTS = 16;
+
+/**
+ * Returns the part of its path that a message covers.
+ * @param {Layout} layout
+ * @param {Picture} picture
+ * @param {Message} message
+ * @param {(fraction: number) => Point} path
+ */
+function reachOf(layout, picture, message, path) {
+  if (!message.isStuck) return 1;
+  if (crossesBoundary(picture, message)) {
+    const areas = layout.regions?.[sideOf(picture, message.from)]?.areas ?? [];
+    let reach = 0;
+    while (reach < STUCK_AT && areas.some((area) => contains(area, path(reach + 4 * STEP)))) reach += STEP;
+    return reach;
+  }
+
+  // An arrow goes further than a dart, because its label needs the room.
+  const isCut = picture.links.some((link) => blocks(link, message));
+  return isCut && !message.lines ? CUT_AT : STUCK_AT;
+}
+
+/**
+ * @param {Layout} layout
+ * @param {Picture} picture
+ * @param {Message} message
+ */
+function drawDart(layout, picture, message) {
+  const { kind, from, to, progress, isStuck } = message;
+  const path = pathBetween(layout, message, 7);
+  const end = progress * reachOf(layout, picture, message, path);
+  const attributes = {
+    class: "traffic",
+    d: "M6 0L-5 -5L-2 0L-5 5Z",
+    transform: heading(path(end - STEP), path(end)),
+    opacity: isStuck ? 1 - progress ** 3 : 1,
+  };
+  return shape("path", attributes, shape("title", {}, `${kind} from ${from} to ${to}`));
+}
+
+/**
+ * Returns how far an arrow bends to avoid an arrow in the other direction and the label of a cut.
+ * @param {Picture} picture
+ * @param {Message} message
+ */
+function bendOf({ messages, links }, message) {
+  const isTwoWay = messages.some(({ from, to, lines }) => lines && from === message.to && to === message.from);
+  if (!isTwoWay) return 0;
+  return links.some((link) => blocks(link, message)) ? 66 : 40;
+}
+
+/**
+ * @param {Layout} layout
+ * @param {Picture} picture
+ * @param {Message} message
+ */
+export function drawMessage(layout, picture, message) {
+  const { kind, from, to, delivered = "", isStuck, progress, tone = "plain", lines } = message;
+  if (!lines) return drawDart(layout, picture, message);
+
+  const path = pathBetween(layout, message, bendOf(picture, message));
+  const reach = reachOf(layout, picture, message, path);
+  const end = progress * reach;
+  const points = Array.from({ length: ARROW_SEGMENTS + 1 }, (_, index) => path((end * index) / ARROW_SEGMENTS));
+
+  // The label travels with the arrow, and then settles where it does not cover the arrowhead.
+  const centre = path(Math.min(0.46 * reach, 0.7 * end));
+  const data = { "data-kind": kind, "data-from": from, "data-to": to, "data-delivered": delivered };
+  return shape(
+    "g",
+    { class: `message ${tone} ${isStuck ? "stuck" : ""}`, ...data },
+    shape("polyline", { points: points.map(({ x, y }) => `${x},${y}`).join(" ") }),
+    arrowhead(path(end - STEP), path(end)),
+    lines.length > 0 && drawLabel(tone, centre, lines),
+  );
+}

@@ -1,0 +1,147 @@
+// The input of the renderer. A `Picture` is the content, and a `Layout` positions it in SVG units.
+// Nodes and clients are identified by their displayed names, such as "A" or "7003".
+
+export type Flag = "ok" | "pfail" | "fail";
+export type Tone = Flag | "plain" | "vote";
+
+export interface Picture {
+  nodes: Node[];
+  /** Links between different sides are not drawn, because the boundary replaces them. */
+  links: Link[];
+  messages: Message[];
+  /** The sides of a partition. */
+  sides?: Side[];
+  clients?: Client[];
+}
+
+export interface Node {
+  name: string;
+  /** A hidden state is one that the student has to guess. */
+  process: "running" | "crashed" | "frozen" | "hidden";
+  role?: "master" | "replica";
+  /** Replaces the role or the process state below the name, for example with "starting". */
+  word?: string;
+  /** Spells out the process state next to the node. */
+  hasTruth?: boolean;
+  /** For example "slots 0–5460" or "copy of 0–5460". */
+  data?: string;
+  /** Highlights `data`. */
+  isContested?: boolean;
+  epoch?: number;
+  keys?: Key[];
+  /** Further facts, such as "refuses clients". */
+  badges?: { text: string; tone: Tone }[];
+  /** The elapsed part of a timeout, from 0 to 1. It is drawn as a ring. */
+  timer?: number;
+  opinions?: Opinion[];
+  isClickable?: boolean;
+  isSelected?: boolean;
+}
+
+export interface Key {
+  name: string;
+  value: string;
+  tone?: Tone;
+}
+
+export interface Opinion {
+  /** The peers that have this flag. */
+  about: string[];
+  flag: Flag;
+  /** An empty note reserves its space, so that the card does not move when a note appears. */
+  note?: string;
+  meter?: Meter;
+}
+
+export interface Meter {
+  label: "Reports" | "Votes";
+  members: string[];
+  masters: number;
+  quorum: number;
+}
+
+export interface Link {
+  from: string;
+  to: string;
+  /** A one-way cut drops the messages from `from` to `to`. */
+  cut?: "both" | "one-way";
+}
+
+export interface Message {
+  kind: string;
+  from: string;
+  to: string;
+  /** From 0 to 1. */
+  progress: number;
+  /** A stuck message stops short of its receiver. */
+  isStuck?: boolean;
+  /** The time of delivery, which becomes the attribute `data-delivered`. */
+  delivered?: number;
+  /** The label of the arrow, which may be empty. Without `lines`, the message is a small dart. */
+  lines?: string[];
+  tone?: Tone;
+}
+
+export interface Side {
+  /** The nodes and clients on this side. */
+  members: string[];
+  /** The number of masters on this side, and in the cluster. */
+  masters: number;
+  total: number;
+}
+
+export interface Client {
+  name: string;
+  /** The latest commands, oldest first. Each has an arrow to its node. */
+  calls: Call[];
+  write?: Write;
+}
+
+export interface Call {
+  to: string;
+  command: string;
+  reply?: string;
+  isError?: boolean;
+}
+
+export interface Write {
+  /** All states except `refused` describe an acknowledged write. */
+  state: "uncopied" | "copied" | "refused" | "lost";
+  /** The nodes that have the value. */
+  holders: string[];
+}
+
+export interface Point {
+  x: number;
+  y: number;
+}
+
+export interface Size {
+  width: number;
+  height: number;
+}
+
+/** `x` and `y` are the top left corner. */
+export interface Rect extends Point, Size {}
+
+/** The centre of a node or a client. */
+export interface Place extends Point {
+  /** The side of the node that has its cards. Without one, each opinion is a short tag. */
+  cards?: "above" | "below" | "left" | "right";
+  /** The side that has the slots, keys and badges. By default, it faces away from the middle. */
+  tags?: "above" | "below";
+}
+
+export interface Region {
+  /** A boundary is drawn where areas of two regions touch. The cells of a grid can show any partition. */
+  areas: Rect[];
+  /** The centre of the side's label. */
+  label: Point;
+}
+
+export interface Layout extends Size {
+  radius: number;
+  places: Record<string, Place>;
+  /** A region for each of the picture's sides, in the same order. */
+  regions?: Region[];
+}
