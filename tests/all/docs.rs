@@ -233,6 +233,7 @@ fn headings(page: &str) -> impl Iterator<Item = &str> {
 fn every_link_resolves() {
     let root = common::path("");
     let pages = std::fs::read_dir(root.join("docs")).unwrap().map(|page| page.unwrap().path());
+    let pages = pages.filter(|page| page.extension().is_some_and(|extension| extension != "png"));
     let more = ["README.md", "benches/peer/README.md", "web/README.md"].map(|page| root.join(page));
     for page in pages.chain(more) {
         let text = std::fs::read_to_string(&page).unwrap();

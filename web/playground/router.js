@@ -1,11 +1,12 @@
 // Starts the engine and shows the screen that the URL fragment selects.
 
 let ENGINE;
+let tour;
 
 // The first screen whose pattern matches the fragment is shown. `show` is called again whenever the
 // fragment changes within a screen.
 const SCREENS = [
-  { name: "tour", hash: /^(#tour(=.*)?)?$/, show: () => window.showTour?.(), hide: () => window.hideTour?.() },
+  { name: "tour", hash: /^(#tour(=.*)?)?$/, show: () => tour.show(), hide: () => tour.hide() },
   {
     name: "experiment",
     hash: /^#experiment(=.*)?$/,
@@ -32,6 +33,8 @@ async function startEngine() {
   } else {
     ENGINE = new Engine(await loadModule());
   }
+  const { TourScreen } = await import("#web/tour/screen.js");
+  tour = new TourScreen(ENGINE);
   addEventListener("hashchange", route);
   await route();
 }

@@ -14,8 +14,7 @@ export class Reference {
     this.text = readFileSync(new URL(`${scenario}.toml`, SCENARIOS), "utf8");
     this.options = timeout ? ["--set", `config.cluster-node-timeout=${timeout}`] : [];
     this.timeout = 1000 * (timeout ?? /cluster-node-timeout = (\d+)/.exec(this.text)[1]);
-    const output = this.run(this.text, "--format", "json", "--log", "all", "--set", "config.loglevel=debug");
-    this.records = output.trim().split("\n").map((line) => JSON.parse(line));
+    this.records = this.run(this.text, "--log", "all", "--set", "config.loglevel=debug");
     this.conditions = [];
     // Replace node IDs with the letters that the tour uses.
     for (const { node, text } of this.records.filter(({ text }) => / I'm \w{40}$/.test(text))) {
@@ -25,10 +24,29 @@ export class Reference {
   }
 
   run(input, ...options) {
-    const command = ["run", "-", ...this.options, ...options];
+    const command = ["run", "-", "--format", "json", ...this.options, ...options];
     const { status, stdout, stderr } = spawnSync(process.env.SIM, command, { input, encoding: "utf8", maxBuffer: 1e8 });
-    assert.equal(status, 0, stderr);
-    return stdout;
+    assert.equal(status, 0, stderr || stdout.slice(-2000));
+    return stdout.trim().split("\n").map((line) => JSON.parse(line));
+  }
+
+  // Returns the output of an additional command at time `at`, in a separate run.
+  probe(at, command) {
+    const script = `"at +${at}us ${command}", $&`;
+    const records = this.run(this.text.replace(/"wait \d+s"/, script));
+    return records.filter(({ type, background }) => type === "output" && !background).map(({ text }) => text).join("");
+  }
+
+  // Returns the output of the last redis-cli that started with `command` by time `at`, and its time.
+  output(command, at) {
+    const steps = this.records.filter(({ type, at_us }) => type === "step" && at_us <= at);
+    const step = steps.findLast(({ text }) => text.endsWith(command));
+    const { text, at_us } = this.records.find(({ type, at_us }) => type === "output" && at_us > step.at_us);
+    return { port: /-p (\d+)/.exec(step.text)[1], text: text.trim(), at: at_us };
+  }
+
+  hasStep(pattern, at) {
+    return this.records.some(({ type, text, at_us }) => type === "step" && pattern.test(text) && at_us <= at);
   }
 
   // Returns a node's log lines that match the pattern, up to and including time `until`.
@@ -66,27 +84,60 @@ export class Reference {
   }
 
   // Checks everything that a picture shows at time `at`.
-  checkPicture({ nodes, messages, isCut }, at) {
-    const cut = this.records.find(({ type, text }) => type === "step" && text.startsWith("cut"));
-    assert.equal(isCut, cut?.at_us <= at);
+  checkPicture({ nodes, messages, isCut, sides, client }, at) {
+    assert.equal(isCut, this.hasStep(/^cut/, at));
+    const isSplit = this.hasStep(/^partition 7000 clients \| rest/, at) && !this.hasStep(/^heal/, at);
+    assert.deepEqual(sides.map(({ members }) => members), isSplit ? ["A Client", "B C D"] : []);
+    sides.forEach((side) => this.checkSide(side, nodes, at));
+    if (client?.rows[0]?.includes("SET")) this.checkWrite(client, nodes, at);
     nodes.forEach((shown, node) => this.checkNode(shown, node, at));
     messages.forEach((message) => this.checkMessage(message));
   }
 
-  checkNode({ process, role, data, epoch, opinion, reports, votes }, node, at) {
+  checkSide({ members, enclosed, label }, nodes, at) {
+    assert.equal(enclosed, members);
+    const masters = nodes.filter(({ name, role }) => role === "master" && members.split(" ").includes(name));
+    assert.equal(label, `${masters.length >= 2 ? "majority" : "minority"}: ${masters.length} of 3 masters`);
+    for (const { name } of masters) this.expect(at, `${name} cluster_size = 3`);
+  }
+
+  checkWrite({ rows: [prompt, reply], write }, nodes, at) {
+    const [, to, command, value] = /^(.)> (SET stock (\d+))$/.exec(prompt);
+    const output = this.output(command, at);
+    assert.equal(output.port, port("ABCD".indexOf(to)));
+    if (at < output.at) return assert.deepEqual([reply, write], ["…", undefined]);
+
+    assert.equal(reply, /[A-Z]+/.exec(output.text)[0]);
+    const holders = nodes.filter(({ key }) => key === `stock = ${value}`).map(({ name }) => name);
+    const names = holders.join(" and ");
+    const unwritten = reply === "OK" ? "✕ acknowledged, but lost" : "✕ refused: not written";
+    assert.equal(write, [unwritten, `! not safe: only on ${names}`, `✓ copied: on ${names}`][holders.length]);
+  }
+
+  checkNode({ process, role, data, key, epoch, opinion, reports, votes }, node, at) {
     const name = "ABCD"[node];
     if (process === "hidden") return;
     assert.equal(process, node ? "running" : this.process(at));
     if (process !== "running") return;
     if (role) this.expect(at, `${name} is ${role}`);
     if (epoch) this.expect(at, `${name} cluster_my_epoch = ${epoch}`);
-    if (opinion) this.expect(at, `${name} sees ${opinion.about} ${opinion.flag}`);
-    // Only A and its replica D ever exchange slots.
-    if (data) this.expect(0, `${"ABCA"[node]} owns slots ${/\d+–\d+/.exec(data)[0].replace("–", "-")}`);
-    if (data) assert.equal(data.startsWith("slots"), role === "master");
+    for (const about of opinion?.about ?? []) this.expect(at, `${name} sees ${about} ${opinion.flag}`);
+    for (const [, value] of this.text.matchAll(/SET stock (\d+)/g)) {
+      this.expect(at, key ? `${name} ${key}` : `not ${name} stock = ${value}`);
+    }
+    if (data?.startsWith("owns ")) {
+      this.expect(at, `${data.replace("owns ", "")} owner ${name}`);
+    } else if (data) {
+      // Only A and its replica D ever exchange ranges of slots.
+      this.expect(0, `${"ABCA"[node]} owns slots ${/\d+–\d+/.exec(data)[0].replace("–", "-")}`);
+      assert.equal(data.startsWith("slots"), role === "master");
+    }
     if (reports) {
-      const received = this.lines(node, /^Node . reported node A as not reachable/, at).map(({ text }) => text[5]);
-      assert.deepEqual(reports, [...(opinion.flag === "ok" ? [] : [name]), ...received]);
+      const own = opinion.flag === "ok" || role === "replica" ? [] : [name];
+      for (const about of opinion.about) {
+        const lines = this.lines(node, new RegExp(`^Node . reported node ${about} as not reachable`), at);
+        assert.deepEqual(reports, [...own, ...lines.map(({ text }) => text[5])]);
+      }
     }
     if (votes) {
       assert.equal(votes.length, this.lines(node, /Processing packet of type 6/, at).length);
@@ -94,11 +145,10 @@ export class Reference {
     }
   }
 
-  checkMessage({ kind, from, to, delivered, label }) {
+  checkMessage({ kind, from: sender, to, delivered, label }) {
     if (!delivered) return;
-    const lines = this.lines(to, /./).filter(({ at_us }) => at_us === Number(delivered));
+    const lines = this.lines("ABCD".indexOf(to), /./).filter(({ at_us }) => at_us === Number(delivered));
     const text = lines.map(({ text }) => text).join("\n");
-    const sender = "ABCD"[from];
     assert.match(text, new RegExp(`Processing packet of type ${PACKET_TYPES[kind]},`));
     if (kind === "fail") assert.match(text, new RegExp(`FAIL message received from ${sender} about A`));
     if (kind === "auth-req") assert.match(text, new RegExp(`auth granted to ${sender}`));

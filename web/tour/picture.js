@@ -1,111 +1,160 @@
-// Computes the contents of the picture at one moment of a run. The drawing and the text description
-// are both made from this result.
-//
-// A step's `show` has these keys:
-//
-// - `opinions`, `timers`, `reports`, `quorums`, `votes` and `epochs` list the nodes that display
-//   that part. Opinions are about A, except for A's own, which is about B.
-// - `roles`, `slots`, `truth` and `traffic` (the messages without a label) are on or off.
-// - `gossip` adds failure reports to the labels of messages, and `claims` adds epochs.
-// - `hidden` is a node whose state the student has to guess.
+// Computes the picture of one moment of a run.
 
-const TOUR_FLAGS = { ok: "ok", pfail: "PFAIL", fail: "FAIL" };
-const TOUR_TRUTHS = { running: "is running", crashed: "has crashed", frozen: "is frozen", hidden: "is hidden" };
-const tourNames = (nodes) => nodes.map(tourName).join(" and ");
+import { listText } from "#web/picture/words.js";
+import { CLIENT, nameAtPort, nameOf } from "#web/tour/names.js";
+import { nodeAt } from "#web/tour/nodes.js";
 
-const tourCount = ({ members, masters, quorum }) =>
-  `${members.length} of ${masters}, quorum ${members.length < quorum ? `is ${quorum}` : "reached"}`;
+/** @import { Call, Client, Link, Message, Picture, Side, Write } from "../picture/types.d.ts" */
+/** @import { Run } from "./run.js" */
+/** @import { BusMessage, ClientCall, Scene, Show } from "./types.d.ts" */
 
-function tourOpinion(run, node, at, show) {
-  const has = (part) => show[part]?.includes(node);
-  const { flags, votes, reporters } = run.state(node, at);
-  const about = node === 0 ? 1 : 0;
-  const senders = reporters[about].filter((reporter) => reporter !== node);
-  const opinion = { about, flag: flags[about], hasTimer: has("timers") };
-  const waited = has("timers") && opinion.flag !== "fail" ? run.waited(node, about, at) : null;
-  if (waited !== null) opinion.timer = Math.min(1, waited / run.timeout);
-  if (has("quorums") || has("votes")) {
-    const members = has("votes") ? votes : run.reporters(node, about, at);
-    opinion.meter = { label: has("votes") ? "Votes" : "Reports", members, ...run.majority(node, at) };
-  } else if (has("reports") && senders.length) {
-    opinion.note = `has a report from ${tourNames(senders)}`;
-  } else if (waited !== null) {
-    const [time, limit] = [(waited / 1e6).toFixed(1), tourSeconds(run.timeout)];
-    opinion.note = opinion.flag === "ok" ? `timer: ${time} s of ${limit}` : `no pong within ${limit}`;
-  }
-  return opinion;
+/**
+ * @typedef {object} Moment
+ * @property {Run} run
+ * @property {number} at
+ * @property {Show} show
+ * @property {Scene} scene
+ * @property {number} [target] The node that can be clicked.
+ */
+
+/**
+ * @param {Show} show
+ * @param {number[]} ends
+ */
+function isInFocus({ focus }, ...ends) {
+  return focus === undefined || ends.includes(focus);
 }
 
-function tourNode(run, node, at, show) {
-  const { process, master, slots, epoch } = run.state(node, at);
-  if (show.hidden === node) return { node, process: "hidden", hasTruth: true };
-  const isRunning = process === "running";
-  const held = master === null ? slots : run.state(master, at).slots;
-  return {
-    node,
-    process,
-    hasTruth: show.truth && node === 0,
-    role: show.roles && (master === null ? "master" : "replica"),
-    data: show.slots && `${master === null ? "slots" : "copy of"} ${tourSlots(held)}`,
-    // The data of A and its replica is highlighted, because only this data changes its master.
-    isContested: held[0]?.[0] === 0,
-    epoch: show.epochs?.includes(node) && master === null ? epoch : null,
-    opinion: isRunning && show.opinions?.includes(node) ? tourOpinion(run, node, at, show) : null,
-  };
-}
-
-// Returns the colour and the lines of a message's label.
-function tourLabel(run, message, at, show) {
-  const { kind, from, to, failing, epoch } = message;
-  if (kind === "fail") return { tone: "fail", lines: [`${tourNames(failing)} is FAIL`] };
-  if (kind === "auth-req") return { tone: "vote", lines: [`vote for ${tourName(from)}?`] };
-  if (kind === "auth-ack") return { tone: "vote", lines: [`✓ vote for ${tourName(to)}`] };
+/**
+ * @param {Moment} moment
+ * @param {BusMessage} message
+ * @returns {Pick<Message, "tone" | "lines">}
+ */
+function labelOf({ run, at, show }, message) {
+  const { kind, from, to, epoch } = message;
+  const failing = listText(message.failing.map(nameOf));
+  if (kind === "fail") return { tone: "fail", lines: [`${failing} is FAIL`] };
+  if (kind === "auth-req") return { tone: "vote", lines: [`vote for ${nameOf(from)}?`] };
+  if (kind === "auth-ack") return { tone: "vote", lines: [`✓ vote for ${nameOf(to)}`] };
   if (show.claims) return { tone: "vote", lines: [kind, `my epoch is ${epoch}`] };
-  if (run.isStuck(message)) return { tone: "plain", lines: at >= run.landing(message) ? [kind, "no reply"] : [kind] };
-  if (!show.gossip || !failing.length) return { tone: "plain", lines: [kind] };
-  return { tone: "pfail", lines: [`${kind} + gossip`, `I suspect ${tourNames(failing)}`] };
+  if (show.gossip && failing) return { tone: "pfail", lines: [`${kind} + gossip`, `I suspect ${failing}`] };
+
+  // Arrows that meet at the focus have no room for a second line.
+  const isOverdue = run.isStuck(message) && at >= run.landing(message);
+  return { lines: isOverdue && show.focus === undefined ? [kind, "no reply"] : [kind] };
 }
 
-function tourPicture(run, at, show, labelled = []) {
-  const messages = run.messages.flatMap((message) => {
-    const { kind, from, to, sent, delivered } = message;
-    const isStuck = run.isStuck(message);
-    const progress = (at - sent) / (run.landing(message) - sent);
-    if (progress < 0) return [];
-    if (labelled.includes(message)) {
-      const isTwoWay = labelled.some((other) => other.from === to && other.to === from);
-      const label = tourLabel(run, message, at, show);
-      return [{ ...message, isStuck, isTwoWay, progress: Math.min(1, progress), ...label }];
+/**
+ * @param {Moment} moment
+ * @param {BusMessage} message
+ * @returns {Message | null}
+ */
+function messageAt(moment, message) {
+  const { run, at, show, scene } = moment;
+  const { kind, from, to, sent, delivered } = message;
+  if (at < sent || !isInFocus(show, from, to)) return null;
+
+  const isStuck = run.isStuck(message);
+  const landing = run.landing(message);
+  const progress = Math.min(1, (at - sent) / (landing - sent));
+  const shown = { kind, from: nameOf(from), to: nameOf(to), isStuck, progress };
+  if (scene.messages?.includes(message)) {
+    return { ...shown, ...labelOf(moment, message), delivered: isStuck ? undefined : landing };
+  }
+  if (!show.traffic) return null;
+  if (progress < 1) return shown;
+
+  // A message that was held up by a fault travels again just before it is delivered.
+  if (delivered === null || at >= delivered || delivered - at >= run.latency) return null;
+  return { ...shown, isStuck: false, progress: 1 - (delivered - at) / run.latency };
+}
+
+/** @param {Moment} moment */
+function linksAt({ run, at, show }) {
+  /** @type {Link[]} */
+  const links = [];
+  for (const from of run.nodes) {
+    for (const to of run.nodes.slice(from + 1)) {
+      if (!isInFocus(show, from, to)) continue;
+      links.push({ from: nameOf(from), to: nameOf(to), cut: run.isCut(from, to, at) ? "both" : undefined });
     }
-    if (!show.traffic) return [];
-    if (progress < 1) return [{ kind, from, to, isStuck, progress }];
-    // A message that was held up by a fault travels again just before it is delivered.
-    const isReleased = isStuck && at < delivered && delivered - at < run.latency;
-    return isReleased ? [{ kind, from, to, progress: 1 - (delivered - at) / run.latency }] : [];
-  });
-  return {
-    nodes: run.nodes.map((_, node) => tourNode(run, node, at, show)),
-    cuts: run.cuts.filter(([since, from, to]) => since <= at && from < to).map(([, ...ends]) => ends),
-    messages,
-  };
+  }
+  return links;
 }
 
-// Returns the picture as text for screen readers.
-function tourDescription({ nodes, cuts, messages }) {
-  const ofNode = ({ node, process, role, data, epoch, opinion }) => {
-    const name = tourName(node);
-    const details = [role, data, epoch && `epoch ${epoch}`].filter(Boolean).join(", ");
-    const truth = `${name} ${TOUR_TRUTHS[process]}${details && ` (${details})`}.`;
-    if (!opinion) return truth;
-    const { about, flag, note, meter } = opinion;
-    const belief = `${name} thinks ${tourName(about)} is ${TOUR_FLAGS[flag]}`;
-    const count = meter && `${meter.label}: ${tourCount(meter)}.`;
-    return [truth, `${belief}${note ? ` (${note})` : ""}.`, count].filter(Boolean).join(" ");
+/**
+ * Returns the client's side and the other side, if the network is partitioned.
+ * @param {Moment} moment
+ * @returns {Side[]}
+ */
+function sidesAt({ run, at }) {
+  const far = run.unreachable;
+  const near = run.nodes.filter((node) => !far.includes(node));
+  if (!far.length || !near.every((from) => far.every((to) => run.isCut(from, to, at)))) return [];
+
+  const sides = [near, far].map((nodes) => ({
+    members: nodes.map(nameOf),
+    masters: nodes.filter((node) => run.state(node, at).slots.length > 0).length,
+    total: run.state(nodes[0], at).masters,
+  }));
+  sides[0].members.push(CLIENT);
+  return sides;
+}
+
+/**
+ * @param {Moment} moment
+ * @param {ClientCall} call
+ * @returns {Call}
+ */
+function callAt({ at }, { port, command, reply }) {
+  const call = { to: nameAtPort(port), command };
+  if (at < reply.at || reply.text === null) return call;
+  if (!reply.error) return { ...call, reply: reply.text };
+
+  // An error is shortened to its code. A redirection also keeps its slot, and names the node.
+  const [code, slot, address] = reply.text.split(" ");
+  if (code !== "ASK" && code !== "MOVED") return { ...call, reply: code, isError: true };
+  return { ...call, reply: `${code} ${slot} ${nameAtPort(Number(address.split(":")[1]))}`, isError: true };
+}
+
+/**
+ * Returns the state of a write. No step shows a write that a later one has overwritten.
+ * @param {Moment} moment
+ * @param {ClientCall} call
+ * @returns {Write | undefined}
+ */
+function writeAt({ run, at }, { command, reply }) {
+  const [name, , value] = command.split(" ");
+  if (name !== "SET" || at < reply.at) return undefined;
+
+  const holders = run.nodes.filter((node) => run.value(node, at) === value).map(nameOf);
+  if (reply.error) return { state: "refused", holders };
+  if (!holders.length) return { state: "lost", holders };
+  return { state: holders.length > 1 ? "copied" : "uncopied", holders };
+}
+
+/**
+ * @param {Moment} moment
+ * @returns {Client[]}
+ */
+function clientsAt(moment) {
+  if (!moment.scene.calls) return [];
+
+  const calls = moment.scene.calls.filter(({ sent }) => sent <= moment.at);
+  const last = calls.at(-1);
+  return [{ name: CLIENT, calls: calls.map((call) => callAt(moment, call)), write: last && writeAt(moment, last) }];
+}
+
+/**
+ * @param {Moment} moment
+ * @returns {Picture}
+ */
+export function pictureAt(moment) {
+  return {
+    nodes: moment.run.nodes.map((node) => nodeAt(moment, node)),
+    links: linksAt(moment),
+    messages: moment.run.messages.flatMap((message) => messageAt(moment, message) ?? []),
+    sides: sidesAt(moment),
+    clients: clientsAt(moment),
   };
-  const ofMessage = ({ from, to, lines }) => `Message from ${tourName(from)} to ${tourName(to)}: ${lines.join(", ")}.`;
-  return [
-    ...nodes.map(ofNode),
-    ...cuts.map((ends) => `The link between ${tourNames(ends)} is cut.`),
-    ...messages.filter(({ lines }) => lines).map(ofMessage),
-  ].join(" ");
 }

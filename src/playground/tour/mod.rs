@@ -3,24 +3,31 @@
 //!
 //! The states are copies of the engine's [`View`], so the page only has to look them up by time.
 
+mod calls;
+mod values;
+
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::playground::{PageErrors, error};
+use calls::{CallRecorder, TourCall};
 use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::observe::ServiceUpdate;
 use sim_engine::world::{Fault, Observer, Record, RecordPayload, View, Wants};
+use sim_node::effect::admission::SlotRoute;
 use sim_node::effect::notice::NodeRole;
 use sim_node::effect::{LinkId, Notice};
 use sim_node::wire::packet::{Body, Packet};
-use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 use sim_runner::story::quorum::Quorum;
 use sim_scenario::load;
 use sim_store::id::{Ids, NodeIx};
 use sim_store::rules::Defects;
+use sim_store::slot::Slot;
 use sim_store::time::EventId;
+use values::{TourValue, ValueRecorder};
 
 /// A scenario in `web/tour/scenarios`.
 #[derive(Debug, Clone, Copy, Deserialize)]
@@ -30,17 +37,29 @@ pub(super) enum TourScenario {
     BrokenLink,
     Crash,
     Freeze,
+    Partition,
+    Reshard,
 }
 
 impl TourScenario {
     fn text(self) -> &'static str {
         match self {
-            Self::Ping => include_str!("../../web/tour/scenarios/ping.toml"),
+            Self::Ping => include_str!("../../../web/tour/scenarios/ping.toml"),
             Self::BrokenLink => {
-                include_str!("../../web/tour/scenarios/broken_link.toml")
+                include_str!("../../../web/tour/scenarios/broken_link.toml")
             }
-            Self::Crash => include_str!("../../web/tour/scenarios/crash.toml"),
-            Self::Freeze => include_str!("../../web/tour/scenarios/freeze.toml"),
+            Self::Crash => include_str!("../../../web/tour/scenarios/crash.toml"),
+            Self::Freeze => include_str!("../../../web/tour/scenarios/freeze.toml"),
+            Self::Partition => include_str!("../../../web/tour/scenarios/partition.toml"),
+            Self::Reshard => include_str!("../../../web/tour/scenarios/reshard.toml"),
+        }
+    }
+
+    /// Returns the key that the scenario's client uses.
+    fn key(self) -> Option<&'static str> {
+        match self {
+            Self::Partition | Self::Reshard => Some("stock"),
+            Self::Ping | Self::BrokenLink | Self::Crash | Self::Freeze => None,
         }
     }
 }
@@ -57,6 +76,14 @@ pub(super) struct TourRun {
     messages: Vec<TourMessage>,
     /// The paths that were cut, as (time, sender, receiver).
     cuts: Vec<(u64, u32, u32)>,
+    /// The nodes that clients cannot reach while the paths are cut.
+    unreachable: Vec<u32>,
+    /// The time at which the cuts ended. A scenario has at most one network fault.
+    healed: Option<u64>,
+    calls: Vec<TourCall>,
+    /// The key whose changes are in `values`.
+    key: Option<&'static str>,
+    values: Vec<TourValue>,
 }
 
 #[derive(Debug, PartialEq, Serialize)]
@@ -67,6 +94,10 @@ struct TourNodeState {
     master: Option<u32>,
     /// The slots that the node claims for itself, as inclusive ranges.
     slots: Vec<(u16, u16)>,
+    migrating: Vec<u16>,
+    importing: Vec<u16>,
+    /// True if the node's cluster state is `ok`.
+    serving: bool,
     /// The config epoch.
     epoch: u64,
     /// The number of masters that own slots in this node's view.
@@ -103,6 +134,9 @@ struct TourRecorder {
     view: View,
     /// The votes that each node has counted in its latest election.
     votes: Vec<Vec<NodeIx>>,
+    /// The slots that each node is migrating or importing.
+    open_slots: Vec<Vec<(Slot, SlotRoute)>>,
+    clients: CallRecorder,
     run: TourRun,
 }
 
@@ -132,6 +166,17 @@ impl TourRecorder {
             self.indices(peer.into_iter().flat_map(|peer| quorum.reporters(view, peer)))
         };
         let slots = view.slots().runs().iter().filter(|run| Some(run.owner) == view.name());
+
+        let mut migrating = Vec::new();
+        let mut importing = Vec::new();
+        for (slot, route) in &self.open_slots[node.index()] {
+            match route {
+                SlotRoute::Migrating(_) => migrating.push(slot.number()),
+                SlotRoute::Importing => importing.push(slot.number()),
+                SlotRoute::Trimming => {}
+            }
+        }
+
         TourNodeState {
             process: match (view.is_running(), view.is_responsive()) {
                 (false, _) => "crashed",
@@ -143,6 +188,9 @@ impl TourRecorder {
                 _ => None,
             },
             slots: slots.map(|run| (run.first.number(), run.last.number())).collect(),
+            migrating,
+            importing,
+            serving: view.state_ok(),
             epoch: view.config_epoch().0,
             masters: quorum.masters,
             quorum: quorum.needed,
@@ -168,10 +216,12 @@ impl TourRecorder {
 
 impl Observer for TourRecorder {
     fn wants(&self) -> Wants {
-        Wants { packets: true, ..View::FULL }
+        Wants { packets: true, commands: true, ..View::FULL }
     }
 
     fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        self.clients.record(record);
+
         let at = record.at.0;
         match record.what {
             RecordPayload::Sent { link, from, to: Some(Site::Node(to)), packet } => {
@@ -198,6 +248,13 @@ impl Observer for TourRecorder {
             RecordPayload::Fault(Fault::Cut(paths)) => {
                 let cut = |&(from, to): &(Site, Site)| Some((at, from.node()?.0, to.node()?.0));
                 self.run.cuts.extend(paths.iter().filter_map(cut));
+
+                let from_clients = paths.iter().filter(|(from, _)| *from == Site::Clients);
+                self.run.unreachable.extend(from_clients.filter_map(|(_, to)| Some(to.node()?.0)));
+            }
+            RecordPayload::Fault(Fault::Heal | Fault::Mend(_)) => self.run.healed = Some(at),
+            RecordPayload::Service(node, ServiceUpdate::Admission(admission)) => {
+                self.open_slots[node.index()].clone_from(&admission.open_slots);
             }
             RecordPayload::Notice { node, notice: Notice::Election { .. } } => {
                 self.votes[node.index()].clear();
@@ -220,6 +277,8 @@ pub(super) fn run(scenario: TourScenario, timeout: Option<u16>) -> Result<TourRu
     let recorder = Rc::new(RefCell::new(TourRecorder {
         view: View::default(),
         votes: vec![Vec::new(); plan.nodes.len()],
+        open_slots: vec![Vec::new(); plan.nodes.len()],
+        clients: CallRecorder::default(),
         run: TourRun {
             timeout: plan.nodes.first().map_or(0, |node| node.config.node_timeout.0 * 1_000),
             latency: plan.header.network.latency_high.0,
@@ -228,6 +287,9 @@ pub(super) fn run(scenario: TourScenario, timeout: Option<u16>) -> Result<TourRu
         },
     }));
     let options = Options { without_logs: true, ..Options::default() };
-    runner::run_watched(&plan, &options, &mut Silence, Some(Box::new(Rc::clone(&recorder))));
-    Ok(recorder.take().run)
+    let mut values = ValueRecorder { key: scenario.key(), changes: Vec::new() };
+    runner::run_watched(&plan, &options, &mut values, Some(Box::new(Rc::clone(&recorder))));
+
+    let TourRecorder { run, clients, .. } = recorder.take();
+    Ok(TourRun { calls: clients.calls, key: values.key, values: values.changes, ..run })
 }
