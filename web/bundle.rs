@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{env, fs, io};
 
-const PAGES: [&str; 1] = ["web/playground/playground.html"];
+const PAGES: [&str; 2] = ["web/playground/playground.html", "web/viewer/page.html"];
 
 /// The import map with which a page loads its modules from the source tree.
 const IMPORT_MAP: &str = r##"<script type="importmap">{ "imports": { "#web/": "../" } }</script>"##;

@@ -11,7 +11,7 @@ use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::{RealServers, refuse_as};
 use crate::cli::timeline::record_real;
-use crate::page::{NODES_MAX, PageRun, RecordedRun, html};
+use crate::page::{Data, NODES_MAX, RecordedRun, write_page};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::Silence;
 use sim_scenario::plan::Plan;
@@ -35,9 +35,9 @@ pub(super) fn run(args: &PageArgs, err: &mut dyn io::Write) -> CliResult {
     let played = runs.iter().map(|run| play(run, real.as_ref()));
     let played: Vec<RecordedRun<'_>> = played.collect::<CliResult<_>>()?;
     let pairs = runs.iter().zip(&played);
-    let shown: Vec<PageRun<'_>> =
-        pairs.clone().map(|(run, played)| played.shown(&run.name, &run.only)).collect();
-    output.write(|file| html(&shown, file))?;
+    let shown: Vec<Data<'_>> =
+        pairs.clone().map(|(run, played)| played.data(&run.name, &run.only)).collect();
+    output.write(|file| write_page(&shown, file))?;
     let mut outcome = ExitStatus::Success;
     for (run, RecordedRun { story, .. }) in pairs {
         if let Some(failure) = &story.summary.failure {

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use crate::page::clients::{ClientActivity, PageRequest, PageWriter};
 use crate::page::event::PageEvent;
 use crate::page::initial_state::{InitialPageState, opening};
 use crate::page::reader::events;
@@ -31,6 +32,7 @@ pub(crate) struct Data<'a> {
     start: String,
     /// The time of the first fault or command. The page displays times relative to this.
     zero: u64,
+    ended: u64,
     nodes: Vec<PageNode<'a>>,
     outcome: PageOutcome,
     opening: InitialPageState,
@@ -38,6 +40,8 @@ pub(crate) struct Data<'a> {
     service: PageService,
     events: Vec<PageEvent>,
     workloads: Vec<PageWorkload<'a>>,
+    writers: Vec<PageWriter<'a>>,
+    requests: Vec<PageRequest>,
     /// Log lines as (time, node, level, text).
     log: Vec<(u64, u32, char, &'a str)>,
 }
@@ -95,7 +99,7 @@ fn lost(summary: &workload::Summary) -> Vec<(u64, u64, u64)> {
 }
 
 impl<'a> Data<'a> {
-    pub(crate) fn of(run: &PageRun<'a>) -> Data<'a> {
+    pub(super) fn of(run: &PageRun<'a>, clients: &ClientActivity) -> Data<'a> {
         let PageRun { name, story, timeline, logs, only } = *run;
         let plan = story.plan;
         let selected = ShownNodes::of(story, timeline, only);
@@ -122,12 +126,15 @@ impl<'a> Data<'a> {
             fingerprint: fingerprint(story.summary.fingerprint),
             start: clock(plan.header.start + Span::ZERO),
             zero: timeline.zero.0,
+            ended: story.ended.0,
             nodes: plan.roster.all().map(node).collect(),
             outcome: PageOutcome::of(story, &timeline.names),
             opening,
             service,
             events,
             workloads: story.workloads.iter().map(PageWorkload::of).collect(),
+            writers: clients.writers(plan),
+            requests: clients.requests(plan),
             log: logs
                 .iter()
                 .filter(is_shown)

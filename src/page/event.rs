@@ -1,4 +1,7 @@
-//! The event format consumed by the page's scripts. Variant and field names are part of the JSON.
+//! The event format of the page. Variant and field names are part of the JSON, and
+//! `web/viewer/format.d.ts` declares them for the viewer.
+
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 
@@ -33,6 +36,17 @@ pub(super) enum FailBasis {
     Unknown,
 }
 
+/// The network paths that a fault blocks or restores.
+#[derive(Serialize, Default)]
+pub(super) struct PagePaths {
+    /// The paths between nodes, as (sender, receiver).
+    pub(super) ways: Vec<(u32, u32)>,
+    /// The nodes whose path from the clients is affected.
+    pub(super) from_clients: Vec<u32>,
+    /// The nodes whose path to the clients is affected.
+    pub(super) to_clients: Vec<u32>,
+}
+
 /// The kind of an event. `node` is the node that acts or observes, and `about` is the peer that the
 /// event refers to.
 #[derive(Serialize)]
@@ -60,13 +74,8 @@ pub(super) enum PageEventKind {
     Partition {
         groups: Vec<Vec<u32>>,
     },
-    /// Traffic is blocked for each (sender, receiver) pair.
-    Cut {
-        ways: Vec<(u32, u32)>,
-    },
-    Mend {
-        ways: Vec<(u32, u32)>,
-    },
+    Cut(PagePaths),
+    Mend(PagePaths),
     Heal,
     /// The record of service changed.
     Service(Box<PageService>),
@@ -273,6 +282,8 @@ pub(super) enum PageEventKind {
     Lost {
         node: u32,
         writes: u64,
+        /// The share of each workload in `writes`, by name.
+        workloads: BTreeMap<String, u64>,
         how: &'static str,
         other: Option<u32>,
     },
@@ -289,8 +300,8 @@ impl PageEventKind {
             | PageEventKind::Down { .. }
             | PageEventKind::Up { .. }
             | PageEventKind::Partition { .. }
-            | PageEventKind::Cut { .. }
-            | PageEventKind::Mend { .. }
+            | PageEventKind::Cut(_)
+            | PageEventKind::Mend(_)
             | PageEventKind::Heal
             | PageEventKind::Service(_)
             | PageEventKind::Quorum { .. }

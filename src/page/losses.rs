@@ -1,5 +1,7 @@
 //! Adds events for lost acknowledged writes, which workloads detect in their final check.
 
+use std::collections::BTreeMap;
+
 use crate::page::event::{PageEvent, PageEventKind};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
@@ -12,15 +14,14 @@ const SETTLED: u64 = 50_000;
 
 /// Adds one event for each cause of lost writes, summed over all workloads.
 pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
-    let mut found: Vec<(Time, Cause, u64)> = Vec::new();
-    for event in
-        story.workloads.iter().flat_map(|workload| &workload.events).filter(|event| event.lost > 0)
-    {
-        let is_same =
-            |&&mut (at, cause, _): &&mut (Time, Cause, u64)| (at, cause) == (event.at, event.cause);
-        match found.iter_mut().find(is_same) {
-            Some((_, _, writes)) => *writes += event.lost,
-            None => found.push((event.at, event.cause, event.lost)),
+    let mut found: Vec<(Time, Cause, BTreeMap<String, u64>)> = Vec::new();
+    for workload in &story.workloads {
+        for event in workload.events.iter().filter(|event| event.lost > 0) {
+            let name = workload.name.clone();
+            match found.iter_mut().find(|(at, cause, _)| (*at, *cause) == (event.at, event.cause)) {
+                Some((_, _, writes)) => *writes.entry(name).or_default() += event.lost,
+                None => found.push((event.at, event.cause, BTreeMap::from([(name, event.lost)]))),
+            }
         }
     }
     let lost: Vec<PageEvent> = found
@@ -35,7 +36,7 @@ pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
     events.sort_by_key(|event| event.at);
 }
 
-fn lost(cause: Cause, writes: u64) -> PageEventKind {
+fn lost(cause: Cause, workloads: BTreeMap<String, u64>) -> PageEventKind {
     let (node, other) = match cause {
         Cause::Failover { heir, master, .. } => (heir, master),
         Cause::Merge { master, heir, .. } => (master, Some(heir)),
@@ -45,7 +46,13 @@ fn lost(cause: Cause, writes: u64) -> PageEventKind {
         Cause::Merge { over: false, .. } => "deserted",
         _ => cause.word(),
     };
-    PageEventKind::Lost { node: node.0, writes, how, other: other.map(|NodeNo(other)| other) }
+    PageEventKind::Lost {
+        node: node.0,
+        writes: workloads.values().sum(),
+        workloads,
+        how,
+        other: other.map(|NodeNo(other)| other),
+    }
 }
 
 /// Returns the time of the node's last role, slot or state change within `SETTLED` of `at`.

@@ -2,7 +2,7 @@
 
 use crate::page::decisions::Decisions;
 use crate::page::delivery::DeliveryTracker;
-use crate::page::event::{FailBasis, PageEvent, PageEventKind};
+use crate::page::event::{FailBasis, PageEvent, PageEventKind, PagePaths};
 use crate::page::initial_state::{begin, master};
 use crate::page::keys;
 use crate::page::losses;
@@ -126,8 +126,8 @@ impl StoryReader<'_> {
                 let group = |group: &Vec<NodeNo>| group.iter().map(|node| node.0).collect();
                 PageEventKind::Partition { groups: groups.iter().map(group).collect() }
             }
-            Fault::Cut(ways) => PageEventKind::Cut { ways: between_nodes(ways) },
-            Fault::Mend(ways) => PageEventKind::Mend { ways: between_nodes(ways) },
+            Fault::Cut(ways) => PageEventKind::Cut(paths(ways)),
+            Fault::Mend(ways) => PageEventKind::Mend(paths(ways)),
             Fault::Heal => PageEventKind::Heal,
             _ => PageEventKind::Fault { text: self.line(number, |_| true)?.to_owned() },
         })
@@ -283,9 +283,18 @@ impl StoryReader<'_> {
     }
 }
 
-fn between_nodes(ways: &[(Site, Site)]) -> Vec<(u32, u32)> {
-    let way = |&(from, to): &(Site, Site)| Some((from.node()?.0, to.node()?.0));
-    ways.iter().filter_map(way).collect()
+fn paths(ways: &[(Site, Site)]) -> PagePaths {
+    let mut paths = PagePaths::default();
+    for way in ways {
+        match *way {
+            (Site::Node(from), Site::Node(to)) => paths.ways.push((from.0, to.0)),
+            (Site::Clients, Site::Node(to)) => paths.from_clients.push(to.0),
+            (Site::Node(from), Site::Clients) => paths.to_clients.push(from.0),
+            // Clients beside a node have no paths of their own.
+            _ => {}
+        }
+    }
+    paths
 }
 
 /// Describes why a master denied its vote, as a clause to append to "7001 refuses to vote for

@@ -3,7 +3,8 @@
 use std::convert::Infallible;
 use std::ops::ControlFlow;
 
-use crate::page::{Logged, PageRun};
+use crate::page::clients::ClientActivity;
+use crate::page::{Data, Logged, PageRun, ToolRun};
 use sim_engine::network::NodeNo;
 use sim_runner::runner::record::{Record, RecordEvent, Sink};
 use sim_runner::runner::{LiveLogs, Options};
@@ -17,11 +18,13 @@ pub struct RecordedRun<'a> {
     pub story: Story<'a>,
     timeline: Timeline,
     logs: Vec<Logged>,
+    clients: ClientActivity,
 }
 
-/// A sink that collects log lines and forwards all other records.
+/// A sink that collects log lines and client activity. It forwards all records but the log lines.
 struct Logs<'s> {
     kept: Vec<Logged>,
+    clients: ClientActivity,
     sink: &'s mut dyn Sink,
 }
 
@@ -31,6 +34,7 @@ impl Sink for Logs<'_> {
             self.kept.push(Logged { at: record.at, line: line.clone() });
             return ControlFlow::Continue(());
         }
+        self.clients.record(record);
         self.sink.record(record)
     }
 
@@ -55,10 +59,10 @@ impl<'a> RecordedRun<'a> {
         run: impl FnOnce(&Options, &mut dyn Sink) -> Result<Story<'a>, E>,
     ) -> Result<RecordedRun<'a>, E> {
         let options = Options { live_logs: LiveLogs::All, ..Options::default() };
-        let mut logs = Logs { kept: Vec::new(), sink };
+        let mut logs = Logs { kept: Vec::new(), clients: ClientActivity::default(), sink };
         let story = run(&options, &mut logs)?;
         let timeline = Timeline::of(&story);
-        Ok(RecordedRun { story, timeline, logs: logs.kept })
+        Ok(RecordedRun { story, timeline, logs: logs.kept, clients: logs.clients })
     }
 
     /// Returns the inputs for rendering this run under `name`. If `only` is not empty, the page is
@@ -66,5 +70,14 @@ impl<'a> RecordedRun<'a> {
     #[must_use]
     pub fn shown(&'a self, name: &'a str, only: &'a [NodeNo]) -> PageRun<'a> {
         PageRun { name, story: &self.story, timeline: &self.timeline, logs: &self.logs, only }
+    }
+
+    /// Returns the page's data for [`RecordedRun::shown`], including the activity of the clients.
+    pub(crate) fn data(&'a self, name: &'a str, only: &'a [NodeNo]) -> Data<'a> {
+        Data::of(&self.shown(name, only), &self.clients)
+    }
+
+    pub(crate) fn commands(&self) -> &[ToolRun] {
+        &self.clients.terminals.commands
     }
 }

@@ -55,6 +55,9 @@ struct PageShard {
     /// The name of an [`Access`], or `doomed`.
     is: &'static str,
     label: String,
+    /// The node at which clients meet an outage.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    node: Option<u32>,
     runs: Vec<(u16, u16)>,
 }
 
@@ -90,7 +93,7 @@ pub(super) fn add(
     let zero = timeline.zero;
     let mut moment = ServiceMoment::new(&story.service);
 
-    // Resharding changes the record for every slot. The page merges those moves, and the banners
+    // Resharding changes the record for every slot. The page merges those moves, and the shards
     // follow the merged events.
     let moves = events.iter().filter(|event| matches!(event.what, PageEventKind::Slots { .. }));
     let moves: BTreeSet<Time> = moves.map(|event| Time(event.at)).collect();
@@ -137,7 +140,9 @@ fn describe(
 ) -> PageService {
     let mut shards = BTreeMap::new();
     for (master, state) in moment.shards(|node| columns.get(&node).copied()) {
+        let owner = state.service.asked_by.or(state.service.node);
         let shard = PageShard {
+            node: owner.filter(|_| !state.service.is_served()).map(|node| node.0),
             is: if state.is_doomed { "doomed" } else { state.service.access.name() },
             label: state.label(names),
             runs: state.slots.runs().map(|(first, last)| (first.number(), last.number())).collect(),

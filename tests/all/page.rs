@@ -43,7 +43,8 @@ fn scenario_text_cannot_close_the_script_element() {
     assert!(page(&scenario, &output, &[]).status.success());
     let html = std::fs::read_to_string(output).unwrap();
     assert!(html.contains(r#""title":"\u003c/script>\u003c!--\u003cscript>""#));
-    assert_eq!(html.matches("</script>").count(), 2);
+    // The import map, the entry point and the data.
+    assert_eq!(html.matches("</script>").count(), 3);
 }
 
 #[test]

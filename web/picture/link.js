@@ -24,13 +24,15 @@ export function drawLink(layout, link) {
   const end = placeOf(layout, link.to);
   if (!link.cut) return line("link", start, end);
 
-  const path = pathBetween(layout, link, 0);
+  const path = pathBetween(layout, link, link.bend ?? 0);
+  const points = Array.from({ length: 17 }, (_, index) => path(index / 16)).map(({ x, y }) => `${x},${y}`);
   const isOneWay = link.cut === "one-way";
+  const lines = isOneWay ? ["cut one way", `${link.from} → ${link.to}`] : ["cut"];
   return shape(
     "g",
     { "class": "cut-link", "data-from": link.from, "data-to": link.to, "data-cut": link.cut },
-    line("link broken", start, end),
-    isOneWay && arrowhead(start, path(1)),
-    drawLabel("cut", path(0.5), isOneWay ? ["cut one way", `${link.from} → ${link.to}`] : ["cut"]),
+    link.bend ? shape("polyline", { class: "link broken", points: points.join(" ") }) : line("link broken", start, end),
+    isOneWay && arrowhead(path(0.99), path(1)),
+    drawLabel("cut", link.labelAt ?? path(0.5), link.lines ?? lines),
   );
 }

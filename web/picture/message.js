@@ -21,7 +21,7 @@ const ARROW_SEGMENTS = 16;
  * @param {Message} message
  * @param {(fraction: number) => Point} path
  */
-function reachOf(layout, picture, message, path) {
+export function reachOf(layout, picture, message, path) {
   if (!message.isStuck) return 1;
   if (crossesBoundary(picture, message)) {
     const areas = layout.regions?.[sideOf(picture, message.from)]?.areas ?? [];
@@ -73,7 +73,7 @@ export function drawMessage(layout, picture, message) {
   const { kind, from, to, delivered = "", isStuck, progress, tone = "plain", lines } = message;
   if (!lines) return drawDart(layout, picture, message);
 
-  const path = pathBetween(layout, message, bendOf(picture, message));
+  const path = pathBetween(layout, message, message.bend ?? bendOf(picture, message));
   const reach = reachOf(layout, picture, message, path);
   const end = progress * reach;
   const points = Array.from({ length: ARROW_SEGMENTS + 1 }, (_, index) => path((end * index) / ARROW_SEGMENTS));
@@ -86,6 +86,6 @@ export function drawMessage(layout, picture, message) {
     { class: `message ${tone} ${isStuck ? "stuck" : ""}`, ...data },
     shape("polyline", { points: points.map(({ x, y }) => `${x},${y}`).join(" ") }),
     arrowhead(path(end - STEP), path(end)),
-    lines.length > 0 && drawLabel(tone, centre, lines),
+    lines.length > 0 && drawLabel(tone, message.labelAt ?? centre, lines),
   );
 }

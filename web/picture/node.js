@@ -11,7 +11,7 @@ import { FLAGS, SIGNS, keyText, subjectText, truthText } from "#web/picture/word
 /** The height of a row of tags. */
 export const TAG_PITCH = 28;
 /** The space around a disc, which the timer's ring needs. */
-const RING_SPACE = 9;
+export const RING_SPACE = 9;
 const GAP = 4;
 /** A smaller disc has no room for a word below the name. */
 const WORD_RADIUS_MIN = 28;
@@ -49,7 +49,7 @@ function drawBody(node, centre, radius) {
 /**
  * Returns the rows of a node's tags, starting with the row next to the disc.
  * @param {Node} node
- * @param {Pick<Place, "cards">} place
+ * @param {Pick<Place, "cards" | "tagWidth">} place
  * @returns {Tag[][]}
  */
 export function tagRows({ data, isContested, epoch, keys = [], badges = [], opinions = [] }, place) {
@@ -66,7 +66,28 @@ export function tagRows({ data, isContested, epoch, keys = [], badges = [], opin
     const { flag } = opinion;
     rows.push([{ classes: `flag ${flag}`, content: `${SIGNS[flag]} ${subjectText(opinion)} ${FLAGS[flag]}` }]);
   }
-  return rows;
+  return place.tagWidth ? wrapTags(rows.flat(), place.tagWidth) : rows;
+}
+
+/**
+ * Puts each tag into the first row that has room for it.
+ * @param {Tag[]} tags
+ * @param {number} rowWidth
+ */
+function wrapTags(tags, rowWidth) {
+  /** @type {{ tags: Tag[], width: number }[]} */
+  const rows = [];
+  for (const tag of tags) {
+    const { width } = labelSize([tag.content]);
+    const row = rows.find((candidate) => candidate.width + GAP + width <= rowWidth);
+    if (row) {
+      row.tags.push(tag);
+      row.width += GAP + width;
+    } else {
+      rows.push({ tags: [tag], width });
+    }
+  }
+  return rows.map((row) => row.tags);
 }
 
 /**

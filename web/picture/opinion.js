@@ -20,7 +20,7 @@ function seatWidth(names) {
 }
 
 /** @param {Meter} meter */
-function meterWidth(meter) {
+export function meterWidth(meter) {
   const { members, masters } = meter;
   const gauge = masters > SEATS_MAX ? BAR_WIDTH : masters * (seatWidth(members) + SEAT_GAP) + 2;
   return Math.max(SEATS_LEFT + gauge, PADDING + textWidth(countText(meter), "bold")) + PADDING;

@@ -61,8 +61,11 @@ function zigzag(wall) {
   return `M${points.map(({ x, y }) => `${x} ${y}`).join("L")}`;
 }
 
-/** @param {Segment[]} walls */
-function drawBoundary(walls) {
+/**
+ * @param {Segment[]} walls
+ * @param {Layout["wallLabel"]} labelAt
+ */
+function drawBoundary(walls, labelAt) {
   const [longest] = [...walls].sort((first, second) => lengthOf(second) - lengthOf(first));
   if (!longest) return null;
 
@@ -71,7 +74,8 @@ function drawBoundary(walls) {
   const centre = pointOn(longest, Math.max(0.5, 1 - inset / lengthOf(longest)));
   const d = walls.map(zigzag).join("");
   const paths = [shape("path", { class: "gap", d }), shape("path", { d })];
-  return shape("g", { class: "boundary" }, ...paths, drawLabel("fail", centre, WALL_LABEL));
+  const label = labelAt !== null && drawLabel("fail", labelAt ?? centre, WALL_LABEL);
+  return shape("g", { class: "boundary" }, ...paths, label);
 }
 
 /**
@@ -90,10 +94,10 @@ export function drawSides(layout, sides) {
     const attributes = { "class": `side ${kind}`, "data-members": side.members.join(" ") };
     tints.push(shape("g", attributes, ...region.areas.map((area) => box(area, 0))));
 
-    const lines = [sideText(side)];
+    const lines = [side.label ?? sideText(side)];
     const { width } = labelSize(lines);
     const x = keepInside(layout, region.label.x - width / 2, width) + width / 2;
     labels.push(drawLabel(kind, { x, y: region.label.y }, lines));
   }
-  return shape("g", { class: "sides" }, ...tints, drawBoundary(wallsBetween(regions)), ...labels);
+  return shape("g", { class: "sides" }, ...tints, drawBoundary(wallsBetween(regions), layout.wallLabel), ...labels);
 }

@@ -30,7 +30,7 @@ export interface Node {
   epoch?: number;
   keys?: Key[];
   /** Further facts, such as "refuses clients". */
-  badges?: { text: string; tone: Tone }[];
+  badges?: { text: string; tone: Tone | "outage" | "data" | "epoch" }[];
   /** The elapsed part of a timeout, from 0 to 1. It is drawn as a ring. */
   timer?: number;
   opinions?: Opinion[];
@@ -60,14 +60,22 @@ export interface Meter {
   quorum: number;
 }
 
-export interface Link {
+/** Steers a line and its label around the nodes. */
+export interface Detour {
+  bend?: number;
+  labelAt?: Point;
+}
+
+export interface Link extends Detour {
+  /** Replaces the label of a cut. */
+  lines?: string[];
   from: string;
   to: string;
   /** A one-way cut drops the messages from `from` to `to`. */
   cut?: "both" | "one-way";
 }
 
-export interface Message {
+export interface Message extends Detour {
   kind: string;
   from: string;
   to: string;
@@ -88,6 +96,8 @@ export interface Side {
   /** The number of masters on this side, and in the cluster. */
   masters: number;
   total: number;
+  /** Replaces the label where it would not fit. */
+  label?: string;
 }
 
 export interface Client {
@@ -130,6 +140,8 @@ export interface Place extends Point {
   cards?: "above" | "below" | "left" | "right";
   /** The side that has the slots, keys and badges. By default, it faces away from the middle. */
   tags?: "above" | "below";
+  /** Tags share a row for as long as they fit into this width. */
+  tagWidth?: number;
 }
 
 export interface Region {
@@ -144,4 +156,6 @@ export interface Layout extends Size {
   places: Record<string, Place>;
   /** A region for each of the picture's sides, in the same order. */
   regions?: Region[];
+  /** The centre of the boundary's label, or null to omit it. */
+  wallLabel?: Point | null;
 }

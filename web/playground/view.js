@@ -7,7 +7,6 @@ let runResult = null;
 // The current time, in microseconds since the start of the run.
 let now = 0;
 let viewer = null;
-let closing = null;
 // The factor by which the current playback exceeds the selected speed.
 let speedFactor = 1;
 // Identifies the running call of `playUntil`, or is null if there is none.
@@ -16,15 +15,13 @@ let fastForward = null;
 // Returns the latest time that can be displayed.
 const endOfRun = () => Math.min(runResult.ended, restrictions?.end ?? Infinity);
 
-// Loads the empty viewer into the iframe and keeps a copy of its markup for later resets.
+// Loads the empty viewer into the iframe.
 async function openFrame(html) {
   await new Promise((resolve) => {
     FRAME.addEventListener("load", resolve, { once: true });
     FRAME.srcdoc = html;
   });
   FRAME.contentWindow.addEventListener("keydown", handleKey);
-  const parts = [...FRAME.contentDocument.body.children].filter((part) => part.tagName !== "SCRIPT");
-  FRAME.blank = parts.map((part) => part.cloneNode(true));
 }
 
 // Displays the latest run without changing the current time.
@@ -32,19 +29,14 @@ function showResult() {
   viewer?.stopPlaying();
   fastForward = null;
   now = Math.min(now, endOfRun());
-  closing?.abort();
-  closing = new AbortController();
   const { body, activeElement } = FRAME.contentDocument;
-  const focused = document.activeElement === FRAME ? activeElement.closest(".card")?.dataset.node : undefined;
-  [...body.children].filter((part) => part.tagName !== "SCRIPT").forEach((part) => part.remove());
-  body.prepend(...FRAME.blank.map((part) => part.cloneNode(true)));
+  const focused = document.activeElement === FRAME ? activeElement.closest(".node-button")?.dataset.node : undefined;
   viewer = FRAME.contentWindow.showRuns([runResult.page], {
     at: now,
     get end() {
       return endOfRun();
     },
     speed: () => SPEEDS[$("speed").value] * speedFactor,
-    signal: closing.signal,
     moved: (at) => {
       now = Math.round(at);
       stopTime();
@@ -60,14 +52,14 @@ function showResult() {
       else drawMoment();
     },
     toggle: toggleTime,
-    chosen: (name) => name && choose(name),
+    chosen: choose,
     presentation: (isPresentation) => document.body.classList.toggle("presentation", isPresentation),
     actions: (node) => (restrictions?.actions ?? actionsFor)(node),
     toggleLink,
   });
   if (heartbeats) viewer.setHeartbeats(heartbeats);
-  // Restore keyboard focus to the card that had it.
-  if (focused !== undefined) body.querySelector(`.card[data-node="${focused}"]`)?.focus({ preventScroll: true });
+  // Restore keyboard focus to the node that had it.
+  if (focused !== undefined) body.querySelector(`.node-button[data-node="${focused}"]`)?.focus({ preventScroll: true });
   drawMoment();
 }
 
@@ -95,19 +87,18 @@ function drawClock() {
   $("live").setAttribute("aria-pressed", isPressed);
 }
 
-// Heartbeats are fetched in windows of this many microseconds. They are not fetched for large
-// clusters, because the viewer does not display them there.
+// Heartbeats are fetched in windows of this many microseconds. They are only drawn during playback,
+// and would hide the nodes of a large cluster.
 const HEARTBEAT_WINDOW = 10_000_000;
 const HEARTBEAT_NODES_MAX = 12;
 let heartbeats = null;
 let isFetching = false;
 
 async function fetchHeartbeats() {
-  const silence = Math.max(...runResult.page.nodes.map(({ timeout }) => timeout)) * 1000;
-  const isKnown = heartbeats && heartbeats.text === TEXT.value && heartbeats.from <= Math.max(0, now - silence) && now < heartbeats.from + HEARTBEAT_WINDOW - (isPlaying() ? 1_000_000 : 0);
-  if (isKnown || isFetching || runResult.page.nodes.length > HEARTBEAT_NODES_MAX) return;
+  const isKnown = heartbeats && heartbeats.text === TEXT.value && heartbeats.from <= now && now < heartbeats.from + HEARTBEAT_WINDOW - 1_000_000;
+  if (!viewer.isPlaying() || isKnown || isFetching || runResult.page.nodes.length > HEARTBEAT_NODES_MAX) return;
   isFetching = true;
-  const [text, from] = [TEXT.value, Math.max(0, now - silence)];
+  const [text, from] = [TEXT.value, now];
   const reply = await ENGINE.ask({ ask: "beats", text, from });
   isFetching = false;
   if (reply.mistakes || text !== TEXT.value) return;
@@ -147,6 +138,7 @@ async function playUntil(until) {
   for (let position = 0; isAnimated && position < stops.length - 1; position = (performance.now() - began) / LEG_MS) {
     const leg = Math.floor(position);
     seek(stops[leg] + (position - leg) * (stops[leg + 1] - stops[leg]));
+    viewer.showPace("fast forward, not to scale");
     await new Promise(requestAnimationFrame);
     if (fastForward !== token) return false;
   }

@@ -1,92 +1,83 @@
-// Maps moments to horizontal positions from 0 to 1. Half of the width is proportional to time and
-// half is divided evenly among the stops, so that a two-second timeout and a two-millisecond
-// election are both visible.
-//
-// A moment is a time plus the number of events applied in each run.
+// Maps times to positions from 0 to 1. The scale is the same everywhere, except in breaks, which stand for long
+// periods without a step.
 
-// Gaps longer than this many microseconds are collapsed.
-const MAX_GAP = 3 * Math.max(1, ...RUNS.map(({ timeout }) => timeout)) * 1000;
-// The left and right margins, as fractions of the width.
-const [LEFT_MARGIN, RIGHT_MARGIN] = [0.04, 0.08];
+/** @typedef {{ from: number, to: number, left: number, right: number, isBreak: boolean }} Span */
 
-// The positions where the step buttons stop. Simultaneous steps from different runs share a stop.
-const STOPS = (() => {
-  const next = RUNS.map(() => 0);
-  const stops = [];
-  for (;;) {
-    const coming = RUNS.map(({ steps }, run) => steps[next[run]]);
-    const at = Math.min(...coming.map((step) => step?.at ?? Infinity));
-    if (at === Infinity) return stops;
-    const ends = coming.map((step, run) =>
-      step?.at === at ? step.end : Math.min(RUNS[run].countAt(at), step?.begin ?? Infinity),
+/** The position of the first event. The space before it stands for the initial state. */
+const MARGIN = 0.015;
+const BREAK_WIDTH = 0.08;
+const BREAKS_WIDTH_MAX = 0.3;
+/** Shorter pauses, in node timeouts, are part of the protocol: an election is retried after four. */
+const IDLE_TIMEOUTS = 5;
+
+export class Axis {
+  /**
+   * `times` are those of the steps, and `timeout` is the node timeout in microseconds.
+   * @param {{ zero: number, end: number, times: number[], timeout: number }} run
+   */
+  constructor({ zero, end, times, timeout }) {
+    const points = [zero, ...times];
+    const last = points[points.length - 1];
+    const pauses = times.map((to, index) => ({ from: points[index], to }));
+    const lengths = pauses.map(({ from, to }) => to - from).filter((length) => length <= IDLE_TIMEOUTS * timeout);
+    const action = Math.max(
+      1e6,
+      lengths.reduce((sum, length) => sum + length, 0),
     );
-    stops.push({ at, ends, steps: coming.filter((step) => step?.at === at) });
-    coming.forEach((step, run) => (next[run] += step?.at === at ? 1 : 0));
+    const padding = Math.min(timeout / 2, action / 4);
+
+    const idle = pauses.filter(({ from, to }) => to - from > Math.max(IDLE_TIMEOUTS * timeout, 2 * action));
+    const breaks = idle.map(({ from, to }) => ({ from: from + padding, to: to - padding }));
+    this.end = Math.max(end, last, zero + 1000);
+    if (this.end - last > action) breaks.push({ from: last + action / 3, to: this.end });
+
+    const breakWidth = Math.min(BREAK_WIDTH, BREAKS_WIDTH_MAX / breaks.length);
+    const shown = this.end - zero - breaks.reduce((sum, { from, to }) => sum + to - from, 0);
+    /** The number of microseconds that the whole width stands for. */
+    this.scale = shown / (1 - MARGIN - breakWidth * breaks.length);
+    this.zero = zero;
+
+    /** @type {Span[]} */
+    this.spans = [];
+    const edges = [zero, ...breaks.flatMap(({ from, to }) => [from, to]), this.end];
+    let left = MARGIN;
+    for (const [index, to] of edges.slice(1).entries()) {
+      const from = edges[index];
+      const isBreak = index % 2 === 1;
+      const right = left + (isBreak ? breakWidth : (to - from) / this.scale);
+      if (to > from) this.spans.push({ from, to, left, right, isBreak });
+      left = right;
+    }
   }
-})();
 
-// Returns the index of the stop at the end of a step.
-const stopOf = (run, { at, end }) => firstWhere(STOPS, (stop) => stop.at >= at && stop.ends[run] >= end);
+  /** @param {number} at */
+  position(at) {
+    if (at < this.zero) return 0;
+    const span = this.spans.find(({ to }) => at <= to);
+    return span ? span.left + ((span.right - span.left) * (at - span.from)) / (span.to - span.from) : 1;
+  }
 
-const AXIS = (() => {
-  const pauses = STOPS.map((stop, index) => (index ? stop.at - STOPS[index - 1].at : 0));
-  const folded = pauses.map((pause) => Math.min(pause, MAX_GAP));
-  const time = folded.reduce((sum, pause) => sum + pause, 0) || 1;
-  const space = 1 - LEFT_MARGIN - RIGHT_MARGIN;
-  const weight = (pause) => space * ((0.5 * pause) / time + 0.5 / Math.max(1, STOPS.length - 1));
-  let x = LEFT_MARGIN;
-  const positions = STOPS.map((_, index) => (x += index ? weight(folded[index]) : 0));
-  const folds = STOPS.map((_, index) => index).filter((index) => pauses[index] > MAX_GAP);
-  return { positions, folds };
-})();
+  /** @param {number} position */
+  time(position) {
+    const span = this.spans.find(({ right }) => position <= right);
+    if (!span) return this.end;
+    return Math.round(span.from + ((span.to - span.from) * (position - span.left)) / (span.right - span.left));
+  }
 
-// Returns the index of the last stop that has been reached, or -1 if no stop has been reached yet.
-const stopAt = ({ at, counts }) =>
-  firstWhere(STOPS, (stop) => stop.at > at || stop.ends.some((end, run) => end > counts[run])) - 1;
+  /**
+   * Returns round times that are at least `distance` apart on the axis.
+   * @param {number} distance
+   */
+  ticks(distance) {
+    const least = distance * this.scale;
+    const power = 10 ** Math.floor(Math.log10(least));
+    const interval = power * ([1, 2, 5].find((factor) => factor * power >= least) ?? 10);
 
-// Interpolates the position of a time between `stop` and the next stop. Snaps to the next stop if
-// some of its events have already been applied.
-function positionAfterStop(stop, at, isInsideNext) {
-  if (stop < 0) return isInsideNext && STOPS.length ? AXIS.positions[0] : 0;
-  const from = AXIS.positions[stop];
-  const next = STOPS[stop + 1];
-  if (!next) return from + RIGHT_MARGIN * Math.min(1, (at - STOPS[stop].at) / 1e6);
-  if (at === next.at && isInsideNext) return AXIS.positions[stop + 1];
-  const pause = next.at - STOPS[stop].at;
-  const fraction = pause ? Math.min(1, Math.max(0, (at - STOPS[stop].at) / pause)) : 0;
-  return from + fraction * (AXIS.positions[stop + 1] - from);
-}
-
-// Returns the axis position for time `at`, after `count` events of the given run have been applied.
-function positionOfCount(run, at, count) {
-  const stop = firstWhere(STOPS, (stop) => stop.at > at || stop.ends[run] > count) - 1;
-  return positionAfterStop(stop, at, count > (STOPS[stop]?.ends[run] ?? 0));
-}
-
-function positionOf(moment) {
-  const stop = stopAt(moment);
-  const ends = STOPS[stop]?.ends;
-  return positionAfterStop(
-    stop,
-    moment.at,
-    moment.counts.some((count, run) => count > (ends?.[run] ?? 0)),
-  );
-}
-
-// Returns the moment for time `at`, including all events up to that time.
-const momentAt = (at) => ({ at, counts: RUNS.map((run) => run.countAt(at)) });
-
-const momentOf = (stop) =>
-  stop < 0 ? { at: ZERO, counts: RUNS.map(() => 0) } : { at: STOPS[stop].at, counts: STOPS[stop].ends };
-
-// Converts a horizontal position back to a moment.
-function momentAtPosition(position) {
-  const stop = AXIS.positions.findLastIndex((x) => x <= position + 1e-9);
-  if (stop < 0 || stop === STOPS.length - 1) return momentOf(stop);
-  const [from, to] = [AXIS.positions[stop], AXIS.positions[stop + 1]];
-  const [start, end] = [STOPS[stop].at, STOPS[stop + 1].at];
-  const at = Math.round(start + ((end - start) * (position - from)) / (to - from));
-  // Several stops can share a timestamp, so snap to the stop itself rather than to its time.
-  if (at <= start || at >= end) return momentOf(stop);
-  return momentAt(at);
+    const ticks = [];
+    for (const { from, to } of this.spans.filter(({ isBreak }) => !isBreak)) {
+      const first = this.zero + Math.ceil((from - this.zero) / interval) * interval;
+      for (let at = first; at <= to; at += interval) ticks.push(at);
+    }
+    return ticks;
+  }
 }

@@ -1,200 +1,110 @@
-// Handles navigation through the run: buttons, keyboard shortcuts, the slider and links to a
-// specific moment.
+// Connects the buttons, the keyboard, the slider and the timeline to the viewer.
 
-const SLIDER = document.getElementById("time");
-const PLAY = document.getElementById("play");
+import { find, isPresentation, part } from "#web/viewer/dom.js";
 
-// The moment currently displayed.
-let now = momentOf(-1);
-// The text of the current caption, used to estimate the reading time.
-let captionText = "";
-// The furthest position reached so far. The playground hides the timeline beyond this point to
-// avoid giving away the outcome.
-let seen = HOST.moved && STOPS.length ? 0 : 1;
-// The wall-clock time of the last full redraw. Most animation frames only need a partial update.
-let drawn = 0;
-// The maximum interval between full redraws during playback, in milliseconds.
-const REFRESH = 250;
+/** @import { Viewer } from "./viewer.js" */
 
-function redraw() {
-  drawn = performance.now();
-  const captions = RUNS.map((run, index) => run.draw(now.at, now.counts[index]));
-  captionText = captions.flat().join(" ");
-  const position = positionOf(now);
-  drawNow(position);
-  SLIDER.value = Math.round(position * SLIDER.max);
-  const summary = captions.map(([what]) => what).join(" ");
-  SLIDER.setAttribute("aria-valuetext", `${duration(now.at - ZERO)}: ${summary}`);
-  drawClock();
+/** Seeking snaps to a stop within this fraction of the axis. */
+const SNAP_DISTANCE = 0.003;
+
+/**
+ * @param {Viewer} viewer
+ * @param {1 | -1} direction
+ */
+function goToMilestone(viewer, direction) {
+  const { narrators, stops, now } = viewer;
+  const all = narrators.flatMap(({ steps, milestones }, run) =>
+    milestones.map(({ step }) => stops.ofStep(run, steps[step])),
+  );
+  const ahead = all.filter((stop) => Math.sign(stop - stops.reached(now)) === direction);
+  viewer.goToStop(direction > 0 ? Math.min(stops.last, ...ahead) : Math.max(-1, ...ahead));
 }
 
-function drawNow(position) {
-  seen = Math.max(seen, position);
-  RUNS.forEach((run) => run.drawNow(position, seen));
+/**
+ * @param {Viewer} viewer
+ * @param {number} position
+ */
+function goToPosition(viewer, position) {
+  const { axis, stops } = viewer;
+  const at = axis.time(position);
+  const near = stops.all.findLastIndex((stop) => Math.abs(axis.position(stop.at) - position) < SNAP_DISTANCE);
+  viewer.go(near >= 0 || at < stops.zero ? stops.momentOf(near) : stops.momentAt(at));
 }
 
-// Draws one frame of playback.
-function showPlaybackFrame(moment) {
-  const before = now;
-  now = moment;
-  const hasChanged = moment.counts.some((count, run) => count !== before.counts[run]);
-  const leavesStop = moment.at !== before.at && before.at === STOPS[stopAt(before)]?.at;
-  if (hasChanged || leavesStop || performance.now() - drawn > REFRESH) redraw();
-  else {
-    RUNS.forEach((run) => run.drawTime(now.at));
-    drawNow(positionOf(now));
-    drawClock();
+/** @param {Viewer} viewer */
+function togglePlay(viewer) {
+  if (viewer.host) return viewer.host.toggle();
+  if (viewer.isPlaying()) return viewer.stopPlaying();
+  if (viewer.stops.reached(viewer.now) === viewer.stops.last) viewer.goToStop(-1);
+  viewer.play();
+}
+
+/**
+ * @param {Viewer} viewer
+ * @param {"presentation" | "detailed"} mode
+ */
+function toggleMode(viewer, mode) {
+  document.body.classList.toggle(mode);
+  if (mode === "presentation") {
+    document.body.classList.remove("detailed");
+    viewer.host?.presentation(isPresentation());
   }
-  RUNS.forEach((run) => run.fly(before.at, now.at, rate()));
-  HOST.passed?.(now.at);
+  viewer.resize();
 }
 
-// The name of the event at time zero. It may have no milestone, or be reported slightly later.
-const ORIGIN = RUNS[0].milestones.find(({ step, at }) => step === 0 && at - ZERO < 50_000)?.text ?? "start";
-
-const clockText = () => (now.counts.some(Boolean) ? `${elapsedText(now.at)} after the ${ORIGIN}` : "before any event");
-
-function drawClock() {
-  const stop = stopAt(now);
-  document.getElementById("clock").replaceChildren(element("b", {}, clockText()), ` ${RUNS[0].clockAt(now.at)} UTC`);
-  document.getElementById("link").href = momentHash();
-  document.getElementById("back").disabled = stop < 0;
-  document.getElementById("next").disabled = stop === STOPS.length - 1;
-}
-
-// Returns the URL fragment for the current moment, in the form `#t=MICROSECONDS`. Several stops can
-// share a timestamp. If only the first N of them have been reached, `.N` is appended.
-function momentHash() {
-  const all = momentAt(now.at).counts;
-  if (now.counts.every((count, run) => count === all[run])) return `#t=${now.at}`;
-  return `#t=${now.at}.${stopAt(now) - stopAt(momentAt(now.at - 1))}`;
-}
-
-function momentFromHash() {
-  const found = /^#t=(\d+)(?:\.(\d+))?$/.exec(location.hash);
-  if (!found) return momentOf(-1);
-  const at = Math.max(ZERO, Number(found[1]));
-  if (found[2] === undefined) return momentAt(at);
-  return momentOf(Math.min(stopAt(momentAt(at)), stopAt(momentAt(at - 1)) + Number(found[2])));
-}
-
-function show(moment) {
-  now = moment;
-  redraw();
-}
-
-// Jumps to a moment and updates the URL so that it can be shared.
-function go(moment) {
-  show(moment);
-  if (HOST.moved) HOST.moved(now.at);
-  else history.replaceState(null, "", momentHash());
-}
-
-function goToStop(stop) {
-  stopPlaying();
-  go(momentOf(Math.max(-1, Math.min(STOPS.length - 1, stop))));
-}
-
-const goBack = () => {
-  const at = stopAt(now);
-  // If the current time is between two stops, go back to the earlier stop.
-  const isAtStop = at < 0 || now.at === STOPS[at].at;
-  goToStop(isAtStop ? at - 1 : at);
-};
-const goForward = () => goToStop(stopAt(now) + 1);
-
-// The stop index of each milestone.
-const MILESTONE_STOPS = unique(
-  RUNS.flatMap(({ steps, milestones }, run) => milestones.map(({ step }) => stopOf(run, steps[step]))),
-).sort((a, b) => a - b);
-
-const goToNextMilestone = () => goToStop(MILESTONE_STOPS.find((stop) => stop > stopAt(now)) ?? STOPS.length - 1);
-const goToPreviousMilestone = () => goToStop(MILESTONE_STOPS.findLast((stop) => stop < stopAt(now)) ?? -1);
-
-function goToDifference() {
-  if (!DIFFERENCE) return;
-  stopPlaying();
-  go(differenceMoment());
-}
-
-// Toggles presentation mode, which uses larger text and shows fewer details.
-function togglePresentation() {
-  document.body.classList.toggle("presentation");
-  HOST.presentation?.(isPresentation());
-  drawTimelines();
-  redraw();
-}
-
+/** @type {Record<string, (viewer: Viewer) => void>} */
 const KEYS = {
-  "ArrowLeft": goBack,
-  "ArrowRight": goForward,
-  "PageDown": goToNextMilestone,
-  "PageUp": goToPreviousMilestone,
-  "Home": () => goToStop(-1),
-  "End": () => goToStop(STOPS.length - 1),
+  "ArrowLeft": (viewer) => viewer.goBack(),
+  "ArrowRight": (viewer) => viewer.goForward(),
+  "PageDown": (viewer) => goToMilestone(viewer, 1),
+  "PageUp": (viewer) => goToMilestone(viewer, -1),
+  "Home": (viewer) => viewer.goToStop(-1),
+  "End": (viewer) => viewer.goToStop(viewer.stops.last),
   " ": togglePlay,
-  "d": goToDifference,
-  "h": togglePresentation,
+  "d": (viewer) => viewer.goToDifference(),
+  "h": (viewer) => toggleMode(viewer, "presentation"),
 };
 
-// Handles a keyboard shortcut unless the focused element needs the key. The playground also
-// forwards its key events here.
-function handleKey(event) {
+/**
+ * Handles a keyboard shortcut unless the focused element needs the key. The playground forwards its key events here.
+ * @param {Viewer} viewer
+ * @param {KeyboardEvent} event
+ */
+export function handleKey(viewer, event) {
+  const target = /** @type {Element} */ (event.target);
   const isTaken =
-    event.target.matches("select, a, textarea, input:not(#time)") ||
-    (event.key === " " && event.target.matches("button, summary"));
+    target.matches("select, a, textarea, input:not(#time)") || (event.key === " " && target.matches("button, summary"));
   if (isTaken || event.ctrlKey || event.metaKey || event.altKey || !KEYS[event.key]) return;
   event.preventDefault();
-  KEYS[event.key]();
+  KEYS[event.key](viewer);
 }
 
-document.addEventListener("keydown", handleKey, { signal: HOST.signal });
+/** @param {Viewer} viewer */
+export function bindControls(viewer) {
+  const { signal } = viewer;
+  document.addEventListener("keydown", (event) => handleKey(viewer, event), { signal });
+  addEventListener("hashchange", () => viewer.show(viewer.stops.fromHash(location.hash)), { signal });
+  addEventListener("resize", () => viewer.resize(), { signal });
 
-document.getElementById("back").addEventListener("click", goBack);
-document.getElementById("next").addEventListener("click", goForward);
-PLAY.addEventListener("click", togglePlay);
-SLIDER.addEventListener("input", () => {
-  stopPlaying();
-  go(momentAtPosition(SLIDER.value / SLIDER.max));
-});
-RUNS.forEach(({ timeline, pointerPosition }) => {
-  const follow = (event) => {
-    if (!event.buttons) return;
-    stopPlaying();
-    go(momentAtPosition(pointerPosition(event)));
-  };
-  timeline.addEventListener("pointerdown", follow);
-  timeline.addEventListener("pointermove", follow);
-});
+  part(document, "#back").addEventListener("click", () => viewer.goBack());
+  part(document, "#next").addEventListener("click", () => viewer.goForward());
+  part(document, "#play").addEventListener("click", () => togglePlay(viewer));
+  for (const button of document.querySelectorAll(".more")) {
+    button.addEventListener("click", () => toggleMode(viewer, "detailed"));
+  }
 
-function drawTimelines() {
-  const marked = DIFFERENCE && { at: DIFFERENCE.at, text: "first difference", is: "difference" };
-  RUNS.forEach((run) => run.drawTimeline(marked));
+  const slider = find(document, "#time", HTMLInputElement);
+  slider.addEventListener("input", () => goToPosition(viewer, slider.valueAsNumber / Number(slider.max)));
+  for (const timeline of viewer.timelines) {
+    /** @param {PointerEvent} event */
+    const follow = (event) => event.buttons && goToPosition(viewer, timeline.positionOf(event));
+    timeline.svg.addEventListener("pointerdown", follow);
+    timeline.svg.addEventListener("pointermove", follow);
+  }
+
+  const difference = find(document, "#difference", HTMLButtonElement);
+  difference.hidden = viewer.views.length < 2;
+  difference.disabled = !viewer.difference;
+  difference.textContent = viewer.difference?.text ?? "Both runs have the same events.";
+  difference.addEventListener("click", () => viewer.goToDifference());
 }
-
-addEventListener("hashchange", () => show(momentFromHash()), { signal: HOST.signal });
-addEventListener(
-  "resize",
-  () => {
-    drawTimelines();
-    redraw();
-  },
-  { signal: HOST.signal },
-);
-
-document.title = RUNS[0].title;
-document.getElementById("link").hidden = Boolean(HOST.moved);
-document.body.classList.toggle("inside", Boolean(HOST.moved));
-// Large clusters keep their matrix, because it has the search box.
-document.body.classList.toggle("uneventful", !STOPS.length && Boolean(document.querySelector(".search[hidden]")));
-document.getElementById("run").textContent = RUNS.map(({ about }) => about).join(" · ");
-if (RUNS.length > 1) {
-  const button = document.getElementById("difference");
-  button.textContent = differenceText();
-  button.disabled = !DIFFERENCE;
-  button.hidden = false;
-  button.addEventListener("click", goToDifference);
-}
-now = HOST.at === undefined ? momentFromHash() : momentAt(HOST.at);
-drawTimelines();
-redraw();

@@ -1,40 +1,45 @@
 // Finds the first difference between two runs.
 
-// Steps with the same caption are considered equal if they are at most this many microseconds
-// apart.
+import { duration } from "#web/viewer/util.js";
+
+/** @import { Narrator } from "./headline.js" */
+
+/** Steps with the same caption are considered equal if they are at most this many microseconds apart. */
 const TOLERANCE = 100_000;
 
-// The first step at which the two runs differ, as `{ run, at, end, what, later }`. If the step also
-// occurs later in the other run, `later` is its time there. Null if there is only one run or the
-// runs are identical.
-const DIFFERENCE = (() => {
-  if (RUNS.length < 2) return null;
-  const allHeadlines = RUNS.map((run) => run.headlines());
-  const times = allHeadlines.map((headlines) => {
-    const all = new Map();
-    headlines.forEach(({ at, what }) => all.set(what, [...(all.get(what) ?? []), at]));
-    return all;
-  });
-  const first = allHeadlines.map((headlines, run) => {
-    const others = (what) => times[1 - run].get(what) ?? [];
-    const step = headlines.find(({ at, what }) => !others(what).some((time) => Math.abs(time - at) <= TOLERANCE));
-    return step && { ...step, run, later: others(step.what).find((time) => time > step.at) };
-  });
-  return first.filter(Boolean).sort((a, b) => a.at - b.at)[0] ?? null;
-})();
+/**
+ * Returns the first step of one run that the other run lacks at that time, and a sentence about it.
+ * @param {Narrator} here
+ * @param {Narrator} there
+ */
+function firstUnmatched(here, there) {
+  /** @type {Map<string, number[]>} */
+  const times = new Map();
+  there.headlines().forEach((what, index) => times.set(what, [...(times.get(what) ?? []), there.steps[index].at]));
 
-// Describes the first difference in one sentence.
-function differenceText() {
-  if (!DIFFERENCE) return "Both runs have the same events.";
-  const { run, at, what, later } = DIFFERENCE;
-  const [here, there] = [RUNS[run].name, RUNS[1 - run].name];
-  const when = `First difference at ${duration(at - ZERO)}: `;
-  return later === undefined
-    ? `${when}only in ${here}, ${what}`
-    : `${when}${duration(later - at)} earlier in ${here} than in ${there}, ${what}`;
+  for (const [index, what] of here.headlines().entries()) {
+    const step = here.steps[index];
+    const others = times.get(what) ?? [];
+    if (others.some((time) => Math.abs(time - step.at) <= TOLERANCE)) continue;
+
+    const { scenario, zero } = here.run.data;
+    const later = others.find((time) => time > step.at);
+    const how =
+      later === undefined
+        ? `only in ${scenario}`
+        : `${duration(later - step.at)} earlier in ${scenario} than in ${there.run.data.scenario}`;
+    return { step, text: `First difference at ${duration(step.at - zero)}: ${how}, ${what}` };
+  }
+  return null;
 }
 
-// Returns the moment just after the first differing step.
-const differenceMoment = () => {
-  return momentOf(stopOf(DIFFERENCE.run, DIFFERENCE));
-};
+/** @param {Narrator[]} narrators */
+export function firstDifference(narrators) {
+  if (narrators.length < 2) return undefined;
+
+  const differences = narrators.flatMap((narrator, run) => {
+    const found = firstUnmatched(narrator, narrators[1 - run]);
+    return found ? { ...found, run } : [];
+  });
+  return differences.sort((a, b) => a.step.at - b.step.at).at(0);
+}

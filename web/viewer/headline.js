@@ -2,54 +2,83 @@
 // or while it is a fault that no node has noticed. At any other time, the headline describes the
 // state, and the last event is shown below it with its time.
 
-// Returns true if a step is a fault that is still in effect and has not led to any failure flag.
+import { caption, undetectedDetail } from "#web/viewer/captions.js";
+import { findMilestones } from "#web/viewer/milestones.js";
+import { situation } from "#web/viewer/situation.js";
+import { State } from "#web/viewer/state.js";
+import { findSteps } from "#web/viewer/steps.js";
+import { elapsedText, firstWhere } from "#web/viewer/util.js";
+
+/** @import { Run } from "./run.js" */
+/** @import { Step } from "./steps.js" */
+
+/**
+ * Returns true if a step is a fault that is still in effect and has not led to any failure flag.
+ * @param {Step} step
+ * @param {State} state
+ */
 function isUnnoticed(step, state) {
   if (!["down", "partition", "cut"].includes(step.is) || state.applied > step.until) return false;
-  if (step.is !== "down") return state.cut.size > 0 && running(state).length > 1;
+  if (step.is !== "down") return state.network.hasCuts && state.running().length > 1;
+  /** @param {number} about */
   const isFlagged = (about) =>
-    running(state).some((node) => ["suspect", "fail"].includes(state.peer({ node, about }).health));
-  return running(state).length > 0 && step.nodes.every((node) => MEMBERS.includes(node) && !isFlagged(node));
+    state.running().some((node) => ["suspect", "fail"].includes(state.peer({ node, about }).health));
+  return state.running().length > 0 && step.nodes.every((node) => state.run.members.includes(node) && !isFlagged(node));
 }
 
-// Returns the step that the headline describes, or undefined if it describes the state.
-function currentStep(state) {
-  const step = STEPS[stepAt(state.applied)];
-  return step && (step.at === state.time || isUnnoticed(step, state)) ? step : undefined;
-}
+export class Narrator {
+  /** @type {string[] | undefined} */
+  #headlines;
 
-let allHeadlines = null;
+  /** @param {Run} run */
+  constructor(run) {
+    this.run = run;
+    this.steps = findSteps(run);
+    this.milestones = findMilestones(run, this.steps);
+  }
 
-// Returns the time and headline of every step, each worded for the state at that time.
-function headlines() {
-  const state = allHeadlines ? null : new State();
-  return (allHeadlines ??= STEPS.map((step) => {
-    state.advance(step.end);
-    return { at: step.at, end: step.end, what: caption(step, state)[0] };
-  }));
-}
+  /**
+   * Returns the index of the last completed step, or -1 if there is none.
+   * @param {State} state
+   */
+  lastStep(state) {
+    return firstWhere(this.steps, (step) => step.end > state.applied) - 1;
+  }
 
-// Returns `[headline, explanation]` for the current moment.
-function headlineOf(step, state) {
-  if (!step) return situation(state);
-  const [what, why] = caption(step, state);
-  return isUnnoticed(step, state) ? [`${what} No node has noticed yet.`, undetectedDetail(state)] : [what, why];
-}
+  /**
+   * Returns the step that the headline describes, or undefined if it describes the state.
+   * @param {State} state
+   */
+  currentStep(state) {
+    const step = this.steps[this.lastStep(state)];
+    return step && (step.at === state.time || isUnnoticed(step, state)) ? step : undefined;
+  }
 
-// Leaves unchanged text alone, because screen readers announce every change.
-function setText(name, text) {
-  if (part(name).textContent !== text) part(name).textContent = text;
-}
+  /** Returns the headline of every step, each worded for the state at that time. */
+  headlines() {
+    if (this.#headlines) return this.#headlines;
 
-// Draws the header and returns `[headline, explanation]`.
-function drawHeadline(state, step) {
-  const [what, why] = headlineOf(step, state);
-  setText("what", what);
-  setText("why", why);
-  setText("divisions", state.service.divisions.join(" "));
-  // During playback, announce only the headline so that screen readers can keep up.
-  part("why").setAttribute("aria-live", isPlaying() ? "off" : "polite");
-  const last = stepAt(state.applied);
-  const past = step || last < 0 ? null : headlines()[last];
-  setText("earlier", past ? `Earlier, at ${elapsedText(past.at)}: ${past.what}` : "");
-  return [what, why];
+    const state = new State(this.run);
+    this.#headlines = this.steps.map((step) => {
+      state.advance(step.end);
+      return caption(step, state)[0];
+    });
+    return this.#headlines;
+  }
+
+  /** @param {State} state */
+  describe(state) {
+    const step = this.currentStep(state);
+    if (step) {
+      const [what, why] = caption(step, state);
+      if (!isUnnoticed(step, state)) return { what, why, earlier: "" };
+      return { what: `${what} No node has noticed yet.`, why: undetectedDetail(state), earlier: "" };
+    }
+
+    const last = this.lastStep(state);
+    const [what, why] = situation(state, last < 0);
+    if (last < 0) return { what, why, earlier: "" };
+    const time = elapsedText(this.steps[last].at - this.run.data.zero);
+    return { what, why, earlier: `Earlier, at ${time}: ${this.headlines()[last]}` };
+  }
 }

@@ -1,109 +1,97 @@
-// The failure detection matrix. Each row shows one node's view of its peers. In a large cluster,
-// nodes with identical views share a row.
+// The failure detection matrix. Each row shows one node's view of its peers. In a large cluster, nodes with identical
+// views share a row.
 
-const MATRIX = part("matrix");
-// Above this many nodes, rows are grouped and columns are limited to nodes that are flagged during
-// the run.
-const MATRIX_MAX = 12;
-const IS_GROUPED = MEMBERS.length > MATRIX_MAX;
+import { element } from "#web/viewer/dom.js";
+import { named } from "#web/viewer/run.js";
+import { nodeLabels } from "#web/viewer/scene.js";
 
-const SUBJECTS = (() => {
-  if (!IS_GROUPED) return MEMBERS;
-  const suspected = new Set(EVENTS.filter(({ is }) => is === "suspect" || is === "fail").map(({ about }) => about));
-  return MEMBERS.filter((node) => suspected.has(node)).slice(0, MATRIX_MAX);
-})();
+/** @import { Run } from "./run.js" */
+/** @import { State } from "./state.js" */
 
-const CELL_LABELS = {
-  well: ["", "has no failure flag for"],
-  silent: ["…", "is waiting for a pong from"],
-  suspect: ["?", "has PFAIL set for"],
-  fail: ["✕", "has FAIL set for"],
-  unknown: ["–", "does not know"],
+/** Above this many nodes, rows are grouped and columns are limited to nodes that are flagged during the run. */
+export const MATRIX_MAX = 12;
+
+/** Grouped rows are sorted by the weight of their cells. */
+const CELLS = {
+  well: { sign: "", verb: "has no failure flag for", weight: 0 },
+  silent: { sign: "…", verb: "is waiting for a pong from", weight: 10 },
+  suspect: { sign: "?", verb: "has PFAIL set for", weight: 1000 },
+  fail: { sign: "✕", verb: "has FAIL set for", weight: 100 },
+  unknown: { sign: "–", verb: "does not know", weight: 0 },
+  gone: { sign: "", verb: "", weight: 1 },
+  self: { sign: "", verb: "", weight: 0 },
 };
 
-const IS_WIDE = SUBJECTS.length > 6;
-const columnName = IS_WIDE ? abbreviator(SUBJECTS) : nameOf;
-const columnHead = (about) =>
-  element("th", { "scope": "col", "title": nameOf(about), "aria-label": nameOf(about) }, columnName(about));
+/** @typedef {{ kind: keyof typeof CELLS, about: number, isBlocked: boolean }} Cell */
+/** @typedef {{ nodes: number[], cells: Cell[] }} Row */
 
-const ROWS = element("tbody");
-MATRIX.append(
-  element(
+/**
+ * @param {State} state
+ * @param {number} node
+ * @param {number} about
+ * @param {boolean} isShared
+ * @returns {Cell}
+ */
+function cellOf(state, node, about, isShared) {
+  if (!state.nodes[node].up) return { kind: "gone", about, isBlocked: false };
+  // With a `self` cell, no two nodes could share a row.
+  if (node === about) return { kind: isShared ? "well" : "self", about, isBlocked: false };
+
+  const { known, health } = state.peer({ node, about });
+  return { kind: known ? health : "unknown", about, isBlocked: state.network.isCut(about, node) };
+}
+
+/**
+ * @param {Run} run
+ * @param {Row} row
+ */
+function drawRow(run, { nodes, cells }) {
+  const names = run.list(nodes, 1);
+  const drawn = cells.map(({ kind, about, isBlocked }) => {
+    const { sign, verb } = CELLS[kind];
+    if (!verb) return element("td", { class: kind });
+
+    const title = `${names} ${verb} ${run.name(about)}${isBlocked ? " (traffic from it is blocked)" : ""}`;
+    return element("td", { "class": isBlocked ? `${kind} unheard` : kind, title, "aria-label": title }, sign);
+  });
+  return element("tr", { title: nodes.map(run.name).join(" ") }, element("th", { scope: "row" }, names), ...drawn);
+}
+
+/** @param {State} state */
+export function drawMatrix(state) {
+  const { run } = state;
+  const isGrouped = run.members.length > MATRIX_MAX;
+  let subjects = run.members;
+  if (isGrouped) {
+    const flagged = named(
+      run.events.filter(({ is }) => is === "suspect" || is === "fail"),
+      "about",
+    );
+    subjects = subjects.filter((node) => flagged.includes(node)).slice(0, MATRIX_MAX);
+  }
+
+  /** @type {Map<string | number, Row>} */
+  const views = new Map();
+  for (const node of run.members) {
+    const cells = subjects.map((about) => cellOf(state, node, about, isGrouped));
+    const key = isGrouped ? JSON.stringify(cells) : node;
+    views.set(key, { cells, nodes: [...(views.get(key)?.nodes ?? []), node] });
+  }
+  const rows = [...views.values()];
+  /** @param {Row} row */
+  const weight = ({ cells }) => cells.reduce((sum, { kind }) => sum + CELLS[kind].weight, 0);
+  if (isGrouped) rows.sort((a, b) => weight(b) - weight(a));
+
+  const isWide = subjects.length > 6;
+  const labels = nodeLabels(run);
+  const heads = subjects.map((about) => {
+    const title = run.name(about);
+    return element("th", { "scope": "col", title, "aria-label": title }, labels[about].slice(isWide ? -3 : 0));
+  });
+  return element(
     "table",
-    { class: `${IS_WIDE ? "small" : ""} ${IS_GROUPED ? "grouped" : ""}` },
-    element("thead", {}, element("tr", {}, element("td"), ...SUBJECTS.map(columnHead))),
-    ROWS,
-  ),
-);
-
-// Creates an empty row that represents `nodes`.
-function newRow(nodes) {
-  const names = nodes.length > 1 ? `${nodes.length} nodes` : nameOf(nodes[0]);
-  const cells = SUBJECTS.map(() => element("td"));
-  const row = element("tr", { title: nodes.map(nameOf).join(" ") }, element("th", { scope: "row" }, names), ...cells);
-  row.addEventListener("click", () => choose(nodes[0]));
-  return { row, cells };
-}
-
-// Returns the CSS classes for a cell: the peer's status, plus `unheard` if traffic from the peer is
-// blocked.
-function cellOf(state, node, about) {
-  const nodeState = state.nodes[node];
-  const { known, health } = nodeState.peers.of(about);
-  const is = !nodeState.up ? "gone" : node === about ? "self" : known ? health : "unknown";
-  return `${is}${nodeState.up && state.isCut(about, node) ? " unheard" : ""}`;
-}
-
-function fillCell(cell, kind, names, about) {
-  const [sign, verb] = CELL_LABELS[kind.split(" ")[0]] ?? ["", ""];
-  const description =
-    verb && `${names} ${verb} ${nameOf(about)}${kind.endsWith("unheard") ? " (traffic from it is blocked)" : ""}`;
-  if (cell.className === kind && cell.title === description) return;
-  cell.className = kind;
-  cell.textContent = sign;
-  cell.title = description;
-  // Without a label, a screen reader would only announce "question mark".
-  if (description) cell.setAttribute("aria-label", description);
-  else cell.removeAttribute("aria-label");
-}
-
-// In a small cluster, every node has a permanent row.
-const OWN_ROWS = IS_GROUPED ? [] : MEMBERS.map((node) => ({ node, ...newRow([node]) }));
-ROWS.append(...OWN_ROWS.map(({ row }) => row));
-
-// Returns the sort weight of a row. PFAIL ranks highest, followed by FAIL and then unanswered
-// pings.
-const weight = (kinds) =>
-  kinds.reduce((sum, kind) => sum + ({ fail: 100, suspect: 1000, silent: 10, gone: 1 }[kind.split(" ")[0]] ?? 0), 0);
-
-// Groups nodes with identical views. The selected node gets its own row at the top.
-function groups(state) {
-  const all = new Map();
-  for (const node of MEMBERS) {
-    const kinds = SUBJECTS.map((about) => cellOf(state, node, about));
-    // Treat the `self` cell as healthy, or no two nodes could share a row.
-    const key = node === chosen ? "chosen" : kinds.map((kind) => (kind === "self" ? "well" : kind)).join();
-    if (!all.has(key)) all.set(key, { nodes: [], kinds: key === "chosen" ? kinds : key.split(",") });
-    all.get(key).nodes.push(node);
-  }
-  const first = all.get("chosen");
-  all.delete("chosen");
-  const sorted = [...all.values()].sort((a, b) => weight(b.kinds) - weight(a.kinds));
-  return first ? [first, ...sorted] : sorted;
-}
-
-function drawMatrix(state) {
-  if (!IS_GROUPED) {
-    for (const { node, cells } of OWN_ROWS)
-      SUBJECTS.forEach((about, at) => fillCell(cells[at], cellOf(state, node, about), nameOf(node), about));
-    return;
-  }
-  ROWS.replaceChildren(
-    ...groups(state).map(({ nodes, kinds }) => {
-      const { row, cells } = newRow(nodes);
-      const names = plural(nodes.length, nameOf(nodes[0]), `${nodes.length} nodes`);
-      SUBJECTS.forEach((about, at) => fillCell(cells[at], kinds[at], names, about));
-      return row;
-    }),
+    { class: isWide ? "small" : "" },
+    element("thead", {}, element("tr", {}, element("td"), ...heads)),
+    element("tbody", {}, ...rows.map((row) => drawRow(run, row))),
   );
 }

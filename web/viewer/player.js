@@ -1,107 +1,133 @@
-// Playback. A standalone page pauses at each step long enough to read the caption and skips quickly
-// over the gaps. The playground plays at the chosen speed, but holds the clock at important steps
-// so that their headline and messages can be seen.
+// Playback. Time passes at a constant speed, and the clock is held at steps so that they can be read. A standalone page
+// holds it at every step, and the playground only at important ones.
 
-// The kinds of steps at which the playground holds the clock.
+import { reducedMotion } from "#web/viewer/dom.js";
+
+/** @import { Moment } from "./stops.js" */
+/** @import { Viewer } from "./viewer.js" */
+
+/**
+ * @typedef {object} Segment
+ * @property {number} from
+ * @property {Moment} to
+ * @property {number} speed A fraction of real time.
+ * @property {number} durationMs
+ * @property {() => number} holdMs
+ * @property {number} [began] The wall-clock time of the first frame.
+ * @property {number} [until] The wall-clock time at which the hold ends, once it has begun.
+ */
+
 const HELD_KINDS = [
   ...["down", "up", "partition", "cut", "mend", "heal", "lost"],
   ...["suspect", "reported", "fail", "candidate", "election", "vote", "promoted"],
 ];
-// How long the clock is held, in wall-clock milliseconds.
 const HOLD_MS = 1200;
-// Gaps between held steps are skipped if they would play for less than this many milliseconds,
-// because the headline would flicker.
+/** Shorter gaps between held steps are skipped, because the headline would flicker. */
 const MIN_GAP_MS = 400;
+/** A standalone page plays faster than real time if its axis stands for more microseconds than this. */
+const REAL_TIME_MAX = 20e6;
+const SEGMENTS_PER_FRAME = 20;
 
-const reducedMotion = matchMedia("(prefers-reduced-motion: reduce)");
-
-// The current playback segment, which runs from moment `from` to time `to`. It ends at `stop`,
-// which may be null. It plays for `durationMs` and then pauses for `holdMs()`.
-let segment = null;
-let frame = null;
-
-const isPlaying = () => frame !== null;
-
-// Estimates the time needed to read the current caption, in milliseconds.
-const readingTime = () => 900 + 28 * captionText.length;
-
-// Returns the next segment to play on a standalone page. It ends at the next stop.
-function captionSegment(from, next) {
-  if (next === STOPS.length) return null;
-  const isSeen = !reducedMotion.matches && STOPS[next].at - from.at >= 200_000;
-  return { from, stop: next, to: STOPS[next].at, durationMs: isSeen ? 1200 : 0, holdMs: readingTime };
+/** @param {number} speed */
+function speedText(speed) {
+  if (speed < 0.95) return `slow motion: 1/${Number((1 / speed).toFixed(1))} speed`;
+  return speed > 1.05 ? `fast forward: ${Number(speed.toFixed(1))}×` : "real time";
 }
 
-// Returns the next segment to play in the playground, at the speed selected by the user.
-function liveSegment(from, next) {
-  const speed = HOST.speed();
-  const stop = STOPS[next]?.at <= HOST.end ? next : null;
-  const to = stop === null ? HOST.end : STOPS[stop].at;
-  if (stop === null && from.at >= to) return null;
-  const normalMs = (to - from.at) / 1000 / speed;
-  // Speeds above real time are used to fast-forward, so they never hold the clock.
-  const isHeld = stop !== null && speed <= 1 && STOPS[stop].steps.some(({ is }) => HELD_KINDS.includes(is));
-  const isSkipped = isHeld && normalMs < MIN_GAP_MS && from.at === STOPS[stop - 1]?.at;
-  return { from, stop, to, durationMs: isSkipped ? 0 : normalMs, holdMs: () => (isHeld ? HOLD_MS : 0), speed };
-}
-
-const segmentFrom = (moment) => (HOST.moved ? liveSegment : captionSegment)(moment, stopAt(moment) + 1);
-
-// Returns the playback rate in virtual microseconds per real millisecond, so 1000 is real time.
-const rate = () => (segment ? (segment.to - segment.from.at) / Math.max(1, segment.durationMs) : 0);
-
-function tick(wall) {
-  frame = requestAnimationFrame(tick);
-  for (let count = 0; count < 20; count++) {
-    segment.began ??= wall;
-    // Restart the segment if the user has changed the speed.
-    if (HOST.speed && !segment.isOver && segment.speed !== HOST.speed()) return play();
-    const fraction = (wall - segment.began) / segment.durationMs;
-    if (fraction < 1) {
-      const at = Math.floor(segment.from.at + fraction * (segment.to - segment.from.at));
-      // Rounding can reach the end, where `momentAt` would apply every step with that timestamp.
-      return showPlaybackFrame(momentAt(Math.min(at, segment.to - 1)));
-    }
-    if (!segment.isOver) {
-      segment.isOver = true;
-      showPlaybackFrame(segment.stop === null ? momentAt(segment.to) : momentOf(segment.stop));
-      segment.until = segment.began + segment.durationMs + segment.holdMs();
-    }
-    if (wall < segment.until) return RUNS.forEach((run) => run.drawTime(now.at));
-    // Do not try to catch up after the tab has been in the background.
-    const began = Math.max(segment.until, wall - 100);
-    segment = segmentFrom(now);
-    if (!segment) return end();
-    segment.began = began;
-  }
-}
-
-function end() {
-  stopPlaying();
-  HOST.ended?.();
-}
-
-function stopPlaying() {
-  if (!isPlaying()) return;
-  cancelAnimationFrame(frame);
-  frame = null;
+export class Player {
+  /** @type {Segment | null} */
   segment = null;
-  PLAY.textContent = "Run";
-  // Bring the countdowns up to date, and clear any messages that are still being animated.
-  redraw();
-}
+  frame = 0;
 
-function play() {
-  stopPlaying();
-  segment = segmentFrom(now);
-  if (!segment) return end();
-  PLAY.textContent = "Stop";
-  frame = requestAnimationFrame(tick);
-}
+  /** @param {Viewer} viewer */
+  constructor(viewer) {
+    this.viewer = viewer;
+  }
 
-function togglePlay() {
-  if (HOST.toggle) return HOST.toggle();
-  if (isPlaying()) return stopPlaying();
-  if (stopAt(now) === STOPS.length - 1) go(momentOf(-1));
-  play();
+  /**
+   * Returns the segment from the current moment to the next stop.
+   * @returns {Segment | null}
+   */
+  nextSegment() {
+    const { host, stops, axis, now } = this.viewer;
+    const reached = stops.reached(now);
+    const stop = stops.all.at(reached + 1);
+    const from = now.at;
+    if (!host) {
+      if (!stop) return null;
+      const axisMs = axis.scale / 1000 / Math.ceil(axis.scale / REAL_TIME_MAX);
+      const normalMs = Math.round((axis.position(stop.at) - axis.position(from)) * axisMs);
+      const durationMs = reducedMotion.matches || normalMs < MIN_GAP_MS / 2 ? 0 : normalMs;
+      const speed = (stop.at - from) / 1000 / Math.max(1, normalMs);
+      return { from, to: stop, speed, durationMs, holdMs: () => 900 + 28 * this.viewer.captionLength };
+    }
+
+    const isStop = stop !== undefined && stop.at <= host.end;
+    if (!isStop && from >= host.end) return null;
+    const to = isStop ? stop : stops.momentAt(host.end);
+    const speed = host.speed();
+    const normalMs = (to.at - from) / 1000 / speed;
+    // Speeds above real time are used to fast-forward, so they never hold the clock.
+    const isHeld = isStop && speed <= 1 && stop.steps.some(({ is }) => HELD_KINDS.includes(is));
+    const isSkipped = isHeld && normalMs < MIN_GAP_MS && from === stops.all[reached]?.at;
+    return { from, to, speed, durationMs: isSkipped ? 0 : normalMs, holdMs: () => (isHeld ? HOLD_MS : 0) };
+  }
+
+  /**
+   * @param {number} wall
+   * @returns {void}
+   */
+  tick(wall) {
+    const { viewer } = this;
+    this.frame = requestAnimationFrame((time) => this.tick(time));
+    for (let count = 0; this.segment && count < SEGMENTS_PER_FRAME; count++) {
+      const { segment } = this;
+      const { from, to, speed, durationMs } = segment;
+      segment.began ??= wall;
+      if (viewer.host && segment.until === undefined && speed !== viewer.host.speed()) return this.play();
+
+      const fraction = (wall - segment.began) / durationMs;
+      if (fraction < 1) {
+        // Rounding can reach the end, where `momentAt` would apply every step with that timestamp.
+        const at = Math.min(Math.floor(from + fraction * (to.at - from)), to.at - 1);
+        viewer.showPace(speedText(speed));
+        return viewer.showFrame(viewer.stops.momentAt(at), speed);
+      }
+      if (segment.until === undefined) {
+        viewer.showFrame(to, speed);
+        // The host may have stopped playback.
+        if (this.segment !== segment) return;
+        segment.until = segment.began + durationMs + segment.holdMs();
+      }
+      if (wall < segment.until) {
+        viewer.showPace("clock held");
+        return viewer.animate();
+      }
+
+      const next = this.nextSegment();
+      if (!next) return this.end();
+      // Do not try to catch up after the tab has been in the background.
+      this.segment = { ...next, began: Math.max(segment.until, wall - 100) };
+    }
+  }
+
+  end() {
+    this.stop();
+    this.viewer.host?.ended();
+  }
+
+  stop() {
+    this.viewer.showPace("");
+    if (!this.segment) return;
+    cancelAnimationFrame(this.frame);
+    this.segment = null;
+    this.viewer.redraw();
+  }
+
+  play() {
+    this.stop();
+    this.segment = this.nextSegment();
+    if (this.segment) this.frame = requestAnimationFrame((time) => this.tick(time));
+    else this.end();
+  }
 }

@@ -1,90 +1,158 @@
-// Creates the view for one run. When two runs are compared, they share the axis and the controls.
-// `RUN` is the run's data, `BOX` its container element and `INDEX` its position on the page.
-function showRun(RUN, BOX, INDEX) {
-  // The per-run scripts are inserted here.
+// The parts of a run that do not depend on the displayed moment: its nodes and its sorted events.
 
-  // State can only be replayed forwards, so seeking backwards rebuilds it from the start.
-  let state = new State();
+import { SlotMap } from "#web/viewer/slots.js";
+import { firstWhere, plural, unique } from "#web/viewer/util.js";
 
-  // Draws the state at the given moment and returns the caption as `[headline, explanation]`.
-  function draw(at, count) {
-    if (state.applied > count) state = new State();
-    state.advance(count);
-    state.time = at;
-    const step = currentStep(state);
-    const texts = drawHeadline(state, step);
-    drawStage(state, step);
-    // Messages are only drawn at the instant of their event.
-    drawMessages(state, step?.at === at ? step : undefined);
-    drawMatrix(state);
-    drawPanel(state, step);
-    markLane(chosen);
-    drawRings(state, true);
-    return texts;
-  }
+/** @import { Kind, RunData, RunEvent } from "./format.d.ts" */
 
-  // Updates only the animations and the waiting time. Used for frames with no new events.
-  function drawTime(at) {
-    state.time = at;
-    if (longestSilence(state)) drawHeadline(state, currentStep(state));
-    drawRings(state, false);
-  }
+/** Longer lists of nodes are replaced by a count. */
+const NAMED_MAX = 4;
+/** Above this many nodes, votes, reports and other similar events are merged into one step. */
+const UNGROUPED_MAX = 15;
 
-  drawOutcome();
-  part("divisions").hidden = !EVENTS.some(({ divisions }) => divisions?.length);
-  part("which").textContent = RUN.scenario;
-  return {
-    name: RUN.scenario,
-    title: RUN.title || RUN.scenario,
-    about: [
-      RUN.title && !INDEX ? `${RUN.title} · ` : "",
-      `${RUN.scenario}, seed ${RUN.seed}, ${RUN.servers}, fingerprint ${RUN.fingerprint}`,
-    ].join(""),
-    steps: STEPS,
-    milestones: MILESTONES,
-    timeout: Math.max(...RUN.nodes.map((node) => node.timeout)),
-    clockAt,
-    countAt,
-    draw,
-    drawTime,
-    fly,
-    setHeartbeats,
-    closeMenu,
-    drawTimeline,
-    drawNow,
-    pointerPosition,
-    headlines,
-    timeline: TIMELINE,
-  };
+/**
+ * On equal timestamps, failure reports sort before the events they cause. This keeps all the reports from one
+ * message in a single step. The effects on clients come last.
+ * @type {Partial<Record<Kind, number>>}
+ */
+const RANKS = { fault: 0, up: 0, down: 0, reported: 1, service: 3, lost: 4, writable: 4 };
+const DEFAULT_RANK = 2;
+
+/**
+ * @template {Kind} K
+ * @param {RunEvent[]} events
+ * @param {K} kind
+ */
+export function ofKind(events, kind) {
+  return /** @type {RunEvent<K>[]} */ (events.filter(({ is }) => is === kind));
 }
 
-// Returns a copy of a run with all times shifted so that its first event is at `zero`.
-function aligned(run, zero) {
-  const by = zero - run.zero;
-  if (!by) return run;
-  const moved = (event) => {
-    const times = ["at", "sent", "silent"].filter((time) => typeof event[time] === "number");
-    return { ...event, ...Object.fromEntries(times.map((time) => [time, event[time] + by])) };
-  };
-  return {
-    ...run,
-    zero,
-    start: new Date(Date.parse(run.start) - by / 1000).toISOString(),
-    events: run.events.map(moved),
-    workloads: run.workloads.map(({ name, outages, lost }) => ({
-      name,
-      outages: outages.map(([from, to, isOver]) => [from + by, to + by, isOver]),
-      lost: lost.map(([from, to, writes]) => [from + by, to + by, writes]),
-    })),
-    log: run.log.map(([at, ...line]) => [at + by, ...line]),
-  };
+/**
+ * Returns the distinct nodes that appear in a field of the events.
+ * @template {"node" | "about" | "by" | "from" | "to" | "missed"} F
+ * @param {({ node?: number } & { [P in F]?: number | number[] | null })[]} events
+ * @param {F} field
+ * @returns {number[]}
+ */
+export function named(events, field) {
+  return unique(events.flatMap((event) => event[field] ?? []));
 }
 
-const [ZERO, RUNS] = (() => {
-  const [{ zero }] = DATA;
-  const box = document.querySelector(".run");
-  const boxes = DATA.map((_, index) => (index ? box.cloneNode(true) : box));
-  box.after(...boxes.slice(1));
-  document.body.classList.toggle("two", DATA.length > 1);
-  return [zero, DATA.map((run, index) => showRun(aligned(run, zero), boxes[index], index))];
-})();
+/**
+ * Merges the write outages of all workloads into periods that do not overlap.
+ * @param {RunData} data
+ */
+function mergeOutages({ workloads, zero }) {
+  const all = workloads.flatMap(({ outages }) => outages).filter(([, to]) => to > zero);
+  /** @type {{ from: number, to: number, isOver: boolean }[]} */
+  const merged = [];
+  for (const [from, to, isOver] of all.sort((a, b) => a[0] - b[0])) {
+    const last = merged.at(-1);
+    if (!last || from > last.to) merged.push({ from, to, isOver });
+    else if (to >= last.to) Object.assign(last, { to, isOver });
+  }
+  return merged;
+}
+
+/**
+ * Adds the pings that led to PFAIL and the ends of outages to the recorded events, and sorts them.
+ * @param {RunData} data
+ * @param {ReturnType<typeof mergeOutages>} outages
+ */
+function allEvents(data, outages) {
+  const events = [...data.events];
+  for (const { silent, node, about } of ofKind(data.events, "suspect")) {
+    if (silent !== null) events.push({ at: Math.max(silent, data.zero), is: "silent", node, about });
+  }
+  for (const { from, to, isOver } of outages) {
+    if (isOver) events.push({ at: to, is: "writable", since: from });
+  }
+  return events.sort((a, b) => a.at - b.at || (RANKS[a.is] ?? DEFAULT_RANK) - (RANKS[b.is] ?? DEFAULT_RANK));
+}
+
+export class Run {
+  /** @param {RunData} data */
+  constructor(data) {
+    this.data = data;
+    /** All nodes except standalone servers. */
+    this.cluster = [...data.nodes.keys()].filter((node) => !data.nodes[node].plain);
+    /** The part of the cluster that is displayed. */
+    this.members = this.cluster.filter((node) => !data.nodes[node].left_out);
+    this.isLarge = this.cluster.length > UNGROUPED_MAX;
+    this.outages = mergeOutages(data);
+    this.events = allEvents(data, this.outages);
+
+    this.openingSlots = new SlotMap();
+    data.opening.nodes.forEach(({ slots }, node) => this.openingSlots.with(slots, node));
+    this.openingSlots.isShared = true;
+  }
+
+  /** @param {number} node */
+  name = (node) => this.data.nodes[node].name;
+
+  /** @param {number[]} nodes */
+  list(nodes, limit = NAMED_MAX) {
+    const names = unique(nodes)
+      .sort((a, b) => a - b)
+      .map(this.name);
+    if (names.length > limit) return `${names.length} ${plural(names.length, "node", "nodes")}`;
+    if (names.length < 2) return names.join("");
+    return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
+  }
+
+  /**
+   * Formats a list of nodes with a verb, such as "7001 votes" or "7001 and 7002 vote".
+   * @param {number[]} nodes
+   * @param {string} single
+   * @param {string} several
+   */
+  withVerb(nodes, single, several) {
+    return `${this.list(nodes)} ${plural(unique(nodes).length, single, several)}`;
+  }
+
+  /**
+   * Returns the number of events up to and including a time.
+   * @param {number} at
+   */
+  countAt(at) {
+    return firstWhere(this.events, (event) => event.at > at);
+  }
+
+  /**
+   * Formats a virtual time as a UTC time of day, without clock skew.
+   * @param {number} at
+   */
+  clockAt(at) {
+    return new Date(Date.parse(this.data.start) + at / 1000).toISOString().slice(11, 23);
+  }
+}
+
+/**
+ * Returns a copy of a run with all times shifted so that its first event is at `zero`.
+ * @param {RunData} data
+ * @param {number} zero
+ */
+export function aligned(data, zero) {
+  const shift = zero - data.zero;
+  if (!shift) return data;
+
+  const copy = structuredClone(data);
+  copy.zero = zero;
+  copy.ended += shift;
+  copy.start = new Date(Date.parse(data.start) - shift / 1000).toISOString();
+  for (const event of copy.events) {
+    event.at += shift;
+    if (event.sent !== undefined) event.sent += shift;
+    if (event.is === "suspect" && event.silent !== null) event.silent += shift;
+  }
+  for (const period of copy.workloads.flatMap(({ outages, lost }) => [...outages, ...lost])) {
+    period[0] += shift;
+    period[1] += shift;
+  }
+  for (const request of copy.requests) {
+    request.at += shift;
+    if (request.reply) request.reply.at += shift;
+  }
+  for (const entry of [...copy.log, ...copy.writers.flatMap(({ switches }) => switches)]) entry[0] += shift;
+  return copy;
+}

@@ -1,125 +1,229 @@
-// The stage, which is the main view of the cluster. It has one column per shard. Each column starts
-// with a banner that shows the shard's slots and availability, followed by cards for the master and
-// its replicas.
+// Draws the picture in the most detailed form that is legible, and lets the user select nodes and drag between them.
 
-const STAGE = part("stage");
-// If there are more than `COLUMNS_MAX` shards, only the active shards are shown. If there are still
-// too many, the stage switches to a dense layout without arrows.
-const IS_SIDE_BY_SIDE = document.body.classList.contains("two");
-const COLUMNS_MAX = IS_SIDE_BY_SIDE ? 5 : 7;
+import { arrange } from "#web/picture/arrange.js";
+import { MARKS, describeCard, drawCall, drawCard, drawMark } from "#web/picture/cards.js";
+import { drawPicture } from "#web/picture/draw.js";
+import { routeCall, routeLines } from "#web/picture/routes.js";
+import { line } from "#web/picture/shapes.js";
+import { element, find, isPresentation, part } from "#web/viewer/dom.js";
+import { Traffic } from "#web/viewer/heartbeats.js";
+import { nodeLabels, sceneOf, timerOf } from "#web/viewer/scene.js";
+import { shardsOf } from "#web/viewer/sides.js";
 
-const SHOWN = (() => {
-  if (COLUMNS.length <= COLUMNS_MAX) return COLUMNS;
-  const actionKinds = ["down", "up", "candidate", "promoted", "migrated", "yields"];
-  const isAction = (event) => actionKinds.includes(event.is) || (event.is === "slots" && event.node === event.to);
-  const isQuorumFail = (event) => event.is === "fail" && event.reporters.length > 0;
-  const busy = new Set(
-    EVENTS.flatMap((event) => {
-      if (isQuorumFail(event)) return [event.node, event.about];
-      return isAction(event) ? [event.node] : [];
-    }),
-  );
-  const columns = COLUMNS.filter((column) => column.some((node) => busy.has(node)));
-  return columns.length ? columns : COLUMNS;
-})();
-const IS_DENSE = SHOWN.length > COLUMNS_MAX;
-const ROWS_OF_CARDS = Math.max(1, ...SHOWN.map(({ length }) => length));
+/** @import { Arrangement, Scene } from "../picture/arrange.js" */
+/** @import { Size } from "../picture/types.d.ts" */
+/** @import { Run } from "./run.js" */
+/** @import { Form } from "./scene.js" */
+/** @import { State } from "./state.js" */
+/** @import { Step } from "./steps.js" */
 
-const columnOf = (node) => COLUMNS.find((column) => column.includes(node));
+/**
+ * The forms, with the units that each needs for a shard, for a replica and vertically.
+ * @type {(Form & { shard: number, replica: number, height: number, scaleMin: number })[]}
+ */
+const FORMS = [
+  { name: "full", radius: 37, shard: 165, replica: 120, height: 490, scaleMin: 0.78 },
+  { name: "brief", radius: 30, shard: 120, replica: 80, height: 330, scaleMin: 0.6 },
+  { name: "compact", radius: 20, shard: 110, replica: 58, height: 240, scaleMin: 0.6 },
+  { name: "dense", radius: 20, shard: 0, replica: 0, height: 240, scaleMin: 0 },
+];
+/** The size of a stage that has no layout, for example in a hidden frame. */
+const DEFAULT_SIZE = { width: 1200, height: 520 };
 
-// The node selected for the side panel, or null to show whichever node is active in the current
-// step.
-let chosen = null;
-
-const CARDS = new Map();
-const BANDS = SHOWN.map((column, at) => {
-  const band = element("div", { class: "band" });
-  // In the grid layout, the shard is only a background, so that the rows of all shards line up.
-  const shard = element("div", { class: "shard" });
-  const box = IS_DENSE ? shard : STAGE;
-  STAGE.append(shard);
-  box.append(band);
-  if (!IS_DENSE) shard.style.gridArea = `1 / ${at + 1} / -1`;
-  band.style.gridArea = `1 / ${at + 1}`;
-  column.forEach((node, row) => {
-    const card = element("button", { "class": "card", "data-node": node });
-    // Leave one grid row free below the master to make room for arrows.
-    card.style.gridArea = `${row ? row + 3 : 2} / ${at + 1}`;
-    card.addEventListener("click", () => {
-      choose(chosen === node ? null : node);
-      if (chosen !== node) closeMenu();
-      else if (HOST.actions) openMenu(node);
-      else showDetails(true);
+/**
+ * Replaces the card of the meter with a tag at the node that counts.
+ * @param {Scene} scene
+ */
+function foldMeter(scene) {
+  const node = scene.picture.nodes.find(({ name }) => name === scene.meter?.node);
+  if (scene.meter && node?.badges) {
+    const { label, members, quorum } = scene.meter.meter;
+    node.badges = node.badges.filter(({ tone }) => tone !== "vote");
+    node.badges.push({
+      tone: label === "Votes" ? "vote" : "plain",
+      text: `${label.toLowerCase()} ${members.length}/${quorum}`,
     });
-    CARDS.set(node, card);
-    box.append(card);
-  });
-  return band;
-});
-STAGE.classList.toggle("dense", IS_DENSE);
-// Without replicas, the gap for arrows also has to hold the label of a wall.
-const REPLICA_ROWS = ROWS_OF_CARDS > 1 ? `repeat(${ROWS_OF_CARDS - 1}, minmax(0, var(--card)))` : "1.2rem";
-if (!IS_DENSE) STAGE.style.gridTemplateRows = `auto minmax(0, var(--card)) var(--channel) ${REPLICA_ROWS}`;
-STAGE.style.setProperty("--columns", SHOWN.length);
-// Notes about the nodes that are not displayed.
-const ABSENT = (() => {
-  const below = COLUMNS.length - SHOWN.length;
-  const leftOut = CLUSTER.length - MEMBERS.length;
-  return [
-    below &&
-      `${below} other ${plural(below, "shard", "shards")} without a failover ${plural(below, "is", "are")} not drawn`,
-    leftOut && `${leftOut} other nodes are left out of this page (--nodes shows them)`,
-  ].filter(Boolean);
-})();
-if (ABSENT.length) {
-  const note = element("p", { class: "others" }, ABSENT.join("; "));
-  if (!IS_DENSE) note.style.gridRow = Math.max(2, ROWS_OF_CARDS) + 3;
-  STAGE.append(note);
+  }
+  scene.meter = null;
 }
 
-// Returns true if the columns are too narrow for the full text of their banners.
-const isNarrow = () => STAGE.clientWidth < SHOWN.length * (isPresentation() ? 20 : 14) * rem();
+export class Stage {
+  /** @type {{ scene: Scene, layout: Arrangement } | null} */
+  drawn = null;
 
-function drawBand(state, at, { is, label, runs }) {
-  const lost = SHOWN[at].reduce((sum, node) => sum + state.nodes[node].lost, 0);
-  BANDS[at].className = `band ${isOutage(is) ? "out" : (is ?? "")}`;
-  const [word, slots] = runs.length ? slotsParts(runs) : ["", "no slots"];
-  BANDS[at].replaceChildren(
-    span("slots", optional(word), slots),
-    " ",
-    lost ? span("lost", `${lost.toLocaleString("en")} ${plural(lost, "write", "writes")} lost`) : "",
-    " ",
-    element("b", {}, label),
-  );
-}
+  /**
+   * @param {HTMLElement} box
+   * @param {Run} run
+   * @param {(node: number) => void} select
+   */
+  constructor(box, run, select) {
+    this.run = run;
+    this.labels = nodeLabels(run);
+    this.root = part(box, ".canvas");
+    this.legend = part(box, ".legend");
+    this.svg = find(box, ".scene", SVGElement);
+    this.overlay = find(box, ".overlay", SVGElement);
+    this.traffic = new Traffic(find(box, ".darts", SVGElement), this.labels);
 
-// Draws a dashed line between adjacent columns that are in different partitions.
-function drawWalls(state) {
-  STAGE.querySelectorAll(".wall").forEach((wall) => wall.remove());
-  if (!state.cut.size || IS_DENSE) return;
-  const part = state.parts();
-  const partOf = (column) => (column.every((node) => part[node] === part[column[0]]) ? part[column[0]] : null);
-  SHOWN.slice(1).forEach((column, at) => {
-    const [left, right] = [partOf(SHOWN[at]), partOf(column)];
-    if (left === null || right === null || left === right) return;
-    const wall = element("div", { class: "wall" }, element("b", {}, "cut"));
-    wall.style.gridArea = `1 / ${at + 1} / -1`;
-    STAGE.append(wall);
-  });
-}
+    /**
+     * The picture is replaced on every redraw, so clicks and the focus belong to buttons on top of it.
+     * @type {Map<number, HTMLElement>}
+     */
+    this.buttons = new Map();
+    for (const node of run.members) {
+      const name = run.name(node);
+      const button = element("button", {
+        "class": "node-button",
+        "data-node": node,
+        "aria-label": name,
+        "title": name,
+      });
+      button.addEventListener("click", () => select(node));
+      this.buttons.set(node, button);
+    }
+    this.root.append(...this.buttons.values());
+  }
 
-// Returns the font size at which the shards of the dense layout roughly fill the stage.
-function denseFontSize() {
-  // The area of a shard in square ems, with some slack for rows that are not full.
-  const area = 1.3 * 10 * (2 + 3 * ROWS_OF_CARDS);
-  const size = Math.sqrt((STAGE.offsetWidth * STAGE.offsetHeight) / (SHOWN.length * area));
-  return `clamp(0.85rem, ${size}px, 1.3rem)`;
-}
+  /**
+   * @param {State} state
+   * @param {{ step: Step | undefined, chosen: number | null }} focus
+   * @param {Size} size
+   */
+  compose(state, focus, size) {
+    const shards = shardsOf(state, this.run.members);
+    const rows = shards.some(({ bottom }) => bottom.length) ? 1 : 2;
+    // A presentation has fewer words, so that they can be larger.
+    for (const form of FORMS.slice(isPresentation() ? 1 : 0)) {
+      const width =
+        shards.reduce((sum, { bottom }) => sum + Math.max(form.shard, form.replica * bottom.length), 0) / rows;
+      const scaleMax = isPresentation() ? 2.5 : Math.max(1, size.height / 430);
+      const scale = Math.min(size.width / (width + 20), size.height / form.height, scaleMax);
+      if (scale < form.scaleMin) continue;
 
-function drawStage(state, step) {
-  if (IS_DENSE) STAGE.style.fontSize = denseFontSize();
-  STAGE.classList.toggle("narrow", isNarrow());
-  SHOWN.forEach((column, at) => drawBand(state, at, bannerOf(state, column)));
-  drawCards(state, step);
-  drawWalls(state);
+      const options = { radius: form.radius, isDense: form.name === "dense", scale };
+      const scene = sceneOf(state, { ...focus, form, labels: this.labels });
+      let layout = arrange(scene, size, options);
+      if (scene.meter && layout.scale < (options.isDense ? 0.6 : 0.9 * scale)) {
+        if (options.isDense) scene.meter = null;
+        else foldMeter(scene);
+        layout = arrange(scene, size, options);
+      }
+      if (layout.scale >= form.scaleMin) return { scene, layout, form };
+    }
+    throw new Error("the last form has no minimum scale");
+  }
+
+  /**
+   * @param {State} state
+   * @param {{ step: Step | undefined, chosen: number | null }} focus
+   */
+  draw(state, focus) {
+    if (!this.run.members.length) return;
+
+    const { clientWidth: width, clientHeight: height } = this.root;
+    const { scene, layout, form } = this.compose(
+      state,
+      focus,
+      width > 50 && height > 50 ? { width, height } : DEFAULT_SIZE,
+    );
+    this.drawn = { scene, layout };
+    routeLines(layout, scene.picture);
+    drawPicture(this.svg, scene.picture, layout);
+    this.svg.dataset.form = form.name;
+    this.overlay.setAttribute("viewBox", `0 0 ${layout.width} ${layout.height}`);
+
+    const sentences = [this.svg.getAttribute("aria-label")];
+    for (const { card, ...rect } of layout.cards) {
+      if ("to" in card && card.to && layout.places[card.to] && form.name !== "dense") {
+        this.svg.firstElementChild?.after(drawCall(routeCall(layout, rect, card.to)));
+      }
+      this.svg.append(drawCard(card, rect));
+      sentences.push(describeCard(card));
+    }
+    for (const mark of scene.marks) {
+      this.svg.append(drawMark(layout, mark));
+      sentences.push(`${mark.node}: ${MARKS[mark.kind].meaning}.`);
+    }
+    this.svg.setAttribute("aria-label", sentences.join(" "));
+    this.drawLegend(scene, form);
+
+    for (const [node, button] of this.buttons) {
+      const { x, y } = layout.places[this.labels[node]];
+      const size = (2 * layout.radius + 6) * layout.scale;
+      button.style.cssText = `left:${x * layout.scale}px;top:${y * layout.scale}px;width:${size}px;height:${size}px`;
+      button.setAttribute("aria-pressed", String(node === focus.chosen));
+    }
+  }
+
+  /**
+   * @param {Scene} scene
+   * @param {Form} form
+   */
+  drawLegend({ marks }, form) {
+    /**
+     * @param {string} kind
+     * @param {string} sign
+     * @param {string} meaning
+     */
+    const entry = (kind, sign, meaning) => element("span", {}, element("i", { class: kind }, sign), meaning);
+    const entries = [];
+    if (form.name === "compact" || form.name === "dense") {
+      entries.push(...["master", "replica", "down"].map((kind) => entry(kind, "", kind)));
+    }
+    for (const kind of new Set(marks.map((mark) => mark.kind)))
+      entries.push(entry(kind, MARKS[kind].sign, MARKS[kind].meaning));
+    this.legend.replaceChildren(...entries);
+  }
+
+  /**
+   * Updates the parts that move between events.
+   * @param {State} state
+   * @param {boolean} isPlaying
+   */
+  animate(state, isPlaying) {
+    if (!this.drawn) return;
+
+    this.traffic.draw(this.drawn.layout, this.drawn.scene.picture, isPlaying);
+    for (const arc of this.svg.querySelectorAll(".timer circle + circle")) {
+      const node = this.labels.indexOf(arc.closest(".node")?.getAttribute("data-node") ?? "");
+      arc.setAttribute("stroke-dasharray", `${timerOf(state, node) ?? 0} 1`);
+    }
+  }
+
+  /** @param {PointerEvent} event */
+  nodeAt({ clientX, clientY }) {
+    const target = document.elementFromPoint(clientX, clientY);
+    return [...this.buttons].find(([, button]) => button === target)?.[0];
+  }
+
+  /**
+   * Calls `connect` after each drag from one node to another.
+   * @param {(from: number, to: number) => void} connect
+   * @param {AbortSignal} signal
+   */
+  onDrag(connect, signal) {
+    const stroke = find(this.overlay, ".stroke", SVGElement);
+    /** @type {number | undefined} */
+    let start;
+
+    /** @param {PointerEvent} event */
+    const move = (event) => {
+      if (start === undefined || !this.drawn) return;
+      const { places, scale } = this.drawn.layout;
+      const { left, top } = this.root.getBoundingClientRect();
+      const pointer = { x: (event.clientX - left) / scale, y: (event.clientY - top) / scale };
+      stroke.replaceChildren(line("link broken", places[this.labels[start]], pointer));
+    };
+    /** @param {PointerEvent} event */
+    const finish = (event) => {
+      const end = event.type === "pointerup" ? this.nodeAt(event) : undefined;
+      if (start !== undefined && end !== undefined && start !== end) connect(start, end);
+      start = undefined;
+      stroke.replaceChildren();
+    };
+    this.root.addEventListener("pointerdown", (event) => (start = event.button ? undefined : this.nodeAt(event)));
+    addEventListener("pointermove", move, { signal });
+    addEventListener("pointerup", finish, { signal });
+    addEventListener("pointercancel", finish, { signal });
+  }
 }

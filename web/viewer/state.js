@@ -1,168 +1,190 @@
 // Reconstructs the state of the cluster and each node's view by replaying events.
 
-// The write outages of all workloads, merged into non-overlapping periods.
-const OUTAGES = (() => {
-  const all = RUN.workloads.flatMap(({ outages }) => outages).filter(([, to]) => to > RUN.zero);
-  const merged = [];
-  for (const [from, to, isOver] of all.sort((a, b) => a[0] - b[0])) {
-    const last = merged.at(-1);
-    if (!last || from > last.to) merged.push({ from, to, isOver });
-    else if (to >= last.to) Object.assign(last, { to, isOver });
-  }
-  return merged;
-})();
+import { Network } from "#web/viewer/network.js";
+import { SlotMap } from "#web/viewer/slots.js";
 
-// All events in time order, plus two kinds of synthetic events. `silent` marks a ping that went
-// unanswered and led to PFAIL. `writable` marks the end of an outage.
-//
-// On equal timestamps, failure reports sort before the events they cause. This keeps all the
-// reports from one message in a single step. The effects on clients come last.
-const EVENTS = (() => {
-  const silences = RUN.events
-    .filter((event) => event.is === "suspect" && event.silent !== null)
-    .map(({ silent, node, about }) => ({ at: Math.max(silent, RUN.zero), is: "silent", node, about }));
-  const ends = OUTAGES.filter(({ isOver }) => isOver).map(({ from, to }) => ({ at: to, is: "writable", from }));
-  const rank = ({ is }) => ({ fault: 0, up: 0, down: 0, reported: 1, service: 3, lost: 4, writable: 4 })[is] ?? 2;
-  return [...RUN.events, ...silences, ...ends].sort((a, b) => a.at - b.at || rank(a) - rank(b));
-})();
+/** @import { Pair, RunEvent } from "./format.d.ts" */
+/** @import { Run } from "./run.js" */
 
-// Returns the number of events up to and including time `at`.
-const countAt = (at) => firstWhere(EVENTS, (event) => event.at > at);
+/**
+ * @typedef {"well" | "silent" | "suspect" | "fail"} Health `silent` is an unanswered ping, and `suspect` is PFAIL.
+ *
+ * @typedef {object} Peer
+ * @property {boolean} known
+ * @property {number | null} master
+ * @property {number} epoch
+ * @property {Health} health
+ * @property {number} since The time of the last change of `health`.
+ * @property {Set<number>} reports
+ *
+ * @typedef {{ phase: "waits" | "asks" | "won", until: number, given: Set<number>, got: Set<number> }} Election
+ */
 
-// The initial slot map, built from each node's own claims.
-const OPENING_SLOTS = (() => {
-  const owners = new Int32Array(SLOTS).fill(NO_OWNER);
-  RUN.opening.nodes.forEach((own, node) => own.slots.forEach(([first, last]) => owners.fill(node, first, last + 1)));
-  return new SlotMap(owners, true);
-})();
-
-// The default entry for a peer. `health` is one of `well`, `silent`, `suspect` (PFAIL) and `fail`.
-const UNKNOWN_PEER = {
-  known: false,
-  master: null,
-  epoch: 0,
-  health: "well",
-  since: 0,
-  // The masters whose failure reports made this node mark the peer as FAIL.
-  quorum: [],
-  reports: new Set(),
-};
-
-// The initial peer entries, which all nodes share.
-const AGREED = RUN.opening.nodes.map(({ master, epoch }) => ({ ...UNKNOWN_PEER, known: true, master, epoch }));
+/** @type {Peer} */
+const UNKNOWN_PEER = { known: false, master: null, epoch: 0, health: "well", since: 0, reports: new Set() };
 
 // One node's view of its peers, stored as copy-on-write changes to a shared table.
 class PeerTable {
+  /** @param {Peer[]} shared */
   constructor(shared) {
     this.shared = shared;
+    /** @type {Map<number, Peer>} */
     this.own = new Map();
   }
 
+  /** @param {number} about */
   of(about) {
     return this.own.get(about) ?? this.shared[about] ?? UNKNOWN_PEER;
   }
 
+  /**
+   * @param {number} about
+   * @param {Partial<Peer>} what
+   */
   change(about, what) {
     const old = this.of(about);
     if (!this.own.has(about)) this.own.set(about, { ...old, reports: new Set(old.reports) });
-    return Object.assign(this.own.get(about), what);
+    return Object.assign(this.of(about), what);
   }
 
+  /** @param {number} about */
   forget(about) {
     this.own.set(about, { ...UNKNOWN_PEER, reports: new Set() });
   }
 
   // Returns the peers that are unresponsive, PFAIL or FAIL.
   unhealthyPeers() {
-    const isUnhealthy = ([, { health }]) => health !== "well";
     return [...this.own]
-      .filter(isUnhealthy)
+      .filter(([, { health }]) => health !== "well")
       .map(([about]) => about)
       .sort((a, b) => a - b);
   }
 }
 
-class State {
-  constructor() {
-    const { nodes, otherwise } = RUN.opening;
+export class State {
+  /** @param {Run} run */
+  constructor(run) {
+    const { nodes, otherwise } = run.data.opening;
+    const agreed = nodes.map(({ master, epoch }) => ({ ...UNKNOWN_PEER, known: true, master, epoch }));
+    this.run = run;
     this.applied = 0;
-    this.time = RUN.zero;
+    this.time = run.data.zero;
     this.nodes = nodes.map((own) => ({
       up: own.up,
-      how: own.up ? null : "not started",
+      how: own.up ? "" : "not started",
       ok: own.ok,
       quorum: own.quorum,
       // The number of times that the cluster state has become `ok` on this node.
       timesOk: own.ok ? 1 : 0,
-      lost: 0,
-      slots: OPENING_SLOTS,
-      peers: new PeerTable(AGREED),
+      slots: run.openingSlots,
+      peers: new PeerTable(agreed),
+      /** @type {Election | null} */
       election: null,
       // True between the start of the process and the loading of nodes.conf.
       isStarting: false,
-      // The values of the tracked keys on this node.
+      /**
+       * The values of the tracked keys on this node.
+       * @type {Map<string, string>}
+       */
       keys: new Map(),
     }));
-    this.cut = new Set();
-    this.service = RUN.service;
-    otherwise.forEach((event) => this.apply({ ...event, at: RUN.zero }));
+    this.network = new Network(run);
+    /**
+     * The number of writes that each workload has lost so far.
+     * @type {Map<string, number>}
+     */
+    this.lost = new Map();
+    /**
+     * The values that each key has had on a master, without those that a master has overwritten.
+     * @type {Map<string, Set<string>>}
+     */
+    this.currentValues = new Map();
+    this.service = run.data.service;
+    otherwise.forEach((event) => this.apply({ ...event, at: run.data.zero }));
   }
 
+  /** @param {RunEvent} event */
   apply(event) {
     this.time = event.at;
-    CHANGES[event.is]?.(this, event);
+    applyToCluster(this, event);
+    if (event.node !== undefined) applyToNode(this.nodes[event.node], event);
+    if ("about" in event) applyToPeer(this.nodes[event.node].peers, event);
   }
 
-  // Advances the state past the first `count` events.
+  /**
+   * Advances the state past the first `count` events.
+   * @param {number} count
+   */
   advance(count) {
-    while (this.applied < count) this.apply(EVENTS[this.applied++]);
+    while (this.applied < count) this.apply(this.run.events[this.applied++]);
   }
 
+  /** @param {Pair} pair */
   peer({ node, about }) {
     return this.nodes[node].peers.of(about);
   }
 
-  // Returns a node's entry for itself.
+  /**
+   * Returns a node's entry for itself.
+   * @param {number} node
+   */
   own(node) {
     return this.nodes[node].peers.of(node);
   }
 
+  /** @param {number} node */
   isMaster(node) {
     return this.own(node).master === null;
   }
 
+  /** @param {number} node */
   ownSlots(node) {
     return this.nodes[node].slots.of(node);
   }
 
-  // Returns the number of masters that own slots in this node's view.
+  /**
+   * Returns the number of masters that own slots in this node's view.
+   * @param {number} node
+   */
   masters(node) {
     return this.nodes[node].quorum.masters;
   }
 
+  /** @param {number} node */
   needed(node) {
     return this.nodes[node].quorum.needed;
   }
 
-  // Returns true if the node's own PFAIL flag counts as a failure report.
+  /**
+   * Returns true if the node's own PFAIL flag counts as a failure report.
+   * @param {number} node
+   */
   countsItself(node) {
     return this.nodes[node].quorum.counts_itself;
   }
 
-  // Returns the masters that count towards this node's quorum for marking `about` as FAIL. This can
-  // include the node itself.
+  /**
+   * Returns the masters that count towards this node's quorum for marking `about` as FAIL. This can
+   * include the node itself.
+   * @param {number} node
+   * @param {number} about
+   */
   reportersOf(node, about) {
     const { reports, health } = this.peer({ node, about });
     const itself = this.countsItself(node) && (health === "suspect" || health === "fail") ? [node] : [];
     return [...itself, ...reports];
   }
 
+  /** @param {number} node */
   unhealthyPeers(node) {
     return this.nodes[node].peers.unhealthyPeers();
   }
 
-  // Returns the node's scheduled, running or recently won election, or null. A replica that gives
-  // up because its master is back does not report it, so every phase has a deadline.
+  /**
+   * Returns the node's scheduled, running or recently won election, or null. A replica that gives
+   * up because its master is back does not report it, so every phase has a deadline.
+   * @param {number} node
+   */
   election(node) {
     const { up, election } = this.nodes[node];
     if (!up || !election) return null;
@@ -172,138 +194,160 @@ class State {
     return isNeeded || this.time <= election.until ? election : null;
   }
 
-  isCut(from, to) {
-    return this.cut.has(from * RUN.nodes.length + to);
+  // Returns the displayed nodes that are neither down nor paused.
+  running() {
+    return this.run.members.filter((node) => this.nodes[node].up);
   }
+}
 
-  // Returns a partition number for each node. Two nodes are connected unless both directions are
-  // cut.
-  parts() {
-    const part = ALL.map(() => -1);
-    let count = 0;
-    for (const start of MEMBERS) {
-      if (part[start] >= 0) continue;
-      const reached = [start];
-      part[start] = count;
-      for (const node of reached) {
-        for (const other of MEMBERS) {
-          if (part[other] >= 0 || (this.isCut(node, other) && this.isCut(other, node))) continue;
-          part[other] = count;
-          reached.push(other);
-        }
+/**
+ * @param {State} state
+ * @param {RunEvent} event
+ */
+function applyToCluster(state, event) {
+  switch (event.is) {
+    case "partition":
+    case "cut":
+    case "mend":
+    case "heal":
+      state.network.apply(event);
+      break;
+    case "service":
+      state.service = { ...event, shards: { ...state.service.shards, ...event.shards } };
+      break;
+    case "lost":
+      for (const [name, writes] of Object.entries(event.workloads)) {
+        state.lost.set(name, (state.lost.get(name) ?? 0) + writes);
       }
-      count += 1;
-    }
-    return part;
+      break;
+    case "key":
+      applyKey(state, event);
+      break;
+    case "vote":
+      state.nodes[event.to].election?.given.add(event.node);
+      break;
   }
 }
 
-const updatePeer = (state, { node, about }, what) => state.nodes[node].peers.change(about, what);
+/**
+ * @param {State} state
+ * @param {RunEvent<"key">} event
+ */
+function applyKey(state, { node, key, value }) {
+  const { keys } = state.nodes[node];
+  if (value === null) {
+    keys.delete(key);
+    return;
+  }
 
-const health = (word) => (state, event) =>
-  updatePeer(state, event, { health: word, since: event.at, quorum: event.reporters ?? [], needed: event.needed });
+  const values = state.currentValues.get(key) ?? new Set();
+  const before = keys.get(key);
+  if (state.isMaster(node)) {
+    if (before !== undefined) values.delete(before);
+    values.add(value);
+  }
+  state.currentValues.set(key, values);
+  keys.set(key, value);
+}
 
-function setLinks(state, ways, isCut) {
-  for (const [from, to] of ways) {
-    state.cut[isCut ? "add" : "delete"](from * RUN.nodes.length + to);
+/**
+ * @param {State["nodes"][number]} self
+ * @param {RunEvent} event
+ */
+function applyToNode(self, event) {
+  switch (event.is) {
+    case "down":
+      if (self.up) self.how = event.how;
+      self.up = false;
+      break;
+    case "up":
+      self.up = true;
+      self.how = "";
+      // A paused process keeps its state, whereas a restarted one begins with an empty view.
+      if (event.how === "resumed") break;
+      self.ok = false;
+      self.slots = new SlotMap();
+      self.peers = new PeerTable([]);
+      self.peers.change(event.node, { known: true });
+      self.election = null;
+      self.isStarting = true;
+      break;
+    case "quorum":
+      self.quorum = event.quorum;
+      break;
+    case "state":
+      if (event.ok && !self.ok) self.timesOk += 1;
+      if (event.ok) self.isStarting = false;
+      self.ok = event.ok;
+      break;
+    case "candidate":
+      self.election = { phase: "waits", until: event.at + event.delay * 1000, given: new Set(), got: new Set() };
+      break;
+    case "election":
+      self.election = { phase: "asks", until: event.at + event.timeout * 1000, given: new Set(), got: new Set() };
+      break;
+    case "voted":
+      self.election?.got.add(event.by);
+      break;
+    case "expired":
+      self.election = null;
+      break;
+    case "observed":
+      if (event.kind === "gives-up") self.election = null;
+      break;
+    case "promoted":
+      self.election = self.election && event.voters.length ? { ...self.election, phase: "won" } : null;
+      break;
+    case "role":
+      if (event.node !== event.about) break;
+      self.isStarting = false;
+      if (event.master !== null) self.election = null;
+      break;
+    case "slots":
+      self.slots = self.slots.with(event.runs, event.to);
+      break;
   }
 }
 
-// The handlers that update the state, keyed by event type.
-const CHANGES = {
-  "down"(state, { node, how }) {
-    const nodeState = state.nodes[node];
-    if (nodeState.up) nodeState.how = how;
-    nodeState.up = false;
-  },
-  "up"(state, { node, how }) {
-    const nodeState = state.nodes[node];
-    Object.assign(nodeState, { up: true, how: null });
-    // A paused process keeps its state, whereas a restarted one begins with an empty view.
-    if (how === "resumed") return;
-    Object.assign(nodeState, {
-      ok: false,
-      slots: new SlotMap(),
-      peers: new PeerTable([]),
-      election: null,
-      isStarting: true,
-    });
-    nodeState.peers.change(node, { known: true });
-  },
-  "partition"(state, { groups }) {
-    const groupOf = ALL.map((node) => groups.findIndex((nodes) => nodes.includes(node)));
-    const ways = MEMBERS.flatMap((from) => MEMBERS.map((to) => [from, to]));
-    setLinks(
-      state,
-      ways.filter(([from, to]) => groupOf[from] !== groupOf[to]),
-      true,
-    );
-  },
-  "cut": (state, { ways }) => setLinks(state, ways, true),
-  "mend": (state, { ways }) => setLinks(state, ways, false),
-  "heal": (state) => state.cut.clear(),
-  "service"(state, event) {
-    state.service = { ...event, shards: { ...state.service.shards, ...event.shards } };
-  },
-  "quorum": (state, { node, quorum }) => (state.nodes[node].quorum = quorum),
-  "silent"(state, event) {
-    const { known, health: is } = state.peer(event);
-    if (known && is === "well") health("silent")(state, event);
-  },
-  "answered"(state, event) {
-    if (state.peer(event).health === "silent") health("well")(state, event);
-  },
-  "suspect": health("suspect"),
-  "fail": health("fail"),
-  "relieved": health("well"),
-  "cleared": health("well"),
-  "reported": (state, event) => updatePeer(state, event).reports.add(event.by),
-  "report-over": (state, event) => updatePeer(state, event).reports.delete(event.by),
-  "state"(state, { node, ok }) {
-    const nodeState = state.nodes[node];
-    if (ok && !nodeState.ok) nodeState.timesOk += 1;
-    nodeState.ok = ok;
-    if (ok) nodeState.isStarting = false;
-  },
-  "lost": (state, { node, writes }) => (state.nodes[node].lost += writes),
-  "candidate"(state, { node, at, delay }) {
-    state.nodes[node].election = {
-      phase: "waits",
-      until: at + delay * 1000,
-      given: new Set(),
-      got: new Set(),
-    };
-  },
-  "election"(state, { node, at, epoch, timeout }) {
-    const until = at + timeout * 1000;
-    state.nodes[node].election = { phase: "asks", epoch, until, given: new Set(), got: new Set() };
-  },
-  "vote": (state, { node, to }) => state.nodes[to].election?.given.add(node),
-  "voted": (state, { node, by }) => state.nodes[node].election?.got.add(by),
-  "expired": (state, { node }) => (state.nodes[node].election = null),
-  "observed"(state, { node, kind }) {
-    if (kind === "gives-up") state.nodes[node].election = null;
-  },
-  "promoted"(state, { node, voters }) {
-    const nodeState = state.nodes[node];
-    nodeState.election = nodeState.election && voters.length ? { ...nodeState.election, phase: "won" } : null;
-  },
-  "key"(state, { node, key, value }) {
-    const { keys } = state.nodes[node];
-    if (value === null) keys.delete(key);
-    else keys.set(key, value);
-  },
-  "known": (state, event) => updatePeer(state, event, { known: true }),
-  "forgotten": (state, { node, about }) => state.nodes[node].peers.forget(about),
-  "role"(state, event) {
-    updatePeer(state, event, { master: event.master });
-    if (event.node !== event.about) return;
-    state.nodes[event.node].isStarting = false;
-    if (event.master !== null) state.nodes[event.node].election = null;
-  },
-  "epoch": (state, event) => updatePeer(state, event, { epoch: event.epoch }),
-  "slots"(state, { node, runs, to }) {
-    const nodeState = state.nodes[node];
-    nodeState.slots = nodeState.slots.with(runs, to);
-  },
-};
+/**
+ * @param {PeerTable} peers
+ * @param {Extract<RunEvent, Pair>} event
+ */
+function applyToPeer(peers, event) {
+  const { about, at: since } = event;
+  const { known, health } = peers.of(about);
+  switch (event.is) {
+    case "silent":
+      if (known && health === "well") peers.change(about, { health: "silent", since });
+      break;
+    case "answered":
+      if (health === "silent") peers.change(about, { health: "well", since });
+      break;
+    case "suspect":
+    case "fail":
+      peers.change(about, { health: event.is, since });
+      break;
+    case "relieved":
+    case "cleared":
+      peers.change(about, { health: "well", since });
+      break;
+    case "reported":
+      peers.change(about, {}).reports.add(event.by);
+      break;
+    case "report-over":
+      peers.change(about, {}).reports.delete(event.by);
+      break;
+    case "known":
+      peers.change(about, { known: true });
+      break;
+    case "forgotten":
+      peers.forget(about);
+      break;
+    case "role":
+      peers.change(about, { master: event.master });
+      break;
+    case "epoch":
+      peers.change(about, { epoch: event.epoch });
+      break;
+  }
+}

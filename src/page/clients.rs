@@ -1,0 +1,189 @@
+//! The clients in the picture: the workloads, and the commands that redis-cli sends.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use crate::page::terminals::{Terminals, ToolRun};
+use sim_engine::network::NodeNo;
+use sim_runner::runner::record::{Record, RecordEvent};
+use sim_scenario::plan::Plan;
+use sim_scenario::step::{self, CliRunMode, Command, Context, Entry, RedisCli, Step};
+use sim_scenario::words::Line;
+use sim_store::slot::Slot;
+use sim_store::text::split_args::split_args;
+
+/// Commands and replies are truncated to this many characters.
+const TEXT_MAX: usize = 80;
+
+/// The location of a workload and the periods in which it runs.
+#[derive(Serialize)]
+pub(super) struct PageWriter<'a> {
+    name: &'a str,
+    /// The node whose network paths the workload shares.
+    beside: Option<u32>,
+    /// The slot of all its keys, if their prefix has a hash tag.
+    slot: Option<u16>,
+    /// Each start and stop, as (time, is running).
+    switches: Vec<(u64, bool)>,
+}
+
+/// A Redis command that redis-cli sent, or tried to send.
+#[derive(Serialize)]
+pub(super) struct PageRequest {
+    at: u64,
+    /// The node that redis-cli addressed, before any redirection.
+    node: u32,
+    beside: Option<u32>,
+    command: String,
+    reply: Option<PageReply>,
+    /// The effect of a plain SET.
+    write: Option<PageWrite>,
+}
+
+#[derive(Serialize)]
+struct PageReply {
+    at: u64,
+    first_line: String,
+    lines: usize,
+}
+
+#[derive(Serialize)]
+struct PageWrite {
+    key: String,
+    value: String,
+    slot: u16,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ClientActivity {
+    pub(super) terminals: Terminals,
+    switches: BTreeMap<String, Vec<(u64, bool)>>,
+}
+
+impl ClientActivity {
+    pub(super) fn record(&mut self, record: &Record) {
+        self.terminals.record(record);
+
+        let RecordEvent::Step(text, _) = &record.what else { return };
+        let words: Vec<&str> = step::from_verb(text).collect();
+        if let [verb @ ("start" | "stop"), "workload", name, ..] = words[..] {
+            self.switches.entry(name.to_owned()).or_default().push((record.at.0, verb == "start"));
+        }
+    }
+
+    pub(super) fn writers<'a>(&self, plan: &'a Plan) -> Vec<PageWriter<'a>> {
+        let mut writers = Vec::new();
+        for workload in &plan.workloads {
+            let settings = &workload.settings;
+            let Some(mut switches) = self.switches.get(&settings.name).cloned() else { continue };
+            if workload.started {
+                switches.insert(0, (0, true));
+            }
+
+            let tag = settings.prefix.split_once('{').and_then(|(_, rest)| rest.split_once('}'));
+            let tag = tag.map(|(tag, _)| tag).filter(|tag| !tag.is_empty());
+            writers.push(PageWriter {
+                name: &settings.name,
+                beside: settings.site.routing_site().node().map(|node| node.0),
+                slot: tag.map(|tag| Slot::of_key(tag.as_bytes()).number()),
+                switches,
+            });
+        }
+        writers
+    }
+
+    /// Returns the requests in time order. Omits those whose node or reply cannot be determined.
+    pub(super) fn requests(&self, plan: &Plan) -> Vec<PageRequest> {
+        let runs = self.terminals.commands.iter();
+        let mut requests: Vec<_> =
+            runs.filter_map(|run| requests_of(plan, run)).flatten().collect();
+        requests.sort_by_key(|request| request.at);
+        requests
+    }
+}
+
+/// Reads the requests of one invocation from its transcript.
+fn requests_of(plan: &Plan, run: &ToolRun) -> Option<Vec<PageRequest>> {
+    let cli = parse_cli(plan, &run.line)?;
+    if cli.is_cluster_manager() || !cli.filters.is_empty() {
+        return None;
+    }
+    let beside = match cli.manner {
+        CliRunMode::Beside(node) => Some(node.0),
+        _ => None,
+    };
+    let request = |at: u64, node: NodeNo, words: &[String]| PageRequest {
+        at,
+        node: node.0,
+        beside,
+        command: truncated(&words.join(" ")),
+        reply: None,
+        write: write_of(words),
+    };
+
+    let mut requests = Vec::new();
+    if !cli.is_session() {
+        requests.push(request(run.at, addressed_node(plan, &cli)?, cli.command()));
+    }
+    for (line, &at) in run.printed.lines().zip(&run.line_times) {
+        if cli.is_session()
+            && let Some((node, words)) = parse_prompt(plan, line)
+        {
+            requests.push(request(at, node, &words));
+        } else if !line.starts_with("-> Redirected")
+            && !line.starts_with("Warning: ")
+            && let Some(last) = requests.last_mut()
+        {
+            let new = || PageReply { at, first_line: truncated(line), lines: 0 };
+            last.reply.get_or_insert_with(new).lines += 1;
+        }
+    }
+    requests.retain(|request| !["", "quit", "exit"].contains(&request.command.as_str()));
+    Some(requests)
+}
+
+fn parse_cli(plan: &Plan, shown: &str) -> Option<RedisCli> {
+    let text = match shown.rsplit_once(" # beside ") {
+        Some((command, node)) => format!("beside {node}: {command}"),
+        None => shown.trim_end_matches(" &").to_owned(),
+    };
+    let context = Context { roster: &plan.roster, start: plan.header.start };
+    match step::parse(&Line::detached(&text), context).ok()? {
+        Entry::Step { step: Step::Command(Command::RedisCli(cli)), .. } => Some(cli),
+        _ => None,
+    }
+}
+
+/// Parses a line of a session, such as `127.0.0.1:7000> get b`.
+fn parse_prompt(plan: &Plan, line: &str) -> Option<(NodeNo, Vec<String>)> {
+    let (prompt, command) = line.split_once("> ")?;
+    let node = plan.roster.find(prompt.trim_end_matches("(TX)")).ok()?;
+    let words = split_args(command.as_bytes())?;
+    Some((node, words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect()))
+}
+
+fn addressed_node(plan: &Plan, cli: &RedisCli) -> Option<NodeNo> {
+    let options = &cli.words[..cli.words.len() - cli.command().len()];
+    let option =
+        |name: &str| options.windows(2).rfind(|pair| pair[0] == name).map(|pair| &*pair[1]);
+    let port = option("-p").unwrap_or("6379");
+    let Some(host) = option("-h") else { return plan.roster.find(port).ok() };
+    plan.roster.find(&format!("{host}:{port}")).or_else(|_| plan.roster.find(host)).ok()
+}
+
+fn write_of(words: &[String]) -> Option<PageWrite> {
+    let [name, key, value] = words else { return None };
+    if !name.eq_ignore_ascii_case("set") {
+        return None;
+    }
+    let slot = Slot::of_key(key.as_bytes()).number();
+    Some(PageWrite { key: key.clone(), value: value.clone(), slot })
+}
+
+fn truncated(text: &str) -> String {
+    match text.char_indices().nth(TEXT_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}

@@ -1,0 +1,79 @@
+//! Collects the output of every command of a script.
+
+use serde::Serialize;
+
+use sim_runner::runner::record::{Job, Record, RecordEvent};
+
+/// One invocation of redis-cli.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct ToolRun {
+    pub(super) at: u64,
+    /// The exit time, or `None` if the command was still running when the run ended.
+    until: Option<u64>,
+    pub(super) line: String,
+    pub(super) printed: String,
+    /// The time at which each line of `printed` was completed.
+    #[serde(skip)]
+    pub(super) line_times: Vec<u64>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Terminals {
+    pub(super) commands: Vec<ToolRun>,
+    /// The index in `commands` of the most recent foreground job.
+    foreground: Option<usize>,
+    background: Option<usize>,
+    beside: Vec<usize>,
+    /// The job that printed most recently. Typed input is appended to its output.
+    last: Option<Job>,
+}
+
+impl Terminals {
+    fn begin(&mut self, at: u64, line: &str) -> usize {
+        self.commands.push(ToolRun { at, line: line.to_owned(), ..ToolRun::default() });
+        self.commands.len() - 1
+    }
+
+    fn of(&mut self, job: Job) -> Option<&mut ToolRun> {
+        let place = match job {
+            Job::Foreground => self.foreground,
+            Job::Background => self.background,
+            Job::Beside(number) => self.beside.get(number as usize).copied(),
+        };
+        self.commands.get_mut(place?)
+    }
+
+    fn print(&mut self, at: u64, job: Job, text: &str) {
+        self.last = Some(job);
+        let Some(command) = self.of(job) else { return };
+        command.printed.push_str(text);
+        command.line_times.extend(text.matches('\n').map(|_| at));
+    }
+
+    pub(super) fn record(&mut self, record: &Record) {
+        let at = record.at.0;
+        match &record.what {
+            RecordEvent::Command(line) => {
+                let place = self.begin(at, line);
+                if line.ends_with(" &") {
+                    self.background = Some(place);
+                }
+                self.foreground = Some(place);
+            }
+            RecordEvent::Step(line, _)
+                if ["redis-cli", "abort", "beside"].iter().any(|verb| line.starts_with(verb)) =>
+            {
+                let place = self.begin(at, line);
+                self.beside.push(place);
+            }
+            RecordEvent::Typed(line) => {
+                self.print(at, self.last.unwrap_or(Job::Foreground), &format!("{line}\n"));
+            }
+            RecordEvent::Output(job, _, text) => self.print(at, *job, text),
+            RecordEvent::Exited(job, _) => {
+                self.of(*job).into_iter().for_each(|command| command.until = Some(at));
+            }
+            _ => {}
+        }
+    }
+}

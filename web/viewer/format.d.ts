@@ -1,0 +1,118 @@
+// The data of a run, as `src/page` writes it. The Rust types document the fields. Nodes are indices into
+// `RunData.nodes`, and times are microseconds since the start of the run.
+
+export type SlotRange = [first: number, last: number];
+export type Pair = { node: number; about: number };
+export type Paths = { ways: [from: number, to: number][]; from_clients: number[]; to_clients: number[] };
+export type Quorum = { masters: number; needed: number; counts_itself: boolean };
+
+export interface Service {
+  has_outage: boolean;
+  headline: string;
+  causes: string[];
+  divisions: string[];
+  shards: Record<number, { is: string; label: string; node?: number; runs: SlotRange[] } | null>;
+}
+
+interface Payloads {
+  "typed": { text: string };
+  "fault": { text: string };
+  "down": { node: number; how: string };
+  "up": { node: number; how: "started" | "resumed" };
+  "partition": { groups: number[][] };
+  "cut": Paths;
+  "mend": Paths;
+  "heal": object;
+  "service": Service;
+  "quorum": { node: number; quorum: Quorum };
+  "suspect": Pair & { silent: number | null; broken: "ping" | "pong" | null };
+  "silent": Pair;
+  "answered": Pair;
+  "relieved": Pair;
+  "fail": Pair & { basis: string; by: number | null; reporters: number[]; needed: number; missed?: number[] };
+  "cleared": Pair;
+  "reported": Pair & { by: number };
+  "unheard": Pair & { by: number };
+  "report-over": Pair & { by: number };
+  "state": { node: number; ok: boolean; reaches?: [number, number]; cause?: string };
+  "candidate": { node: number; delay: number; rank: number; manual: boolean | null };
+  "too-old": { node: number; age: number | null; allowed: number };
+  "election": { node: number; epoch: number; voters: number[]; timeout: number; missed?: number[] };
+  "expired": { node: number; votes: number; needed: number };
+  "vote": { node: number; to: number; epoch: number; missed?: number[] };
+  "denied": { node: number; to: number; epoch: number; why: string };
+  "voted": { node: number; by: number; votes: number; needed: number };
+  "promoted": { node: number; over: number; epoch: number; voters: number[]; unexplained?: boolean };
+  "yields": { node: number; to: number };
+  "migrated": { node: number; from: number; to: number };
+  "moves-at-once": { node: number; from: number; to: number; slots: number; begins: boolean };
+  "known": Pair;
+  "forgotten": Pair;
+  "role": Pair & { master: number | null; cause?: "claim" | "sub-replica" | "reassigned" };
+  "epoch": Pair & { epoch: number };
+  "slots": { node: number; runs: SlotRange[]; from: number | null; to: number | null };
+  "observed": { node: number; kind: string; text: string; log: string[] };
+  "key": { node: number; key: string; value: string | null };
+  "lost": { node: number; writes: number; workloads: Record<string, number>; how: string; other: number | null };
+  /** The end of a write outage that began at `since`. The viewer derives this event from the workloads. */
+  "writable": { since: number };
+}
+
+export type Kind = keyof Payloads;
+type Common = { at: number; found?: boolean; sent?: number; node?: number };
+export type RunEvent<K extends Kind = Kind> = { [P in K]: { is: P } & Common & Payloads[P] }[K];
+
+export interface Workload {
+  name: string;
+  outages: [from: number, to: number, isOver: boolean][];
+  lost: [firstAck: number, lastAck: number, writes: number][];
+}
+
+export interface Writer {
+  name: string;
+  beside: number | null;
+  slot: number | null;
+  switches: [at: number, isRunning: boolean][];
+}
+
+export type Write = { key: string; value: string; slot: number };
+
+export interface Request {
+  at: number;
+  node: number;
+  beside: number | null;
+  command: string;
+  reply: { at: number; first_line: string; lines: number } | null;
+  write: Write | null;
+}
+
+export interface RunData {
+  title: string;
+  scenario: string;
+  seed: string;
+  servers: string;
+  real?: boolean;
+  fingerprint: string;
+  start: string;
+  zero: number;
+  ended: number;
+  nodes: { name: string; address: string; id: string; timeout: number; plain?: boolean; left_out?: boolean }[];
+  outcome: { summary: string; details: string[] };
+  opening: {
+    nodes: { up: boolean; ok: boolean; master: number | null; epoch: number; slots: SlotRange[]; quorum: Quorum }[];
+    otherwise: { [K in Kind]: { is: K } & Payloads[K] }[Kind][];
+  };
+  service: Service;
+  events: RunEvent[];
+  workloads: Workload[];
+  writers: Writer[];
+  requests: Request[];
+  log: [at: number, node: number, level: string, text: string][];
+}
+
+/** The playground's reply to a `beats` request. */
+export interface Heartbeats {
+  beats: [at: number, to: number, from: number, sent: number][];
+  answers: [at: number, to: number, from: number, sent: number][];
+  unheard: [sent: number, to: number, from: number][];
+}

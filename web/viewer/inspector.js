@@ -1,0 +1,153 @@
+// The sheet of the selected node: its actions, its beliefs and its CLUSTER NODES output.
+
+import { element, part, setText } from "#web/viewer/dom.js";
+import { downLabel } from "#web/viewer/util.js";
+
+/** @import { Action, Host } from "./host.d.ts" */
+/** @import { State } from "./state.js" */
+
+const BELIEFS = { fail: "✕ FAIL", suspect: "? PFAIL", silent: "… no pong yet", well: "✓ ok" };
+const FLAGS = { fail: ",fail", suspect: ",fail?", silent: "", well: "" };
+const NAMED_MAX = 8;
+
+/**
+ * Returns an abridged CLUSTER NODES listing, with shortened IDs and without ping times.
+ * @param {State} state
+ * @param {number} node
+ */
+function clusterNodes(state, node) {
+  const { data, members, cluster } = state.run;
+  const { up, peers, slots } = state.nodes[node];
+  if (!up) return "The node is not responding.";
+
+  /** @param {number | null} of */
+  const id = (of) => (of === null ? "-" : data.nodes[of].id.slice(0, 8));
+  const lines = [];
+  for (const about of members) {
+    const { known, master, epoch, health } = peers.of(about);
+    if (!known) continue;
+    const flags = `${about === node ? "myself," : ""}${master === null ? "master" : "slave"}${FLAGS[health]}`;
+    const ranges = slots.of(about).map(([first, last]) => (first === last ? first : `${first}-${last}`));
+    lines.push([id(about), data.nodes[about].address, flags, id(master), epoch, ...ranges].join(" "));
+  }
+  const others = cluster.length - members.length;
+  if (others) lines.push(`and ${others} more nodes that are not shown on this page`);
+  return lines.join("\n");
+}
+
+/**
+ * @param {State} state
+ * @param {number} node
+ */
+function beliefs(state, node) {
+  const { run } = state;
+  const { up, ok, peers, keys } = state.nodes[node];
+  if (!up) return [];
+
+  /**
+   * @param {string} kind
+   * @param {string} term
+   * @param {string} text
+   */
+  const row = (kind, term, text) => element("li", {}, element("b", { class: kind }, term), " ", text);
+  const rows = [];
+  for (const [health, term] of Object.entries(BELIEFS)) {
+    const some = run.members.filter(
+      (about) => about !== node && peers.of(about).known && peers.of(about).health === health,
+    );
+    if (!some.length) continue;
+
+    let text = run.list(some, NAMED_MAX);
+    if (health === "suspect" && some.length === 1 && !run.data.real) {
+      text += ` (reports: ${state.reportersOf(node, some[0]).length}, quorum: ${state.needed(node)})`;
+    }
+    rows.push(row(health, term, text));
+  }
+  rows.push(row("", "cluster state", ok ? "ok" : "fail"));
+  if (keys.size) rows.push(row("", "keys", [...keys].map(([key, value]) => `${key} = ${value}`).join(", ")));
+  return rows;
+}
+
+/**
+ * @param {State} state
+ * @param {number} node
+ */
+function summary(state, node) {
+  const { run, network } = state;
+  const { up, how, isStarting } = state.nodes[node];
+  const { master, epoch } = state.own(node);
+  let role = master === null ? `master, epoch ${epoch}` : `replica of ${run.name(master)}`;
+  if (isStarting) role = "starting";
+  if (!up) role = downLabel(how);
+
+  const cut = run.members.filter((other) => !network.connects(node, other));
+  return cut.length ? `${role}, cut from ${run.list(cut)}` : role;
+}
+
+export class Inspector {
+  /** Identifies the displayed actions, which must not be replaced while the user operates them. */
+  menuKey = "";
+
+  /**
+   * @param {HTMLElement} box
+   * @param {Host | undefined} host
+   * @param {() => void} close
+   */
+  constructor(box, host, close) {
+    this.root = part(box, ".inspector");
+    this.host = host;
+    this.close = close;
+    part(this.root, ".close").addEventListener("click", close);
+    box.addEventListener("keydown", ({ key }) => key === "Escape" && close());
+  }
+
+  /**
+   * @param {State} state
+   * @param {number | null} node
+   */
+  draw(state, node) {
+    this.root.hidden = node === null;
+    if (node === null) return;
+
+    const name = state.run.name(node);
+    setText(part(this.root, "h2 b"), name);
+    setText(part(this.root, "h2 span"), summary(state, node));
+    setText(part(this.root, ".view h3"), state.nodes[node].up ? `${name} thinks` : "");
+    part(this.root, ".beliefs").replaceChildren(...beliefs(state, node));
+    setText(part(this.root, ".cluster-nodes"), clusterNodes(state, node));
+    this.drawMenu(state, node);
+  }
+
+  /**
+   * @param {State} state
+   * @param {number} node
+   */
+  drawMenu({ run, nodes, network }, node) {
+    const { up, how } = nodes[node];
+    const name = run.name(node);
+    const others = run.members.filter((other) => other !== node);
+    const cut = others.filter((other) => !network.connects(node, other)).map(run.name);
+    const actions = this.host?.actions({ name, up, how, cut, others: others.map(run.name) }) ?? [];
+    const key = JSON.stringify([name, actions]);
+    if (key === this.menuKey) return;
+
+    this.menuKey = key;
+    const menu = part(this.root, ".menu");
+    menu.setAttribute("aria-label", `Actions for ${name}`);
+    menu.replaceChildren(...actions.map((action) => this.control(action)));
+  }
+
+  /** @param {Action} action */
+  control({ text, title, choices, act }) {
+    const options = choices?.map((choice) => element("option", {}, choice));
+    const control = options
+      ? element("select", { title, "aria-label": text }, element("option", { value: "" }, text), ...options)
+      : element("button", { type: "button", class: "control", title }, text);
+    control.addEventListener(options ? "change" : "click", () => {
+      this.close();
+      act(control.value);
+      control.value = "";
+    });
+    return control;
+  }
+}

@@ -1,0 +1,157 @@
+// The view of one run. When two runs are compared, they share the axis and the controls.
+
+import { element, find, isDetailed, part, setText } from "#web/viewer/dom.js";
+import { Inspector } from "#web/viewer/inspector.js";
+import { logLines } from "#web/viewer/log.js";
+import { MATRIX_MAX, drawMatrix } from "#web/viewer/matrix.js";
+import { Stage } from "#web/viewer/stage.js";
+import { State } from "#web/viewer/state.js";
+
+/** @import { Narrator } from "./headline.js" */
+/** @import { Viewer } from "./viewer.js" */
+
+export class RunView {
+  /** @type {number | null} */
+  chosen = null;
+
+  /**
+   * @param {HTMLElement} box
+   * @param {Narrator} narrator
+   * @param {Viewer} viewer
+   */
+  constructor(box, narrator, viewer) {
+    const { run } = narrator;
+    this.box = box;
+    this.run = run;
+    this.narrator = narrator;
+    this.viewer = viewer;
+    this.state = new State(run);
+    this.inspector = new Inspector(box, viewer.host, () => this.choose(null));
+    this.stage = new Stage(box, run, (node) => {
+      this.choose(node === this.chosen ? null : node);
+      this.inspector.root.focus({ preventScroll: true });
+    });
+    const { host, signal } = viewer;
+    if (host) {
+      this.stage.onDrag(
+        (from, to) => host.toggleLink(run.name(from), run.name(to), !this.state.network.connects(from, to)),
+        signal,
+      );
+    }
+    this.stage.svg.addEventListener("pointerdown", () => this.choose(null));
+
+    this.logSelect = find(box, ".node-select", HTMLSelectElement);
+    this.logSelect.append(...run.members.map((node) => element("option", { value: node }, run.name(node))));
+    this.logSelect.addEventListener("change", () => viewer.redraw());
+
+    const leftOut = run.cluster.length - run.members.length;
+    if (leftOut) setText(part(box, ".others"), `${leftOut} other nodes are left out of this page (--nodes shows them)`);
+    setText(part(box, ".which"), run.data.scenario);
+    this.drawOutcome();
+    this.bindSearch();
+  }
+
+  drawOutcome() {
+    const { summary, details } = this.run.data.outcome;
+    const heading = [element("b", {}, "Outcome"), " ", summary];
+    const items = element("ul", { tabindex: 0 }, ...details.map((text) => element("li", {}, text)));
+    const contents = details.length ? [element("details", {}, element("summary", {}, ...heading), items)] : heading;
+    part(this.box, ".outcome").replaceChildren(...contents);
+  }
+
+  /** The search box for large clusters also matches suffixes, so `42` finds 7042. */
+  bindSearch() {
+    const { members, name } = this.run;
+    const input = find(this.box, ".find", HTMLInputElement);
+    input.hidden = members.length <= MATRIX_MAX;
+    input.addEventListener("input", () => {
+      const wanted = input.value.trim();
+      const found =
+        members.find((node) => name(node) === wanted) ?? members.find((node) => name(node).endsWith(wanted));
+      input.setAttribute("aria-invalid", String(found === undefined));
+      this.choose(wanted ? (found ?? null) : null);
+    });
+  }
+
+  /** @param {number | null} node */
+  choose(node) {
+    if (node === this.chosen) return;
+    if (this.chosen !== null && this.inspector.root.contains(document.activeElement)) {
+      this.stage.buttons.get(this.chosen)?.focus({ preventScroll: true });
+    }
+    this.chosen = node;
+    if (node !== null) this.viewer.host?.chosen(this.run.name(node));
+    this.viewer.redraw();
+  }
+
+  drawHeadline() {
+    const texts = this.narrator.describe(this.state);
+    for (const [name, text] of Object.entries(texts)) setText(part(this.box, `.${name}`), text);
+    // During playback, announce only the headline so that screen readers can keep up.
+    part(this.box, ".why").setAttribute("aria-live", this.viewer.isPlaying() ? "off" : "polite");
+    return texts;
+  }
+
+  drawDetails() {
+    const { box, state, narrator, run, logSelect } = this;
+    const acting = narrator.steps[narrator.lastStep(state)]?.nodes.find((node) => run.members.includes(node));
+    const automatic = this.chosen ?? acting ?? run.members[0];
+    setText(logSelect.options[0], `auto: ${run.name(automatic)}`);
+    setText(part(box, ".divisions"), state.service.divisions.join(" "));
+    part(box, ".matrix").replaceChildren(drawMatrix(state));
+
+    const log = part(box, ".log");
+    log.replaceChildren(
+      ...logLines(state, logSelect.value ? Number(logSelect.value) : automatic, narrator.currentStep(state)),
+    );
+    log.scrollTop = log.scrollHeight;
+  }
+
+  /**
+   * Draws the state after `count` events, and returns its caption.
+   * @param {number} at
+   * @param {number} count
+   */
+  draw(at, count) {
+    // State can only be replayed forwards, so seeking backwards rebuilds it from the start.
+    if (this.state.applied > count) this.state = new State(this.run);
+    const { state, chosen } = this;
+    state.advance(count);
+    state.time = at;
+
+    // The stage comes last, because it gets the space that the other parts leave.
+    const texts = this.drawHeadline();
+    if (isDetailed() && this.run.members.length) this.drawDetails();
+    this.inspector.draw(state, chosen);
+    const step = this.narrator.currentStep(state);
+    this.stage.draw(state, { step: step?.at === at ? step : undefined, chosen });
+    this.stage.animate(state, this.viewer.isPlaying());
+    return texts;
+  }
+
+  /**
+   * Returns true if a client changes after one time and up to another.
+   * @param {number} from
+   * @param {number} to
+   */
+  hasClientChange(from, to) {
+    const { requests, writers, workloads } = this.run.data;
+    /** @param {number} at */
+    const isWithin = (at) => from < at && at <= to;
+    return (
+      requests.some(({ at, reply }) => isWithin(at) || isWithin(reply?.at ?? at)) ||
+      writers.some(({ switches }) => switches.some(([at]) => isWithin(at))) ||
+      workloads.some(({ outages }) => outages.some(([start, end]) => isWithin(start) || isWithin(end)))
+    );
+  }
+
+  /**
+   * Draws a frame without new events.
+   * @param {number} at
+   */
+  animate(at) {
+    this.state.time = at;
+    this.drawHeadline();
+    this.stage.animate(this.state, this.viewer.isPlaying());
+  }
+}

@@ -1,0 +1,66 @@
+// Determines the sides of a partition, and the shards on each side.
+
+import { isMajority } from "#web/picture/words.js";
+import { overlap } from "#web/viewer/slots.js";
+
+/** @import { State } from "./state.js" */
+/** @typedef {{ nodes: number[], masters: number, total: number }} NetworkSide */
+
+/**
+ * Returns the sides, or a single side if there is no partition. A quorum only exists in a node's view, so each side
+ * counts its running masters in the view of its master with the highest epoch.
+ * @param {State} state
+ * @returns {NetworkSide[]}
+ */
+export function sidesOf(state) {
+  const sides = [];
+  for (const all of state.network.sides()) {
+    const nodes = all.filter((node) => !state.run.data.nodes[node].left_out);
+    if (!nodes.length) continue;
+
+    const running = nodes.filter((node) => state.nodes[node].up && state.nodes[node].slots.all.size);
+    const owners = running.filter((node) => state.ownSlots(node).length);
+    owners.sort((a, b) => state.own(b).epoch - state.own(a).epoch);
+    const view = state.nodes[owners[0] ?? running[0] ?? nodes[0]].slots.all;
+    const masters = all.filter((node) => state.nodes[node].up && view.has(node)).length;
+    sides.push({ nodes, masters, total: view.size });
+  }
+  return sides;
+}
+
+/**
+ * Returns true if there is a partition and the node's side has no majority.
+ * @param {NetworkSide[]} sides
+ * @param {number} node
+ */
+export function lacksMajority(sides, node) {
+  return sides.length > 1 && sides.some((side) => side.nodes.includes(node) && !isMajority({ ...side, members: [] }));
+}
+
+/**
+ * Returns the other masters that claim some of a master's slots.
+ * @param {State} state
+ * @param {number} node
+ */
+export function rivalsOf(state, node) {
+  const slots = state.ownSlots(node);
+  return state.run.members.filter((other) => other !== node && overlap(slots, state.ownSlots(other)));
+}
+
+/**
+ * Groups nodes by shard. The initial master stays at the top, so that a failover moves no node.
+ * @param {State} state
+ * @param {number[]} nodes
+ */
+export function shardsOf(state, nodes) {
+  /** @type {Map<number, { top: number[], bottom: number[] }>} */
+  const shards = new Map();
+  for (const node of nodes) {
+    const master = state.own(node).master ?? node;
+    const head = state.run.data.opening.nodes[master].master ?? master;
+    const shard = shards.get(head) ?? { top: [], bottom: [] };
+    shard[node === head ? "top" : "bottom"].push(node);
+    shards.set(head, shard);
+  }
+  return [...shards].sort(([a], [b]) => a - b).map(([, shard]) => shard);
+}
