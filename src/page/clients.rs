@@ -35,6 +35,8 @@ pub(super) struct PageRequest {
     /// The node that redis-cli addressed, before any redirection.
     node: u32,
     beside: Option<u32>,
+    /// True if redis-cli follows redirections, so that another node may have replied.
+    follows: bool,
     command: String,
     reply: Option<PageReply>,
     /// The effect of a plain SET.
@@ -117,6 +119,7 @@ fn requests_of(plan: &Plan, run: &ToolRun) -> Option<Vec<PageRequest>> {
         at,
         node: node.0,
         beside,
+        follows: options(&cli).iter().any(|option| option == "-c"),
         command: truncated(&words.join(" ")),
         reply: None,
         write: write_of(words),
@@ -163,8 +166,12 @@ fn parse_prompt(plan: &Plan, line: &str) -> Option<(NodeNo, Vec<String>)> {
     Some((node, words.iter().map(|word| String::from_utf8_lossy(word).into_owned()).collect()))
 }
 
+fn options(cli: &RedisCli) -> &[String] {
+    &cli.words[..cli.words.len() - cli.command().len()]
+}
+
 fn addressed_node(plan: &Plan, cli: &RedisCli) -> Option<NodeNo> {
-    let options = &cli.words[..cli.words.len() - cli.command().len()];
+    let options = options(cli);
     let option =
         |name: &str| options.windows(2).rfind(|pair| pair[0] == name).map(|pair| &*pair[1]);
     let port = option("-p").unwrap_or("6379");

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
+use serde_json::{Value, json};
+
 use crate::common;
 
 fn page(scenario: &str, output: &str, more: &[&str]) -> Output {
@@ -110,4 +112,36 @@ fn atomic_slot_migrations_show_their_start_and_end() {
     assert_eq!((of(true), of(false)), (1, 1), "the first migration should start and end once");
     assert!(html.contains(r#""from":0,"to":4,"slots":1000,"begins":true"#), "no retry");
     assert!(html.contains(r#""runs":[[0,999]],"from":0,"to":4"#), "the slots did not move");
+}
+
+#[test]
+fn requests_have_their_location_and_reply() {
+    let (scenario, output) = (file("page-clients.toml"), file("page-clients.html"));
+    let text = "cluster = { masters = 3, formed = true }
+        script.steps = [
+            'after 1s beside 7001: redis-cli -p 7001 get c',
+            'after 2s redis-cli -p 7002 get b',
+            'beside 7000: redis-cli -p 7000 set b 1',
+            'redis-cli -c -p 7000', '> set c 2', '> dbsize',
+            'wait 3s',
+        ]";
+    std::fs::write(&scenario, text).unwrap();
+    assert!(page(&scenario, &output, &[]).status.success());
+
+    let html = std::fs::read_to_string(output).unwrap();
+    let (_, data) = html.split_once(r#"<script type="application/json">"#).unwrap();
+    let data: Value = serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap();
+    let summary = |request: &Value| {
+        let reply = &request["reply"]["first_line"];
+        json!([request["beside"], request["node"], request["command"], reply])
+    };
+    let requests: Vec<Value> = data["requests"].as_array().unwrap().iter().map(summary).collect();
+    let expected = [
+        json!([0, 0, "set b 1", "OK"]),
+        json!([null, 0, "set c 2", "OK"]),
+        json!([null, 1, "dbsize", "(integer) 1"]),
+        json!([1, 1, "get c", "\"2\""]),
+        json!([null, 2, "get b", "(error) MOVED 3300 127.0.0.1:7000"]),
+    ];
+    assert_eq!(requests, expected);
 }

@@ -67,6 +67,17 @@ function staggered(shards) {
   return [{ top: names.slice(0, half), bottom: names.slice(half) }];
 }
 
+/**
+ * Lets a master without replicas share a column with replicas whose master is on another side.
+ * @param {Shard[]} shards
+ */
+function paired(shards) {
+  const strays = shards.filter(({ top }) => !top.length);
+  const hosts = shards.filter(({ bottom }) => !bottom.length).slice(0, strays.length);
+  const kept = shards.filter((shard) => !strays.slice(0, hosts.length).includes(shard));
+  return kept.map((shard) => ({ top: shard.top, bottom: (strays[hosts.indexOf(shard)] ?? shard).bottom }));
+}
+
 class Arranger {
   /**
    * @param {Scene} scene
@@ -77,7 +88,7 @@ class Arranger {
     this.isDense = isDense;
     this.sides = picture.sides ?? [];
     this.hasReplicas = shards.flat().some(({ bottom }) => bottom.length);
-    this.shards = this.hasReplicas || isDense ? shards : shards.map(staggered);
+    this.shards = this.hasReplicas || isDense ? shards.map(paired) : shards.map(staggered);
     this.nodes = Object.fromEntries(picture.nodes.map((node) => [node.name, node]));
     this.widths = Object.fromEntries(picture.nodes.map((node) => [node.name, this.nodeWidth(node)]));
 
@@ -180,9 +191,18 @@ class Arranger {
       this.placeLine(shards, edges[side] + GAP, edges[side + 1] - edges[side] - 2 * GAP),
     );
     const heights = { channel: CHANNEL_MIN, cards, top: 0, bottom: 0 };
+    // A node with nothing opposite can move inwards to make room for its tags.
+    const lone = this.shards
+      .flat()
+      .flatMap(({ top, bottom }) => (top.length && bottom.length ? [] : [...top, ...bottom]));
+    /**
+     * @param {string} name
+     * @param {Place} place
+     */
+    const tagHeight = (name, place) => TAG_PITCH * tagRows(this.nodes[name], place).length;
     for (const [name, place] of places) {
       const row = place.tags === "above" ? "top" : "bottom";
-      heights[row] = Math.max(heights[row], TAG_PITCH * tagRows(this.nodes[name], place).length);
+      heights[row] = Math.max(heights[row], tagHeight(name, place) - (lone.includes(name) ? 3 * TAG_PITCH : 0));
     }
 
     const edge = this.radius + RING_SPACE;
@@ -197,8 +217,13 @@ class Arranger {
 
     const channel = Math.min(CHANNEL_MAX, heights.channel + spare);
     const upper = top + (heights.channel + spare - channel) / 2 + heights.top + edge;
-    for (const [, place] of places) place.y = place.tags === "above" ? upper : upper + 2 * edge + channel;
-    return { places, floor: height - heights.cards };
+    const floor = height - heights.cards;
+    for (const [name, place] of places) {
+      const reach = tagHeight(name, place) + edge;
+      place.y =
+        place.tags === "above" ? Math.max(upper, top + reach) : Math.min(upper + 2 * edge + channel, floor - reach);
+    }
+    return { places, floor };
   }
 
   /**

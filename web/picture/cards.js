@@ -28,13 +28,15 @@ const TEXT_HEIGHT = 46;
 const VERDICT_HEIGHT = 28;
 /** The width of a character in the monospace font of picture.css. */
 const CHARACTER_WIDTH = 8.45;
-const CHARACTERS_MAX = 32;
+const CHARACTERS_MAX = 36;
+const REPLY_MAX = 13;
 
 /** `x` and `y` select the corner of the disc. */
 export const MARKS = {
   fail: { sign: "✕", meaning: "FAIL", x: 1, y: -1 },
   pfail: { sign: "?", meaning: "PFAIL", x: 1, y: -1 },
   outage: { sign: "!", meaning: "outage", x: -1, y: -1 },
+  plain: { sign: "?", meaning: "suspects others", x: 0, y: 1.2 },
   vote: { sign: "↑", meaning: "candidate", x: 1, y: 1 },
   cut: { sign: "/", meaning: "has cut links", x: -1, y: 1 },
 };
@@ -49,7 +51,7 @@ export function clip(content, length) {
 
 /** @param {ClientCard} client */
 function exchangeOf(client) {
-  const reply = clip(client.reply, CHARACTERS_MAX / 2);
+  const reply = clip(client.reply, client.command ? REPLY_MAX : CHARACTERS_MAX);
   return { reply, command: client.command ? `${clip(client.command, CHARACTERS_MAX - reply.length - 3)} → ` : "" };
 }
 

@@ -13,6 +13,7 @@ export const TAG_PITCH = 28;
 /** The space around a disc, which the timer's ring needs. */
 export const RING_SPACE = 9;
 const GAP = 4;
+const TAG_ROW_MAX = 290;
 /** A smaller disc has no room for a word below the name. */
 const WORD_RADIUS_MIN = 28;
 
@@ -66,7 +67,7 @@ export function tagRows({ data, isContested, epoch, keys = [], badges = [], opin
     const { flag } = opinion;
     rows.push([{ classes: `flag ${flag}`, content: `${SIGNS[flag]} ${subjectText(opinion)} ${FLAGS[flag]}` }]);
   }
-  return place.tagWidth ? wrapTags(rows.flat(), place.tagWidth) : rows;
+  return place.tagWidth ? wrapTags(rows.flat(), Math.min(place.tagWidth, TAG_ROW_MAX)) : rows;
 }
 
 /**

@@ -29,9 +29,11 @@ function overlapArea(one, other) {
 function bendOf(layout, { from, to, lines }) {
   const start = placeOf(layout, from);
   const end = placeOf(layout, to);
-  if (start.y !== end.y) return 0;
+  if (Math.abs(start.y - end.y) > layout.radius) return 0;
 
-  const isBlocked = Object.values(layout.places).some(({ x, y }) => y === start.y && (x - start.x) * (x - end.x) < 0);
+  const isBlocked = Object.values(layout.places).some(
+    ({ x, y }) => Math.abs(y - start.y) <= layout.radius && (x - start.x) * (x - end.x) < 0,
+  );
   const room = Math.abs(end.x - start.x) - 2.4 * layout.radius;
   if (!isBlocked && room > (lines?.length ? labelSize(lines).width + 30 : 0)) return 0;
   return (start.tags === "above" ? -1 : 1) * Math.sign(end.x - start.x) * Math.min(room, layout.radius + 20);
@@ -45,6 +47,13 @@ function bendOf(layout, { from, to, lines }) {
 export function routeLines(layout, picture) {
   const diameter = 2 * layout.radius + 4;
   const obstacles = Object.values(layout.places).map(({ x, y }) => ({ x, y, width: diameter, height: diameter }));
+  // The label of a cut must not seem to belong to an intact link.
+  const intact = picture.links
+    .filter(({ cut }) => !cut)
+    .flatMap((link) => {
+      const path = pathBetween(layout, link, 0);
+      return [0.1, 0.5, 0.9].map((fraction) => ({ ...path(fraction), width: 4, height: 20 }));
+    });
   for (const line of [...picture.links.filter(({ cut }) => cut), ...picture.messages]) {
     line.bend = bendOf(layout, line);
     if (!line.lines?.length) continue;
@@ -60,13 +69,14 @@ export function routeLines(layout, picture) {
     points.push({ x: x + size.width / 2 + 11, y }, { x: x - size.width / 2 - 11, y });
     points.push({ x, y: y + inwards * 26 }, { x, y: y + inwards * (layout.radius + 18) });
 
+    const avoided = "kind" in line ? obstacles : [...obstacles, ...intact];
     const candidates = points.map((point) => {
       const label = {
         ...size,
         x: keepInside(layout, point.x - size.width / 2, size.width) + size.width / 2,
         y: point.y,
       };
-      return { label, cost: obstacles.reduce((cost, obstacle) => cost + overlapArea(label, obstacle), 0) };
+      return { label, cost: avoided.reduce((cost, obstacle) => cost + overlapArea(label, obstacle), 0) };
     });
     const [{ label }] = candidates.sort((a, b) => a.cost - b.cost);
     line.labelAt = label;
@@ -75,21 +85,27 @@ export function routeLines(layout, picture) {
 }
 
 /**
- * Returns the corners of an arrow from a card to a node. It rises along the edge of the node's column.
+ * Returns the corners of an arrow from a card to a node. If a node or tags are in the way, it rises along the edge
+ * of the node's column.
  * @param {Arrangement} layout
  * @param {Rect} card
  * @param {string} node
  * @returns {Point[]}
  */
 export function routeCall(layout, card, node) {
-  const { x, y, tagWidth = 0 } = placeOf(layout, node);
-  // The boundary of a partition is usually to the right of a client's node.
-  const direction = layout.regions?.length || card.x + card.width / 2 <= x ? -1 : 1;
-  const gutter = x + direction * (tagWidth / 2 + 5);
-  const end = [
-    { x: gutter, y },
-    { x: x + direction * (layout.radius + 4), y },
-  ];
-  const start = Math.max(card.x + 14, Math.min(gutter, card.x + card.width - 14));
-  return [{ x: start, y: card.y }, { x: start, y: layout.floor + 2 }, { x: gutter, y: layout.floor + 2 }, ...end];
+  const { x, y, tags, tagWidth = 0 } = placeOf(layout, node);
+  const distance = layout.radius + 10;
+  const isCovered =
+    tags === "below" ||
+    Object.values(layout.places).some((other) => other.y > y && Math.abs(other.x - x) < tagWidth / 2);
+
+  let end = [{ x, y: y + distance }];
+  if (isCovered) {
+    const direction = card.x + card.width / 2 <= x ? -1 : 1;
+    const gutter = tagWidth / 2 + 5;
+    end = [gutter, Math.min(distance, gutter - 8)].map((offset) => ({ x: x + direction * offset, y }));
+  }
+
+  const start = Math.max(card.x + 14, Math.min(end[0].x, card.x + card.width - 14));
+  return [{ x: start, y: card.y }, { x: start, y: layout.floor + 2 }, { x: end[0].x, y: layout.floor + 2 }, ...end];
 }

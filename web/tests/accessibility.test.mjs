@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { axeViolations, card, cluster, headline, open, perform, settle, withTool, write } from "./browser.mjs";
+import { axeViolations, cluster, headline, nodeButton, open, perform, settle, withTool, write } from "./browser.mjs";
 
 const SCREENS = {
   "a laptop": { viewport: { width: 1280, height: 800 } },
@@ -20,7 +20,7 @@ for (const [screen, options] of Object.entries(SCREENS)) {
       }
     }
     if (options.isMobile) await perform(page, "Continue");
-    await card(page, "7000").click();
+    await nodeButton(page, "7000").click();
     await check("a question and a node's menu");
     await page.getByRole("button", { name: "7003, its replica" }).click();
     await settle(page);
@@ -55,20 +55,19 @@ test("a lesson can be followed with the Enter key alone", async (t) => {
   assert.match(await page.locator("#task .verdict").textContent(), /^You were right/);
 });
 
-test("a node can be killed by keyboard, and focus returns to its card", async (t) => {
+test("a node can be killed by keyboard, and focus returns to the node", async (t) => {
   const page = await open(t);
-  await card(page, "7000").focus();
+  await nodeButton(page, "7000").focus();
   await page.keyboard.press("Enter");
   await page.keyboard.press("Tab");
   assert.equal(await cluster(page).locator(":focus").textContent(), "Kill");
   await page.keyboard.press("Escape");
-  assert.equal(await cluster(page).locator(":focus b").first().textContent(), "7000");
-  await page.keyboard.press("Enter");
+  assert.equal(await cluster(page).locator(":focus").getAttribute("aria-label"), "7000");
   await page.keyboard.press("Enter");
   await page.keyboard.press("Tab");
   await page.keyboard.press("Enter");
   await cluster(page).getByText(/^7000 is killed/).waitFor();
-  assert.equal(await cluster(page).locator(":focus b").first().textContent(), "7000");
+  assert.equal(await cluster(page).locator(":focus").getAttribute("aria-label"), "7000");
   await page.keyboard.press("PageDown");
   assert.match(await headline(page), /flags? 7000 as PFAIL/);
 });
@@ -77,6 +76,7 @@ test("matrix cells have labels for screen readers", async (t) => {
   const page = await open(t);
   await perform(page, "Kill 7000");
   await perform(page, "+5 s");
+  await cluster(page).getByRole("button", { name: "Details" }).click();
   await cluster(page).getByRole("cell", { name: "7001 has FAIL set for 7000" }).waitFor({ state: "attached" });
 });
 
@@ -85,13 +85,13 @@ test("presentation mode enlarges captions and flags", async (t) => {
   await perform(page, "Kill 7000");
   await page.evaluate(() => seek(now + 2_800_000));
   await page.keyboard.press("h");
-  const sizeOf = (name) => cluster(page).locator(name).first().evaluate((it) => parseFloat(getComputedStyle(it).fontSize));
+  const sizeOf = (name) => cluster(page).locator(name).first().evaluate((it) => parseFloat(getComputedStyle(it).fontSize) * (it.getScreenCTM?.().a ?? 1));
   assert.ok((await sizeOf(".what")) >= 800 / 16, "caption size");
-  assert.ok((await sizeOf(".chip")) >= 800 / 30, "flag size");
-  // No badge may be clipped by its card.
+  assert.ok((await sizeOf(".badge:is(.pfail, .fail) text")) >= 800 / 30, "flag size");
+  // No badge may be clipped.
   const cut = await cluster(page).locator(".stage").evaluate((stage) =>
-    [...stage.querySelectorAll(".chip")].filter((chip) => {
-      const [inner, outer] = [chip, chip.closest(".card")].map((part) => part.getBoundingClientRect());
+    [...stage.querySelectorAll(".badge")].filter((badge) => {
+      const [inner, outer] = [badge, stage].map((part) => part.getBoundingClientRect());
       return inner.bottom > outer.bottom || inner.right > outer.right;
     }).length,
   );

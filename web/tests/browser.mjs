@@ -94,7 +94,7 @@ export async function openPage(t, address, { script, ...options } = {}) {
 // Opens the playground screen and waits for the cluster to appear.
 export async function open(t, address = NATIVE, options = {}) {
   const page = await openPage(t, address.includes("#") ? address : `${address}#playground`, options);
-  await cluster(page).locator(".card").first().waitFor();
+  await cluster(page).locator(".node-button").first().waitFor();
   await settle(page);
   return page;
 }
@@ -136,29 +136,29 @@ export async function write(page, text) {
 export const cluster = (page) => page.frameLocator("#view");
 export const headline = (page) => cluster(page).locator(".what").textContent();
 export const textOf = (page) => page.locator("#text").inputValue();
-export const card = (page, name) => cluster(page).locator(".card", { has: page.locator(`b:text-is("${name}")`) });
+export const nodeButton = (page, name) => cluster(page).locator(`.node-button[aria-label="${name}"]`);
+export const drawnNode = (page, name) => cluster(page).locator(`.node[data-node="${name}"]`);
 
 // Clicks an action in a node's menu.
 export async function clickAction(page, name, action) {
   const menu = cluster(page).getByRole("group", { name: `Actions for ${name}` });
-  if (!(await menu.isVisible())) await card(page, name).click();
+  if (!(await menu.isVisible())) await nodeButton(page, name).click();
   await menu.getByRole("button", { name: action, exact: true }).click();
 }
 
-// Returns the bounding box of a node's card. Retries because cards are briefly detached during a
-// redraw.
+// Returns the bounding box of a node. Retries because a new run replaces the nodes.
 async function boxOf(page, name) {
   for (;;) {
-    await card(page, name).waitFor();
-    const place = await card(page, name).boundingBox();
+    await nodeButton(page, name).waitFor();
+    const place = await nodeButton(page, name).boundingBox();
     if (place) return place;
   }
 }
 
-// Cuts a link by dragging between two cards, or through the menu on touch devices.
+// Cuts a link by dragging between two nodes, or through the menu on touch devices.
 async function drawLine(page, one, other) {
   if (await page.evaluate(() => navigator.maxTouchPoints)) {
-    await card(page, one).click();
+    await nodeButton(page, one).click();
     return cluster(page).getByLabel("Cut link to…").selectOption(other);
   }
   const [from, to] = [await boxOf(page, one), await boxOf(page, other)];
@@ -239,7 +239,7 @@ function layoutErrors() {
   if (root.scrollWidth > root.clientWidth || root.scrollHeight > root.clientHeight) errors.push("the page scrolls");
   const controls = ":is(#top, #playback, #task-actions, #prompt, #commands) :is(a, button, input, select, output)";
   check(root, visible(root, `#view, #notice, #stages, #task-body, #printed, #drawer, ${controls}`));
-  check(inner, visible(inner, ".what, .card"));
+  check(inner, visible(inner, ".what, .disc, .holdings .label, .client, .opinion, .sides .label"));
   check($("task-body"), visible(root, ".sentence, .choices button, #task .question, #task .verdict"));
   for (const part of visible(root, "#task-body, #printed")) {
     if (part.scrollWidth > part.clientWidth) errors.push(`${part.id} scrolls sideways`);

@@ -40,13 +40,12 @@ async function sim(...args) {
 // Every page has the same scripts, and they run much faster if they are not loaded again.
 function stepThrough(html) {
   const source = new DOMParser().parseFromString(html, "text/html");
-  const main = source.querySelector("main");
-  // Only the captions are read, so skip the layout and the updates of the address bar.
+  const main = document.querySelector("main");
+  // Only the captions are read, so skip the picture, the layout and the updates of the address bar.
   main.style.display = "none";
   history.replaceState = () => {};
-  document.querySelector("main").replaceWith(main);
-  const closing = new AbortController();
-  showRuns([JSON.parse(source.querySelector("[type='application/json']").textContent)], { signal: closing.signal });
+  showRuns([JSON.parse(source.querySelector("[type='application/json']").textContent)]);
+  showRuns.current.views[0].stage.draw = () => {};
 
   const captions = [];
   const [next, link, what, why] = ["#next", "#link", ".what", ".why"].map((name) => main.querySelector(name));
@@ -54,7 +53,6 @@ function stepThrough(html) {
     next.click();
     captions.push({ at: Number(/t=(\d+)/.exec(link.href)[1]), what: what.textContent, why: why.textContent });
   }
-  closing.abort();
   return JSON.stringify(captions);
 }
 

@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { NATIVE, assertFits, axeViolations, card, cluster, open as openPlayground, settle, textOf } from "./browser.mjs";
+import { NATIVE, assertFits, axeViolations, cluster, nodeButton } from "./browser.mjs";
+import { open as openPlayground, settle, textOf } from "./browser.mjs";
 import { assertOneMoment } from "./truth.mjs";
 
 const LAPTOP = { viewport: { width: 1280, height: 800 }, reducedMotion: "reduce" };
@@ -11,8 +12,8 @@ const PHONE = { viewport: { width: 390, height: 844 }, reducedMotion: "reduce", 
 
 const setslot = (node, slot, owner) => `${node}: cluster setslot… / ${slot} / ${owner}`;
 
-// For each challenge: the allowed actions, the cards at the start, the clicks that solve it, and
-// the cards at the moment of the win. `7000: Kill` is an entry in a node's menu, and the words
+// For each challenge: the allowed actions, the roles at the start, the clicks that solve it, and
+// the roles at the moment of the win. `7000: Kill` is an entry in a node's menu, and the words
 // after each `/` are the choices that follow it.
 const CHALLENGES = {
   "one-kill": {
@@ -101,7 +102,7 @@ async function open(t, link, options = LAPTOP) {
 async function click(page, action, tools) {
   const [, node, names] = /^(?:(\d+): )?(.*)$/.exec(action);
   const [first, ...choices] = names.split(" / ");
-  if (node) await card(page, node).click();
+  if (node) await nodeButton(page, node).click();
   if (node && tools) {
     const bare = (text) => text.replace("…", "");
     const menu = await cluster(page).locator(".menu").locator("button, select").allTextContents();
@@ -113,9 +114,13 @@ async function click(page, action, tools) {
   await assertOneMoment(page);
 }
 
-async function assertCards(page, expected, message) {
+async function assertRoles(page, expected, message) {
   for (const [node, text] of Object.entries(expected)) {
-    assert.match(await card(page, node).locator(".role").textContent(), text, `${message}: ${node}`);
+    // The compact form shows the role without a word, so read the node's sheet.
+    await nodeButton(page, node).click();
+    const role = await cluster(page).locator(".inspector h2 span").textContent();
+    await page.keyboard.press("Escape");
+    assert.match(role, text, `${message}: ${node}`);
   }
 }
 
@@ -137,7 +142,7 @@ for (const [device, options] of Object.entries({ laptop: LAPTOP, phone: PHONE })
     for (const [name, { tools, start, clicks, won }] of Object.entries(CHALLENGES)) {
       await opened(page, name);
       await assertOneMoment(page);
-      await assertCards(page, start, `${name} at the start`);
+      await assertRoles(page, start, `${name} at the start`);
       await assertFits(page);
       const isScrolled = (body) => body.scrollHeight > body.clientHeight + 1;
       assert.ok(!(await page.locator("#task-body").evaluate(isScrolled)), `${name}: the task does not fit`);
@@ -152,10 +157,10 @@ for (const [device, options] of Object.entries({ laptop: LAPTOP, phone: PHONE })
       if (!(await verdict(page).count())) await click(page, "Play the outcome");
       assert.match(await verdict(page).textContent(), /^Solved in \d steps?, matching the best/, name);
       await assertOneMoment(page);
-      await assertCards(page, won, `${name} at the win`);
-      const bands = (await cluster(page).locator(".band").allTextContents()).join();
-      if (name === "one-kill" || name === "two-seconds") assert.match(bands, /down.*down/);
-      if (name === "lost-write") assert.match(bands, /\d\d writes lost/);
+      await assertRoles(page, won, `${name} at the win`);
+      const labels = (await cluster(page).locator(".scene .label").allTextContents()).join();
+      if (name === "one-kill" || name === "two-seconds") assert.match(labels, /not served.*not served/);
+      if (name === "lost-write") assert.match(labels, /\d\d writes lost/);
       if (name !== "both-sides") await panel(page).getByRole("link", { name: "Next challenge" }).click();
     }
     assert.deepEqual(await page.evaluate(() => earlyVerdicts), []);
@@ -175,7 +180,7 @@ test("a failed attempt is played and explained, and rewinding removes the verdic
   const account = await panel(page).textContent();
   assert.match(account, /7003 was elected in epoch 7 and replaced 7000 after [\d.]+ s\./);
   assert.match(account, /No acknowledged write was lost; the goal is at least 10\./);
-  await assertCards(page, { 7003: /master/ }, "after the failover");
+  await assertRoles(page, { 7003: /master/ }, "after the failover");
   assert.deepEqual(await axeViolations(page), []);
   await click(page, "Previous step");
   assert.equal(await verdict(page).count(), 0);
@@ -183,7 +188,7 @@ test("a failed attempt is played and explained, and rewinding removes the verdic
   assert.doesNotMatch(await textOf(page), /kill 7000/);
   // Dragging cuts a link, but cannot heal it, because the challenge does not allow that.
   for (let drags = 0; drags < 2; drags++) {
-    await card(page, 7000).dragTo(card(page, 7003));
+    await nodeButton(page, 7000).dragTo(nodeButton(page, 7003));
     await settle(page);
   }
   assert.deepEqual((await textOf(page)).match(/(cut|heal) 7000 <-> 7003/g), ["cut 7000 <-> 7003"]);
@@ -235,7 +240,7 @@ test("a stored attempt of an earlier release keeps its verdict, whatever else wa
     const page = await open(t, "1.one-kill", { ...LAPTOP, script: `if (top === window) ${script}` });
     await click(page, "Play the outcome");
     assert.match(await verdict(page).textContent(), expected);
-    await assertCards(page, { 7004: /killed/ }, "the setup is restored");
+    await assertRoles(page, { 7004: /killed/ }, "the setup is restored");
   }
 });
 

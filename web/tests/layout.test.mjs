@@ -14,12 +14,12 @@ const twelveNodes = write("lessons/04-ten-of-twelve.toml", "twelve");
 // Returns the URL of a copy of the page that starts the viewer as the playground does.
 function embedded(address) {
   const copy = new URL(address.replace(".html", "-embedded.html"));
-  const start = `<script>
+  const start = `<script type="module">
     const actions = () => ["Kill", "Pause", "Cut off", "Restart", "Power off"].map((text) => ({ text }));
-    showRuns([JSON.parse(document.getElementById("data").textContent)], { moved() {}, actions });
+    showRuns([JSON.parse(document.getElementById("data").textContent)], { moved() {}, chosen() {}, actions });
   </script>`;
   const html = readFileSync(new URL(address), "utf8").replace('type="application/json"', 'type="text/plain" id="data"');
-  writeFileSync(copy, html.replace("</body>", `${start}</body>`));
+  writeFileSync(copy, html + start);
   return copy.href;
 }
 
@@ -35,7 +35,9 @@ function layoutErrors() {
     a.left > b.left - 2 && a.top > b.top - 2 && a.right < b.right + 2 && a.bottom < b.bottom + 2;
   const meets = (a, b) => a.left < b.right - 1 && b.left < a.right - 1 && a.top < b.bottom - 1 && b.top < a.bottom - 1;
   for (const parts of [
-    ".outcome, .what, .why, .earlier, .divisions, .more, .band, .card, .lanes, .overview, .inspector, #time, footer > *",
+    ".outcome, .what, .why, .earlier, .scene, .lanes, aside, #time, footer > *",
+    ".more, .disc, .holdings .label, .sides .label, .client, .opinion",
+    ".node .name, .message-labels .label, .cut-link-labels .label",
     ".names button",
   ]) {
     visible(parts).forEach((part, index, all) => {
@@ -43,14 +45,13 @@ function layoutErrors() {
       if (all.slice(0, index).some((other) => meets(boxOf(part), boxOf(other)))) report(part, "overlaps another part");
     });
   }
-  const cards = visible(".card");
-  for (const card of cards) {
-    const rings = visible(".ring", card).filter((ring) => ring.offsetWidth >= 6 && isWithin(boxOf(ring), boxOf(card)));
-    if (!card.matches(".gone") && rings.length !== cards.length - 1) report(card, `has ${rings.length} rings`);
-    for (const part of visible(".name b, .role, .chip, .quorum, .tag, .key", card)) {
-      if (!isWithin(boxOf(part), boxOf(card.querySelector(".facts")))) report(part, "is clipped");
-    }
-    if (parseFloat(getComputedStyle(card.querySelector("b")).fontSize) < 11) report(card, "has a tiny name");
+  const scene = document.querySelector(".scene");
+  for (const part of visible(".disc, .label, .client, .opinion", scene)) {
+    if (!isWithin(boxOf(part), boxOf(scene))) report(part, "is clipped");
+  }
+  for (const name of visible(".node .name")) {
+    const size = parseFloat(name.style.fontSize) * name.getScreenCTM().a;
+    if (size < (innerWidth < 500 ? 8 : 11)) report(name, `is tiny (${size})`);
   }
   return errors;
 }
@@ -86,10 +87,10 @@ test("every milestone has a name, at least while it is the current one", async (
   }
 });
 
-test("the matrix is shown where it fits, and is otherwise one click away", async (t) => {
+test("the matrix and the log appear on request", async (t) => {
   const page = await open(t, embedded(minority), { viewport: { width: 900, height: 650 } });
-  const shown = () => Promise.all([".matrix", ".panel"].map((part) => page.locator(part).isVisible()));
-  assert.deepEqual(await shown(), [true, false]);
+  const shown = () => Promise.all([".matrix", ".log"].map((part) => page.locator(part).isVisible()));
+  assert.deepEqual(await shown(), [false, false]);
   await page.getByRole("button", { name: "Details" }).click();
   assert.deepEqual(await shown(), [true, true]);
   assert.deepEqual(await page.evaluate(layoutErrors), []);
@@ -101,10 +102,10 @@ test("the matrix is shown where it fits, and is otherwise one click away", async
 
 test("the menu of every node stays inside a small iframe", async (t) => {
   const page = await open(t, embedded(nineNodes), { viewport: { width: 390, height: 380 } });
-  for (const card of await page.locator(".card").all()) {
-    await card.click();
+  for (const node of await page.locator(".node-button").all()) {
+    await node.click();
     const { x, y, width, height } = await page.locator(".menu").boundingBox();
-    assert.ok(x >= 0 && y >= 0 && x + width <= 390 && y + height <= 380, await card.textContent());
+    assert.ok(x >= 0 && y >= 0 && x + width <= 390 && y + height <= 380, await node.getAttribute("title"));
     await page.keyboard.press("Escape");
   }
 });

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { NATIVE, assertFits, card, cluster, clickAction, open, perform, settle, textOf } from "./browser.mjs";
+import { NATIVE, assertFits, cluster, clickAction, drawnNode, nodeButton, open, perform, settle, textOf } from "./browser.mjs";
 import { assertOneMoment } from "./truth.mjs";
 
 // The test data for each lesson. `guess` is the correct prediction. `shows` has one pattern per
@@ -105,9 +105,8 @@ const LESSONS = [
 // Runs in the playground's document. Returns the caption, each node's role and the last command.
 function describeScreen() {
   const all = (selector) => [...FRAME.contentDocument.querySelectorAll(selector)];
-  const text = (card, selector) => card.querySelector(selector)?.textContent;
-  const role = (card) => `${text(card, "b")}=${/master|replica/.exec(text(card, ".role"))}`;
-  const parts = [...all(".what, .why").map((part) => part.textContent), ...all(".card").map(role).sort()];
+  const role = (node) => `${node.dataset.node}=${/master|replica/.exec(node.getAttribute("class"))}`;
+  const parts = [...all(".what, .why").map((part) => part.textContent), ...all(".node").map(role).sort()];
   return [...parts, $("printed").lastElementChild?.textContent].join(" ").replace(/\s+/g, " ").trim();
 }
 
@@ -216,7 +215,7 @@ test("a lesson withdraws its text when the picture shows another moment", async 
   assert.match(await taskText(page), /^At first nothing happens/);
   await perform(page, "Skip ahead");
   assert.match(await taskText(page), /^The cluster has changed/);
-  assert.match(await card(page, "7003").textContent(), /master/);
+  assert.match(await drawnNode(page, "7003").textContent(), /master/);
 });
 
 test("a played wait stops at the moment that the next sentence describes", async (t) => {
@@ -232,7 +231,7 @@ test("a played wait stops at the moment that the next sentence describes", async
 test("a goal offers only allowed actions, and its verdict waits for the picture", async (t) => {
   const page = await open(t, `${NATIVE}#lesson=2`, LAPTOP);
   await perform(page, "Check");
-  await card(page, "7000").click();
+  await nodeButton(page, "7000").click();
   assert.doesNotMatch(await cluster(page).locator(".menu").textContent(), /Kill|Pause|Restart/);
   await perform(page, "Cut off 7000");
   await taskButton(page, "Check my solution").click();

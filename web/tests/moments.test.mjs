@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 
 import { evaluateJson } from "./browser.mjs";
-import { atEveryStep, directory, headline, open, stepTo, write } from "./pages.mjs";
+import { atEveryStep, directory, headline, open, stepTo, toggleDetails, write, writeSteps } from "./pages.mjs";
 import { assertOneMoment, momentErrors, readRuns, readScreen } from "./truth.mjs";
 
 // These cover every kind of fault, lost writes, moving slots, epoch ties and two separate clusters.
@@ -32,15 +32,19 @@ const masterDies = write("@master_dies", "master_dies");
 
 // Seeks to each time and returns what the screen shows.
 const screensAt = (page, times) =>
-  evaluateJson(page, `${JSON.stringify(times)}.map((at) => {
+  evaluateJson(
+    page,
+    `${JSON.stringify(times)}.map((at) => {
     history.replaceState(null, "", "#t=" + at);
     dispatchEvent(new Event("hashchange"));
     return (${readScreen})();
-  })`);
+  })`,
+  );
 
 // Checks every step, a moment between each two steps, and a moment long after the last step.
 // Returns the number of moments.
 async function checkMoments(page, name) {
+  await toggleDetails(page);
   // The checker only reads text, so skipping the layout saves most of the time.
   await page.addStyleTag({ content: "main { display: none !important; }" });
   const steps = await atEveryStep(page, readScreen, 60);
@@ -81,6 +85,63 @@ script.steps = ${JSON.stringify(steps)}`,
   assert.equal(await headline(page), "7000 is down. All slots are served.");
 });
 
+test("every shape of a network fault is drawn as it is", async (t) => {
+  const faults = [
+    "partition 7000 7004 | 7001 7005 | rest",
+    "partition 7000 7003 clients | rest",
+    "cut 7000 7003 <-> 7002 7005",
+    "cut clients -> 7000 for 1s",
+  ];
+  const page = await open(t, "about:blank");
+  for (const [index, fault] of faults.entries()) {
+    const writes = ["redis-cli -p 7000 set b 1", "wait 500ms", "beside 7001: redis-cli -p 7001 set c 2"];
+    await page.goto(writeSteps(`shape-${index}`, ["wait 2s", fault, ...writes, "wait 5s", "heal", "wait 3s"]));
+    await checkMoments(page, fault);
+  }
+});
+
+test("a write in a minority is unsafe, and is only called gone once no node has it", async (t) => {
+  const page = await open(t, write("lessons/10-cut-off-with-its-clients.toml", "stranded"));
+  const runs = await page.evaluate(readRuns);
+  const [{ zero, ended, events }] = runs;
+  const screens = await screensAt(page, [zero + 1e6, events.find(({ is }) => is === "heal").at - 1, ended]);
+  const verdicts = screens.map((screen) => screen.runs[0].clients.flatMap((client) => client.verdicts).join("; "));
+  assert.equal(verdicts[0], "! not safe: 7000 has no majority; ! b = red not safe: only on 7000");
+  assert.match(verdicts[1], /^✕ \d+ writes lost; ! b = red not safe: only on 7000$/);
+  assert.match(verdicts[2], /; ✕ b = red is gone from all nodes$/);
+
+  const [screen] = screens;
+  assert.deepEqual(
+    screen.runs[0].sides.map(({ label }) => label),
+    ["minority: 1 of 3 masters", "majority: 2 of 3 masters"],
+  );
+  assert.deepEqual(momentErrors(screen, runs), []);
+  const falsifications = [
+    (run) => (run.sides = []),
+    ({ sides }) => (sides[0].label = sides[1].label),
+    ({ nodes }) => (nodes[3].centre = nodes[0].centre),
+    ({ cuts }) => cuts.push({ from: "7001", to: "7002", cut: "one-way" }),
+    ({ clients }) => clients.pop(),
+    ({ clients, nodes }) => (clients[0].centre = nodes[1].centre),
+    ({ clients, nodes }) => (clients[1].centre = nodes[0].centre),
+    ({ clients }) => (clients[0].verdicts = screens[2].runs[0].clients[0].verdicts),
+    ({ clients }) => (clients[1].verdicts = screens[2].runs[0].clients[1].verdicts),
+    (run) => (run.meter = ["Election of 7003", "7001", "1 of 3, quorum is 2"]),
+  ];
+  for (const falsify of falsifications) {
+    const copy = structuredClone(screen);
+    falsify(copy.runs[0]);
+    assert.notDeepEqual(momentErrors(copy, runs), [], `${falsify}`);
+  }
+});
+
+test("a write that is lost before any sample has it is reported", async (t) => {
+  const steps = ["redis-cli -p 7000 set b old", "wait 2s", "after 1s redis-cli -p 7000 set b new"];
+  const page = await open(t, writeSteps("asleep", [...steps, "redis-cli -p 7000 debug sleep 6", "wait 3s"]));
+  await checkMoments(page, "asleep");
+  assert.equal(await page.locator(".client .write").textContent(), "✕ b = new is gone from all nodes");
+});
+
 test("after an event, the headline describes the state and the event is marked as past", async (t) => {
   const page = await open(t, masterDies);
   const [event] = await stepTo(page, /^7003 requests votes.*/);
@@ -111,6 +172,7 @@ test("a node that refuses clients does not hide that all slots are served", asyn
 
 test("the checker rejects any part of the screen that shows another moment", async (t) => {
   const page = await open(t, masterDies);
+  await toggleDetails(page);
   const runs = await page.evaluate(readRuns);
   const steps = await atEveryStep(page, readScreen);
   const event = steps.find(({ runs: [{ what }] }) => /mark 7000 as FAIL after a broadcast/.test(what));
@@ -118,10 +180,10 @@ test("the checker rejects any part of the screen that shows another moment", asy
   const mixed = (screen, other, field) => ({ ...screen, runs: [{ ...screen.runs[0], [field]: other.runs[0][field] }] });
   for (const screen of [before, event, after]) assert.deepEqual(momentErrors(screen, runs), []);
   // The last event poses as the present state.
-  for (const field of ["what", "why", "arrows", "cards", "bands"]) {
+  for (const field of ["what", "why", "arrows", "nodes"]) {
     assert.notDeepEqual(momentErrors(mixed(after, event, field), runs), [], `past ${field}`);
   }
-  for (const field of ["what", "why", "earlier", "cards", "bands", "cells", "log"]) {
+  for (const field of ["what", "why", "earlier", "nodes", "cells", "log"]) {
     assert.notDeepEqual(momentErrors(mixed(before, after, field), runs), [], `future ${field}`);
   }
   assert.notDeepEqual(momentErrors({ ...after, clock: event.clock }, runs), [], "clock");
@@ -129,11 +191,12 @@ test("the checker rejects any part of the screen that shows another moment", asy
 
 test("the log does not run ahead of a step with the same timestamp", async (t) => {
   const page = await open(t, masterDies);
+  await toggleDetails(page);
   await stepTo(page, /marks 7000 as FAIL:/);
-  assert.match(await page.locator(".panel").textContent(), /quorum reached/);
+  assert.match(await page.locator(".log").textContent(), /quorum reached/);
   await page.keyboard.press("ArrowLeft");
   assert.match(await headline(page), /a failure report/);
-  assert.doesNotMatch(await page.locator(".panel").textContent(), /quorum reached/);
+  assert.doesNotMatch(await page.locator(".log").textContent(), /quorum reached/);
 });
 
 test("every frame of playback agrees with the run", async (t) => {
@@ -160,20 +223,24 @@ test("every frame of playback agrees with the run", async (t) => {
 test("a frame just before a step does not turn the clock back", async (t) => {
   const page = await open(t, masterDies);
   await stepTo(page, /schedules an election/);
-  // A gap plays for 1200 ms. At 60 Hz, that is 72 frames, give or take a rounding error.
-  const frames = await evaluateJson(page, `(() => {
+  // A frame can fall on the end of a gap, give or take a rounding error.
+  const frames = await evaluateJson(
+    page,
+    `(() => {
     let drawFrame;
     window.requestAnimationFrame = (callback) => ((drawFrame = callback), 1);
     document.getElementById("play").click();
     const frames = [];
-    for (let wall = 0; !/requests votes/.test(frames.at(-1)?.runs[0].what); wall += 100) {
+    const { durationMs } = showRuns.current.player.segment;
+    for (let wall = 0; !/requests votes/.test(frames.at(-1)?.runs[0].what); wall += durationMs / 8) {
       for (const time of [Math.max(0, wall - 5e-13), wall]) {
         drawFrame(time);
         frames.push((${readScreen})());
       }
     }
     return frames;
-  })()`);
+  })()`,
+  );
   const times = frames.map(({ at }) => at);
   assert.deepEqual(
     times,

@@ -5,7 +5,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { directory, headline, open, stepTo, write } from "./pages.mjs";
+import { directory, headline, open, stepTo, toggleDetails, write } from "./pages.mjs";
+
+const tags = (page, name) => page.locator(`.node[data-node="${name}"] .label`).allTextContents();
 
 const masterDies = write("scenarios/master_dies.toml", "master_dies");
 
@@ -23,7 +25,7 @@ test("the arrow keys step from the kill to the promotion", async (t) => {
     /^7003 is the new master of slots 0–5460/,
   ];
   for (const what of headlines) await stepTo(page, what);
-  assert.match(await page.locator(".band").first().textContent(), /served/);
+  assert.deepEqual(await tags(page, "7003"), ["slots 0–5460", "epoch 7"]);
   const last = await headline(page);
   await page.keyboard.press("ArrowLeft");
   assert.notEqual(await headline(page), last);
@@ -46,10 +48,25 @@ test("the slider and the timeline seek to any time", async (t) => {
   const page = await open(t, masterDies);
   await page.locator("#time").fill("10000");
   const end = await headline(page);
-  assert.doesNotMatch(end, /All nodes are healthy/);
+  assert.ok(await page.locator("#next").isDisabled());
   const box = await page.locator(".lanes").boundingBox();
   await page.mouse.click(box.x + box.width * 0.3, box.y + box.height / 2);
   assert.notEqual(await headline(page), end);
+});
+
+test("time is drawn to scale, and a long idle period is a marked break", async (t) => {
+  const page = await open(t, masterDies);
+  const xOf = (part) => part.evaluate((path) => path.getBoundingClientRect().x);
+  const tick = (text) => xOf(page.locator(".tick", { has: page.getByText(text, { exact: true }) }).locator("path"));
+  const zero = await tick("0 s");
+  const second = (await tick("1 s")) - zero;
+  assert.ok(second > 100, "the idle period should not crush the failover");
+  for (let milestone = 0; milestone < 5; milestone++) {
+    await page.keyboard.press("PageDown");
+    const seconds = parseFloat(await page.locator("#clock b").textContent());
+    assert.ok(Math.abs((await xOf(page.locator(".present"))) - zero - seconds * second) < 3, await headline(page));
+  }
+  assert.match(await page.locator(".break").first().textContent(), /^\d\d s skipped$/);
 });
 
 test("milestones can be reached by clicking and with the page keys", async (t) => {
@@ -74,8 +91,8 @@ test("a caption announces every shard that starts refusing clients", async (t) =
     const steps = await page.evaluate(() => {
       const captions = [];
       for (const next = document.querySelector("#next"); !next.disabled; next.click()) {
-        const bands = [...document.querySelectorAll(".band")].filter(({ textContent }) => textContent.includes("down"));
-        captions.push({ refused: bands.length, text: [".what", ".why"].map((name) => document.querySelector(name).textContent).join(" ") });
+        const outages = [...document.querySelectorAll(".label.outage")].filter(({ textContent }) => textContent.includes("not served"));
+        captions.push({ refused: outages.length, text: [".what", ".why"].map((name) => document.querySelector(name).textContent).join(" ") });
       }
       return captions;
     });
@@ -90,7 +107,9 @@ test("lost writes get a milestone, a count and a cause", async (t) => {
   const [, writes] = /^(\d+) acknowledged writes are lost/.exec(await headline(page));
   assert.ok(Number(writes) > 100);
   assert.match(await page.locator(".why").textContent(), /7003 was promoted before 7000 had replicated them/);
-  assert.match(await page.locator(".band").first().textContent(), new RegExp(`${writes} writes lost`));
+  const shares = await page.locator(".client .write.fail").allTextContents();
+  assert.equal(shares.reduce((sum, text) => sum + Number(/\d+/.exec(text)), 0), Number(writes));
+  await toggleDetails(page);
   assert.equal(await page.locator(".bar.lost").count(), 2);
   await page.locator(".names").getByRole("button", { name: "all served" }).click();
   assert.match(await headline(page), /All clients can write again/);
@@ -105,19 +124,22 @@ cluster = { masters = 3, replicas-per-master = 1, formed = true }
 script.steps = ["wait 3s", "kill 7000", "wait 20s"]`,
   );
   const page = await open(t, `${write(scenario, "refused")}#t=20000000`);
+  await page.locator(".outcome summary").click();
   assert.match(await page.locator(".outcome").innerText(), /Not served: slots 0-5460 for 20 s[^]*Writes refused for/);
   assert.equal(await headline(page), "7000 is down. Writes to slots 0-5460 are refused.");
   assert.match(await page.locator(".why").textContent(), /NOREPLICAS because of min-replicas-to-write/);
-  assert.match(await page.locator(".band.out").textContent(), /writes refused/);
+  assert.match(await page.locator(".label.outage").textContent(), /writes refused/);
   assert.equal(await page.getByRole("button", { name: "all served" }).count(), 0);
 });
 
-test("a partition shows doomed writes and the service on each side", async (t) => {
+test("a partition shows unsafe writes and the service on each side", async (t) => {
   const page = await open(t, write("@minority_with_clients", "sides"));
   await stepTo(page, /^The network splits/);
-  assert.match(await page.locator(".band").first().textContent(), /writes doomed/);
+  assert.match(await page.locator(".client").first().textContent(), /not safe: 7000 has no majority/);
   await stepTo(page, /^7003 is the new master/);
-  assert.match(await page.locator(".band").first().textContent(), /down on 7000/);
+  assert.ok((await tags(page, "7000")).includes("not served"));
+  assert.ok(!(await tags(page, "7003")).includes("not served"));
+  await toggleDetails(page);
   assert.match(await page.locator(".divisions").innerText(), /^On the side of 7000, no slots are served\. On the side of 7001/);
 });
 
@@ -150,7 +172,7 @@ test("outages have the same distinct style in light and dark mode", async (t) =>
     assert.notEqual(colours.at(-1), await colourOf(".bar.served"));
     const stripes = await page.locator(".stripes").first().evaluate((it) => getComputedStyle(it).stroke);
     assert.ok(contrast(stripes, colours.at(-1)) >= 3, "the stripes should be visible");
-    assert.match(await page.locator(".band.out").first().evaluate((it) => getComputedStyle(it).backgroundImage), /repeating-linear/);
+    assert.equal(await colourOf(".label.outage rect"), colours.at(-1));
   }
   assert.equal(colours[0], colours[1]);
 });
@@ -161,9 +183,9 @@ test("an unanswered ping is shown even if it never leads to PFAIL", async (t) =>
   // The pause lasted 2.7 s, just under the node timeout of 3 s.
   const at = await page.evaluate(() => Number(/t=(\d+)/.exec(document.getElementById("link").href)[1]));
   await page.evaluate((at) => (location.hash = `t=${at - 50_000}`), at);
-  await page.waitForFunction(() => document.querySelectorAll(".chip.silent").length > 0);
+  await page.waitForFunction(() => document.querySelectorAll(".timer").length > 0);
   await page.evaluate((at) => (location.hash = `t=${at + 250_000}`), at);
-  await page.waitForFunction(() => document.querySelectorAll(".chip.silent").length === 0);
+  await page.waitForFunction(() => document.querySelectorAll(".timer").length === 0);
 });
 
 test("the caption explains that a replica has never synced", async (t) => {
@@ -188,13 +210,16 @@ test("playback continues until it is stopped", async (t) => {
 test("the matrix, log and CLUSTER NODES show the node's current view", async (t) => {
   const page = await open(t, masterDies);
   const [, name] = await stepTo(page, /^(\d+) marks 7000 as FAIL:/);
+  await toggleDetails(page);
   assert.equal(await page.locator(`td[title="${name} has FAIL set for 7000"]`).textContent(), "✕");
-  await page.locator(".card", { has: page.locator(`b:text-is("${name}")`) }).click();
-  assert.match(await page.locator(".panel").textContent(), /Marking node 7000 as failing \(quorum reached\)/);
-  await page.getByLabel("CLUSTER NODES").check();
-  assert.match(await page.locator(".panel").textContent(), /127\.0\.0\.1:7000 master,fail /);
-  await page.locator(".node-select").selectOption({ label: "7001" });
-  assert.match(await page.locator(".panel").textContent(), /myself,master/);
+  await page.getByRole("button", { name, exact: true }).click();
+  assert.match(await page.locator(".log").innerText(), /Marking node 7000 as failing \(quorum reached\)/);
+  assert.match(await page.locator(".beliefs").innerText(), /^✕ FAIL 7000\n/);
+  assert.match(await page.locator(".cluster-nodes").innerText(), /127\.0\.0\.1:7000 master,fail /);
+  await page.getByRole("button", { name: "7003", exact: true }).click();
+  assert.match(await page.locator(".cluster-nodes").innerText(), /:7003 myself,slave/);
+  await page.locator(".node-select").selectOption({ label: "7000" });
+  assert.doesNotMatch(await page.locator(".log").innerText(), /quorum reached/);
 });
 
 test("markup in a scenario is escaped", async (t) => {
@@ -216,13 +241,13 @@ steps = ["redis-cli -p 7000 set '<script>window.obeyed=1</script>' 1", "kill 700
   assert.equal(await page.evaluate(() => window.obeyed), undefined);
 });
 
-// Returns the labels on the stage that a message arrow overlaps.
+// Returns the labels on the stage that the label of a message overlaps.
 const crossed = (page) =>
   page.evaluate(() => {
-    const lines = [...document.querySelectorAll(".message .line")].map((line) => line.getBoundingClientRect());
+    const lines = [...document.querySelectorAll(".message-labels .label")].map((line) => line.getBoundingClientRect());
     const meets = (a, b) =>
       a.left < b.right - 2 && b.left < a.right - 2 && a.top < b.bottom - 2 && b.top < a.bottom - 2;
-    const texts = [...document.querySelectorAll(".stage .name, .stage .peer-status, .stage .others")];
+    const texts = [...document.querySelectorAll(".node .name, .node .label")];
     return texts
       .filter((text) => lines.some((line) => meets(line, text.getBoundingClientRect())))
       .map((text) => text.textContent);
@@ -232,9 +257,9 @@ test("a blocked message stops at the partition and is later shown as delayed", a
   const page = await open(t, write("scenarios/partition.toml", "held"));
   await stepTo(page, /flags 70\d\d.* as PFAIL/);
   assert.match(await page.locator(".why").textContent(), /The ping is not delivered/);
-  const wall = await page.locator(".wall").boundingBox();
-  const cross = await page.locator(".message .cross").boundingBox();
-  assert.ok(Math.abs(cross.x + cross.width / 2 - wall.x) < 60, "the cross should be next to the partition");
+  const wall = await page.locator(".boundary .gap").boundingBox();
+  const tip = await page.locator(".message.stuck .arrowhead").first().boundingBox();
+  assert.ok(Math.abs(tip.x + tip.width / 2 - wall.x) < 60, "the tip should be next to the partition");
   await stepTo(page, /marks 7000 and 7001 as FAIL:/);
   assert.match(await page.locator(".why").textContent(), /The message does not reach 7000 and 7001/);
   await stepTo(page, /7000 marks 7001 as FAIL after a broadcast/);
@@ -287,10 +312,11 @@ test("similar events are merged, and nothing is clipped in presentation mode", a
     for (const next = document.querySelector("#next"); !next.disabled; next.click()) {
       const text = document.querySelector(".what").textContent;
       captions.push(text);
-      for (const chip of document.querySelectorAll(".stage :is(.chip, .count)")) {
-        if (parseFloat(getComputedStyle(chip).fontSize) < innerHeight / 30) cut.push(`${text}: ${chip.textContent} is small`);
-        const [inner, outer] = [chip, chip.closest(".card")].map((part) => part.getBoundingClientRect());
-        if (inner.bottom > outer.bottom || inner.right > outer.right) cut.push(`${text}: ${chip.textContent}`);
+      const outer = document.querySelector(".scene").getBoundingClientRect();
+      for (const part of document.querySelectorAll(".scene :is(.disc, .mark, .opinion)")) {
+        const inner = part.getBoundingClientRect();
+        if (inner.height < innerHeight / 40) cut.push(`${text}: ${part.textContent} is small`);
+        if (inner.bottom > outer.bottom || inner.right > outer.right) cut.push(`${text}: ${part.textContent}`);
       }
     }
     return [captions.concat(document.querySelector(".what").textContent), cut];
@@ -314,7 +340,7 @@ test("a partition is drawn, and five shards fit a phone screen", async (t) => {
   const address = write("scenarios/partition.toml", "partition");
   const desk = await open(t, address);
   await stepTo(desk, /network splits/);
-  assert.equal(await desk.locator(".wall").count(), 1);
+  assert.equal(await desk.locator(".boundary").count(), 1);
   const phone = await open(t, address, { viewport: { width: 390, height: 844 } });
   await stepTo(phone, /marks 7000.* as FAIL:/);
   assert.ok(await phone.evaluate(() => document.documentElement.scrollWidth <= innerWidth));

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after } from "node:test";
@@ -23,6 +23,20 @@ export function write(scenario, name, ...options) {
   assert.ok(status === 0 || (status === 1 && scenario.startsWith("@found/")), stderr);
   return pathToFileURL(file).href;
 }
+
+// Generates the page for these steps on a formed cluster with a node timeout of 2 s.
+export function writeSteps(name, steps, masters = 3) {
+  const scenario = join(directory, `${name}.toml`);
+  writeFileSync(
+    scenario,
+    `config.cluster-node-timeout = 2000
+cluster = { masters = ${masters}, replicas-per-master = 1, formed = true }
+script.steps = ${JSON.stringify(steps)}`,
+  );
+  return write(scenario, name);
+}
+
+export const toggleDetails = (page) => page.getByRole("button", { name: "Details" }).first().click();
 
 // Opens a page. Any request for another file, console warning or error fails the test.
 export async function open(t, address, options = {}) {

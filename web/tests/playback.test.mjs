@@ -4,14 +4,16 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { card, cluster, freezeClock, measureCpu, open, perform } from "./browser.mjs";
+import { cluster, drawnNode, freezeClock, measureCpu, nodeButton, open, perform } from "./browser.mjs";
 
-const ringOf = (page, node, about) => card(page, node).locator(".ring").getByText(about, { exact: true }).locator("..");
-
-test("the ring for a dead node goes from waiting to PFAIL to FAIL", async (t) => {
+test("a node's belief about a dead peer goes from waiting to PFAIL to FAIL", async (t) => {
   const page = await open(t);
-  const ring = ringOf(page, "7001", "7000");
-  const is = async (name) => assert.match(await ring.getAttribute("class"), new RegExp(`\\b${name}\\b`));
+  const is = async (name) => {
+    await nodeButton(page, "7001").click();
+    assert.match(await cluster(page).locator(`.beliefs li:has(.${name})`).innerText(), /7000/);
+    assert.equal(await drawnNode(page, "7001").locator(".timer").count(), name === "silent" ? 1 : 0);
+    await page.keyboard.press("Escape");
+  };
   await is("well");
   await perform(page, "Kill 7000");
   for (const name of ["silent", "suspect", "fail"]) {
@@ -25,16 +27,16 @@ test("the ring for a dead node goes from waiting to PFAIL to FAIL", async (t) =>
 
 test("a key is shown on its master and as a copy on the replica", async (t) => {
   const page = await open(t);
-  const badge = (node) => card(page, node).locator(".key");
-  for (const node of ["7000", "7003"]) assert.equal(await badge(node).textContent(), "b hello");
+  const badge = (node) => drawnNode(page, node).getByText(" = ");
+  for (const node of ["7000", "7003"]) assert.equal(await badge(node).textContent(), "b = hello");
   assert.equal(await badge("7001").count(), 0);
-  assert.equal(await card(page, "7003").locator(".copy").count(), 1);
+  assert.equal(await drawnNode(page, "7003").getByText("copy of").count(), 1);
   await perform(page, "7000> set b new");
-  for (const node of ["7000", "7003"]) assert.equal(await badge(node).textContent(), "b new");
+  for (const node of ["7000", "7003"]) assert.equal(await badge(node).textContent(), "b = new");
   await perform(page, "Kill 7000");
   await perform(page, "+5 s");
   await perform(page, "+5 s");
-  assert.equal(await card(page, "7003").locator(".copy").count(), 0);
+  assert.equal(await drawnNode(page, "7003").getByText("copy of").count(), 0);
 });
 
 test("playback slows down during an election but not during a timeout", async (t) => {
@@ -64,6 +66,7 @@ test("the speed slider slows playback down", async (t) => {
   const before = await page.evaluate(() => now);
   await page.locator("#live").click();
   await page.clock.runFor(1000);
+  assert.equal(await cluster(page).locator(".pace").textContent(), "slow motion: 1/100 speed");
   await page.locator("#live").click();
   const passed = (await page.evaluate(() => now)) - before;
   assert.ok(passed > 2_000 && passed < 50_000, `${passed}`);
@@ -99,6 +102,7 @@ test("a node in a 30-node cluster can be found by suffix and killed", async (t) 
   await cluster(page).getByRole("group", { name: "Actions for 7009" }).getByRole("button", { name: "Kill" }).click();
   await page.waitForFunction(() => runResult.page.events.filter(({ is }) => is === "down").length === 2);
   await page.evaluate(() => seek(runResult.ended));
+  await cluster(page).getByRole("button", { name: "Details" }).click();
   // Nodes with identical views share a row.
   const rows = await cluster(page).locator(".matrix tbody tr").count();
   assert.ok(rows < 6, `${rows} rows`);

@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 
-import { NATIVE, WASM, card, clickAction, cluster, freezeClock, headline, open, perform, pick } from "./browser.mjs";
+import { NATIVE, WASM, clickAction, cluster, freezeClock, headline, nodeButton, open, perform, pick } from "./browser.mjs";
 import { measureCpu, settle, textOf, withTool, write } from "./browser.mjs";
 import { servePlayground } from "./server.mjs";
 
@@ -94,7 +94,7 @@ test("shortcuts work everywhere except in text fields", async (t) => {
   assert.match(await headline(page), /All nodes are healthy/);
   await page.keyboard.press("ArrowRight");
   assert.match(await headline(page), /^7000 is killed/);
-  await card(page, "7001").focus();
+  await nodeButton(page, "7001").focus();
   const then = await at();
   await page.keyboard.press("1");
   assert.equal(await at(), then + 1_000_000);
@@ -109,14 +109,14 @@ test("shortcuts work everywhere except in text fields", async (t) => {
 test("actions are queued while the engine is busy", async (t) => {
   const page = await open(t);
   const before = await page.evaluate(() => now);
-  await card(page, "7000").click();
+  await nodeButton(page, "7000").click();
   await page.evaluate(() => {
     const buttons = [...FRAME.contentDocument.querySelectorAll(".menu button"), ...document.querySelectorAll("#playback button")];
     const press = (name) => buttons.find(({ textContent }) => textContent === name).click();
     ["Kill", "+1 s", "+1 s", "+1 s"].forEach(press);
   });
   await page.waitForFunction((at) => now >= at, before + 3_000_000);
-  await cluster(page).getByText("7000 killed").first().waitFor();
+  await cluster(page).locator('.node[data-node="7000"]').getByText("killed").waitFor();
 });
 
 test("the timeline hides the future but keeps what was already seen", async (t) => {

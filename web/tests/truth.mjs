@@ -14,28 +14,42 @@ import { replay } from "./truth/replay.mjs";
 export function readScreen() {
   const all = (root, selector) => [...root.querySelectorAll(selector)];
   const text = (root, selector) => root.querySelector(selector)?.textContent ?? "";
-  const readCard = (card) => ({
-    node: Number(card.dataset.node),
-    isGone: card.matches(".gone"),
-    isActing: card.matches(".acting"),
-    role: text(card, ".role"),
-    epoch: text(card, ".name small"),
-    chips: all(card, ".chip:is(.suspect, .fail)").map((chip) => [chip.classList[1], chip.textContent]),
-    rings: all(card, ".ring").map((ring) => [ring.classList[1], ring.firstChild.textContent]),
+  const texts = (root, selector) => all(root, selector).map((part) => part.textContent);
+  // Positions are read from attributes, because some tests turn the layout off.
+  const origin = (group) => /\((\S+) (\S+)\)/.exec(group.getAttribute("transform")).slice(1).map(Number);
+  const area = (part) => ["x", "y", "width", "height"].map((name) => Number(part.firstChild.getAttribute(name)));
+  const readNode = (node) => ({
+    name: node.dataset.node,
+    centre: origin(node.firstChild),
+    isGone: !node.matches(".running"),
+    role: ["master", "replica"].find((role) => node.classList.contains(role)) ?? "starting",
+    tags: texts(node, ".label"),
+    marks: all(node.parentNode, `.mark[data-node="${node.dataset.node}"]`).map((mark) => mark.classList[2]),
+  });
+  const readClient = (client) => ({
+    name: text(client, ".title"),
+    note: text(client, ".note"),
+    centre: origin(client).map((start, axis) => start + area(client)[axis + 2] / 2),
+    line: text(client, ".command"),
+    verdicts: texts(client, ".write"),
   });
   const readRun = (box) => ({
     what: text(box, ".what"),
     why: text(box, ".why"),
     earlier: text(box, ".earlier"),
-    divisions: text(box, ".divisions"),
-    cards: all(box, ".card").map(readCard),
-    bands: all(box, ".band").map((band) => band.textContent),
-    cells: all(box, ".matrix td[title]").map((cell) => cell.title),
-    arrows: all(box, ".message text").map((label) => label.textContent),
-    log: all(box, ".panel div")
+    divisions: document.body.matches(".detailed") ? text(box, ".divisions") : null,
+    hasAllTags: ["full", "brief"].includes(box.querySelector(".scene").dataset.form),
+    nodes: all(box, ".node").map(readNode),
+    sides: all(box, ".side").map((side, index) => ({ area: area(side), label: texts(box, ".sides > .label")[index] })),
+    cuts: all(box, ".cut-link").map(({ dataset }) => ({ ...dataset })),
+    clients: all(box, ".client").map(readClient),
+    meter: texts(box, ".opinion :is(.name, .count, .seat text)"),
+    cells: all(box, ".detailed .matrix td[title]").map((cell) => cell.title),
+    arrows: all(box, ".message-labels text").map((label) => label.textContent),
+    log: all(box, ".detailed .log div")
       .map((line) => line.textContent)
       .slice(-1),
-    lostBars: all(box, ".bar.lost").filter((bar) => bar.style.visibility !== "hidden").length,
+    lostBars: all(box, ".bar.lost").filter((bar) => !bar.closest("[hidden]")).length,
   });
   return {
     at: Number(/#t=(\d+)/.exec(document.getElementById("link").getAttribute("href"))[1]),
@@ -45,9 +59,7 @@ export function readScreen() {
 }
 
 // Runs in the viewer's document. Returns the data of the runs on the screen.
-export const readRuns = () =>
-  showRuns.data ??
-  [...document.querySelectorAll("[type='application/json']")].map((json) => JSON.parse(json.textContent));
+export const readRuns = () => showRuns.current.data;
 
 const sentences = (text) => text.split(/(?<=\.) (?=[A-Z\d])/).filter(Boolean);
 
@@ -58,12 +70,10 @@ function verify(sentence, claims) {
 }
 
 // Returns the problems with the text above the stage.
-function textErrors({ what, why, earlier, divisions, cards, arrows }, world) {
+function textErrors({ what, why, earlier, divisions, arrows }, world) {
   const errors = [];
   const [present, events] = [stateClaims(world), eventClaims(world, world.at)];
   const isEvent = verify(sentences(what)[0], events) || verify(what, events);
-  // A fault stays in the headline for as long as no node has noticed it.
-  const isLasting = what.endsWith(" No node has noticed yet.");
   if (!verify(what, events)) {
     for (const sentence of sentences(what)) {
       if (!verify(sentence, [...events, ...present])) errors.push(`"${sentence}" does not describe this moment`);
@@ -74,10 +84,9 @@ function textErrors({ what, why, earlier, divisions, cards, arrows }, world) {
     const holds = verify(sentence, present) ?? isEvent;
     if (!holds) errors.push(`the explanation "${sentence}" does not describe this moment`);
   }
-  if (divisions !== world.service.divisions.join(" ")) errors.push(`"${divisions}" belongs to another moment`);
+  if (divisions !== null && divisions !== world.service.divisions.join(" "))
+    errors.push(`"${divisions}" belongs to another moment`);
   if (arrows.length && !isEvent) errors.push(`the arrow "${arrows}" belongs to another moment`);
-  if (cards.some(({ isActing }) => isActing) && !isEvent && !isLasting)
-    errors.push("a card is highlighted without an event");
   if (earlier) {
     const [, seconds, headline] = /^Earlier, at ([\d.]+) s: (.*)$/s.exec(earlier);
     const times = world.times.filter((at) => at <= world.at && Math.abs(at - world.run.zero - seconds * 1e6) <= 501);

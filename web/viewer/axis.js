@@ -29,7 +29,7 @@ export class Axis {
     const idle = pauses.filter(({ from, to }) => to - from > Math.max(IDLE_TIMEOUTS * timeout, 2 * action));
     const breaks = idle.map(({ from, to }) => ({ from: from + padding, to: to - padding }));
     this.end = Math.max(end, last, zero + 1000);
-    if (this.end - last > action) breaks.push({ from: last + action / 3, to: this.end });
+    if (this.end - last > 1.5 * action) breaks.push({ from: last + action / 3, to: this.end });
 
     const breakWidth = Math.min(BREAK_WIDTH, BREAKS_WIDTH_MAX / breaks.length);
     const shown = this.end - zero - breaks.reduce((sum, { from, to }) => sum + to - from, 0);

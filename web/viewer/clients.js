@@ -16,6 +16,8 @@ const ARROW_TIME = 1_500_000;
 const SAMPLING_DELAY = 200_000;
 /** The number of recent requests whose writes are followed. */
 const REQUESTS_MAX = 50;
+/** The samples of longer values are truncated. */
+const VALUE_MAX = 24;
 
 /**
  * Returns the side of a client, or -1 if it is on none, and a note on its location.
@@ -93,7 +95,7 @@ function workloadCard(context, { name, beside, slot, switches }) {
   // The run does not record where each write goes, so an arrow needs a single possible master.
   const to = isRunning && reached.length === 1 ? label(reached[0]) : undefined;
   return {
-    name: `client ${name}`,
+    name: `client “${name}”`,
     ...locate(context, beside),
     reply: line,
     isError: isRunning && isFailing,
@@ -110,8 +112,6 @@ function workloadCard(context, { name, beside, slot, switches }) {
  * @returns {(Verdict & { severity: number }) | null}
  */
 function judgeWrite({ state, sides, label }, { key, value, slot }, acknowledged) {
-  if (!state.currentValues.get(key)?.has(value)) return null;
-
   const subject = `${key} = ${value}`.length > 16 ? "a write" : `${key} = ${value}`;
   const all = state.run.members.filter((node) => state.nodes[node].keys.get(key) === value);
   if (!all.length) {
@@ -119,9 +119,11 @@ function judgeWrite({ state, sides, label }, { key, value, slot }, acknowledged)
     return { severity: 3, tone: "fail", text: `✕ ${subject} is gone from all nodes` };
   }
 
-  const holders = all.filter((node) => state.nodes[node].up);
+  const holders = all.filter((node) => state.nodes[node].up || state.nodes[node].how === "paused");
   const [owner] = claimants(state, slot);
   const isStranded = owner !== undefined && !holders.includes(owner);
+  if (isStranded && !holders.length) return { severity: 3, tone: "fail", text: `✕ ${subject} is on no running node` };
+
   let risk = "";
   if (!holders.length) risk = "on no running node";
   else if (holders.length === 1) risk = `only on ${label(holders[0])}`;
@@ -137,17 +139,41 @@ function judgeWrite({ state, sides, label }, { key, value, slot }, acknowledged)
  * @param {Request[]} requests
  */
 function worstWrite(context, requests) {
+  const { state } = context;
   let worst = null;
-  for (const [index, { write, reply }] of requests.entries()) {
-    if (!write || reply?.first_line !== "OK" || reply.at > context.state.time) continue;
+  for (const request of requests) {
+    const { write, reply } = request;
+    if (!write) continue;
 
-    const later = requests.slice(index + 1).map(({ command }) => command.split(" "));
-    if (later.some(([verb, ...keys]) => /^(del|unlink|getdel)$/i.test(verb) && keys.includes(write.key))) continue;
+    // Good news about an earlier write would seem to apply to this one.
+    if (worst?.tone === "ok") worst = null;
+    if (reply?.first_line !== "OK" || reply.at > state.time || !isFollowed(state, request, write)) continue;
 
     const verdict = judgeWrite(context, write, reply.at);
     if (verdict && (!worst || verdict.severity >= worst.severity)) worst = verdict;
   }
   return worst;
+}
+
+/**
+ * Returns true if the run tracks the value of a write on all nodes, and no client has replaced or deleted it.
+ * @param {State} state
+ * @param {Request} request
+ * @param {Write} write
+ */
+function isFollowed({ run, time, currentValues }, request, { key, value }) {
+  const values = currentValues.get(key);
+  if (!values || value.length > VALUE_MAX) return false;
+  if (!run.members.includes(request.node) || run.members.length < run.cluster.length) return false;
+
+  const { requests } = run.data;
+  const later = requests.slice(requests.indexOf(request) + 1).filter(({ at }) => at <= time);
+  const commands = later.map(({ command }) => command.split(" ")).filter((words) => words.includes(key, 1));
+  const verbs = commands.map(([verb]) => verb.toLowerCase());
+  if (verbs.some((verb) => ["del", "unlink", "getdel"].includes(verb))) return false;
+
+  // A master can lose a write so quickly that no sample has it.
+  return values.has(value) || verbs.every((verb) => verb === "get");
 }
 
 /**
@@ -164,7 +190,7 @@ function terminalCards(context) {
   const areKeysKnown = count === requests.length || requests[count].at >= zero;
 
   const latest = recent.filter((request) => request === recent.findLast(({ beside }) => beside === request.beside));
-  return latest.slice(-2).map(({ node, beside, command, reply }) => {
+  return latest.slice(-2).map(({ node, beside, follows, command, reply }) => {
     const answer = reply && reply.at <= state.time ? reply : null;
     const isError = /^\(error\)|^Could not connect|^Error/.test(answer?.first_line ?? "");
     let text = answer?.first_line.replace(/^\(error\) (\S+).*/, "$1").replace(/^Could not connect.*/, "no connection");
@@ -179,7 +205,7 @@ function terminalCards(context) {
     const isFresh = !answer || state.time <= answer.at + ARROW_TIME;
     const isReached = state.network.connects(beside ?? state.network.clients, node);
     return {
-      name: "redis-cli",
+      name: follows ? "redis-cli -c" : "redis-cli",
       ...locate(context, beside),
       command: `${label(node)}> ${command}`,
       reply: text ?? "…",

@@ -87,9 +87,10 @@ export function currentMeter({ state, sides, label }, step) {
   const running = state.running();
   for (const node of event?.is === "vote" ? [event.to] : running) {
     const election = state.election(node);
-    if (election?.phase === "asks") return card(node, [...election.given]);
+    if (election?.phase === "asks") return card(node, [...election.got]);
   }
 
+  running.sort((a, b) => Number(state.countsItself(b)) - Number(state.countsItself(a)));
   const hasMajority = running.filter((node) => !lacksMajority(sides, node));
   let best = null;
   for (const node of hasMajority.length ? hasMajority : running) {

@@ -81,6 +81,7 @@ export interface Request {
   at: number;
   node: number;
   beside: number | null;
+  follows: boolean;
   command: string;
   reply: { at: number; first_line: string; lines: number } | null;
   write: Write | null;

@@ -8,7 +8,7 @@ import { downLabel } from "#web/viewer/util.js";
 /** @import { Narrator } from "./headline.js" */
 /** @import { Run } from "./run.js" */
 /** @typedef {{ at: number, is: string, text: string }} Change */
-/** @typedef {{ name: string, changes: Change[], lost?: (Change & { to: number, known: number })[] }} Lane */
+/** @typedef {{ name: string, changes: Change[], lost?: (Change & { to: number, event: number })[] }} Lane */
 
 const SIGNS = { fail: "✕", suspect: "?", silent: "…" };
 
@@ -52,7 +52,13 @@ export function workloadLanes(run) {
     const batches = lost.map(([at, to, writes]) => {
       const losses = ofKind(run.events, "lost").filter((event) => event.at >= to && event.workloads[name]);
       const loss = losses.find(({ workloads }) => workloads[name] === writes) ?? losses[0];
-      return { at, to, is: "lost", text: `${writes.toLocaleString("en")} lost`, known: loss?.at ?? to };
+      return {
+        at,
+        to,
+        is: "lost",
+        text: `${writes.toLocaleString("en")} lost`,
+        event: loss ? run.events.indexOf(loss) : Infinity,
+      };
     });
     return { name, changes, lost: batches };
   });

@@ -19,12 +19,13 @@ import { downLabel, duration, slotsText } from "#web/viewer/util.js";
 
 /**
  * @typedef {object} Form
- * @property {"full" | "brief" | "compact" | "dense"} name The compact form has marks instead of tags in its lower row,
- *   and the dense form in all rows.
+ * @property {"full" | "brief" | "compact" | "dense"} name The compact form has marks instead of tags at its replicas,
+ *   and the dense form at all nodes.
  * @property {number} radius
  */
 
 const KEYS_MAX = 2;
+const MESH_MAX = 5;
 /** With more cut links than this, the nodes are marked instead. */
 const CUTS_MAX = 16;
 /** The longest name that fits a disc. */
@@ -36,13 +37,15 @@ const NAME_MAX = 7;
  */
 export function nodeLabels(run) {
   const names = run.data.nodes.map(({ name }) => name);
-  let words = names.map((name) => name.split(/(?=[-.:])/));
-  const isLong = () => words.some((parts) => parts.join("").length > NAME_MAX);
+  const words = names.map((name) => name.split(/(?=[-.:])/));
+  if (names.length < 2 || names.every((name) => name.length <= NAME_MAX)) return names;
+
   /** @param {number} index */
   const isShared = (index) => words.every((parts) => parts.length > 1 && parts.at(index) === words[0].at(index));
-  while (isLong() && isShared(-1)) words = words.map((parts) => parts.slice(0, -1));
-  while (isLong() && isShared(0)) words = words.map((parts) => parts.slice(1));
-  return words.map((parts) => parts.join("").replace(/^[-.:]/, "…"));
+  const isLong = () => words.some((parts) => parts.join("").length > NAME_MAX);
+  while (isLong() && isShared(-1)) words.forEach((parts) => parts.pop());
+  while (isLong() && isShared(0)) words.forEach((parts) => parts.shift());
+  return words.map((parts) => parts.join("").replace(/^(?=[-.:])/, "…"));
 }
 
 /**
@@ -104,7 +107,7 @@ function nodeOf(context, node, flags) {
   if (election?.phase === "asks") badges.push({ tone: "vote", text: "candidate" });
   if (election?.phase === "waits") {
     const left = election.until - state.time;
-    badges.push({ tone: "vote", text: left > 0 && !isBrief ? `election in ${duration(left)}` : "election due" });
+    badges.push({ tone: "vote", text: left > 0 && !isBrief ? `election in ${duration(left)}` : "election soon" });
   }
 
   const name = label(node);
@@ -122,7 +125,7 @@ function nodeOf(context, node, flags) {
  * Returns the cuts that the boundary of a partition does not show.
  * @param {Context} context
  */
-function cutLinks({ state: { network }, sides, label, isBrief }) {
+function cutLinks({ state: { network }, sides, label }) {
   /** @type {Link[]} */
   const links = [];
   for (const { nodes } of network.hasCuts ? sides : []) {
@@ -137,11 +140,29 @@ function cutLinks({ state: { network }, sides, label, isBrief }) {
   // One label for each kind of cut explains the other lines.
   const explained = new Set();
   for (const link of links) {
-    const text = link.cut === "both" ? "cut" : `cut ${isBrief ? "" : "one way: "}${link.from} → ${link.to}`;
+    const text = link.cut === "both" ? "cut" : `cut ${link.from} → ${link.to}`;
     link.lines = [links.length > 2 && explained.has(link.cut) ? "✕" : text];
     explained.add(link.cut);
   }
   return links;
+}
+
+/**
+ * Returns the links from masters to their replicas. A few masters without replicas have room for all their links.
+ * @param {Context} context
+ * @returns {Link[]}
+ */
+function intactLinks({ state, label }) {
+  const { members } = state.run;
+  const isMesh = members.length <= MESH_MAX && members.every((node) => state.isMaster(node));
+  return members.flatMap((node) => {
+    const peers = members.filter((about) =>
+      isMesh ? about < node && state.peer({ node, about }).known : about !== node && about === state.own(node).master,
+    );
+    return peers
+      .filter((peer) => state.network.connects(node, peer))
+      .map((peer) => ({ from: label(peer), to: label(node) }));
+  });
 }
 
 /**
@@ -156,16 +177,17 @@ function marksOf({ name, badges = [] }, flags) {
     .filter(({ isOpinion }) => !isOpinion)
     .slice(0, 1)
     .map(({ tone }) => tone);
+  if (flags.some(({ isOpinion }) => isOpinion)) kinds.push("plain");
   for (const { tone } of badges) if (tone === "outage" || tone === "vote") kinds.push(tone);
   return kinds.map((kind) => ({ node: name, kind }));
 }
 
 /**
  * @param {State} state
- * @param {{ step: Step | undefined, form: Form, labels: string[], chosen: number | null }} options
+ * @param {{ step: Step | undefined, form: Form, labels: string[], chosen: number | null, isNarrow: boolean }} options
  * @returns {Scene}
  */
-export function sceneOf(state, { step, form, labels, chosen }) {
+export function sceneOf(state, { step, form, labels, chosen, isNarrow }) {
   const { members } = state.run;
   const sides = sidesOf(state);
   /** @param {number} node */
@@ -173,7 +195,7 @@ export function sceneOf(state, { step, form, labels, chosen }) {
   const context = { state, sides, label, isBrief: form.name !== "full" };
   const shards = sides.map(({ nodes }) => shardsOf(state, nodes));
   const lower = new Set(shards.flat().flatMap(({ bottom }) => bottom));
-  const flags = flagTags(context);
+  const flags = flagTags({ ...context, isBrief: isNarrow });
 
   const nodes = [];
   const marks = [];
@@ -184,18 +206,14 @@ export function sceneOf(state, { step, form, labels, chosen }) {
   }
   for (const member of members) {
     const node = { ...nodeOf(context, member, flags[member]), isSelected: member === chosen };
-    if (form.name === "dense" || (form.name === "compact" && lower.has(member))) {
+    if (form.name === "dense" || (form.name === "compact" && lower.has(member) && !state.ownSlots(member).length)) {
       marks.push(...marksOf(node, flags[member]));
       node.badges = [];
     }
     if (form.name === "dense") node.timer = undefined;
     nodes.push(node);
-
-    const { master } = state.own(member);
-    if (master !== null && master !== member && members.includes(master) && state.network.connects(master, member)) {
-      links.push({ from: label(master), to: node.name });
-    }
   }
+  links.push(...intactLinks(context));
 
   const namedSides = sides.map(({ nodes, masters, total }) => {
     const side = { members: nodes.map(label), masters, total };

@@ -4,13 +4,13 @@ import { arrange } from "#web/picture/arrange.js";
 import { MARKS, describeCard, drawCall, drawCard, drawMark } from "#web/picture/cards.js";
 import { drawPicture } from "#web/picture/draw.js";
 import { routeCall, routeLines } from "#web/picture/routes.js";
-import { line } from "#web/picture/shapes.js";
+import { line, shape } from "#web/picture/shapes.js";
 import { element, find, isPresentation, part } from "#web/viewer/dom.js";
 import { Traffic } from "#web/viewer/heartbeats.js";
 import { nodeLabels, sceneOf, timerOf } from "#web/viewer/scene.js";
 import { shardsOf } from "#web/viewer/sides.js";
 
-/** @import { Arrangement, Scene } from "../picture/arrange.js" */
+/** @import { Arrangement, Options, Scene } from "../picture/arrange.js" */
 /** @import { Size } from "../picture/types.d.ts" */
 /** @import { Run } from "./run.js" */
 /** @import { Form } from "./scene.js" */
@@ -45,6 +45,18 @@ function foldMeter(scene) {
     });
   }
   scene.meter = null;
+}
+
+/**
+ * Returns true if the card of the meter makes the picture noticeably smaller, or hard to read.
+ * @param {Scene} scene
+ * @param {Arrangement} layout
+ * @param {Size} size
+ * @param {Options} options
+ */
+function isMeterTooLarge(scene, { scale }, size, options) {
+  const without = arrange({ ...scene, meter: null }, size, options).scale;
+  return scale < (scale < 0.72 ? 1 : 0.85) * without;
 }
 
 export class Stage {
@@ -101,9 +113,10 @@ export class Stage {
       if (scale < form.scaleMin) continue;
 
       const options = { radius: form.radius, isDense: form.name === "dense", scale };
-      const scene = sceneOf(state, { ...focus, form, labels: this.labels });
+      const isNarrow = size.width / scale < (190 * shards.length) / rows || size.width < 500;
+      const scene = sceneOf(state, { ...focus, form, isNarrow, labels: this.labels });
       let layout = arrange(scene, size, options);
-      if (scene.meter && layout.scale < (options.isDense ? 0.6 : 0.9 * scale)) {
+      if (scene.meter && layout.scale < 0.95 * scale && isMeterTooLarge(scene, layout, size, options)) {
         if (options.isDense) scene.meter = null;
         else foldMeter(scene);
         layout = arrange(scene, size, options);
@@ -129,6 +142,7 @@ export class Stage {
     this.drawn = { scene, layout };
     routeLines(layout, scene.picture);
     drawPicture(this.svg, scene.picture, layout);
+    this.restack();
     this.svg.dataset.form = form.name;
     this.overlay.setAttribute("viewBox", `0 0 ${layout.width} ${layout.height}`);
 
@@ -153,6 +167,19 @@ export class Stage {
       button.style.cssText = `left:${x * layout.scale}px;top:${y * layout.scale}px;width:${size}px;height:${size}px`;
       button.setAttribute("aria-pressed", String(node === focus.chosen));
     }
+  }
+
+  /** Lines can cross other nodes and labels here, so they go below both. */
+  restack() {
+    const labels = [".cut-link", ".message"].map((owner) =>
+      shape(
+        "g",
+        { class: `${owner.slice(1)}-labels` },
+        .../** @type {NodeListOf<SVGElement>} */ (this.svg.querySelectorAll(`${owner} .label`)),
+      ),
+    );
+    this.svg.querySelector(".node")?.before(...this.svg.querySelectorAll(".message"));
+    this.svg.append(...labels);
   }
 
   /**

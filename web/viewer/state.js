@@ -17,7 +17,12 @@ import { SlotMap } from "#web/viewer/slots.js";
  * @property {number} since The time of the last change of `health`.
  * @property {Set<number>} reports
  *
- * @typedef {{ phase: "waits" | "asks" | "won", until: number, given: Set<number>, got: Set<number> }} Election
+ * @typedef {object} Election
+ * @property {"waits" | "asks" | "won"} phase
+ * @property {number} until
+ * @property {number} [epoch]
+ * @property {Set<number>} given The masters that have voted.
+ * @property {Set<number>} got The masters whose votes have arrived, or are about to.
  */
 
 /** @type {Peer} */
@@ -223,9 +228,12 @@ function applyToCluster(state, event) {
     case "key":
       applyKey(state, event);
       break;
-    case "vote":
-      state.nodes[event.to].election?.given.add(event.node);
+    case "vote": {
+      const { election } = state.nodes[event.to];
+      election?.given.add(event.node);
+      if (election?.epoch === event.epoch && !event.missed) election.got.add(event.node);
       break;
+    }
   }
 }
 
@@ -284,7 +292,13 @@ function applyToNode(self, event) {
       self.election = { phase: "waits", until: event.at + event.delay * 1000, given: new Set(), got: new Set() };
       break;
     case "election":
-      self.election = { phase: "asks", until: event.at + event.timeout * 1000, given: new Set(), got: new Set() };
+      self.election = {
+        phase: "asks",
+        epoch: event.epoch,
+        until: event.at + event.timeout * 1000,
+        given: new Set(),
+        got: new Set(),
+      };
       break;
     case "voted":
       self.election?.got.add(event.by);

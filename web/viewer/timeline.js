@@ -96,7 +96,7 @@ export class Timeline {
     for (const batch of lost) {
       const x = this.x(batch.at);
       const bar = this.bar(batch, { x, y, width: Math.max(2, this.x(batch.to) - x), height });
-      bar.dataset.lost = String(batch.known);
+      bar.dataset.lost = String(batch.event);
       lane.append(bar);
     }
     return lane;
@@ -126,8 +126,9 @@ export class Timeline {
    * @param {number} y
    */
   phases(y) {
-    return this.markers.slice(1).flatMap(({ at, text }, index) => {
-      const before = this.markers[index].at;
+    const markers = this.markers.filter(({ isDifference }) => !isDifference);
+    return markers.slice(1).flatMap(({ at, text }, index) => {
+      const before = markers[index].at;
       const time = duration(at - before);
       const label = [`${time} ${PHASES[text] ?? ""}`.trim(), time].find(
         (words) => this.textWidth(words) < this.x(at) - this.x(before),
@@ -206,7 +207,8 @@ export class Timeline {
       }),
     );
     this.svg.setAttribute("height", String(bottom + 1.2 * unit));
-    this.svg.replaceChildren(...lines, ...shapes, ...this.scale(lanesTop, bottom));
+    this.svg.replaceChildren(...lines, ...shapes);
+    find(this.root, ".scale", SVGElement).replaceChildren(...this.scale(lanesTop, bottom));
     part(this.root, ".veil").style.cssText = `--top:${lanesTop}px;--bottom:${bottom}px`;
     document.documentElement.style.setProperty("--left", `${this.left}px`);
     this.names.measure((at) => this.x(at), { unit, top, end: this.left + this.width });
@@ -215,16 +217,17 @@ export class Timeline {
   /**
    * Moves the cursor and hides everything after the time `seen`. Both are overlays, so the lanes need no repaint.
    * @param {number} at
+   * @param {number} count The number of applied events.
    * @param {number} seen
    */
-  drawNow(at, seen) {
+  drawNow(at, count, seen) {
     part(this.root, ".present").style.transform = `translateX(${this.x(at)}px)`;
     part(this.root, ".future").style.transform = `translateX(${this.x(at)}px)`;
     part(this.root, ".unseen").style.transform = `translateX(${this.x(seen) + 2}px)`;
     this.names.place(at, seen);
     for (const later of this.svg.querySelectorAll("[data-lost], [data-seen]")) {
       const { lost, seen: needed } = /** @type {SVGElement} */ (later).dataset;
-      later.toggleAttribute("hidden", Number(lost) > at || Number(needed) > seen);
+      later.toggleAttribute("hidden", Number(lost) >= count || Number(needed) > seen);
     }
   }
 }

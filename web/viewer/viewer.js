@@ -19,6 +19,8 @@ import { duration, elapsedText } from "#web/viewer/util.js";
 
 /** The maximum interval between full redraws during playback. */
 const REFRESH_MS = 250;
+/** In the playground, this many microseconds after the last action are always drawn to scale. */
+const LOOKAHEAD = 4e6;
 
 export class Viewer {
   #closing = new AbortController();
@@ -41,7 +43,10 @@ export class Viewer {
     this.axis = new Axis({
       zero,
       end: Math.max(...this.narrators.map(({ run }) => run.data.ended)),
-      times: this.stops.all.map(({ at }) => at),
+      times: [
+        ...this.stops.all.map(({ at }) => at),
+        Math.max(zero, host?.at === undefined ? 0 : host.at + LOOKAHEAD),
+      ].sort((a, b) => a - b),
       timeout: 1000 * Math.max(1, ...data.flatMap(({ nodes }) => nodes.map(({ timeout }) => timeout))),
     });
     /** @type {Player} */
@@ -130,7 +135,7 @@ export class Viewer {
     const stop = stops.reached(now);
     const at = stop < 0 && now.at === stops.zero ? -1 : now.at;
     this.seen = Math.max(this.seen, at);
-    for (const timeline of this.timelines) timeline.drawNow(at, this.seen);
+    this.timelines.forEach((timeline, run) => timeline.drawNow(at, now.counts[run], this.seen));
 
     const slider = find(document, "#time", HTMLInputElement);
     slider.valueAsNumber = Math.round(this.axis.position(at) * Number(slider.max));

@@ -126,7 +126,7 @@ export function stateClaims(world) {
     ],
     // These sentences hold at any time.
     [/^Its node timeout is|^A node flags a peer as PFAIL once|^Each master serves|^A replica copies/, () => true],
-    [/^A ring fills up|^All nodes ping each other|^This run used/, () => true],
+    [/^Select a node|^This run used/, () => true],
   ];
 }
 

@@ -1,50 +1,123 @@
-// Compares the cards, banners, matrix and log on the screen with the facts of the run.
+// Compares the picture, the matrix and the log on the screen with the facts of the run.
 
+import { clientErrors } from "./clients.mjs";
+import { cutErrors, sideErrors } from "./network.mjs";
 import { everySlot } from "./replay.mjs";
 
-function cardErrors({ node, isGone, role, epoch, chips, rings }, { run, nodes, past }) {
+const FLAG_TAG = /^(?:[?✕] (P?FAIL)(?:, says? | ×)|suspects )(.*)$/;
+const OUTAGES = { "not served": "down", "writes held": "writes-held", "writes refused": "writes-refused" };
+
+const observers = ({ members, nodes }, about, kind) =>
+  members.filter((node) => nodes[node].up && nodes[node].flags.get(about) === kind);
+const suspects = ({ nodes }, node) =>
+  [...nodes[node].flags.keys()].filter((about) => nodes[node].flags.get(about) === "suspect");
+
+function isTagTrue(tag, node, world) {
+  const { nodes, service, nodeOf } = world;
   const facts = nodes[node];
-  const { name } = run.nodes[node];
+  const owned = () => facts.owned.reduce((sum, is) => sum + is, 0);
+  const size = (ranges) =>
+    ranges
+      .split(", ")
+      .map((range) => range.split("–"))
+      .reduce((sum, [first, last = first]) => sum + (last - first) + 1, 0);
+  const isClipped = (shown, text) => shown === text || (shown.endsWith("…") && text?.startsWith(shown.slice(0, -1)));
+  const claims = [
+    [
+      FLAG_TAG,
+      (flag, who) => {
+        const all = flag ? observers(world, node, flag === "FAIL" ? "fail" : "suspect") : suspects(world, node);
+        return nodeOf(who) === undefined ? parseInt(who) <= all.length : all.includes(nodeOf(who));
+      },
+    ],
+    [
+      /^(.*) = (.*)$/s,
+      (key, value) => [...facts.keys].some((pair) => isClipped(key, pair[0]) && isClipped(value, pair[1])),
+    ],
+    [
+      /(not served|writes held|writes refused)$/,
+      (word) => Object.values(service.shards).some((shard) => shard?.node === node && shard.is === OUTAGES[word]),
+    ],
+    [
+      /^(?:slots? )?([\d–, ]+)$/,
+      (ranges) => everySlot(ranges, (slot) => facts.owned[slot]) && size(ranges) === owned(),
+    ],
+    [/^(\d+) slots$/, (count) => Number(count) === owned()],
+    [/^copy of (.*)$/, (name) => facts.master === nodeOf(name)],
+    [/^epoch (\d+)$/, (epoch) => facts.epoch === Number(epoch)],
+    [/^refuses clients$/, () => facts.up && !facts.ok],
+    [/^election /, () => facts.election === "candidate"],
+    [/^candidate$/, () => facts.election === "election"],
+    [/^votes (\d+)/, (count) => count <= voters(world, node).length],
+    [/^reports (\d+)/, (count) => world.members.some((about) => count <= reporters(world, node, about).length)],
+  ];
+  const [pattern, holds] = claims.find(([pattern]) => pattern.test(tag)) ?? [];
+  return holds?.(...pattern.exec(tag).slice(1));
+}
+
+function nodeErrors({ name, isGone, role, tags, marks }, world) {
+  const { nodes, past, service } = world;
+  const node = world.nodeOf(name);
+  const facts = nodes[node];
   if (isGone === facts.up) return [`${name} is shown as ${isGone ? "down" : "running"}`];
-  if (isGone) return [];
-  const flagOf = (peer) => facts.flags.get(run.nodes.findIndex((other) => other.name === peer));
-  const isChipTrue = ([kind, text]) => {
-    const [, subject] = /(\S+)(?: nodes?)? [?✕]$/.exec(text);
-    return flagOf(subject) === kind || [...facts.flags.values()].filter((is) => is === kind).length === Number(subject);
-  };
-  const isRingTrue = ([kind, peer]) => (["suspect", "fail"].includes(kind) ? kind : undefined) === flagOf(peer);
+
   const isRoleTrue =
     role === "starting"
-      ? past.findLast((event) => event.node === node && ["up", "role"].includes(event.is))?.is === "up"
+      ? isGone || past.findLast((event) => event.node === node && ["up", "role"].includes(event.is))?.is === "up"
       : (role === "master") === (facts.master === null);
+  const hasOutage = Object.values(service.shards).some((shard) => shard?.node === node);
+  const showsOutage = marks.includes("outage") || tags.some((tag) => /not served|writes/.test(tag));
+  const isFailed = observers(world, node, "fail").length > 0;
+  const markFacts = {
+    fail: isFailed,
+    pfail: observers(world, node, "suspect").length,
+    plain: suspects(world, node).length,
+    outage: hasOutage || !facts.ok,
+    vote: ["candidate", "election"].includes(facts.election),
+    cut: [...world.cuts].some((path) => path.split(" ").includes(`${node}`)),
+  };
   return [
     !isRoleTrue && `${name} is shown as ${role}`,
-    epoch && epoch !== `epoch ${facts.epoch}` && `${name} is shown with ${epoch}`,
-    ...chips.map((chip) => !isChipTrue(chip) && `${name} shows "${chip[1]}"`),
-    ...rings.map((ring) => !isRingTrue(ring) && `the ring of ${name} for ${ring[1]} is ${ring[0]}`),
+    hasOutage && !showsOutage && `the outage at ${name} is missing`,
+    isFailed && !marks.includes("fail") && !tags.some((tag) => tag.startsWith("✕")) && `${name} lacks its FAIL flag`,
+    ...tags.map((tag) => !isTagTrue(tag, node, world) && `${name} shows "${tag}"`),
+    ...marks.map((mark) => !markFacts[mark] && `${name} has the mark ${mark}`),
   ];
 }
 
-function bandErrors(bands, world) {
-  const { run, at, nodes, past, service } = world;
-  const shards = Object.values(service.shards).filter(Boolean);
-  // The record has one state per instant, which follows the other events of that instant.
-  const isPending = run.events.some((event) => event.is === "service" && event.at === at && !past.includes(event));
-  const errors = bands.map((band) => {
-    const [, ranges, word] = /^slots? ([\d–]+(?:, [\d–]+)*) (?:.* lost)? (.+)$/.exec(band) ?? [];
-    if (!word) return false;
+// Every flag of a running node must appear exactly once.
+function flagCountError(screen, { members, nodes, nodeOf }) {
+  const lists = screen.nodes.flatMap(({ tags }) => tags.flatMap((tag) => FLAG_TAG.exec(tag)?.[2] ?? []));
+  const shown = lists.reduce((sum, who) => sum + (nodeOf(who) === undefined ? parseInt(who) : 1), 0);
+  const actual = members.reduce((sum, node) => sum + (nodes[node].up ? nodes[node].flags.size : 0), 0);
+  return screen.hasAllTags && shown !== actual && `${shown} flags are shown, but ${actual} are set`;
+}
 
-    const runs = shards.filter(({ label }) => label === word).flatMap(({ runs }) => runs);
-    const isRecorded = everySlot(ranges, (slot) => runs.some(([first, last]) => first <= slot && slot <= last));
-    // Slot moves are merged, so a master may not have all of the banner's slots yet.
-    const hasNoMaster = everySlot(ranges, (slot) => !nodes.some(({ up, owned }) => up && owned[slot]));
-    return (!isRecorded || (word === "served" && hasNoMaster && !isPending)) && `a banner says "${band}"`;
-  });
-  const lost = bands.reduce(
-    (sum, band) => sum + Number(/([\d,]+) writes? lost/.exec(band)?.[1].replaceAll(",", "") ?? 0),
-    0,
-  );
-  return [...errors, lost > world.lost && `${lost} writes are shown as lost, but only ${world.lost} are lost so far`];
+function voters({ past }, candidate) {
+  const { epoch } = past.findLast(({ is, node }) => is === "election" && node === candidate) ?? {};
+  return past
+    .filter((event) => event.is === "vote" && event.to === candidate && event.epoch === epoch)
+    .map(({ node }) => node);
+}
+
+function reporters({ run, past, nodes }, node, about) {
+  const all = new Set(nodes[node].master === null && nodes[node].flags.has(about) ? [node] : []);
+  for (const event of [...run.opening.otherwise, ...past]) {
+    if (event.node !== node || event.about !== about) continue;
+    if (event.is === "reported") all.add(event.by);
+    if (event.is === "report-over") all.delete(event.by);
+  }
+  return [...all];
+}
+
+function meterError([title, ...rest], world) {
+  if (!title) return false;
+  const words = title.split(" ");
+  const subject = world.nodeOf(words.at(-1));
+  const actual = words[0] === "Election" ? voters(world, subject) : reporters(world, world.nodeOf(words[0]), subject);
+  const isTrue =
+    parseInt(rest.at(-1)) <= actual.length && rest.slice(0, -1).every((name) => actual.includes(world.nodeOf(name)));
+  return !isTrue && `the meter says "${title}: ${rest}"`;
 }
 
 function cellError(title, { run, nodes }) {
@@ -62,10 +135,23 @@ function logError(line, { run, at }) {
 }
 
 // Returns the problems with everything below the headline.
-export function pictureErrors({ cards, bands, cells, log, lostBars }, world) {
+export function pictureErrors(screen, facts) {
+  const { nodes, meter, cells, log, lostBars } = screen;
+  if (nodes.length !== facts.members.length) return [`${nodes.length} nodes are drawn`];
+
+  const world = {
+    ...facts,
+    nodeOf: (name) =>
+      facts.members.find((node) => facts.run.nodes[node].name === name) ??
+      facts.members[nodes.findIndex((node) => node.name === name)],
+  };
   return [
-    ...cards.flatMap((card) => cardErrors(card, world)),
-    ...bandErrors(bands, world),
+    ...nodes.flatMap((node) => nodeErrors(node, world)),
+    flagCountError(screen, world),
+    meterError(meter, world),
+    ...sideErrors(screen, world),
+    ...cutErrors(screen, world),
+    ...clientErrors(screen, world),
     ...cells.map((title) => cellError(title, world)),
     ...log.map((line) => logError(line, world)),
     lostBars > 0 && !world.lost && "the timeline shows writes that are not lost yet",

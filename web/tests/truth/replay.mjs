@@ -8,11 +8,13 @@ function opening(run, at) {
   const nodes = run.opening.nodes.map(({ up, ok, master, epoch, slots }) => {
     const owned = new Uint8Array(SLOTS);
     for (const [first, last] of slots) owned.fill(1, first, last + 1);
-    return { up, ok, master, epoch, owned, how: null, flags: new Map(), election: null };
+    return { up, ok, master, epoch, owned, how: null, flags: new Map(), keys: new Map(), election: null };
   });
-  // `assigned` marks the slots that have an owner in a node's view.
-  const assigned = new Uint8Array(SLOTS);
-  for (const [first, last] of run.opening.nodes.flatMap(({ slots }) => slots)) assigned.fill(1, first, last + 1);
+  // `assigned` has the owner of each slot in a node's view, counted from 1, or 0.
+  const assigned = new Uint16Array(SLOTS);
+  for (const [node, { slots }] of run.opening.nodes.entries()) {
+    for (const [first, last] of slots) assigned.fill(node + 1, first, last + 1);
+  }
   for (const node of nodes) node.assigned = assigned.slice();
   const outages = run.workloads.flatMap(({ outages }) => outages);
   const times = [...run.events.map(({ at }) => at), ...outages.map(([, end]) => end)];
@@ -20,6 +22,12 @@ function opening(run, at) {
   for (const event of run.opening.otherwise) apply(world, event);
   return world;
 }
+
+const pathsOf = (event) => [
+  ...event.ways,
+  ...event.from_clients.map((node) => ["clients", node]),
+  ...event.to_clients.map((node) => [node, "clients"]),
+];
 
 function apply(world, event) {
   const { nodes, cuts, members } = world;
@@ -51,7 +59,7 @@ function apply(world, event) {
     case "slots":
       return event.runs.forEach(([first, last]) => {
         self.owned.fill(event.to === event.node, first, last + 1);
-        self.assigned.fill(event.to !== null, first, last + 1);
+        self.assigned.fill(event.to === null ? 0 : event.to + 1, first, last + 1);
       });
     case "candidate":
     case "election":
@@ -61,9 +69,11 @@ function apply(world, event) {
     case "partition":
       return members.forEach((a) => members.forEach((b) => groupOf(a) !== groupOf(b) && cuts.add(`${a} ${b}`)));
     case "cut":
-      return event.ways.forEach((way) => cuts.add(way.join(" ")));
+      return pathsOf(event).forEach((way) => cuts.add(way.join(" ")));
     case "mend":
-      return event.ways.forEach((way) => cuts.delete(way.join(" ")));
+      return pathsOf(event).forEach((way) => cuts.delete(way.join(" ")));
+    case "key":
+      return self.keys.set(event.key, event.value);
     case "heal":
       return cuts.clear();
     case "service":

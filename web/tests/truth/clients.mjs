@@ -1,0 +1,84 @@
+// Compares the clients on the screen with the requests, keys and losses of the run.
+
+import { groupOf, labelsOf, sideAt } from "./network.mjs";
+
+const hasNoMajority = (world, node) =>
+  labelsOf(world, groupOf(world, node)).some((label) => !label.startsWith("majority"));
+
+function isPlaceTrue({ centre, note }, beside, screen, { members, cuts, nodeOf }) {
+  const sideOf = (node) => sideAt(screen, screen.nodes[members.indexOf(node)].centre);
+  if (beside !== null)
+    return sideAt(screen, centre) === sideOf(beside) && nodeOf(note.replace("beside ", "")) === beside;
+
+  const reached = members.filter((node) => !cuts.has(`clients ${node}`) && !cuts.has(`${node} clients`));
+  const sides = [...new Set(reached.map(sideOf))];
+  const isCut = reached.length < members.length;
+  return sideAt(screen, centre) === (sides.length === 1 ? sides[0] : -1) && note.startsWith("cut off") === isCut;
+}
+
+function isWorkloadTrue({ line, verdicts }, { name, switches }, world) {
+  const { run, at, past, nodes, members, cuts } = world;
+  const lost = past.reduce((sum, event) => sum + (event.workloads?.[name] ?? 0), 0);
+  const shown = /✕ ([\d,]+)/.exec(verdicts.join(" "))?.[1].replaceAll(",", "") ?? 0;
+  if (Number(shown) !== lost) return false;
+  if (!switches.findLast(([time]) => time <= at)?.[1]) return line === "stopped";
+
+  const outages = run.workloads.flatMap((workload) => (workload.name === name ? workload.outages : []));
+  if (line.endsWith("fail") !== outages.some(([from, to, isOver]) => from <= at && (at < to || !isOver))) return false;
+
+  const [, master, risk] = /not safe: (\S+) (.*)/.exec(verdicts.at(-1)) ?? [];
+  if (!master) return true;
+  const node = world.nodeOf(master);
+  const { up, ok, epoch, owned } = nodes[node];
+  if (!up || !ok) return false;
+  if (risk === "has no majority") return hasNoMajority(world, node);
+  if (risk === "was replaced")
+    return nodes.some((other) => other.epoch > epoch && other.owned.some((is, slot) => is && owned[slot]));
+  return members.some((other) => nodes[other].master === node && cuts.has(`${node} ${other}`));
+}
+
+function isVerdictTrue(verdict, { write, reply }, world) {
+  const { at, members, nodes, nodeOf } = world;
+  if (!write || reply?.first_line !== "OK" || reply.at > at) return false;
+  if (!verdict.includes(` ${write.key} = ${write.value} `) && !verdict.includes(" a write ")) return false;
+
+  const all = members.filter((node) => nodes[node].keys.get(write.key) === write.value);
+  const running = all.filter((node) => nodes[node].up || nodes[node].how === "paused");
+  const named = nodeOf(verdict.split(" ").at(-1));
+  if (verdict.endsWith("gone from all nodes")) return !all.length;
+  if (verdict.endsWith("on no running node")) return !running.length;
+  if (verdict.endsWith("on no majority side")) return running.every((node) => hasNoMajority(world, node));
+  if (verdict.includes("only on")) return `${running}` === `${named}`;
+  if (verdict.includes("not on")) return !all.includes(named) && nodes[named].owned[write.slot];
+  return running.length > 1 && verdict.endsWith(`copied: on ${running.length} nodes`);
+}
+
+function isRequestTrue({ line, verdicts }, { node, command, reply }, world) {
+  const [, name, typed, answer] = /^(\S+)> (.*?)…? → (.*?)…?$/s.exec(line);
+  const isAnswered = reply && reply.at <= world.at;
+  const replies = isAnswered
+    ? [reply.first_line.replace("Could not connect", "no connection"), `${reply.lines} lines`]
+    : [];
+  return (
+    world.nodeOf(name) === node &&
+    command.startsWith(typed) &&
+    (answer ? replies.some((text) => text.includes(answer)) : !isAnswered || !reply.first_line) &&
+    verdicts.every((verdict) => world.run.requests.some((request) => isVerdictTrue(verdict, request, world)))
+  );
+}
+
+export function clientErrors(screen, world) {
+  const writers = world.run.writers.filter(({ switches }) => switches[0][0] <= world.at);
+  const requests = world.run.requests.filter(({ at }) => at <= world.at);
+  const latest = [...new Map(requests.map((request) => [request.beside, request])).values()];
+  if (screen.clients.length !== writers.length + Math.min(2, latest.length))
+    return [`${screen.clients.length} clients are drawn`];
+
+  return screen.clients.map((client) => {
+    const writer = writers.find(({ name }) => client.name === `client “${name}”`);
+    const isTrue = (source) =>
+      isPlaceTrue(client, source.beside, screen, world) &&
+      (writer ? isWorkloadTrue : isRequestTrue)(client, source, world);
+    return !(writer ? [writer] : latest).some(isTrue) && `a client shows ${JSON.stringify(client)}`;
+  });
+}
