@@ -67,7 +67,7 @@ export function routeLines(layout, picture) {
     const [{ x, y }] = points;
     const inwards = placeOf(layout, line.from).tags === "above" ? 1 : -1;
     points.push({ x: x + size.width / 2 + 11, y }, { x: x - size.width / 2 - 11, y });
-    points.push({ x, y: y + inwards * 26 }, { x, y: y + inwards * (layout.radius + 18) });
+    for (const offset of [26, layout.radius + 18, layout.radius + 44]) points.push({ x, y: y + inwards * offset });
 
     const avoided = "kind" in line ? obstacles : [...obstacles, ...intact];
     const candidates = points.map((point) => {

@@ -51,7 +51,7 @@ function layoutErrors() {
   }
   for (const name of visible(".node .name")) {
     const size = parseFloat(name.style.fontSize) * name.getScreenCTM().a;
-    if (size < (innerWidth < 500 ? 8 : 11)) report(name, `is tiny (${size})`);
+    if (size < (innerWidth < 500 ? 9 : 11)) report(name, `is tiny (${size})`);
   }
   return errors;
 }

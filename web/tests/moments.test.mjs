@@ -90,12 +90,12 @@ test("every shape of a network fault is drawn as it is", async (t) => {
     "partition 7000 7004 | 7001 7005 | rest",
     "partition 7000 7003 clients | rest",
     "cut 7000 7003 <-> 7002 7005",
-    "cut clients -> 7000 for 1s",
+    "cut clients -> 7000",
   ];
   const page = await open(t, "about:blank");
   for (const [index, fault] of faults.entries()) {
     const writes = ["redis-cli -p 7000 set b 1", "wait 500ms", "beside 7001: redis-cli -p 7001 set c 2"];
-    await page.goto(writeSteps(`shape-${index}`, ["wait 2s", fault, ...writes, "wait 5s", "heal", "wait 3s"]));
+    await page.goto(writeSteps(`shape-${index}`, ["wait 2s", `${fault} for 5s`, ...writes, "wait 8s"]));
     await checkMoments(page, fault);
   }
 });

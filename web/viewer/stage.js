@@ -27,6 +27,8 @@ const FORMS = [
   { name: "compact", radius: 20, shard: 110, replica: 58, height: 240, scaleMin: 0.6 },
   { name: "dense", radius: 20, shard: 0, replica: 0, height: 240, scaleMin: 0 },
 ];
+/** A large screen is further from the eye than a phone. */
+const ROOMY_SCALE_MIN = 0.8;
 /** The size of a stage that has no layout, for example in a hidden frame. */
 const DEFAULT_SIZE = { width: 1200, height: 520 };
 
@@ -104,16 +106,18 @@ export class Stage {
   compose(state, focus, size) {
     const shards = shardsOf(state, this.run.members);
     const rows = shards.some(({ bottom }) => bottom.length) ? 1 : 2;
+    const isRoomy = size.width > 700 && size.height > 400;
     // A presentation has fewer words, so that they can be larger.
     for (const form of FORMS.slice(isPresentation() ? 1 : 0)) {
       const width =
         shards.reduce((sum, { bottom }) => sum + Math.max(form.shard, form.replica * bottom.length), 0) / rows;
       const scaleMax = isPresentation() ? 2.5 : Math.max(1, size.height / 430);
       const scale = Math.min(size.width / (width + 20), size.height / form.height, scaleMax);
-      if (scale < form.scaleMin) continue;
+      const scaleMin = form.scaleMin && isRoomy ? ROOMY_SCALE_MIN : form.scaleMin;
+      if (scale < scaleMin) continue;
 
       const options = { radius: form.radius, isDense: form.name === "dense", scale };
-      const isNarrow = size.width / scale < (190 * shards.length) / rows || size.width < 500;
+      const isNarrow = isPresentation() || size.width / scale < (190 * shards.length) / rows || size.width < 500;
       const scene = sceneOf(state, { ...focus, form, isNarrow, labels: this.labels });
       let layout = arrange(scene, size, options);
       if (scene.meter && layout.scale < 0.95 * scale && isMeterTooLarge(scene, layout, size, options)) {
@@ -121,7 +125,7 @@ export class Stage {
         else foldMeter(scene);
         layout = arrange(scene, size, options);
       }
-      if (layout.scale >= form.scaleMin) return { scene, layout, form };
+      if (layout.scale >= scaleMin) return { scene, layout, form };
     }
     throw new Error("the last form has no minimum scale");
   }
@@ -194,11 +198,12 @@ export class Stage {
      */
     const entry = (kind, sign, meaning) => element("span", {}, element("i", { class: kind }, sign), meaning);
     const entries = [];
-    if (form.name === "compact" || form.name === "dense") {
+    const kinds = new Set(marks.map((mark) => mark.kind));
+    // On a phone, one line cannot explain both the discs and many marks.
+    if (["compact", "dense"].includes(form.name) && (kinds.size < 3 || this.root.clientWidth > 600)) {
       entries.push(...["master", "replica", "down"].map((kind) => entry(kind, "", kind)));
     }
-    for (const kind of new Set(marks.map((mark) => mark.kind)))
-      entries.push(entry(kind, MARKS[kind].sign, MARKS[kind].meaning));
+    for (const kind of kinds) entries.push(entry(kind, MARKS[kind].sign, MARKS[kind].meaning));
     this.legend.replaceChildren(...entries);
   }
 
