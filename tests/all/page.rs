@@ -119,6 +119,7 @@ fn requests_have_their_location_and_reply() {
     let (scenario, output) = (file("page-clients.toml"), file("page-clients.html"));
     let text = "cluster = { masters = 3, formed = true }
         script.steps = [
+            'cut 7001 -> 7002',
             'after 1s beside 7001: redis-cli -p 7001 get c',
             'after 2s redis-cli -p 7002 get b',
             'beside 7000: redis-cli -p 7000 set b 1',
@@ -144,4 +145,12 @@ fn requests_have_their_location_and_reply() {
         json!([null, 2, "get b", "(error) MOVED 3300 127.0.0.1:7000"]),
     ];
     assert_eq!(requests, expected);
+
+    // Both keys are tracked at once, although other commands follow before the next sample.
+    let events =
+        [&data["opening"]["otherwise"], &data["events"]].map(|all| all.as_array().unwrap());
+    for key in ["b", "c"] {
+        let first = events.iter().copied().flatten().find(|event| event["key"] == key).unwrap();
+        assert!(first["at"].as_u64() < data["requests"][3]["at"].as_u64(), "{first}");
+    }
 }

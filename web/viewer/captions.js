@@ -370,7 +370,8 @@ const CAPTIONS = {
   ],
   "election": ({ events: [{ node, epoch }], events }, state, run) => [
     `${run.name(node)} requests votes from the masters.`,
-    `Each master has one vote in epoch ${epoch}. Winning takes ${state.needed(node)} of ${state.masters(node)}.${lost(run, events)}`,
+    `Each master has one vote in epoch ${epoch}. ` +
+      `Winning takes ${state.needed(node)} of ${state.masters(node)}.${lost(run, events)}`,
   ],
   "vote"({ events, nodes }, state, run) {
     const [{ to, epoch }] = events;

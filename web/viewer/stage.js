@@ -24,7 +24,7 @@ import { shardsOf } from "#web/viewer/sides.js";
 const FORMS = [
   { name: "full", radius: 37, shard: 165, replica: 120, height: 490, scaleMin: 0.78 },
   { name: "brief", radius: 30, shard: 120, replica: 80, height: 330, scaleMin: 0.6 },
-  { name: "compact", radius: 20, shard: 110, replica: 58, height: 240, scaleMin: 0.6 },
+  { name: "compact", radius: 22, shard: 110, replica: 62, height: 240, scaleMin: 0.6 },
   { name: "dense", radius: 20, shard: 0, replica: 0, height: 240, scaleMin: 0 },
 ];
 /** A large screen is further from the eye than a phone. */

@@ -32,6 +32,8 @@ struct PossibleKey {
     values: Vec<Option<String>>,
     /// True once any node has had a key with this name.
     is_key: bool,
+    /// True if the most recent command has this argument.
+    is_current: bool,
 }
 
 /// Samples the values of candidate keys.
@@ -43,18 +45,27 @@ pub(super) struct KeyWatch {
 }
 
 impl KeyWatch {
-    /// Adds a command's arguments as candidate keys, and drops earlier candidates that never
-    /// existed as keys.
+    /// Adds the arguments of a redis-cli command as candidate keys.
     pub(super) fn typed(&mut self, command: &str) {
-        let Some(command) = command.strip_prefix("redis-cli") else { return };
-        self.words.retain(|word| word.is_key);
+        if let Some(arguments) = command.strip_prefix("redis-cli") {
+            self.watch(arguments);
+        }
+    }
+
+    /// Adds the words of a command as candidate keys. Earlier candidates get one more sample, since
+    /// their command may have run after the last one.
+    pub(super) fn watch(&mut self, command: &str) {
+        self.words.iter_mut().for_each(|word| word.is_current = false);
         let words = command.split_whitespace().map(|word| word.trim_matches(['"', '\'', ';']));
         for text in words.filter(|word| !word.is_empty() && !word.starts_with('-')) {
-            if self.words.iter().all(|word| word.text != text) {
+            if let Some(word) = self.words.iter_mut().find(|word| word.text == text) {
+                word.is_current = true;
+            } else {
                 self.words.push(PossibleKey {
                     text: text.to_owned(),
                     values: Vec::new(),
                     is_key: false,
+                    is_current: true,
                 });
             }
         }
@@ -67,9 +78,11 @@ impl KeyWatch {
     /// Records the values that have changed. A node that is down keeps its last values.
     pub(super) fn sample(&mut self, world: &World) {
         let now = world.now();
-        if self.last_sample.is_some_and(|last| now < last + PERIOD)
-            || world.node_count() > NODES_MAX
-        {
+        if world.node_count() > NODES_MAX {
+            self.words.clear();
+            return;
+        }
+        if self.last_sample.is_some_and(|last| now < last + PERIOD) {
             return;
         }
         self.last_sample = Some(now);
@@ -88,6 +101,7 @@ impl KeyWatch {
                 self.contents.push(KeySample { at: now, node, key, value });
             }
         }
+        self.words.retain(|word| word.is_key || word.is_current);
     }
 }
 

@@ -276,12 +276,14 @@ pub(super) struct ScriptRecorder<'s> {
 
 impl Sink for ScriptRecorder<'_> {
     fn record(&mut self, record: &record::Record) -> ControlFlow<()> {
-        if let (
-            Some(keys),
-            record::RecordEvent::Command(text) | record::RecordEvent::Step(text, _),
-        ) = (&mut self.keys, &record.what)
-        {
-            keys.typed(text);
+        if let Some(keys) = &mut self.keys {
+            match &record.what {
+                record::RecordEvent::Command(text) | record::RecordEvent::Step(text, _) => {
+                    keys.typed(text);
+                }
+                record::RecordEvent::Typed(line) => keys.watch(line),
+                _ => {}
+            }
         }
         self.recorder.borrow_mut().script(record);
         self.sink.record(record)
