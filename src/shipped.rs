@@ -1,6 +1,9 @@
 //! The scenarios and lessons embedded in the executable, which users refer to as `@NAME`.
 
+use std::collections::BTreeMap;
+
 use include_dir::{Dir, File, include_dir};
+use serde::{Deserialize, Serialize};
 
 static SCENARIOS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
 
@@ -8,6 +11,26 @@ static LESSONS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/lessons");
 
 /// The glossary of the lessons, with one `term = "definition"` per line.
 pub const GLOSSARY: &str = include_str!("../lessons/words.toml");
+
+/// The statistics of each built-in lesson, by name. A test in `tests/all/lessons.rs` writes them.
+const STATISTICS: &str = include_str!("../lessons/statistics.json");
+
+/// The stored results of a lesson's figures.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct LessonStatistics {
+    pub(crate) runs: u32,
+    pub(crate) sentences: Vec<String>,
+}
+
+impl LessonStatistics {
+    /// Returns the statistics of the built-in lesson that has exactly this text.
+    pub(crate) fn stored_for(text: &[u8]) -> Option<LessonStatistics> {
+        let lesson = BuiltIn::lessons().find(|lesson| lesson.text() == text)?;
+        let mut stored: BTreeMap<String, LessonStatistics> =
+            serde_json::from_slice(STATISTICS.as_bytes()).ok()?;
+        stored.remove(&lesson.name())
+    }
+}
 
 /// A built-in scenario or lesson.
 #[derive(Debug, Clone, Copy)]
@@ -26,7 +49,8 @@ impl BuiltIn {
 
     /// Returns the lessons in order.
     pub fn lessons() -> impl Iterator<Item = BuiltIn> {
-        let is_lesson = |file: &&File<'_>| !file.path().ends_with("words.toml");
+        let is_lesson =
+            |file: &&File<'_>| file.path().to_string_lossy().starts_with(char::is_numeric);
         LESSONS.files().filter(is_lesson).map(|file| BuiltIn { file, prefix: "lessons/" })
     }
 

@@ -66,7 +66,7 @@ pub(super) fn added_steps(
 }
 
 /// Returns the duration of a plain `wait` step, or `None` for any other step.
-pub(super) fn wait_duration(text: &str) -> Option<Span> {
+pub(crate) fn wait_duration(text: &str) -> Option<Span> {
     units::positive(text.strip_prefix("wait ")?.trim()).ok()
 }
 

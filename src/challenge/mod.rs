@@ -19,6 +19,8 @@ pub use attempt::{AttemptResult, ChallengeSolution};
 pub use link::{BadLink, ChallengeLink};
 pub(crate) use start::ChallengeStart;
 pub use tool::PlayerTool;
+#[cfg(feature = "terminal")]
+pub(crate) use {input::wait_duration, start::describe_nodes};
 
 use include_dir::{Dir, include_dir};
 use serde::Deserialize;

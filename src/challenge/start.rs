@@ -32,18 +32,12 @@ impl ChallengeStart {
         let plan = load(&challenge.name, challenge.ground.as_bytes(), &[])?;
         let options = Options { without_logs: true, ..Options::default() };
         let story = Story::of(&plan, &options, &mut Silence);
-        let (at, names) = (story.began + challenge.begins, Names::of(&plan.roster));
+        let at = story.began + challenge.begins;
         let mut state = Playback::of(&story);
         state.go_to(at);
-        let (mut states, mut slots) = (Vec::new(), Vec::new());
+        let states = describe_nodes(&story, &state);
+        let mut slots = Vec::new();
         for node in plan.roster.members() {
-            let is_marked = plan
-                .roster
-                .members()
-                .any(|peer| state.unhealthy_peers(peer).get(&node) == Some(&PeerHealth::Failed));
-            let mark = if is_marked { "; it is marked as FAIL" } else { "" };
-            let is = describe_node(&story, &names, &state, node);
-            states.push(format!("{} is {is}{mark}", names.of_node(node)));
             let own = state.own_slots(node);
             slots.extend(own.iter().take(2).chain(own.iter().last()).map(|slot| slot.number()));
         }
@@ -51,4 +45,20 @@ impl ChallengeStart {
         slots.dedup();
         Ok(ChallengeStart { at, end: story.ended, nodes: plan.roster.names(), states, slots })
     }
+}
+
+/// Returns one sentence for each node, without a full stop.
+pub(crate) fn describe_nodes(story: &Story<'_>, state: &Playback<'_>) -> Vec<String> {
+    let roster = &story.plan.roster;
+    let names = Names::of(roster);
+    let mut sentences = Vec::new();
+    for node in roster.members() {
+        let is_marked = roster
+            .members()
+            .any(|peer| state.unhealthy_peers(peer).get(&node) == Some(&PeerHealth::Failed));
+        let mark = if is_marked { "; it is marked as FAIL" } else { "" };
+        let description = describe_node(story, &names, state, node);
+        sentences.push(format!("{} is {description}{mark}", names.of_node(node)));
+    }
+    sentences
 }

@@ -1,6 +1,8 @@
 //! `sim challenge`: lists and describes the challenges, and judges solutions.
 
-use std::io;
+mod exercise;
+
+use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
 use crate::challenge::{AttemptResult, Challenge, ChallengeError, ChallengeStart, steps};
@@ -8,6 +10,7 @@ use crate::cli::args::ChallengeArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::load::{name, text};
 use crate::cli::new::write_new;
+use crate::cli::prompt::{Prompt, PromptExit};
 use crate::cli::terminal::width;
 use sim_runner::report::lesson::LessonWriter;
 use sim_runner::report::table::{Column, table};
@@ -27,10 +30,16 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
     let mut sheet = LessonWriter { out, width: width() };
     let Some(requested) = &args.challenge else { return list(&mut sheet) };
     let challenge = Challenge::named(requested)?;
+    let is_interactive = io::stdin().is_terminal() && io::stdout().is_terminal();
     let attempt = match (&args.export, &args.solution) {
         (Some(file), _) => return export(&challenge, file, sheet.out),
         (None, Some(file)) => challenge.review(&name(file), &text(file)?),
-        (None, None) if args.steps.is_empty() => return describe(&challenge, &mut sheet),
+        (None, None) if args.steps == ["-"] || args.steps.is_empty() && is_interactive => {
+            return play(&challenge, &mut sheet);
+        }
+        (None, None) if args.steps.is_empty() => {
+            return describe_with_usage(&challenge, &mut sheet);
+        }
         (None, None) => challenge.review_steps("your steps", &args.steps.join("\n")),
     };
     let review = attempt.map_err(CliError::Rejected)?;
@@ -41,25 +50,42 @@ pub(super) fn run(args: &ChallengeArgs, out: &mut dyn io::Write) -> CliResult {
         let (begins, delay) = (duration(challenge.begins), duration(review.delay));
         sheet.paragraph(&format!("The setup takes {begins}, so your steps run {delay} later."))?;
     }
-    match review.result {
-        AttemptResult::NotYet(why) => {
-            sheet.paragraph(&format!("Not yet: {why}."))?;
-            // The typo may be the reason, so it is reported as bad input.
-            review.first_invalid.map_or(Ok(ExitStatus::Failure), |step| {
-                Err(CliError::usage(
-                    format!("invalid step `{}`", Visible(&step)),
-                    &format!("`sim challenge {}` lists the allowed steps", challenge.name),
-                ))
-            })
-        }
+    print_verdict(&challenge, &review.result, &mut sheet)?;
+    match (review.result, review.first_invalid) {
+        (AttemptResult::Done(_), _) => Ok(ExitStatus::Success),
+        (AttemptResult::NotYet(_), None) => Ok(ExitStatus::Failure),
+        // The typo may be the reason, so it is reported as bad input.
+        (AttemptResult::NotYet(_), Some(step)) => Err(CliError::usage(
+            format!("invalid step `{}`", Visible(&step)),
+            &format!("`sim challenge {}` lists the allowed steps", challenge.name),
+        )),
+    }
+}
+
+fn play(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult {
+    describe(challenge, sheet)?;
+    let prompt = Prompt::open(challenge)
+        .map_err(|refusal| CliError::Usage(refusal.to_string(), String::new()))?;
+    Ok(match prompt.run(sheet)? {
+        PromptExit::Solved | PromptExit::NotAttempted => ExitStatus::Success,
+        PromptExit::Unsolved => ExitStatus::Failure,
+    })
+}
+
+fn print_verdict(
+    challenge: &Challenge,
+    result: &AttemptResult,
+    sheet: &mut LessonWriter<'_>,
+) -> io::Result<()> {
+    match result {
+        AttemptResult::NotYet(why) => sheet.paragraph(&format!("Not yet: {why}.")),
         AttemptResult::Done(feat) => {
             sheet.heading(&feat.sentence(challenge.best()))?;
             for (at, text) in &feat.moments {
                 sheet.point(&format!("{} s: {text}", rounded_seconds(*at, 1)))?;
             }
             sheet.heading("Why")?;
-            sheet.paragraph(&challenge.why)?;
-            Ok(ExitStatus::Success)
+            sheet.paragraph(&challenge.why)
         }
     }
 }
@@ -79,7 +105,7 @@ fn list(sheet: &mut LessonWriter<'_>) -> CliResult {
     Ok(ExitStatus::Success)
 }
 
-fn describe(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult {
+fn describe(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult<ChallengeStart> {
     sheet.heading(&challenge.title)?;
     sheet.paragraph(&challenge.task)?;
     let start = ChallengeStart::of(challenge).map_err(CliError::Rejected)?;
@@ -94,6 +120,11 @@ fn describe(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult {
     }
     let (time, best) = (duration(challenge.lasts), steps(challenge.best()));
     sheet.paragraph(&format!("Time limit: {time}. Best known solution: {best}."))?;
+    Ok(start)
+}
+
+fn describe_with_usage(challenge: &Challenge, sheet: &mut LessonWriter<'_>) -> CliResult {
+    let start = describe(challenge, sheet)?;
     let example = challenge.tools.first().map(|tool| tool.example(&start)).unwrap_or_default();
     let at = human(challenge.begins.max(Span::secs(5)));
     writeln!(sheet.out, "\n  sim challenge {} \"after {at} {example}\"", challenge.name)?;

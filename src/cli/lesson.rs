@@ -1,34 +1,40 @@
 //! `sim lesson`: runs an interactive lesson in the terminal.
 
 mod demonstration;
+mod exercise;
+mod instructions;
 mod pager;
+mod statistics;
 mod transcript;
 
-use std::io::{self, IsTerminal as _, Write as _};
-use std::num::NonZeroUsize;
+use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::thread::available_parallelism;
+
+pub(super) use crate::cli::lesson::transcript::abridge;
 
 use crate::cli::args::{Color, LessonArgs, version_key};
 use crate::cli::error::{CliError, CliResult, ExitStatus};
+use crate::cli::input::ScenarioFiles;
 use crate::cli::lesson::demonstration::demonstrate;
+use crate::cli::lesson::exercise::{LessonExercise, print_verdict};
+use crate::cli::lesson::instructions::{for_script, wrap};
 use crate::cli::lesson::pager::LessonPager;
+use crate::cli::lesson::statistics::print_statistics;
 use crate::cli::load::{load_text, name, text};
 use crate::cli::new::write_new;
-use crate::cli::progress::{Progress, note_slow_build_for};
+use crate::cli::prompt::{Prompt, PromptExit, read_line};
 use crate::cli::terminal::width;
 use crate::cli::watch::interactive_height;
 use crate::shipped::{BuiltIn, GLOSSARY};
-use sim_runner::lesson::{FigureError, GoalResult, judge, prepare_figure, starting_scenario};
+use sim_runner::lesson::{GoalResult, TIME_TO_ACT, judge_with};
 use sim_runner::report::lesson::LessonWriter;
 use sim_runner::report::shell;
 use sim_runner::report::width::Width;
-use sim_runner::sweep::{Seeds, Sweep};
-use sim_scenario::parse;
+use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_scenario::plan::lesson::{Check, Goal, Lesson, QuizQuestion};
+use sim_scenario::plan::lesson::{Check, Lesson, QuizQuestion};
 use sim_scenario::visible::Visible;
-use sim_store::rng::Seed;
+use sim_scenario::{load_from, parse};
 
 struct OpenLesson {
     /// The lesson number or path as given on the command line.
@@ -51,8 +57,7 @@ pub(super) fn run(args: &LessonArgs, color: Color, out: &mut dyn io::Write) -> C
         (None, Some(file)) => check(&open, file, &mut sheet),
         (None, None) => {
             let mut pager = LessonPager::new(sheet.out, interactive_height());
-            let mut paged = LessonWriter { out: &mut pager, width: sheet.width };
-            let result = teach(&open, args.runs, color, &mut paged);
+            let result = teach(&open, args.runs, color, &mut pager);
             pager.flush()?;
             result
         }
@@ -115,7 +120,18 @@ fn find(requested: &str, version: Option<&str>) -> CliResult<OpenLesson> {
     Ok(OpenLesson { argument: shell::quote(requested), path, bytes, plan, lesson })
 }
 
-fn teach(found: &OpenLesson, runs: u32, color: Color, sheet: &mut LessonWriter<'_>) -> CliResult {
+/// Returns a function that loads variants of the scenario at `path`, with the files next to it.
+fn loader(path: &Path) -> impl Fn(&[u8]) -> Result<Plan, Box<Rejected>> {
+    move |text| load_from(&name(path), text, &[], &ScenarioFiles::of(path))
+}
+
+fn teach(
+    found: &OpenLesson,
+    runs: Option<u32>,
+    color: Color,
+    pager: &mut LessonPager<'_>,
+) -> CliResult {
+    let sheet = &mut LessonWriter { out: pager, width: width() };
     let OpenLesson { lesson, plan, .. } = found;
     sheet.heading(&plan.header.title)?;
     sheet.paragraph(&lesson.begin)?;
@@ -125,39 +141,52 @@ fn teach(found: &OpenLesson, runs: u32, color: Color, sheet: &mut LessonWriter<'
     sheet.heading("The answer")?;
     reveal(&lesson.predict, &prediction, sheet)?;
     sheet.paragraph(&lesson.answer)?;
-    figures(found, runs, sheet)?;
-    if !lesson.more.is_empty() {
-        sheet.heading("Try it")?;
-        sheet.paragraph(&lesson.more)?;
-        if lesson.more.contains("`+") {
-            sheet.paragraph(
-                "In a scenario, the playground's button `+5 s` is the step `wait 5s`.",
-            )?;
-        }
-        let again = Visible(&found.argument);
-        writeln!(
-            sheet.out,
-            "\n  sim lesson {again} --export mine.toml   # then add your own steps\n  sim run mine.toml"
-        )?;
-    }
+    print_statistics(found, runs, sheet)?;
+
     match &lesson.check {
         Some(Check::Question(question)) => {
             sheet.heading("Check your understanding")?;
             let answer = ask(question, sheet)?;
             reveal(question, &answer, sheet)?;
         }
-        Some(Check::Goal(Goal { text, .. })) => {
-            sheet.heading("Your turn")?;
-            sheet.paragraph(text)?;
-            writeln!(
-                sheet.out,
-                "\n  sim lesson {} --solution mine.toml",
-                Visible(&found.argument)
-            )?;
+        Some(Check::Goal(goal)) => {
+            practise("Your turn", &LessonExercise::goal(found, goal), pager)?
         }
         None => {}
     }
+    if !lesson.more.is_empty() {
+        practise("Try it", &LessonExercise::try_it(found), pager)?;
+    }
     Ok(summary.ending.into())
+}
+
+/// Prints an exercise and opens the prompt for it.
+fn practise(
+    heading: &str,
+    exercise: &LessonExercise<'_>,
+    pager: &mut LessonPager<'_>,
+) -> CliResult<()> {
+    let width = width();
+    let mut sheet = LessonWriter { out: pager, width };
+    sheet.heading(heading)?;
+    let prompt = match Prompt::open(exercise) {
+        Ok(prompt) => prompt,
+        Err(refusal) => return Ok(sheet.paragraph(&format!("The setup failed: {refusal}"))?),
+    };
+
+    writeln!(pager, "{}\n", wrap(&exercise.situation(), width).join("\n"))?;
+    for paragraph in exercise.task() {
+        writeln!(pager, "{}", wrap(&paragraph, width).join("\n"))?;
+    }
+    let exit = prompt.run(&mut LessonWriter { out: pager.unpaged()?, width })?;
+
+    if exercise.goal.is_some() && exit != PromptExit::Solved {
+        let lesson = Visible(&exercise.open.argument);
+        writeln!(pager, "\nTo work on this goal in a file:")?;
+        writeln!(pager, "  sim lesson {lesson} --export mine.toml")?;
+        writeln!(pager, "  sim lesson {lesson} --solution mine.toml")?;
+    }
+    Ok(())
 }
 
 /// Prompts until the user gives a valid answer or the input ends, and returns the answer.
@@ -170,17 +199,9 @@ fn ask(question: &QuizQuestion, sheet: &mut LessonWriter<'_>) -> CliResult<Strin
     };
     sheet.question(question)?;
     for _ in 0..PROMPTS_MAX {
-        write!(sheet.out, "{prompt}: ")?;
-        sheet.out.flush()?;
-        let mut typed = String::new();
-        let is_eof = io::stdin().read_line(&mut typed)? == 0;
-        let typed = typed.trim();
-        // Echo the answer unless the terminal has already done so.
-        if is_eof || !io::stdin().is_terminal() {
-            writeln!(sheet.out, "{}", Visible(typed))?;
-        }
-        if is_eof || question.is_answered_by(typed) {
-            return Ok(typed.to_owned());
+        let Some(typed) = read_line(&format!("{prompt}: "), sheet.out)? else { break };
+        if question.is_answered_by(&typed) {
+            return Ok(typed);
         }
     }
     Ok(String::new())
@@ -196,39 +217,13 @@ fn reveal(question: &QuizQuestion, answer: &str, sheet: &mut LessonWriter<'_>) -
     sheet.paragraph(&format!("{verdict}: {}", question.answer))
 }
 
-/// Runs the lesson's sweeps and prints each statistic as soon as it is available.
-fn figures(found: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliResult<()> {
-    let OpenLesson { lesson, bytes, path, .. } = found;
-    let Some(last) = runs.checked_sub(1).filter(|_| !lesson.figures.is_empty()) else {
-        return Ok(());
-    };
-    sheet.heading(&format!("Over {runs} runs with different seeds"))?;
-    sheet.out.flush()?;
-    let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
-    for figure in &lesson.figures {
-        let prepared = prepare_figure(figure, &name(path), bytes).map_err(|error| match error {
-            FigureError::Rejected(rejected) => CliError::Rejected(rejected),
-            FigureError::Measure(error) => CliError::Usage(error.message, error.hint),
-        })?;
-        let seeds = Seeds::up_to(Seed(last.into()));
-        let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };
-        note_slow_build_for(seeds.count());
-        let progress = Progress::start(move |done| format!("{done} of {runs} runs"));
-        let results = sweep
-            .run(threads, &|| progress.increment())
-            .map_err(|error| CliError::Usage(error.to_string(), String::new()))?;
-        drop(progress);
-        let values: Vec<_> = results.runs.iter().map(|run| prepared.value(run)).collect();
-        sheet.point(&prepared.sentence(&values))?;
-        sheet.out.flush()?;
-    }
-    Ok(())
-}
-
 fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult {
-    let scenario =
-        starting_scenario(&name(&found.path), &found.bytes).map_err(CliError::Rejected)?;
-    let scenario = format!("{}\n{scenario}", task(found, file));
+    let exercise = match &found.lesson.check {
+        Some(Check::Goal(goal)) => LessonExercise::goal(found, goal),
+        _ => LessonExercise::try_it(found),
+    };
+    let scenario = exercise.scenario(&[], TIME_TO_ACT).map_err(CliError::Rejected)?;
+    let scenario = format!("{}\n{scenario}", task(found, &exercise, file));
     if let Some(name) = write_new(file, &scenario, out)? {
         writeln!(out, "Created {}. Add your steps before its last `wait`.", Visible(&name))?;
     }
@@ -236,29 +231,20 @@ fn export(found: &OpenLesson, file: &Path, out: &mut dyn io::Write) -> CliResult
 }
 
 /// Formats the lesson's task as a header comment for the exported scenario.
-fn task(found: &OpenLesson, file: &Path) -> String {
+fn task(found: &OpenLesson, exercise: &LessonExercise<'_>, file: &Path) -> String {
     let (argument, file) = (Visible(&found.argument), file.display().to_string());
     let file = if file == "-" { "FILE" } else { &file };
-    let text = match &found.lesson.check {
-        Some(Check::Goal(goal)) => &goal.text,
-        _ => &found.lesson.more,
-    };
-    let mut lines = vec![text.split_whitespace().collect::<Vec<_>>().join(" ")];
-    if let Some(Check::Goal(Goal { without, .. })) = &found.lesson.check
-        && !without.is_empty()
-    {
-        lines.push(format!("Do not use these steps: {}.", without.join(", ")));
-    }
+    let mut lines: Vec<String> = exercise.task().iter().map(|text| for_script(text)).collect();
     lines.push(
         "Add steps before the last `wait` (`sim help steps` lists them), then run:".to_owned(),
     );
     let file = &shell::quote(file);
     lines.push(format!("  sim run {}", Visible(file)));
-    if let Some(Check::Goal(_)) = &found.lesson.check {
+    if exercise.goal.is_some() {
         lines.push(format!("  sim lesson {argument} --solution {}", Visible(file)));
     }
     let width = Width::default().minus(2);
-    let lines = lines.iter().filter(|line| !line.is_empty()).flat_map(|line| width.lines(line));
+    let lines = lines.iter().filter(|line| !line.is_empty()).flat_map(|line| wrap(line, width));
     lines.map(|line| format!("# {line}\n")).collect()
 }
 
@@ -267,15 +253,8 @@ fn check(found: &OpenLesson, file: &Path, sheet: &mut LessonWriter<'_>) -> CliRe
         let message = format!("lesson {} has no goal to reach", Visible(&found.argument));
         return Err(CliError::usage(message, "this lesson ends with a question instead"));
     };
-    match judge(goal, &name(file), &text(file)?).map_err(CliError::Rejected)? {
-        GoalResult::Reached => {
-            writeln!(sheet.out, "Goal reached.")?;
-            return Ok(ExitStatus::Success);
-        }
-        GoalResult::NotYet(why) => sheet.paragraph(&format!("Not yet: {why}"))?,
-        GoalResult::NotThisWay(step) => {
-            sheet.paragraph(&format!("This step is not allowed here: {step}"))?
-        }
-    }
-    Ok(ExitStatus::Failure)
+    let result =
+        judge_with(goal, &name(file), &text(file)?, &loader(file)).map_err(CliError::Rejected)?;
+    print_verdict(&result, sheet)?;
+    Ok(if result == GoalResult::Reached { ExitStatus::Success } else { ExitStatus::Failure })
 }

@@ -27,6 +27,7 @@ mod page;
 mod pipe;
 mod playground;
 mod progress;
+mod prompt;
 mod run;
 mod schema;
 #[cfg(unix)]

@@ -23,7 +23,7 @@ use crate::page;
 use crate::playground::error::PageError;
 use crate::playground::integer::JsInteger;
 use crate::playground::tradeoff::Disturbances;
-use crate::shipped::{BuiltIn, GLOSSARY};
+use crate::shipped::{BuiltIn, GLOSSARY, LessonStatistics};
 use crate::tradeoff::{RUNS_MAX, TradeoffSample};
 use sim_runner::lesson::{self, GoalResult, prepare_figure};
 use sim_runner::sweep::{Seeds, Sweep};
@@ -222,6 +222,7 @@ fn open(name: &str) -> Result<serde_json::Value, PageErrors> {
             "try": lesson.more,
             "check": check,
             "figures": lesson.figures.len(),
+            "statistics": LessonStatistics::stored_for(text),
         },
     }))
 }

@@ -284,9 +284,11 @@ fn lesson_shows_client_stats_only_if_its_script_uses_them() {
 fn unmet_lesson_goal_names_the_condition() {
     let starter = sim(&["lesson", "4", "--ground", "-"]);
     let text = stdout(&starter);
-    assert!(text.starts_with(
-        "# Kill the same two nodes, 7000 and 7001, but keep the cluster available.\n"
-    ));
+    assert!(
+        text.starts_with(
+            "# Kill the same two nodes, 7000 and 7001, so that the cluster recovers.\n"
+        )
+    );
     assert!(text.contains("# Do not use these steps: start, restart.\n"), "{text}");
     let check = sim(&["lesson", "4", "--check", &file("ground_4.toml", text)]);
     assert_exits(&check, 1, "");

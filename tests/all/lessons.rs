@@ -8,9 +8,10 @@ use redis_cluster_sim::runner::{self, Options};
 use redis_cluster_sim::scenario::load;
 use redis_cluster_sim::scenario::plan::lesson::{Check, Lesson};
 use redis_cluster_sim::scenario::shipped::BuiltIn;
-use redis_cluster_sim::sweep::Sweep;
+use redis_cluster_sim::sweep::{Seeds, Sweep};
+use serde_json::json;
 
-use crate::support::size::{sample, scaled};
+use crate::support::size::{IS_FULL, sample, scaled};
 
 fn lesson(shipped: &BuiltIn) -> Lesson {
     let plan = load(&shipped.name(), shipped.text(), &[]);
@@ -50,7 +51,7 @@ fn each_lesson_passes_with_300_seeds() {
 
 /// A solution for each lesson that has a goal. The steps are inserted before the final `wait 1m` of
 /// the starter scenario.
-const SOLUTIONS: [(&str, &[&str]); 6] = [
+pub(crate) const SOLUTIONS: [(&str, &[&str]); 6] = [
     ("lessons/01-kill-a-master", &["kill 7004"]),
     ("lessons/02-ask-two-nodes", &["cut 7000 -> 7001 7002 and 7001 7002 -> 7000"]),
     ("lessons/04-ten-of-twelve", &["kill 7000", "wait 20s", "kill 7001"]),
@@ -98,6 +99,55 @@ fn each_figure_can_be_measured() {
     }
 }
 
+/// Measures every stored statistic again. The number of runs bounds the time that this takes.
+#[test]
+#[ignore = "slow"]
+fn stored_statistics_are_current() {
+    const RUNS: u64 = 200;
+    let threads = std::thread::available_parallelism().unwrap();
+    let mut measured = json!({});
+    for shipped in BuiltIn::lessons() {
+        let mut sentences = Vec::new();
+        for figure in lesson(&shipped).figures {
+            let prepared = prepare_figure(&figure, &shipped.name(), shipped.text()).unwrap();
+            let seeds = Seeds::up_to(Seed(RUNS - 1));
+            let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };
+            let runs = sweep.run(threads, &|| {}).unwrap().runs;
+            let values: Vec<_> = runs.iter().map(|run| prepared.value(run)).collect();
+            sentences.push(prepared.sentence(&values));
+        }
+        measured[shipped.name()] = json!({ "runs": RUNS, "sentences": sentences });
+    }
+
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/lessons/statistics.json");
+    let measured = format!("{measured:#}\n");
+    if std::env::var_os("UPDATE_STATISTICS").is_some() {
+        std::fs::write(path, &measured).unwrap();
+    }
+    let stored = std::fs::read_to_string(path).unwrap();
+    assert!(
+        stored.lines().eq(measured.lines()),
+        "run this test with UPDATE_STATISTICS=1, and check the lessons' claims:\n{}",
+        similar::TextDiff::from_lines(&stored, &measured).unified_diff()
+    );
+}
+
+#[test]
+fn statistics_are_stored_unless_an_option_changes_the_runs() {
+    let statistics = |options: &[&str]| {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
+        let output = command.args(["lesson", "11"]).args(options).output().unwrap();
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let sentence =
+        "runs with different seeds\n- The write was lost when 7006 lagged behind: always.";
+    assert!(statistics(&[]).contains(&format!("Over 200 {sentence}")));
+    assert!(statistics(&["--runs", "2"]).contains(&format!("Over 2 {sentence}")));
+    if IS_FULL {
+        assert!(statistics(&["--as", "redis-8.2"]).contains("Over 1000 runs"));
+    }
+}
+
 /// Returns the output of `sim lesson` when it is not at a terminal.
 fn printed(number: usize) -> String {
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_sim"));
@@ -137,7 +187,7 @@ mod wall_clock {
         let (end, control_c) = ("\u{1b}[F", "\u{3}");
         let at_a_terminal = |key| {
             let keys = [("1 to 3: ", "2"), ("7000 is killed", key)];
-            let pages = "\n".repeat(20);
+            let pages = "done\n".repeat(20);
             let pages = (key != control_c).then_some(("What happens", pages.as_str()));
             let keys: Vec<_> = keys.into_iter().chain(pages).collect();
             let shown = crate::watch::at_a_terminal("lesson 1 --runs 0", &keys);
@@ -147,10 +197,10 @@ mod wall_clock {
             assert!(after.split([' ', ';', '\n']).any(|word| word == "icanon"), "{after}");
             after.to_owned()
         };
-        // Each key is followed by Enter. A skipped animation is replaced by still frames.
-        for (key, frames) in [("", 3), (end, 1)] {
+        // Each key is followed by Enter.
+        for key in ["", end] {
             let after = at_a_terminal(key);
-            assert_eq!(after.matches("\nslots 0-5460 ").count(), frames, "{after}");
+            assert!(!after.contains("\nslots 0-5460 "), "a frame was reprinted: {after}");
             assert!(after.contains("Press Enter to continue."), "{after}");
             assert!(after.contains("Correct: 7003") && after.contains("ended with 0"), "{after}");
         }

@@ -31,6 +31,7 @@ mod determinism;
 mod differential;
 mod directives;
 mod docs;
+mod exercises;
 mod failover;
 mod failover_recorded;
 mod failover_times;

@@ -52,6 +52,27 @@ fn large_cluster_shows_active_shards_first() {
 }
 
 #[test]
+fn lanes_are_drawn_to_the_stated_scale() {
+    // Slots 0-5460 are down for the first 3.71 s.
+    for (at, scale, columns) in [("5s", "200ms", 19), ("15s", "500ms", 8), ("end", "1.5s", 3)] {
+        let picture = frames(&["@master_dies", "--at", at]);
+        assert!(picture.contains(&format!("one column = {scale}  |0s ")), "{picture}");
+        let lane = picture.lines().find(|line| line.starts_with("slots 0-5460")).unwrap();
+        assert_eq!(lane.matches('░').count(), columns, "{picture}");
+    }
+}
+
+#[test]
+fn outage_shorter_than_a_column_is_visible() {
+    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("watch-short-outage.toml");
+    let text = "cluster = { masters = 3, formed = true }\nscript.steps = \
+                ['pause 7000 for 1s', 'wait 20s', 'pause 7001 for 1s', 'wait 3m']";
+    std::fs::write(&path, text).unwrap();
+    let picture = frames(&[path.to_str().unwrap(), "--at", "end"]);
+    assert!(picture.contains("one column = 6s") && picture.contains(" ━━━░━━━"), "{picture}");
+}
+
+#[test]
 fn split_brain_is_shown() {
     let output = watch(&["@found/both_sides_serve", "--at", "25s"]);
     assert_eq!(output.status.code(), Some(1), "the run should violate an invariant");
@@ -200,7 +221,7 @@ fn promotion_is_announced_together_with_the_new_role() {
 fn sleeping_master_does_not_serve() {
     let picture = frames(&["@lessons/08-only-asleep", "--at", "1s"]);
     assert!(picture.contains("\nSlots 0-5460 are not served.\n"), "{picture}");
-    assert!(picture.contains("\n  7000 master  blocked  "), "{picture}");
+    assert!(picture.contains("\n  7000 master  blocked\n"), "{picture}");
 }
 
 #[test]

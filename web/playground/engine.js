@@ -58,9 +58,8 @@ class Engine {
     }
   }
 
-  // Background engines set `isQuiet` to suppress the busy indicator.
   showBusy(isBusy) {
-    if (!this.isQuiet) $("computing").hidden = !isBusy;
+    $("computing").hidden = !isBusy;
   }
 
   // Queues a request and returns a promise for its reply.

@@ -1,5 +1,5 @@
-// Finds the actions in a lesson's text, so that each of them can be offered as a button. The text
-// stays readable as it is, because `sim lesson` prints it too. There are four kinds:
+// Finds the actions in a lesson's text, so that each of them can be offered as a button.
+// `src/cli/lesson/instructions.rs` translates them for the terminal. There are four kinds:
 //
 // - A command followed by its target, as in "`get b` at 7003" or "`dbsize` at each node".
 // - A fault step, as in "`kill 7000`".

@@ -4,9 +4,6 @@
 // time. If the user leaves that moment, the panel withdraws the text and offers a way back.
 
 const LESSON_STAGES = ["Predict", "Observe", "Answer", "Check", "Explore"];
-// The number of runs used to compute each statistic. The runs are executed in batches.
-const RUNS = 1000;
-const BATCH_SIZE = 25;
 // Longer waits are played faster, so that they take about this many seconds.
 const WAIT_SECONDS_MAX = 6;
 
@@ -50,8 +47,7 @@ async function openLesson(number, progress = null) {
   seek(runResult.ended - 60_000_000);
   const start = currentMark();
   progress ??= { stage: "Predict", step: 0, mark: start };
-  const values = Array.from({ length: details.figures }, () => []);
-  lesson = { ...details, name, title, number, start, progress, values, steps: experimentSteps(details.do) };
+  lesson = { ...details, name, title, number, start, progress, steps: experimentSteps(details.do) };
   restrictLesson();
   drawLesson();
 }
@@ -165,16 +161,22 @@ function experimentView() {
   return { body: sentence(text), actions: [next] };
 }
 
+const statisticsList = ({ runs, sentences }) =>
+  element(
+    "div",
+    { class: "figures" },
+    element("ul", {}, ...sentences.map((sentence) => element("li", {}, ...prose(sentence)))),
+    paragraph(`Measured over ${runs} runs with different seeds.`, { class: "aside" }),
+  );
+
 function answerView({ guess }) {
-  const figures = element("div", { class: "figures" });
-  measureFigures(lesson, figures);
   const text = guess && `${guess.isRight ? "You were right" : "Not quite. You predicted"}: ${guess.answer}.`;
   return {
     body: [
       guess ? verdictParagraph({ isRight: guess.isRight, text }) : "",
       paragraph(lesson.predict.text, { class: "aside" }),
       paragraph(lesson.answer),
-      figures,
+      lesson.statistics ? statisticsList(lesson.statistics) : "",
     ],
     actions: [stageButton("Check your understanding", "Check", PRIMARY)],
   };
@@ -260,26 +262,3 @@ function drawLesson() {
 }
 addEventListener("moment", drawLesson);
 addEventListener("resize", drawLesson);
-
-// Computes the lesson's statistics for as long as `box` is displayed, and updates them after each
-// batch. A separate worker keeps the main engine responsive.
-async function measureFigures({ name, values }, box) {
-  const engine = ENGINE.module ? new Engine(ENGINE.module) : new ENGINE.constructor(element("p"));
-  engine.isQuiet = true;
-  const items = values.map(() => element("li", {}, "Measuring…"));
-  const method = element("p", { class: "aside" });
-  box.append(element("ul", {}, ...items), method);
-  let runs;
-  do {
-    runs = Math.min(RUNS, values[0].length + BATCH_SIZE);
-    for (const [number, item] of items.entries()) {
-      const known = values[number];
-      const reply = await engine.ask({ ask: "figure", lesson: name, number, runs: runs - known.length, values: known });
-      item.replaceChildren(...prose(reply.says ?? reply.mistakes[0].message));
-      if (reply.mistakes || !box.isConnected) return engine.worker?.terminate();
-      values[number] = reply.values;
-    }
-    method.textContent = `Measured in your browser over ${runs} runs with different seeds.`;
-  } while (runs < RUNS);
-  engine.worker?.terminate();
-}

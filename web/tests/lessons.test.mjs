@@ -26,7 +26,7 @@ const LESSONS = [
     explored: /All nodes are healthy/,
   },
   {
-    guess: "b for 3 to 6 seconds, c for about one",
+    guess: "b for about 4 seconds, c for about one",
     shows: [/7000 is killed/, /^(?!.*\bFAIL)/, /\bFAIL.*7003=replica/, SERVED],
     check: "no",
     explored: /7003=master/,
@@ -59,7 +59,7 @@ const LESSONS = [
     guess: "old",
     shows: [/no reply yet\)$/, /set b new\(no reply yet\)$/, /7003=master.*set b newOK$/, /"old"$/],
     check: "less than 2 seconds",
-    explored: /debug sleep 4OK$/,
+    explored: /7003=master.*debug sleep 5OK$/,
   },
   {
     guess: "0",
@@ -153,7 +153,7 @@ async function takeLesson(page, number, { guess, shows, check, explored }) {
     if (/fail\\\?/.test(pattern.source)) assert.ok(await page.evaluate(isFlagVisible));
   }
   await click(page, taskButton(page, "Show the answer"));
-  assert.match(await taskText(page), /^You were right/);
+  assert.match(await taskText(page), /^You were right.*Measured over \d+ runs/s);
   await click(page, primary(page));
   if (Array.isArray(check)) {
     for (const action of check) await clickGoalAction(page, action);

@@ -136,11 +136,13 @@ pub(super) struct LessonArgs {
     #[arg(long = "as", value_name = "VERSION", requires = "lesson")]
     pub(super) version: Option<String>,
 
-    /// The number of runs used to compute statistics. Use 0 to skip statistics.
-    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
-    pub(super) runs: u32,
+    /// The number of runs used to compute statistics. Use 0 to skip statistics [default: the stored
+    /// results of a built-in lesson, otherwise 1000].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(0..=1_000_000))]
+    pub(super) runs: Option<u32>,
 
-    /// Write the lesson's initial state to a new scenario file.
+    /// Write the starting state of the lesson's goal to a new scenario file. If the lesson has no
+    /// goal, write that of "Try it".
     #[arg(long, value_name = "FILE", requires = "lesson", alias = "ground")]
     pub(super) export: Option<PathBuf>,
 
@@ -162,7 +164,7 @@ pub(super) struct ChallengeArgs {
     pub(super) challenge: Option<String>,
 
     /// The steps of your solution, for example `"after 5s kill 7000"`. If omitted, describes the
-    /// challenge.
+    /// challenge, and opens a prompt on a terminal. `-` opens the prompt for piped input too.
     #[arg(value_name = "STEP", conflicts_with_all = ["export", "solution"])]
     pub(super) steps: Vec<String>,
 

@@ -1,5 +1,5 @@
-//! Shows the run of a lesson: an animation on a terminal, followed by still frames and the
-//! script's commands in chronological order.
+//! Shows the run of a lesson. A terminal gets an animation and then the script's commands. Other
+//! outputs get still frames between the commands.
 
 use std::io::{self, Write};
 
@@ -25,16 +25,18 @@ pub(super) fn demonstrate(
     let mut log = LessonLog::new(plan);
     let story = Story::with_deliveries(plan, &Options::default(), &mut log);
     let run = WatchedRun::of(&story);
-    let mut times = run.key_times(log.asked_at());
     if interactive_height().is_some() {
         sheet.out.flush()?;
         let animated = WatchedRun::with_moments(&story, log.replies());
-        match play_in_lesson(&animated, log.asked_at(), color)? {
-            PlayerExit::Finished => times = vec![story.ended],
-            PlayerExit::Skipped => {}
-            PlayerExit::Cancelled => return Err(CliError::ChildExited(INTERRUPTED)),
+        if play_in_lesson(&animated, log.asked_at(), color)? == PlayerExit::Cancelled {
+            return Err(CliError::ChildExited(INTERRUPTED));
         }
+        sheet.heading("What happens")?;
+        write!(sheet.out, "{}", log.passages(&run, &[story.ended], sheet.width)?.concat())?;
+        return Ok(story.summary.clone());
     }
+
+    let times = run.key_times(log.asked_at());
     sheet.heading("What happens")?;
     let mut printer = StillPrinter::of(&run);
     let mut passages = log.passages(&run, &times, sheet.width)?.into_iter();

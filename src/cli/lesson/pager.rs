@@ -20,6 +20,13 @@ impl<'o> LessonPager<'o> {
         LessonPager { out, height, unread: 0, pending: Vec::new() }
     }
 
+    /// Returns the underlying output for a dialogue, in which a pause would swallow a typed line.
+    pub(super) fn unpaged(&mut self) -> io::Result<&mut dyn Write> {
+        self.flush()?;
+        self.unread = 0;
+        Ok(self.out)
+    }
+
     fn wait(&mut self) -> io::Result<()> {
         write!(self.out, "{FAINT}Press Enter to continue.{FAINT:#}")?;
         self.out.flush()?;

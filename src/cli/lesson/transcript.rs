@@ -117,7 +117,7 @@ impl<'p> LessonLog<'p> {
             }
             transcript.finish()?;
             let text = String::from_utf8_lossy(&text);
-            Ok(text.lines().map(|line| shorten_ids(&without_timestamps(line)) + "\n").collect())
+            Ok(text.lines().map(|line| abridge(line) + "\n").collect())
         };
         times.iter().map(passage).collect()
     }
@@ -164,6 +164,11 @@ fn relative_to(outcome: &Outcome, zero: Time) -> Box<Outcome> {
         event.at = Time(event.at.0.saturating_sub(zero.0));
     }
     outcome
+}
+
+/// Shortens the node IDs in a line of output, and the timestamps of CLUSTER NODES.
+pub(in crate::cli) fn abridge(line: &str) -> String {
+    shorten_ids(&without_timestamps(line))
 }
 
 fn is_id(word: &str) -> bool {

@@ -4,8 +4,9 @@
 //! *Architecture invariant:* every part of a frame describes the time on its clock. Earlier events
 //! are labelled with their time, and later ones are not shown.
 
+use crate::cli::watch::axis::LaneAxis;
 use crate::cli::watch::lanes::Lanes;
-use crate::cli::watch::line::{FAINT, PLAIN, StyledLine, truncate};
+use crate::cli::watch::line::{FAINT, PLAIN, STRONG, StyledLine, truncate};
 use crate::cli::watch::pace::{PlaybackPace, PlaybackPosition};
 use crate::cli::watch::timing::visible_moments;
 use sim_engine::network::NodeNo;
@@ -47,6 +48,8 @@ pub(super) struct Viewport {
     pub(super) at: Option<Time>,
     /// The number of node rows scrolled off the top.
     pub(super) scroll: usize,
+    /// The playback speed in percent, or `None` if the picture stands still.
+    pub(super) speed: Option<u64>,
 }
 
 /// The space available for a frame.
@@ -80,11 +83,10 @@ impl<'s> WatchedRun<'s> {
         WatchedRun { story, timeline, moments, pace, order, busy }
     }
 
-    /// Samples the lanes for a frame of the given width.
-    pub(super) fn lanes(&self, columns: usize) -> Lanes {
-        let shards: Vec<&Shard> = self.shards().collect();
-        let room = columns.saturating_sub(self.lane_column(columns));
-        Lanes::of(self.story, &self.pace, &shards, room)
+    /// Returns the time axis for a frame of the given width.
+    pub(super) fn axis(&self, shown: Viewport, columns: usize) -> LaneAxis {
+        let lane_columns = columns.saturating_sub(self.lane_column(columns));
+        LaneAxis::covering(self.zero(), self.time(shown), self.story.ended, lane_columns)
     }
 
     pub(super) fn shards(&self) -> impl Iterator<Item = &Shard> {
@@ -100,13 +102,16 @@ impl<'s> WatchedRun<'s> {
         &self,
         viewport: Viewport,
         playback: &mut Playback<'_>,
-        lanes: &Lanes,
+        lanes: &mut Lanes,
         size: FrameSize,
     ) -> Vec<StyledLine> {
         playback.go_to(self.time(viewport));
         let playback = &*playback;
         let mut lines = self.head(viewport, playback, size);
-        lines.push(self.milestone_labels(viewport, lanes, size.columns));
+        let axis = self.axis(viewport, size.columns);
+        lanes.rescale(self, axis);
+        lines.push(self.milestone_labels(viewport, axis, size.columns));
+        lines.push(axis.ruler(self.lane_column(size.columns)));
         let mut end: Vec<StyledLine> = self.clients(playback);
         let rows = self.timeline.shards.len() + self.members();
         let mut notes = if playback.now() >= self.story.ended && !size.is_excerpt {
@@ -169,18 +174,19 @@ impl<'s> WatchedRun<'s> {
         format!("{plus}{} s", offset(now, zero))
     }
 
-    /// Renders the labels of the milestones above the lanes. If labels overlap, the most recent one
-    /// wins.
-    fn milestone_labels(&self, shown: Viewport, lanes: &Lanes, columns: usize) -> StyledLine {
+    /// Renders the speed of the clock, and the labels of the milestones above the lanes. If labels
+    /// overlap, the most recent one wins.
+    fn milestone_labels(&self, shown: Viewport, axis: LaneAxis, columns: usize) -> StyledLine {
         let begin = self.lane_column(columns);
         let named = self.moments.iter().enumerate().filter_map(|(number, moment)| {
             let (name, position) = (moment.name?, self.pace.position_of(number));
-            let column = (begin + lanes.column(position)).min(columns.saturating_sub(name.len()));
+            let column = (begin + axis.column(moment.at)).min(columns.saturating_sub(name.len()));
             (position <= shown.position).then_some((column, name, position))
         });
         let named: Vec<_> = named.collect();
         let last = named.last().copied();
-        let mut line = StyledLine::default();
+        let motion = shown.speed.and_then(|speed| self.pace.motion(shown.position, speed));
+        let mut line = StyledLine::of(&motion.unwrap_or_default(), STRONG);
         for (column, name, place) in named {
             let is_free = column > line.width() || line.width() == 0;
             let is_last = last.is_some_and(|last| last.2 == place);

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use anstyle::Style;
 
+use crate::cli::watch::axis::LaneAxis;
+use crate::cli::watch::frame::WatchedRun;
 use crate::cli::watch::line::{ELECTION, FAILURE, OUTAGE, PLAIN, SUSPICION};
-use crate::cli::watch::pace::{PlaybackPace, PlaybackPosition};
 use sim_engine::network::NodeNo;
-use sim_runner::story::Story;
 use sim_runner::story::playback::{PeerHealth, Playback, ShardService};
 use sim_runner::story::timeline::Shard;
+use sim_store::time::Time;
 
 /// The state shown for a node. Variants are ordered by increasing severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,48 +59,51 @@ fn service_symbol(service: ShardService) -> (char, Style) {
     }
 }
 
-/// The state of every node and shard, sampled once per terminal column.
+/// The worst state of every node and shard in each terminal column.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
-    columns: usize,
-    end: PlaybackPosition,
+    axis: Option<LaneAxis>,
     nodes: BTreeMap<NodeNo, Vec<LaneState>>,
     shards: BTreeMap<NodeNo, Vec<ShardService>>,
 }
 
 impl Lanes {
-    /// Samples the given shards and their nodes.
-    pub(super) fn of(
-        story: &Story<'_>,
-        pace: &PlaybackPace,
-        shards: &[&Shard],
-        columns: usize,
-    ) -> Lanes {
-        let mut lanes = Lanes { columns, end: pace.end(), ..Lanes::default() };
-        let mut playback = Playback::of(story);
-        for column in 0..columns {
-            // Sample the state at the end of the column.
-            let full = lanes.position(column + 1).saturating_sub(1);
-            playback.go_to(pace.time(full));
-            for shard in shards {
-                lanes.shards.entry(shard.master).or_default().push(playback.service(shard));
+    /// Samples the run again if the axis has changed.
+    pub(super) fn rescale(&mut self, run: &WatchedRun<'_>, axis: LaneAxis) {
+        if self.axis == Some(axis) {
+            return;
+        }
+        *self = Lanes { axis: Some(axis), ..Lanes::default() };
+
+        // An outage or election that is shorter than a column must not fall between two samples.
+        let downtime = run.story.service.clients.downtime();
+        let mut times: Vec<Time> = (0..axis.columns).map(|column| axis.start(column)).collect();
+        times.extend(run.moments.iter().map(|moment| moment.at));
+        times.extend(downtime.periods().iter().map(|outage| outage.from));
+        times.extend((1..=axis.columns).map(|column| Time(axis.start(column).0 - 1)));
+        times.retain(|at| (axis.start(0)..axis.start(axis.columns)).contains(at));
+        times.sort_unstable();
+        times.dedup();
+
+        let mut playback = Playback::of(run.story);
+        for at in times {
+            playback.go_to(at.min(run.story.ended));
+            let column = axis.column(at);
+            for shard in run.shards() {
+                add_sample(
+                    self.shards.entry(shard.master).or_default(),
+                    column,
+                    playback.service(shard),
+                );
                 for &node in [&shard.master].into_iter().chain(&shard.replicas) {
-                    lanes.nodes.entry(node).or_default().push(LaneState::of(&playback, node));
+                    add_sample(
+                        self.nodes.entry(node).or_default(),
+                        column,
+                        LaneState::of(&playback, node),
+                    );
                 }
             }
         }
-        lanes
-    }
-
-    /// Returns the playback position at which a column starts.
-    fn position(&self, column: usize) -> PlaybackPosition {
-        self.end * column as u64 / (self.columns as u64).max(1)
-    }
-
-    /// Returns the column that contains a playback position.
-    pub(super) fn column(&self, position: PlaybackPosition) -> usize {
-        let column = position * self.columns as u64 / self.end.max(1);
-        usize::try_from(column).unwrap_or(0).min(self.columns.saturating_sub(1))
     }
 
     /// Renders a combined lane for `nodes`, showing the worst state in each column. `at` is the
@@ -123,6 +127,14 @@ impl Lanes {
     ) -> Vec<(String, Style)> {
         let lanes = shards.iter().filter_map(|shard| self.shards.get(&shard.master));
         spans(&worst(lanes), now, at, service_symbol)
+    }
+}
+
+/// Records a state in the last column of a lane, or in the next one.
+fn add_sample<T: Copy + Ord>(lane: &mut Vec<T>, column: usize, state: T) {
+    match lane.get_mut(column) {
+        Some(worst) => *worst = state.max(*worst),
+        None => lane.push(state),
     }
 }
 

@@ -1,5 +1,6 @@
 //! `sim watch`: plays a run in the terminal.
 
+mod axis;
 mod captions;
 mod frame;
 mod lanes;
@@ -22,6 +23,7 @@ pub(super) use crate::cli::watch::frame::WatchedRun;
 pub(super) use crate::cli::watch::line::FAINT;
 pub(super) use crate::cli::watch::player::PlayerExit;
 pub(super) use crate::cli::watch::still::StillPrinter;
+pub(super) use crate::cli::watch::timing::visible_moments;
 
 use crate::cli::args::{Color, WatchArgs};
 use crate::cli::error::{CliError, CliResult, print_failure, time};
@@ -140,17 +142,13 @@ fn play(run: &WatchedRun<'_>, mut player: Player, color: Color) -> CliResult<Pla
     let screen = Screen::enter(has_colors(color))?;
     let mut playback = Playback::of(run.story);
     let mut lanes = Lanes::default();
-    let mut lane_columns = 0;
     let mut drawn = None;
     loop {
         let (columns, rows) = crossterm::terminal::size()?;
         let (columns, rows) = (usize::from(columns), usize::from(rows));
-        if lane_columns != columns {
-            (lanes, lane_columns) = (run.lanes(columns), columns);
-        }
-        let frame = (player.viewport, player.help(), columns, rows);
+        let frame = (player.shown(), player.help(), columns, rows);
         if drawn.as_ref() != Some(&frame) {
-            screen.show(&lines(run, &player, &mut playback, &lanes, columns, rows), columns)?;
+            screen.show(&lines(run, &player, &mut playback, &mut lanes, columns, rows), columns)?;
             drawn = Some(frame);
         }
         let watch = Stopwatch::start();
@@ -178,7 +176,7 @@ fn lines(
     run: &WatchedRun<'_>,
     player: &Player,
     playback: &mut Playback<'_>,
-    lanes: &Lanes,
+    lanes: &mut Lanes,
     columns: usize,
     rows: usize,
 ) -> Vec<StyledLine> {
@@ -187,7 +185,7 @@ fn lines(
         return vec![StyledLine::of(&truncate(&text, columns), FAINT)];
     }
     let room = FrameSize { columns, lines: Some(rows - 1), is_excerpt: false };
-    let mut lines = run.frame(player.viewport, playback, lanes, room);
+    let mut lines = run.frame(player.shown(), playback, lanes, room);
     lines.truncate(rows - 1);
     lines.push(StyledLine::of(&truncate(&player.help(), columns), FAINT));
     lines

@@ -72,6 +72,21 @@ impl PlaybackPace {
         begin + Span(share(last.0, Span(position - from), Span(to - from)))
     }
 
+    /// Describes how fast the clock runs at a position. `speed` is the playback speed in percent.
+    pub(super) fn motion(&self, position: PlaybackPosition, speed: u64) -> Option<String> {
+        let next = self.stops.partition_point(|&(other, _)| other <= position);
+        let (from, begin) = self.stops[next.saturating_sub(1)];
+        let &(to, end) = self.stops.get(next)?;
+        let playback = Span::millis(to - from).0 as f64 * 100.0 / speed as f64;
+        let rate = end.since(begin).0 as f64 / playback;
+        Some(match rate {
+            ..0.001 => "clock held for reading".to_owned(),
+            0.001..0.95 => format!("slow motion: {:.1}x slower", 1.0 / rate),
+            0.95..1.05 => "real time".to_owned(),
+            _ => format!("fast-forward: {rate:.1}x faster"),
+        })
+    }
+
     /// Returns the number of events shown up to a position.
     pub(super) fn shown(&self, position: PlaybackPosition) -> usize {
         let stops = &self.stops[1..self.stops.len() - 1];
@@ -106,6 +121,17 @@ mod tests {
         let pace = pace(&[1_000_000, 1_000_500, 3_000_000, 30_000_000]);
         assert_eq!([0, 1, 2, 3].map(|moment| pace.position_of(moment)), [900, 1_800, 3_799, 7_799]);
         assert_eq!(pace.end(), 11_799);
+    }
+
+    #[test]
+    fn every_change_of_speed_is_named() {
+        let pace = pace(&[1_000_000, 1_000_000, 1_090_000, 3_090_000, 43_090_000]);
+        let motion = |moment, speed| pace.motion(pace.position_of(moment), speed).unwrap();
+        assert_eq!(motion(0, 100), "clock held for reading");
+        assert_eq!(motion(1, 100), "slow motion: 10.0x slower");
+        assert_eq!(motion(2, 100), "real time");
+        assert_eq!(motion(2, 50), "slow motion: 2.0x slower");
+        assert_eq!(motion(3, 100), "fast-forward: 10.0x faster");
     }
 
     #[test]

@@ -14,10 +14,7 @@ const NORMAL_SPEED: usize = 3;
 /// The reason why playback ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::cli) enum PlayerExit {
-    /// The user left at the end of the run.
-    Finished,
-    /// The user left before the end of the run.
-    Skipped,
+    Quit,
     /// The user pressed Ctrl-C or Ctrl-D.
     Cancelled,
 }
@@ -85,13 +82,14 @@ impl Player {
             moment.map_or(otherwise, |moment| run.pace.position_of(moment))
         };
         let is_with_control = key.modifiers.contains(KeyModifiers::CONTROL);
-        let exit = if place >= end { PlayerExit::Finished } else { PlayerExit::Skipped };
         match key.code {
             KeyCode::Char('c' | 'd') if is_with_control => return Some(PlayerExit::Cancelled),
-            KeyCode::Char('q') | KeyCode::Esc => return Some(exit),
-            KeyCode::Enter if self.is_in_lesson => return Some(exit),
+            KeyCode::Char('q') | KeyCode::Esc => return Some(PlayerExit::Quit),
+            KeyCode::Enter if self.is_in_lesson => return Some(PlayerExit::Quit),
             // In raw mode, a line feed is reported as Ctrl-J.
-            KeyCode::Char('j') if self.is_in_lesson && is_with_control => return Some(exit),
+            KeyCode::Char('j') if self.is_in_lesson && is_with_control => {
+                return Some(PlayerExit::Quit);
+            }
             KeyCode::Right => self.seek(to(all.clone().find(behind), end)),
             KeyCode::Left => self.seek(to(all.clone().rfind(before), 0)),
             KeyCode::PageDown => {
@@ -115,15 +113,19 @@ impl Player {
         None
     }
 
-    /// Returns the status line: the playback state, the speed and the key bindings.
+    /// Returns the viewport to draw, which includes the speed during playback.
+    pub(super) fn shown(&self) -> Viewport {
+        Viewport { speed: self.is_playing.then_some(SPEEDS[self.speed]), ..self.viewport }
+    }
+
+    /// Returns the status line: the playback state, the key bindings and the speed.
     pub(super) fn help(&self) -> String {
         let (sign, space) = if self.is_playing { ("▶", "stop") } else { ("■", "play") };
-        let speed = SPEEDS[self.speed] as f64 / 100.0;
-        match self.is_in_lesson {
-            true => format!("{sign} {speed}x  Enter continue  → ← step  space {space}  + - speed"),
-            false => format!(
-                "{sign} {speed}x  → ← step  space {space}  PgDn PgUp milestone  Home End  + - speed  q quit"
-            ),
+        let pace = format!("+ - pace {}%", SPEEDS[self.speed]);
+        if self.is_in_lesson {
+            format!("{sign} Enter continue  → ← step  space {space}  {pace}")
+        } else {
+            format!("{sign} → ← step  space {space}  PgDn PgUp milestone  Home End  {pace}  q quit")
         }
     }
 }

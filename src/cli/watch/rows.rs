@@ -63,7 +63,7 @@ impl WatchedRun<'_> {
         is_short: bool,
     ) -> Vec<StyledLine> {
         let begin = self.lane_column(columns);
-        let at = lanes.column(shown.position);
+        let at = self.axis(shown, columns).column(self.time(shown));
         let with_lane = |mut line: StyledLine, lane: Vec<(String, Style)>| {
             line.fill_to(begin);
             lane.iter().for_each(|(text, style)| line.push(text, *style));

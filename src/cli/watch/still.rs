@@ -31,7 +31,7 @@ pub(in crate::cli) struct StillPrinter<'r> {
 impl<'r> StillPrinter<'r> {
     pub(in crate::cli) fn of(run: &'r WatchedRun<'r>) -> StillPrinter<'r> {
         let columns = width().columns().max(COLUMNS_MIN);
-        StillPrinter { run, playback: Playback::of(run.story), lanes: run.lanes(columns), columns }
+        StillPrinter { run, playback: Playback::of(run.story), lanes: Lanes::default(), columns }
     }
 
     /// Prints the frame for time `at`, with the title and the legend.
@@ -49,10 +49,13 @@ impl<'r> StillPrinter<'r> {
     }
 
     fn lines(&mut self, at: Time, is_excerpt: bool) -> Vec<StyledLine> {
-        let viewport =
-            Viewport { position: self.run.pace.position_at(at), at: Some(at), scroll: 0 };
+        let viewport = Viewport {
+            position: self.run.pace.position_at(at),
+            at: Some(at),
+            ..Viewport::default()
+        };
         let size = FrameSize { columns: self.columns, lines: None, is_excerpt };
-        self.run.frame(viewport, &mut self.playback, &self.lanes, size)
+        self.run.frame(viewport, &mut self.playback, &mut self.lanes, size)
     }
 }
 

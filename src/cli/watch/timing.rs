@@ -13,7 +13,7 @@ const WRITES_LOST: &str = "writes lost";
 
 /// Returns the moments of a run, each at the time from which it is true of the picture. The result
 /// is not sorted.
-pub(super) fn visible_moments(story: &Story<'_>) -> Vec<Moment> {
+pub(in crate::cli) fn visible_moments(story: &Story<'_>) -> Vec<Moment> {
     let mut moments = moments(story);
     let promotions = moments.iter().filter(|moment| moment.name == Some(NEW_MASTER));
     let promotions: Vec<(Time, String)> = promotions.map(|it| (it.at, it.text.clone())).collect();

@@ -2,7 +2,7 @@
 
 use thiserror::Error;
 
-use crate::lesson::{line, strip_lesson, to_toml};
+use crate::lesson::{ScenarioLoader, line, strip_lesson, to_toml};
 use crate::runner::record::Ending;
 use crate::story::narration::count;
 use crate::sweep::{BadMeasure, Measure, Run, Unit, nearest_rank};
@@ -46,12 +46,22 @@ pub fn prepare_figure(
     name: &str,
     bytes: &[u8],
 ) -> Result<PreparedFigure, FigureError> {
+    prepare_figure_with(figure, name, bytes, &|text| load(name, text, &[]))
+}
+
+/// Like [`prepare_figure`], with a loader that can read the files that the lesson refers to.
+pub fn prepare_figure_with(
+    figure: &Figure,
+    name: &str,
+    bytes: &[u8],
+    load: &ScenarioLoader<'_>,
+) -> Result<PreparedFigure, FigureError> {
     let mut file = parse(name, bytes, &figure.set)?;
     if !figure.steps.is_empty() {
         file.script.value.steps = figure.steps.iter().map(|step| line(step)).collect();
     }
     strip_lesson(&mut file);
-    let plan = load(name, to_toml(&file)?.as_bytes(), &[])?;
+    let plan = load(to_toml(&file)?.as_bytes())?;
     let measures = figure.measure.iter().map(|measure| Measure::parse(measure, &plan));
     let measures = measures.collect::<Result<_, _>>()?;
     Ok(PreparedFigure { plan, measures, template: figure.says.clone() })

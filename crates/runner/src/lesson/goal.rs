@@ -1,12 +1,11 @@
 //! Checks a learner's scenario against the goal of a lesson.
 
-use crate::lesson::{line, to_toml};
+use crate::lesson::{ScenarioLoader, line, to_toml};
 use crate::runner::record::{Ending, Silence};
 use crate::runner::{self, Options};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
-use sim_scenario::file::ScriptStep;
-use sim_scenario::plan::Plan;
 use sim_scenario::plan::lesson::Goal;
+use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::canonical_verb;
 use sim_scenario::{load, parse};
 
@@ -25,23 +24,24 @@ pub enum GoalResult {
 /// # Errors
 /// Returns an error if the file is not a valid scenario.
 pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Rejected>> {
+    judge_with(goal, name, bytes, &|text| load(name, text, &[]))
+}
+
+/// Like [`judge`], with a loader that can read the files that the scenario refers to.
+pub fn judge_with(
+    goal: &Goal,
+    name: &str,
+    bytes: &[u8],
+    load: &ScenarioLoader<'_>,
+) -> Result<GoalResult, Box<Rejected>> {
     let mut file = parse(name, bytes, &[])?;
     // Validate the unmodified file first, so that diagnostics refer to what the learner wrote.
-    load(name, bytes, &[])?;
-    let steps = &mut file.script.value.steps;
-    let is_refused = |text: &str| {
-        !goal.given.iter().any(|given| given == text)
-            && canonical_verb(text).is_some_and(|verb| goal.without.contains(&verb))
-    };
-    let refused = steps.iter().find_map(|step| match &step.value {
-        ScriptStep::Line(text) if is_refused(text) => Some(text.clone()),
-        _ => None,
-    });
-    if let Some(step) = refused {
+    if let Some(step) = forbidden_step(goal, &load(bytes)?) {
         return Ok(GoalResult::NotThisWay(step));
     }
-    steps.extend(goal.steps.iter().map(|step| line(step)));
-    let plan = load(name, to_toml(&file)?.as_bytes(), &[])?;
+
+    file.script.value.steps.extend(goal.steps.iter().map(|step| line(step)));
+    let plan = load(to_toml(&file)?.as_bytes())?;
     let options = Options { without_logs: true, ..Options::default() };
     let summary = runner::run(&plan, &options, &mut Silence).summary;
     Ok(match (summary.ending, summary.failure) {
@@ -49,6 +49,20 @@ pub fn judge(goal: &Goal, name: &str, bytes: &[u8]) -> Result<GoalResult, Box<Re
         (_, Some(failure)) => GoalResult::NotYet(describe_failure(&plan, goal, &failure)),
         (ending, None) => GoalResult::NotYet(ending.word().to_owned()),
     })
+}
+
+/// Returns the first of the learner's steps that the goal forbids, even within a sequence or loop.
+#[must_use]
+pub fn forbidden_step(goal: &Goal, plan: &Plan) -> Option<String> {
+    let mut setup: Vec<&String> = goal.given.iter().collect();
+    for step in plan.steps.iter().flat_map(PlannedStep::lines) {
+        if let Some(index) = setup.iter().position(|given| **given == step) {
+            setup.remove(index);
+        } else if canonical_verb(&step).is_some_and(|verb| goal.without.contains(&verb)) {
+            return Some(step);
+        }
+    }
+    None
 }
 
 /// Describes why the run failed: either a goal condition was not met or one of the learner's own

@@ -8,17 +8,21 @@
 mod figure;
 mod goal;
 
-pub use figure::{FigureError, PreparedFigure, prepare_figure};
-pub use goal::{GoalResult, judge};
+pub use figure::{FigureError, PreparedFigure, prepare_figure, prepare_figure_with};
+pub use goal::{GoalResult, forbidden_step, judge, judge_with};
 
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::file::{ScenarioFile, ScriptStep};
 use sim_scenario::located::Located;
+use sim_scenario::plan::Plan;
 use sim_scenario::source::Source;
 use sim_scenario::{parse, reject};
 
+/// A function that loads the text of a scenario.
+pub type ScenarioLoader<'f> = dyn Fn(&[u8]) -> Result<Plan, Box<Rejected>> + 'f;
+
 /// The final step of the starting scenario, which gives the learner time to act.
-const TIME_TO_ACT: &str = "wait 1m";
+pub const TIME_TO_ACT: &str = "wait 1m";
 
 /// Returns the learner's starting scenario: the steps before `ask`, without the `[lesson]` table.
 ///

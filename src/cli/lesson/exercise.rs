@@ -1,0 +1,135 @@
+//! The exercises of a lesson: its goal and the experiments under "Try it".
+
+use std::io;
+
+use crate::cli::error::{CliError, CliResult};
+use crate::cli::lesson::instructions::{experiment_lines, for_terminal, script_steps, starts_over};
+use crate::cli::lesson::{OpenLesson, loader};
+use crate::cli::load::name;
+use crate::cli::prompt::{Exercise, PRESENT_MARKER, StepRefusal, current_attempt};
+use sim_runner::lesson::{
+    GoalResult, TIME_TO_ACT, demonstration, forbidden_step, judge_with, line, starting_scenario,
+    to_toml,
+};
+use sim_runner::report::lesson::LessonWriter;
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::parse;
+use sim_scenario::plan::Plan;
+use sim_scenario::plan::lesson::Goal;
+
+/// The state in which an exercise begins.
+enum ExerciseStart {
+    Question,
+    /// The state after these actions of the lesson's `do` text.
+    Experiment(Vec<String>),
+    EndOfScript,
+}
+
+pub(super) struct LessonExercise<'l> {
+    pub(super) open: &'l OpenLesson,
+    start: ExerciseStart,
+    pub(super) goal: Option<&'l Goal>,
+}
+
+impl<'l> LessonExercise<'l> {
+    pub(super) fn goal(open: &'l OpenLesson, goal: &'l Goal) -> LessonExercise<'l> {
+        LessonExercise { open, start: ExerciseStart::Question, goal: Some(goal) }
+    }
+
+    pub(super) fn try_it(open: &'l OpenLesson) -> LessonExercise<'l> {
+        let actions = experiment_lines(&open.lesson.task);
+        let start = if open.lesson.more.is_empty() || starts_over(&open.lesson.more) {
+            ExerciseStart::Question
+        } else if actions.is_empty() {
+            ExerciseStart::EndOfScript
+        } else {
+            ExerciseStart::Experiment(actions)
+        };
+        LessonExercise { open, start, goal: None }
+    }
+
+    /// Describes the state in which the exercise begins.
+    pub(super) fn situation(&self) -> String {
+        match &self.start {
+            ExerciseStart::Question => {
+                "The cluster has been rewound to your prediction.".to_owned()
+            }
+            ExerciseStart::Experiment(actions) => format!(
+                "The cluster has been rewound to your prediction, and these steps have already \
+                 run: `{}`.",
+                actions.join("`, `")
+            ),
+            ExerciseStart::EndOfScript => "The cluster is as the run above left it.".to_owned(),
+        }
+    }
+
+    /// Returns the paragraphs that state the task.
+    pub(super) fn task(&self) -> Vec<String> {
+        let Some(goal) = self.goal else { return vec![for_terminal(&self.open.lesson.more)] };
+        let mut paragraphs = vec![for_terminal(&goal.text)];
+        if !goal.without.is_empty() {
+            paragraphs.push(format!("Do not use these steps: {}.", goal.without.join(", ")));
+        }
+        paragraphs
+    }
+
+    /// Returns the scenario that runs the setup, the typed lines and `last_step`.
+    pub(super) fn scenario(
+        &self,
+        lines: &[String],
+        last_step: &str,
+    ) -> Result<String, Box<Rejected>> {
+        let name = name(&self.open.path);
+        let attempt = current_attempt(lines);
+        let has_started_over = attempt.len() < lines.len();
+        let start = if has_started_over { &ExerciseStart::Question } else { &self.start };
+
+        let mut file;
+        if let ExerciseStart::EndOfScript = start {
+            file = parse(&name, demonstration(&name, &self.open.bytes)?.as_bytes(), &[])?;
+        } else {
+            file = parse(&name, starting_scenario(&name, &self.open.bytes)?.as_bytes(), &[])?;
+            // `last_step` replaces the final wait.
+            file.script.value.steps.pop();
+        }
+
+        let setup = if let ExerciseStart::Experiment(actions) = start { &actions[..] } else { &[] };
+        let steps = setup.iter().chain(attempt).flat_map(|typed| script_steps(typed));
+        file.script.value.steps.extend(steps.map(|step| line(&step)));
+        file.script.value.steps.push(line(last_step));
+        to_toml(&file)
+    }
+}
+
+impl Exercise for LessonExercise<'_> {
+    fn plan(&self, lines: &[String]) -> Result<Plan, StepRefusal> {
+        let scenario = self.scenario(lines, &format!("# {PRESENT_MARKER}"))?;
+        let plan = loader(&self.open.path)(scenario.as_bytes())?;
+        match self.goal.and_then(|goal| forbidden_step(goal, &plan)) {
+            Some(step) => Err(StepRefusal::Forbidden(step)),
+            None => Ok(plan),
+        }
+    }
+
+    fn has_goal(&self) -> bool {
+        self.goal.is_some()
+    }
+
+    fn check(&self, lines: &[String], sheet: &mut LessonWriter<'_>) -> CliResult<bool> {
+        let Some(goal) = self.goal else { return Ok(false) };
+        let scenario = self.scenario(lines, TIME_TO_ACT).map_err(CliError::Rejected)?;
+        let path = &self.open.path;
+        let result = judge_with(goal, &name(path), scenario.as_bytes(), &loader(path))
+            .map_err(CliError::Rejected)?;
+        print_verdict(&result, sheet)?;
+        Ok(result == GoalResult::Reached)
+    }
+}
+
+pub(super) fn print_verdict(result: &GoalResult, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+    sheet.paragraph(&match result {
+        GoalResult::Reached => "Goal reached.".to_owned(),
+        GoalResult::NotYet(why) => format!("Not yet: {why}"),
+        GoalResult::NotThisWay(step) => format!("This step is not allowed here: {step}"),
+    })
+}

@@ -1,0 +1,60 @@
+//! Prints a lesson's statistics, which are stored for the built-in lessons and measured otherwise.
+
+use std::num::NonZeroUsize;
+use std::thread::available_parallelism;
+
+use crate::cli::error::{CliError, CliResult};
+use crate::cli::lesson::{OpenLesson, loader};
+use crate::cli::load::name;
+use crate::cli::progress::{Progress, note_slow_build_for};
+use crate::shipped::LessonStatistics;
+use sim_runner::lesson::{FigureError, prepare_figure_with};
+use sim_runner::report::lesson::LessonWriter;
+use sim_runner::sweep::{Seeds, Sweep};
+use sim_store::rng::Seed;
+
+const DEFAULT_RUNS: u32 = 1_000;
+
+pub(super) fn print_statistics(
+    open: &OpenLesson,
+    runs: Option<u32>,
+    sheet: &mut LessonWriter<'_>,
+) -> CliResult<()> {
+    let stored = LessonStatistics::stored_for(&open.bytes);
+    let runs = runs.or(stored.as_ref().map(|stored| stored.runs)).unwrap_or(DEFAULT_RUNS);
+    if runs == 0 || open.lesson.figures.is_empty() {
+        return Ok(());
+    }
+
+    sheet.heading(&format!("Over {runs} runs with different seeds"))?;
+    match stored.filter(|stored| stored.runs == runs) {
+        Some(stored) => Ok(stored.sentences.iter().try_for_each(|text| sheet.point(text))?),
+        None => measure(open, runs, sheet),
+    }
+}
+
+/// Runs the lesson's sweeps and prints each statistic as soon as it is available.
+fn measure(open: &OpenLesson, runs: u32, sheet: &mut LessonWriter<'_>) -> CliResult<()> {
+    let OpenLesson { lesson, bytes, path, .. } = open;
+    sheet.out.flush()?;
+    let threads = available_parallelism().unwrap_or(NonZeroUsize::MIN);
+    for figure in &lesson.figures {
+        let prepared = prepare_figure_with(figure, &name(path), bytes, &loader(path));
+        let prepared = prepared.map_err(|error| match error {
+            FigureError::Rejected(rejected) => CliError::Rejected(rejected),
+            FigureError::Measure(error) => CliError::Usage(error.message, error.hint),
+        })?;
+        let seeds = Seeds::up_to(Seed(u64::from(runs - 1)));
+        let sweep = Sweep { plan: &prepared.plan, measures: &prepared.measures, seeds };
+        note_slow_build_for(seeds.count());
+        let progress = Progress::start(move |done| format!("{done} of {runs} runs"));
+        let results = sweep
+            .run(threads, &|| progress.increment())
+            .map_err(|error| CliError::Usage(error.to_string(), String::new()))?;
+        drop(progress);
+        let values: Vec<_> = results.runs.iter().map(|run| prepared.value(run)).collect();
+        sheet.point(&prepared.sentence(&values))?;
+        sheet.out.flush()?;
+    }
+    Ok(())
+}

@@ -1,0 +1,173 @@
+//! The prompt at which the exercises of lessons and challenges are solved.
+//!
+//! *Architecture invariant:* the only state is the list of accepted lines. The scenario is run again
+//! from its start for each line, so a line that fails leaves no trace.
+
+mod replay;
+
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
+
+use crate::cli::error::CliResult;
+use crate::cli::prompt::replay::Replay;
+pub(super) use crate::cli::prompt::replay::{PRESENT_MARKER, StepRefusal};
+use sim_runner::report::lesson::LessonWriter;
+use sim_scenario::plan::Plan;
+use sim_scenario::visible::Visible;
+use sim_store::time::{Span, Time};
+
+pub(super) const START_OVER: &str = "start over";
+/// Ends the prompt if redirected input is endless, as that of `yes` is.
+const PIPED_LINES_MAX: usize = 500;
+const LINE_BYTES_MAX: u64 = 1 << 20;
+/// The virtual time after which a line is abandoned, such as a command to a paused node.
+const LINE_DURATION_MAX: Span = Span::secs(600);
+
+const HELP: &str = "  kill 7000        run a step; `sim help steps` lists them
+  on 7001 get b    send a Redis command to a node
+  wait 5s          let time pass
+  status           show the role and state of each node
+  undo             take back the last step
+  start over       go back to the beginning (in a lesson, to your prediction)
+  done             leave this prompt";
+const GOAL_HELP: &str = "  check            run to the end and check the goal";
+
+/// A cluster that the user can act on, with an optional goal.
+pub(super) trait Exercise {
+    /// Returns the run in which the user has typed `lines`. Its script must reach the comment
+    /// [`PRESENT_MARKER`] after them.
+    fn plan(&self, lines: &[String]) -> Result<Plan, StepRefusal>;
+
+    fn has_goal(&self) -> bool;
+
+    /// Prints the verdict on `lines`, and returns true if they reach the goal.
+    fn check(&self, lines: &[String], sheet: &mut LessonWriter<'_>) -> CliResult<bool>;
+}
+
+/// The state of the goal when the user left the prompt.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PromptExit {
+    NotAttempted,
+    Solved,
+    Unsolved,
+}
+
+pub(super) struct Prompt<'e> {
+    exercise: &'e dyn Exercise,
+    lines: Vec<String>,
+    present: Replay,
+    /// True if the current lines have been checked without success.
+    is_checked: bool,
+}
+
+impl<'e> Prompt<'e> {
+    /// Runs the exercise's setup.
+    pub(super) fn open(exercise: &'e dyn Exercise) -> Result<Prompt<'e>, StepRefusal> {
+        let present = Replay::of(&exercise.plan(&[])?, None)?;
+        Ok(Prompt { exercise, lines: Vec::new(), present, is_checked: false })
+    }
+
+    /// Executes lines from standard input until the user leaves or reaches the goal.
+    pub(super) fn run(mut self, sheet: &mut LessonWriter<'_>) -> CliResult<PromptExit> {
+        let has_goal = self.exercise.has_goal();
+        let usage = if has_goal {
+            "Type one step per line, then `check`. You can also type `help` or `done`."
+        } else {
+            "Type one step per line. You can also type `help` or `done`."
+        };
+        writeln!(sheet.out)?;
+        sheet.paragraph(usage)?;
+
+        let lines_max = if io::stdin().is_terminal() { usize::MAX } else { PIPED_LINES_MAX };
+        for count in 0.. {
+            if count == lines_max {
+                sheet.paragraph(&format!("Stopped reading after {lines_max} lines."))?;
+                break;
+            }
+            let prompt = format!("{}> ", self.present.clock());
+            let Some(line) = read_line(&prompt, sheet.out)? else { break };
+            match line.to_lowercase().as_str() {
+                "" => {}
+                "done" | "exit" | "quit" | "q" => break,
+                "help" | "?" if has_goal => writeln!(sheet.out, "{HELP}\n{GOAL_HELP}")?,
+                "help" | "?" => writeln!(sheet.out, "{HELP}")?,
+                "status" => self.present.print_status(sheet)?,
+                "undo" => self.undo(sheet)?,
+                "check" if !has_goal => sheet.paragraph("This exercise has no goal to check.")?,
+                "check" => {
+                    if self.exercise.check(&self.lines, sheet)? {
+                        return Ok(PromptExit::Solved);
+                    }
+                    self.is_checked = true;
+                    sheet.paragraph("Add more steps, or type `undo` or `start over`.")?;
+                }
+                START_OVER => self.start_over(sheet)?,
+                _ => self.execute(line, sheet)?,
+            }
+        }
+
+        if !has_goal || current_attempt(&self.lines).is_empty() && !self.is_checked {
+            return Ok(PromptExit::NotAttempted);
+        }
+        if !self.is_checked && self.exercise.check(&self.lines, sheet)? {
+            return Ok(PromptExit::Solved);
+        }
+        Ok(PromptExit::Unsolved)
+    }
+
+    fn execute(&mut self, line: String, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+        let lines = [&self.lines[..], &[line]].concat();
+        match self.go_to(lines, Some(self.present.now + LINE_DURATION_MAX)) {
+            Ok(previous) => self.present.print_since(&previous, sheet),
+            Err(refusal) => sheet.paragraph(&format!("Ignored: {refusal}")),
+        }
+    }
+
+    fn undo(&mut self, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+        let mut lines = self.lines.clone();
+        let Some(last) = lines.pop() else { return sheet.paragraph("There is nothing to undo.") };
+        match self.go_to(lines, None) {
+            Ok(_) => sheet.paragraph(&format!("Took back `{last}`.")),
+            Err(refusal) => sheet.paragraph(&format!("Ignored: {refusal}")),
+        }
+    }
+
+    /// Starting over is recorded as a line, so that it can be undone too.
+    fn start_over(&mut self, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+        let lines = [&self.lines[..], &[START_OVER.to_owned()]].concat();
+        match self.go_to(lines, None) {
+            Ok(_) => self.present.print_status(sheet),
+            Err(refusal) => sheet.paragraph(&format!("Ignored: {refusal}")),
+        }
+    }
+
+    /// Accepts `lines` if they run without an error, and returns the previous state.
+    fn go_to(&mut self, lines: Vec<String>, deadline: Option<Time>) -> Result<Replay, StepRefusal> {
+        let replay = Replay::of(&self.exercise.plan(&lines)?, deadline)?;
+        self.lines = lines;
+        self.is_checked = false;
+        Ok(std::mem::replace(&mut self.present, replay))
+    }
+}
+
+/// Returns the lines after the last [`START_OVER`].
+pub(super) fn current_attempt(lines: &[String]) -> &[String] {
+    lines.rsplit(|line| line == START_OVER).next().unwrap_or_default()
+}
+
+/// Prints a prompt and reads a line. Returns `None` at the end of the input.
+pub(super) fn read_line(prompt: &str, out: &mut dyn io::Write) -> io::Result<Option<String>> {
+    write!(out, "{prompt}")?;
+    out.flush()?;
+
+    let mut bytes = Vec::new();
+    if io::stdin().lock().take(LINE_BYTES_MAX).read_until(b'\n', &mut bytes)? == 0 {
+        writeln!(out)?;
+        return Ok(None);
+    }
+    let line = String::from_utf8_lossy(&bytes).trim().to_owned();
+    // A terminal has already echoed the line.
+    if !io::stdin().is_terminal() {
+        writeln!(out, "{}", Visible(&line))?;
+    }
+    Ok(Some(line))
+}

@@ -1,0 +1,197 @@
+//! Runs an exercise up to the present, and prints the effects of the latest line.
+
+use std::io;
+use std::ops::ControlFlow;
+
+use crate::challenge::describe_nodes;
+use crate::cli::lesson::abridge;
+use crate::cli::prompt::LINE_DURATION_MAX;
+use crate::cli::watch::visible_moments;
+use sim_runner::report::lesson::LessonWriter;
+use sim_runner::report::transcript::Transcript;
+use sim_runner::runner::Options;
+use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink};
+use sim_runner::story::Story;
+use sim_runner::story::narration::Names;
+use sim_runner::story::playback::Playback;
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::durations::{human, seconds};
+use sim_scenario::plan::Plan;
+use sim_scenario::units::plural;
+use sim_scenario::visible::Visible;
+use sim_store::time::Time;
+
+/// The text of the comment at which a replay stops. The end of the script would not do, because it
+/// stops the workloads and rejects the faults that have had no effect yet.
+pub(in crate::cli) const PRESENT_MARKER: &str = "the prompt waits here";
+/// The maximum number of events that are printed for one line.
+const EVENTS_MAX: usize = 20;
+
+/// The reason why a line is left out of the run.
+#[derive(Debug, thiserror::Error)]
+pub(in crate::cli) enum StepRefusal {
+    #[error("{0}")]
+    Failed(String),
+    #[error("the step `{0}` would fail: {1}")]
+    EarlierStep(String, Box<StepRefusal>),
+    #[error("`{0}` is not allowed in this exercise")]
+    Forbidden(String),
+    #[error("the step did not finish within {} of simulated time", human(LINE_DURATION_MAX))]
+    Unfinished,
+    #[error("the step would reach the time limit")]
+    TimeLimit,
+}
+
+impl StepRefusal {
+    /// Describes the failure of a run. A timed step can fail long after it was typed.
+    fn of_run(plan: &Plan, failure: &Diagnostic) -> StepRefusal {
+        // The last two steps are the new one and the marker.
+        let mut earlier = plan.steps.iter().rev().skip(2);
+        match earlier.find(|step| step.span.contains(&failure.span.start)) {
+            Some(step) => StepRefusal::EarlierStep(step.text.clone(), Box::new(failure.into())),
+            None => failure.into(),
+        }
+    }
+}
+
+impl From<&Diagnostic> for StepRefusal {
+    fn from(error: &Diagnostic) -> StepRefusal {
+        let mut text = error.message.clone();
+        if !error.label.is_empty() {
+            text += &format!(" ({})", error.label);
+        }
+        // Other hints may suggest edits to a file that the user does not have.
+        if let Some(hint) = error.hint.as_ref().filter(|hint| hint.starts_with("did you mean")) {
+            text += &format!("; {hint}");
+        }
+        StepRefusal::Failed(text)
+    }
+}
+
+impl From<Box<Rejected>> for StepRefusal {
+    fn from(rejected: Box<Rejected>) -> StepRefusal {
+        match rejected.diagnostics.first() {
+            Some(error) => error.into(),
+            None => StepRefusal::Failed(rejected.to_string()),
+        }
+    }
+}
+
+/// A sink that collects the output of the steps, and cancels the run at [`PRESENT_MARKER`].
+#[derive(Default)]
+struct StepOutput {
+    records: Vec<Record>,
+    /// The text of each step, which is not worth repeating as an event.
+    steps: Vec<String>,
+    marker_at: Option<Time>,
+}
+
+impl Sink for StepOutput {
+    fn record(&mut self, record: &Record) -> ControlFlow<()> {
+        if self.marker_at.is_some() {
+            return ControlFlow::Break(());
+        }
+        match &record.what {
+            RecordEvent::Note(text) if text == PRESENT_MARKER => {
+                self.marker_at = Some(record.at);
+                return ControlFlow::Break(());
+            }
+            RecordEvent::Output(..)
+            | RecordEvent::Typed(_)
+            | RecordEvent::Log { .. }
+            | RecordEvent::Workload(_) => self.records.push(record.clone()),
+            RecordEvent::Command(text) | RecordEvent::Step(text, _) => {
+                self.steps.push(text.clone())
+            }
+            _ => {}
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// The history and state of an exercise's cluster.
+pub(super) struct Replay {
+    began: Time,
+    pub(super) now: Time,
+    output: Vec<Record>,
+    events: Vec<(Time, String)>,
+    /// The sentence that states which slots are served.
+    headline: String,
+    nodes: Vec<String>,
+}
+
+impl Replay {
+    pub(super) fn of(plan: &Plan, deadline: Option<Time>) -> Result<Replay, StepRefusal> {
+        let mut output = StepOutput::default();
+        let options = Options { until: deadline, ..Options::default() };
+        let story = Story::with_deliveries(plan, &options, &mut output);
+        let Some(now) = output.marker_at else {
+            return Err(match (story.summary.ending, &story.summary.failure) {
+                (Ending::Stopped, _) => StepRefusal::Unfinished,
+                (_, Some(failure)) => StepRefusal::of_run(plan, failure),
+                (_, None) => StepRefusal::TimeLimit,
+            });
+        };
+
+        let mut moments = visible_moments(&story);
+        moments.retain(|moment| !output.steps.contains(&moment.text));
+        moments.sort_by_key(|moment| moment.at);
+        let mut playback = Playback::of(&story);
+        playback.go_to(now);
+        Ok(Replay {
+            began: story.began,
+            now,
+            output: output.records,
+            events: moments.into_iter().map(|moment| (moment.at, moment.text)).collect(),
+            headline: playback.service_moment().headline(&Names::of(&plan.roster)),
+            nodes: describe_nodes(&story, &playback),
+        })
+    }
+
+    pub(super) fn clock(&self) -> String {
+        self.time(self.now)
+    }
+
+    fn time(&self, at: Time) -> String {
+        format!("{} s", seconds(at.since(self.began), 2))
+    }
+
+    pub(super) fn print_status(&self, sheet: &mut LessonWriter<'_>) -> io::Result<()> {
+        self.nodes.iter().try_for_each(|node| sheet.point(node))?;
+        sheet.paragraph(&self.headline)
+    }
+
+    /// Prints the replies and events that are new since `previous`, a prefix of this run.
+    pub(super) fn print_since(
+        &self,
+        previous: &Replay,
+        sheet: &mut LessonWriter<'_>,
+    ) -> io::Result<()> {
+        let mut output = Vec::new();
+        let mut transcript = Transcript::new(&mut output).within(sheet.width);
+        for record in self.output.iter().skip(previous.output.len()) {
+            // A write error is reported by `finish`.
+            let _ = transcript.record(record);
+        }
+        transcript.finish()?;
+        for line in String::from_utf8_lossy(&output).lines() {
+            writeln!(sheet.out, "{}", abridge(line))?;
+        }
+
+        let recent = self.events.iter().filter(|(at, _)| *at >= previous.now);
+        let events: Vec<_> = recent.filter(|event| !previous.events.contains(event)).collect();
+        let omitted = events.len().saturating_sub(EVENTS_MAX);
+        if omitted > 0 {
+            writeln!(sheet.out, "  ({} not shown)", plural(omitted, "earlier event"))?;
+        }
+        for (at, text) in &events[omitted..] {
+            let time = format!("{:>9}  ", self.time(*at));
+            write!(sheet.out, "{}", sheet.width.hanging(&time, &Visible(text).to_string()))?;
+        }
+
+        if output.is_empty() || self.headline != previous.headline {
+            sheet.paragraph(&self.headline)?;
+        }
+        Ok(())
+    }
+}
