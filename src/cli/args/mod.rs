@@ -191,7 +191,7 @@ pub(super) struct PlaygroundArgs {
     pub(super) scenario: Option<PathBuf>,
 
     /// The port on 127.0.0.1 [default: the first free port from 8379].
-    #[arg(long, value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(super) port: Option<u16>,
 
     /// Only print the address. This is the default if the output is not a terminal.
