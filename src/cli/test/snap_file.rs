@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::cli::error::{CliError, CliResult, os_message};
 use crate::cli::output::{OutputFile, OutputKind};
+use sim_engine::invariants::migrate_violation_messages;
 
 const SNAPSHOT_FILES: OutputKind = OutputKind {
     name: "a snapshot",
@@ -50,7 +51,16 @@ pub(super) fn read(path: &Path) -> CliResult<Option<StoredSnapshot>> {
     let snapshot = insta::Snapshot::from_file(path).map_err(|error| invalid(error.to_string()))?;
     let text = snapshot.as_text().ok_or_else(|| invalid("it is binary".to_owned()))?;
     let source = snapshot.metadata().source().unwrap_or_default().to_owned();
-    Ok(Some(StoredSnapshot { source, text: normalise(&text.to_string()) }))
+    Ok(Some(StoredSnapshot { source, text: migrate(&normalise(&text.to_string())) }))
+}
+
+/// Updates the wording of a final error. A title may quote the old wording, and must not change.
+fn migrate(text: &str) -> String {
+    let Some(start) = text.rfind("\nerror: invariant ") else {
+        return text.to_owned();
+    };
+    let (transcript, error) = text.split_at(start);
+    transcript.to_owned() + &migrate_violation_messages(error)
 }
 
 /// Creates the directory of a snapshot and checks that the file can be written.
@@ -88,6 +98,16 @@ pub(super) fn discard_pending(path: &Path) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn former_violation_message_is_migrated_only_in_the_error() {
+        let former = "a shard keeps failing over after the last fault";
+        let start = format!("# {former}\n\nerror: invariant `convergence` was violated\n  at +6s:");
+        assert_eq!(
+            migrate(&format!("{start} {former} (7003)\n")),
+            format!("{start} a shard failed over repeatedly after the last fault (7003)\n")
+        );
+    }
 
     #[test]
     fn written_snapshots_round_trip_through_insta() {

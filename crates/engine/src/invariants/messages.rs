@@ -10,7 +10,8 @@ macro_rules! violation_kinds {
     ($($invariant:ident { $($variant:ident = $id:literal, $message:literal;)+ })+) => {
         /// A specific way to violate an invariant.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-        pub(super) enum ViolationKind {
+        #[non_exhaustive]
+        pub enum ViolationKind {
             $($($variant,)+)+
         }
 
@@ -292,7 +293,7 @@ impl ViolationKind {
         self.invariant() == invariant || self.property() == Some(invariant)
     }
 
-    fn from_id(id: &str) -> Option<ViolationKind> {
+    pub(super) fn from_id(id: &str) -> Option<ViolationKind> {
         ViolationKind::ALL.iter().copied().find(|kind| kind.id() == id)
     }
 }
@@ -317,6 +318,37 @@ pub fn violation_id(message: &str) -> &str {
 #[must_use]
 pub fn violation_property(id: &str) -> Option<Invariant> {
     ViolationKind::from_id(id)?.property()
+}
+
+/// Earlier messages, which stored snapshots may contain.
+const FORMER_MESSAGES: [(ViolationKind, &str); 8] = [
+    (
+        ViolationKind::OwnerSeenAsReplica,
+        "a stale message made a node treat a slot owner as a replica",
+    ),
+    (ViolationKind::DemotedOwnerKeptSlots, "a master became a replica but kept its slots"),
+    (
+        ViolationKind::UnassignedByStaleMessage,
+        "a stale message made a node treat a master as a replica and unassign its slots",
+    ),
+    (ViolationKind::BetterReplicaWaiting, "a replica with more data was about to request votes"),
+    (
+        ViolationKind::StaleSideDiscarded,
+        "a write was discarded after a replaced master had replicated it",
+    ),
+    (ViolationKind::SlotsWithoutOwner, "slots stay down because no master claims them"),
+    (ViolationKind::RolesKeepChanging, "a shard keeps failing over after the last fault"),
+    (ViolationKind::NeverPfail, "a dead node was not flagged as PFAIL"),
+];
+
+/// Replaces each former violation message in `text` with the current one.
+#[must_use]
+pub fn migrate_violation_messages(text: &str) -> String {
+    let mut text = text.to_owned();
+    for (kind, former) in FORMER_MESSAGES {
+        text = text.replace(former, kind.message());
+    }
+    text
 }
 
 #[cfg(test)]

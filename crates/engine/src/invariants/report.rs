@@ -30,6 +30,12 @@ pub struct Violation {
 }
 
 impl Violation {
+    /// Returns the kind, or `None` if no built-in check reported this violation.
+    #[must_use]
+    pub fn kind(&self) -> Option<ViolationKind> {
+        ViolationKind::from_id(self.id())
+    }
+
     /// Returns the stable ID of this kind of violation, such as `voted-twice`.
     #[must_use]
     pub fn id(&self) -> &'static str {
@@ -115,6 +121,8 @@ struct ViolationEntry {
     violation: Violation,
     /// The slot range that has no working master, if that is the violation.
     unserved: Option<(Slot, Slot)>,
+    /// A slot whose ownership shows the violation.
+    witness: Option<Slot>,
 }
 
 /// The violations of a run, and the invariants that it tested.
@@ -172,17 +180,38 @@ impl Report {
         slots: (Slot, Slot),
     ) {
         let index = self.violations.len();
-        self.add_outcome(kind, at, nodes);
+        self.add_for_slot(kind, at, nodes, Some(slots.0));
         if let Some(added) = self.violations.get_mut(index) {
             added.unserved = Some(slots);
         }
+    }
+
+    /// Adds a violation that shows in the ownership of the slot `witness`.
+    pub(super) fn add_for_slot(
+        &mut self,
+        kind: ViolationKind,
+        at: Time,
+        nodes: Vec<NodeNo>,
+        witness: Option<Slot>,
+    ) {
+        let index = self.violations.len();
+        self.add_outcome(kind, at, nodes);
+        if let Some(added) = self.violations.get_mut(index) {
+            added.witness = witness;
+        }
+    }
+
+    /// Returns, for each violation that concerns slots, one slot whose ownership shows it.
+    #[must_use]
+    pub fn witness_slots(&self) -> BTreeMap<ViolationKind, Slot> {
+        self.violations.iter().filter_map(|entry| Some((entry.kind, entry.witness?))).collect()
     }
 
     fn add(&mut self, kind: ViolationKind, at: Time, event: EventId, mut nodes: Vec<NodeNo>) {
         nodes.dedup();
         let violation =
             Violation { invariant: kind.invariant(), at, event, way: kind.message(), nodes };
-        self.push(ViolationEntry { kind, violation, unserved: None });
+        self.push(ViolationEntry { kind, violation, unserved: None, witness: None });
     }
 
     fn push(&mut self, entry: ViolationEntry) {

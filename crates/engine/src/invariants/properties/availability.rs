@@ -123,14 +123,16 @@ fn check_state(
     // A PFAIL flag does not affect coverage, so a gap takes precedence over it.
     let gap_decides = view.settings().require_full_coverage
         && !failing.iter().any(|run| view.marks_failed(run.owner));
-    let kind = if !gaps(view.slots()).is_empty() && (failing.is_empty() || gap_decides) {
-        ViolationKind::DownSlotsUnassigned
+    let gap = gaps(view.slots()).first().map(|&(first, _)| first);
+    let (kind, witness) = if gap.is_some() && (failing.is_empty() || gap_decides) {
+        (ViolationKind::DownSlotsUnassigned, gap)
     } else if failing.is_empty() {
-        ViolationKind::DownWithoutReason
+        (ViolationKind::DownWithoutReason, None)
     } else {
-        ViolationKind::DownOwnerFailing
+        let failed = failing.iter().find(|run| view.marks_failed(run.owner));
+        (ViolationKind::DownOwnerFailing, Some(failed.unwrap_or(&failing[0]).first))
     };
-    report.add_outcome(kind, state_deadline(core, node, deadline), vec![node]);
+    report.add_for_slot(kind, state_deadline(core, node, deadline), vec![node], witness);
 }
 
 /// Returns the time from which a node counts as staying down, which may be in the future. A node

@@ -42,7 +42,7 @@ fn check_slots(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
                 (_, None) => ViolationKind::UnassignedOnSomeNodes,
                 _ => ViolationKind::OwnerDiffers,
             };
-            report.add_outcome(kind, deadline, vec![node]);
+            report.add_for_slot(kind, deadline, vec![node], Some(run.first));
         }
     }
 }
@@ -63,7 +63,7 @@ fn check_moves(core: &Core<'_>, claims: &Owners<NodeIx>, deadline: Time, report:
         if let Some(kind) = kind {
             let nodes =
                 owner.into_iter().chain([target]).filter_map(|it| core.state.view.named(it));
-            report.add_outcome(kind, deadline, nodes.collect());
+            report.add_for_slot(kind, deadline, nodes.collect(), Some(slot));
         }
     }
 }

@@ -231,7 +231,9 @@ impl FailoverLog {
             if !core.masters.contains(&failover.winner)
                 && core.masters.contains(&failover.old_master)
             {
-                report.add_outcome(ViolationKind::FailoverReverted, deadline, vec![node]);
+                let slots = core.state.ownership.slots_of(failover.old_master);
+                let witness = slots.first().map(|&(first, _)| first);
+                report.add_for_slot(ViolationKind::FailoverReverted, deadline, vec![node], witness);
             }
         }
         for (node, view) in self.accepted.values().filter_map(|&id| core.member(id)) {

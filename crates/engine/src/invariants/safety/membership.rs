@@ -107,6 +107,22 @@ mod tests {
     }
 
     #[test]
+    fn restart_loses_the_blacklist() {
+        let mut mock = MockCluster::new();
+        // The mock's nodes.conf does not list this peer.
+        let peer = NodeIx(9);
+        mock.emit(1, [Notice::Obeyed(AdminCommand::Meet), Notice::Known(peer)]);
+        mock.emit(0, [Notice::Known(peer)]);
+        mock.emit(0, [Notice::Obeyed(AdminCommand::Forget(peer)), Notice::Forgotten(peer)]);
+
+        mock.advance(Span::secs(30));
+        mock.start(0);
+        mock.emit(0, [Notice::Known(peer)]);
+
+        assert_eq!(mock.violations(), ["blacklist-lost-in-restart"]);
+    }
+
+    #[test]
     fn forgotten_node_stays_away_for_a_minute() {
         for (seconds, restarts, expected) in [
             (30, false, Some("readded-by-gossip")),
