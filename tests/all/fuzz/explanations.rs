@@ -31,7 +31,8 @@ fn missing_failover_is_explained_by_the_obstacle_that_lasts() {
 #[test]
 fn lost_write_is_traced_to_the_resync() {
     let text = header("explanations/wrong_sync", "dropped-by-winner");
-    assert!(text.contains("7005 replaces its data in a full resync"), "{text}");
+    assert!(text.contains("loads an empty dataset in a full resync from 7002"), "{text}");
+    assert_eq!(text.matches("full resync").count(), 1, "{text}");
     assert!(!text.contains("report from 7002"), "{text}");
 }
 
@@ -62,4 +63,40 @@ fn new_finding_lists_the_unconfirmed_weaknesses() {
     let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
     let text = replay::diagnosed(&shrink::shrink(&file, &target).unwrap(), &target);
     assert!(text.contains("# New") && text.contains("node-receives-own-message"), "{text}");
+}
+
+#[test]
+#[ignore = "slow"]
+fn lasting_states_are_explained_by_the_views() {
+    for (name, id, expected) in [
+        ("winner_counts_fewer_masters", "elected-with-stale-master-set", "2 votes, 2 needed"),
+        ("quorum_after_healing", "fail-with-stale-master-set", "no master for 4096 slots"),
+        ("last_replica_leaves", "no-replica-migrates", "since that master's last replica left"),
+        ("spare_replica_restarts", "no-replica-migrates", "that is 7007"),
+        ("claim_dies_with_its_master", "slots-disowned", "is down and cannot announce it"),
+        ("promotion_after_the_deadline", "master-not-replaced", "after the deadline, at 61.266"),
+        ("importing_slot_is_unassigned", "down-slots-unassigned", "7002 marks slot 0 as importing"),
+        ("old_claim_returns", "moved-slot-reverted", "12288 with config epoch 4 as it starts"),
+        ("joins_a_replaced_master", "follows-replica", "follows 7000, which is a replica of 7008"),
+        ("meet_is_ignored", "one-sided-membership", "7000 has never added the current ID of 7003"),
+    ] {
+        let text = header(&format!("explanations/{name}"), id);
+        assert!(text.contains(expected) && !text.contains("cause is unknown"), "{name}: {text}");
+    }
+}
+
+#[test]
+#[ignore = "slow"]
+fn harm_and_name_describe_the_replay() {
+    for (name, expected) in [
+        ("spare_node_never_starts", "(7002 stays dead)"),
+        ("promotion_after_the_deadline", "for clients that do not switch masters"),
+        ("flapping_beside_a_cut_replica", "# Known: Several healthy masters"),
+        ("quorum_after_healing", "# Known: During or just after a partition"),
+    ] {
+        let file = parse(&format!("tests/data/explanations/{name}"), &[]);
+        let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
+        let text = replay::diagnosed(&shrink::shrink(&file, &target).unwrap(), &target);
+        assert!(text.contains(expected), "{name}: {text}");
+    }
 }

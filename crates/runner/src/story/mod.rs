@@ -44,7 +44,7 @@ use crate::story::clients::ClientTraffic;
 use crate::story::contents::{KeySample, KeyWatch};
 use crate::story::deliveries::{Deliveries, WithDeliveries};
 use crate::story::recorder::{Recorder, ScriptRecorder};
-use sim_engine::invariants::Violation;
+use sim_engine::invariants::{Violation, ViolationKind};
 use sim_engine::network::NodeNo;
 use sim_engine::service::ServiceRecord;
 use sim_engine::workload;
@@ -54,6 +54,7 @@ use sim_scenario::condition::Condition;
 use sim_scenario::inquiry::ClientQuery;
 use sim_scenario::plan::Plan;
 use sim_store::id::{GroupIx, Ids, NodeId, NodeIx};
+use sim_store::slot::Slot;
 use sim_store::time::Time;
 
 /// The recorded history of a finished run.
@@ -81,6 +82,8 @@ pub struct Story<'a> {
     pub changes: Vec<Change>,
     /// The invariant violations, if invariants were checked.
     pub breaches: Vec<Violation>,
+    /// For each violation that concerns slots, one slot whose ownership shows it.
+    witness_slots: BTreeMap<ViolationKind, Slot>,
     /// The delivery status of each message, if deliveries were recorded.
     pub deliveries: Deliveries,
     /// Sampled values of the keys used in the script's commands. Empty unless deliveries were
@@ -207,10 +210,12 @@ impl<'a> Story<'a> {
         let finished = runner::run_watched(plan, options, &mut script, Some(observer));
         let changes = script.changes;
         let contents = script.keys.map_or_else(Vec::new, |keys| keys.contents);
-        let (report, ended) = (finished.report, finished.world.now());
+        let report = finished.report.unwrap_or_default();
+        let ended = finished.world.now();
         let story = Story {
             changes,
-            breaches: report.map_or_else(Vec::new, |report| report.violations().cloned().collect()),
+            breaches: report.violations().cloned().collect(),
+            witness_slots: report.witness_slots(),
             contents,
             data: finished.world.data_record(),
             ..Story::recorded(plan, recorder.take(), finished.summary, finished.began, ended)
@@ -237,6 +242,7 @@ impl<'a> Story<'a> {
             client_loss_times: BTreeMap::new(),
             changes: Vec::new(),
             breaches: Vec::new(),
+            witness_slots: BTreeMap::new(),
             deliveries: Deliveries::default(),
             contents: Vec::new(),
             data: DataRecord::default(),

@@ -1,8 +1,11 @@
 //! The state in which a test case leaves the cluster.
 
+use std::cell::RefCell;
+use std::rc::Rc;
+
 use crate::fuzz::trial;
 use sim_engine::invariants::Harm;
-use sim_engine::world::ProcessStatus;
+use sim_engine::world::{ProcessStatus, View};
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
 use sim_scenario::file::ScenarioFile;
@@ -12,8 +15,10 @@ pub(crate) struct Aftermath {
     /// The harm of the whole run.
     pub(crate) harm: Harm,
     pub(crate) is_partitioned: bool,
-    /// The names of the members that have no process.
+    /// The names of the members that have run, but have no process.
     pub(crate) dead: Vec<String>,
+    /// True if the last outage affects only clients that do not switch to another master.
+    pub(crate) is_served_elsewhere: bool,
 }
 
 impl Aftermath {
@@ -21,12 +26,22 @@ impl Aftermath {
     pub(crate) fn of(file: &ScenarioFile) -> Aftermath {
         let Ok(plan) = trial::load(file) else { return Aftermath::default() };
         let options = Options { judged: true, without_logs: true, ..Options::default() };
-        let finished = runner::run(&plan, &options, &mut Silence);
+        let view = Rc::new(RefCell::new(View::default()));
+        let finished =
+            runner::run_watched(&plan, &options, &mut Silence, Some(Box::new(Rc::clone(&view))));
 
         let world = &finished.world;
-        let dead = plan.roster.members().filter(|&node| world.status(node) == ProcessStatus::Down);
+        let view = view.take();
+        let dead = plan.roster.members().filter(|&node| {
+            world.status(node) == ProcessStatus::Down && view.node(node).name().is_some()
+        });
+
+        let report = finished.report.unwrap_or_default();
+        let downtime = report.service().clients.downtime();
+        let unavoidable = downtime.filter(|period| period.service.served_by.is_none());
         Aftermath {
-            harm: finished.report.unwrap_or_default().harm(),
+            harm: report.harm(),
+            is_served_elsewhere: downtime.lasts() && !unavoidable.lasts(),
             is_partitioned: world.graph().impaired().any(|(_, _, path)| path.cut),
             dead: dead.map(|node| plan.roster.name(node)).collect(),
         }

@@ -33,7 +33,7 @@ pub enum ViolationCause {
     /// offending fix, or `None` if several must be reverted.
     SideEffect(Option<RuleChange>),
     Known(&'static Weakness),
-    /// Several known weaknesses, each of which is enough to cause the violation.
+    /// Several known weaknesses, whose fixes end the violation only together.
     Several(Vec<&'static Weakness>),
     /// No known weakness matches, but this rule change ends the violation.
     Rule(RuleChange),

@@ -306,7 +306,9 @@ impl<'s> TimelineBuilder<'s> {
                 Some(RowContent::GivesUp { nodes: vec![node], votes, needed })
             }
             Notice::Vote { to, epoch } => {
-                let (to, needed) = (find(to)?, majority(node_view.voters().len() as u32));
+                let to = find(to)?;
+                // The candidate counts the votes, so its own view decides the quorum.
+                let needed = majority(self.view.node(to).voters().len() as u32);
                 self.votes.insert((node, epoch), to);
                 Some(RowContent::Votes { to, epoch, from: vec![node], needed })
             }

@@ -211,7 +211,7 @@ impl RowFormatter<'_> {
         let why = allowed.map(|allowed| format!(": no reply for {}", millis(allowed)));
         let about = match about.len() {
             0..=4 => self.names.all(&about, if nodes.len() == 1 { "and" } else { "or" }),
-            others => format!("{others} masters"),
+            others => format!("{others} nodes"),
         };
         format!("{} {flag} {about} as PFAIL{}", self.names.list(&nodes), why.unwrap_or_default())
     }

@@ -9,6 +9,7 @@ use sim_engine::world::data::{KeyLoss, KeyName};
 use sim_node::effect::Notice;
 use sim_scenario::durations::offset;
 use sim_scenario::step::quote_word;
+use sim_store::time::Time;
 
 impl Explainer<'_> {
     /// Explains the loss of a key or of a write to it, and locates the key if it is stranded.
@@ -86,33 +87,37 @@ impl Explainer<'_> {
         let is_affected =
             |name: &KeyName| writes.iter().any(|it| *name.bytes == *it.key.as_bytes());
 
-        let mut notes = Vec::new();
-        let mut add_resync = |node, from, end| {
-            let resyncs =
-                self.decisions_of(node, end).filter(|(_, notice)| *notice == Notice::Loaded);
-            if let Some(at) =
-                resyncs.map(|(index, _)| self.story.turns[index].at).find(|&at| at > from)
-            {
-                let node = self.names.of_node(node);
-                notes.push(format!(
-                    "{node} replaces its data in a full resync at {}",
-                    offset(at, self.zero)
-                ));
+        let data = &self.story.data;
+        let mut drops = Vec::new();
+        for loss in data.losses.iter().filter(|loss| loss.keys.iter().any(is_affected)) {
+            if let Some(dropped) = loss.event.filter(|dropped| dropped.at >= written) {
+                drops.push((loss, dropped));
             }
-        };
-        if let Cause::Failover { heir, .. } = event.cause {
-            add_resync(heir, written, self.events_until(event.at));
-        }
-        if matches!(event.cause, Cause::Failover { .. } | Cause::Merge { .. }) {
-            add_resync(writer, event.at, self.story.turns.len());
         }
 
-        let data = &self.story.data;
-        for loss in data.losses.iter().filter(|loss| loss.keys.iter().any(is_affected)) {
-            if let Some(dropped) = loss.event.filter(|it| it.at >= written) {
-                let text = data_loss::describe(loss, dropped, &self.names);
-                notes.push(format!("{text} (at {})", offset(dropped.at, self.zero)));
+        let mut resyncs = Vec::new();
+        if let Cause::Failover { heir, .. } = event.cause {
+            resyncs.extend(self.first_resync(heir, written, event.at).map(|at| (heir, at)));
+        }
+        if matches!(event.cause, Cause::Failover { .. } | Cause::Merge { .. }) {
+            resyncs.extend(
+                self.first_resync(writer, event.at, self.story.ended).map(|at| (writer, at)),
+            );
+        }
+
+        let mut notes = Vec::new();
+        for (node, at) in resyncs {
+            // A resync that drops a last copy is described below.
+            if drops.iter().any(|(_, dropped)| dropped.node == node && dropped.at == at) {
+                continue;
             }
+            let node = self.names.of_node(node);
+            let at = offset(at, self.zero);
+            notes.push(format!("{node} replaces its data in a full resync at {at}"));
+        }
+        for (loss, dropped) in drops {
+            let text = data_loss::describe(loss, dropped, &self.names);
+            notes.push(format!("{text} (at {})", offset(dropped.at, self.zero)));
         }
         if data.stranded.iter().any(is_affected) {
             notes.push(
@@ -120,6 +125,14 @@ impl Explainer<'_> {
             );
         }
         notes
+    }
+
+    /// Returns the time of a node's first full resync after `after`, up to and including `until`.
+    fn first_resync(&self, node: NodeNo, after: Time, until: Time) -> Option<Time> {
+        self.decisions_of(node, self.events_until(until))
+            .filter(|(_, notice)| *notice == Notice::Loaded)
+            .map(|(index, _)| self.story.turns[index].at)
+            .find(|&at| at > after)
     }
 
     pub(super) fn key_losses(&self) -> Vec<Prompt> {

@@ -16,13 +16,16 @@ mod lost_keys;
 mod membership;
 mod natural_language;
 mod no_failover;
+mod orphan;
 mod outage;
 mod question;
 mod reason;
 mod service;
+mod slot_history;
 mod subject;
 mod suggestions;
 mod target;
+mod views;
 mod violation;
 mod votes;
 

@@ -10,6 +10,7 @@ use sim_engine::invariants::{Invariant, Violation};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::{Cause, Event};
 use sim_node::effect::Notice;
+use sim_scenario::durations::offset;
 use sim_store::time::EventId;
 
 impl Explainer<'_> {
@@ -21,15 +22,23 @@ impl Explainer<'_> {
         claim += &format!(", which violates {}", violation.invariant);
 
         let decisions = self.violating_decisions(violation);
+        let evidence = self.evidence_in_views(violation);
         let mut answer = if let Some(loss) = self.violating_loss(violation) {
             self.of_lost_writes(claim, loss)
-        } else if decisions.is_empty() {
+        } else if decisions.is_empty() && evidence.is_none() {
             self.of_lasting_state(claim, violation)
         } else {
             self.answer(claim, &decisions)
         };
 
-        if answer.reasons.is_empty() && !answer.notes.iter().any(|note| note == UNKNOWN_CAUSE) {
+        if let Some(evidence) = evidence {
+            answer.notes.extend(evidence.notes);
+            if answer.reasons.is_empty() {
+                answer.reasons = evidence.rows;
+            }
+        } else if answer.reasons.is_empty()
+            && !answer.notes.iter().any(|note| note == UNKNOWN_CAUSE)
+        {
             answer.notes.push(UNKNOWN_CAUSE.to_owned());
         }
 
@@ -96,15 +105,8 @@ impl Explainer<'_> {
             if let Some(because) = &answer.because {
                 answer.notes.push(format!("{}, because {because}", answer.claim));
             }
+            answer.notes.extend(self.late_promotion(violation, end));
             return Answer { claim, ..answer };
-        }
-
-        if violation.invariant == Invariant::Availability
-            && let Ok(mut answer) = self.outage(None, Some(violation.at))
-            && let Some(because) = &answer.because
-        {
-            answer.notes = vec![format!("{}, because {because}", answer.claim)];
-            return Answer { claim, to: None, ..answer };
         }
 
         let mut decisions = Vec::new();
@@ -121,6 +123,19 @@ impl Explainer<'_> {
         };
         answer.notes.push(note.to_owned());
         answer
+    }
+
+    /// Returns a note if a replica that missed the deadline at event `end` takes over later.
+    fn late_promotion(&self, violation: &Violation, end: usize) -> Option<String> {
+        if violation.invariant != Invariant::ShardsGetNewMasters {
+            return None;
+        }
+        let replica = *violation.nodes.first()?;
+        let promotion = self.story.turns[end..].iter().find(
+            |event| matches!(event.act, Act::Notice(node, Notice::Promoted { .. }) if node == replica),
+        )?;
+        let at = offset(promotion.at, self.zero);
+        Some(format!("{} does take over after the deadline, at {at}", self.names.of_node(replica)))
     }
 
     /// Returns the protocol step that should have happened before event `end`, and its obstacle.
@@ -142,22 +157,13 @@ impl Explainer<'_> {
                 let because = "another node ID replied at that address".to_owned();
                 Some((step, Blocker::new(because, vec![index])))
             }
-            (Invariant::ClustersComeBack, &[node]) => {
-                let mut decisions = self.decisions_of(node, end);
-                let (index, _) =
-                    decisions.rfind(|(_, notice)| matches!(notice, Notice::State { .. }))?;
-                let step = format!("{} stopped serving clients", self.names.of_node(node));
-                Some((step, Blocker { because: None, events: vec![index] }))
-            }
             _ => None,
         }
     }
 
     /// Returns true if a notice of `node` changes the state that the violated invariant examines.
     fn sets_state(&self, violation: &Violation, node: NodeNo, notice: Notice) -> bool {
-        use Invariant::{
-            DeadNodesAreDetected, EpochsComeToDiffer, FailIsCleared, MembershipIsMutual,
-        };
+        use Invariant::{DeadNodesAreDetected, EpochsComeToDiffer, FailIsCleared};
 
         let is_involved = |id| self.story.node(id).is_some_and(|it| violation.nodes.contains(&it));
         match (violation.invariant, notice) {
@@ -173,15 +179,11 @@ impl Explainer<'_> {
                         || violation.nodes.len() == 1
                             && matches!(notice, Notice::AddressLost { .. }))
             }
-            (MembershipIsMutual, Notice::Known(about) | Notice::Forgotten(about)) => {
-                is_involved(about)
-            }
             (EpochsComeToDiffer, Notice::ConfigEpoch { of, .. }) => {
                 self.story.node(of) == Some(node)
             }
-            (DeadNodesAreDetected | FailIsCleared | MembershipIsMutual | EpochsComeToDiffer, _) => {
-                false
-            }
+            (DeadNodesAreDetected | FailIsCleared | EpochsComeToDiffer, _) => false,
+            (Invariant::ClustersComeBack, _) => matches!(notice, Notice::State { .. }),
             (Invariant::Convergence, Notice::MasterLink { up: false }) => true,
             (_, Notice::Role { of, .. }) => is_involved(of),
             (

@@ -353,8 +353,11 @@ impl ElectionHistory {
         let is_live = command.is_none()
             && (cluster.siblings(node).iter().any(is_fed) || cluster.all().any(will_be_fed));
         cluster.fire(Trigger::LiveMasterReplaced, node, is_live);
-        let is_reachable = |peer| !cluster.is_up(peer) || cluster.are_connected(old, peer);
-        if command.is_none() && cluster.all().all(is_reachable) {
+        // Only the masters' reports count, so a cut to another replica justifies no failover.
+        let mut deciders = cluster.owners().into_iter().chain([node]);
+        let is_reachable =
+            deciders.all(|peer| !cluster.is_up(peer) || cluster.are_connected(old, peer));
+        if command.is_none() && is_reachable {
             self.needless_failovers += 1;
             cluster
                 .fire_everywhere(Trigger::RepeatedFailovers, self.needless_failovers >= REPEATED);

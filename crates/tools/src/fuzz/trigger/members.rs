@@ -10,6 +10,7 @@ use sim_node::effect::Notice;
 use sim_node::effect::notice::{AdminCommand, Coverage, FailEvidence, NodeRole};
 use sim_node::wire::packet::Epoch;
 use sim_store::id::NodeIx;
+use sim_store::rules::majority;
 use sim_store::slot::owners::Owners;
 use sim_store::time::{Span, Time};
 
@@ -44,12 +45,14 @@ pub(super) struct MemberHistory {
     unwanted: BTreeSet<NodeIx>,
     /// True once any node has been in a minority or has stalled.
     was_disrupted: bool,
+    /// The last time at which network paths were restored.
+    healed: Option<Time>,
 }
 
 impl MemberHistory {
     pub(super) fn new(size: usize) -> MemberHistory {
         let nodes = vec![MemberState::default(); size];
-        MemberHistory { nodes, unwanted: BTreeSet::new(), was_disrupted: false }
+        MemberHistory { nodes, unwanted: BTreeSet::new(), was_disrupted: false, healed: None }
     }
 
     pub(super) fn process_event(&mut self, cluster: &mut ClusterState, what: &RecordPayload<'_>) {
@@ -73,6 +76,7 @@ impl MemberHistory {
                 cluster.fire_everywhere(Trigger::SeveralAddressesChange, moved > 1);
             }
             RecordPayload::Fault(Fault::Heal | Fault::Mend(_)) => {
+                self.healed = Some(cluster.now);
                 let is_outdated = cluster.all().any(|node| serves_by_miscount(cluster, node));
                 cluster.fire_everywhere(Trigger::OutdatedMasterSet, is_outdated);
             }
@@ -159,7 +163,10 @@ impl MemberHistory {
                 own.was_promoted = true;
                 let is_unwanted = view.name().is_some_and(|name| self.unwanted.contains(&name));
                 cluster.fire_everywhere(Trigger::OwnerForgotten, is_unwanted);
-                cluster.fire_everywhere(Trigger::OutdatedMasterSet, miscounts(cluster, node));
+                cluster.fire_everywhere(
+                    Trigger::OutdatedMasterSet,
+                    self.has_outdated_quorum(cluster, node),
+                );
             }
             Notice::Migrated { from, .. } => {
                 let is_there = view.master_link()
@@ -258,6 +265,16 @@ impl MemberHistory {
         }
     }
 
+    /// Returns true if a partition has left `node` with the wrong set of masters. The view stays
+    /// outdated for a moment after the partition heals.
+    fn has_outdated_quorum(&self, cluster: &ClusterState, node: NodeNo) -> bool {
+        let counted = cluster.view.node(node).voters().len();
+        let has_small_quorum = majority(counted) < majority(cluster.owners().len());
+        let timeout = cluster.view.node(node).node_timeout().span();
+        let has_just_healed = self.healed.is_some_and(|at| cluster.now.since(at) <= timeout);
+        miscounts(cluster, node) || (has_just_healed && has_small_quorum)
+    }
+
     /// Examines a FAIL that `node` has decided on the basis of failure reports.
     fn mark_failed(
         &mut self,
@@ -277,7 +294,8 @@ impl MemberHistory {
             Trigger::NewcomerMarksFail,
             is_newcomer && needed * 2 <= master_count(cluster),
         );
-        cluster.fire_everywhere(Trigger::OutdatedMasterSet, miscounts(cluster, node));
+        cluster
+            .fire_everywhere(Trigger::OutdatedMasterSet, self.has_outdated_quorum(cluster, node));
         let failed = cluster.view.named(about);
         let is_healthy = failed.is_some_and(|failed| {
             owners

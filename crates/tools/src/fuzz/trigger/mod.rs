@@ -174,7 +174,7 @@ pub enum WeaknessTrigger {
     NewcomerMarksFail,
     /// A healthy, reachable node is marked as FAIL after a partition or a stall.
     HealthyNodeFails,
-    /// A node computes a majority from an outdated set of masters during a partition.
+    /// A node computes a majority from an outdated set of masters during or just after a partition.
     OutdatedMasterSet,
     /// A master is cut off from too many masters to serve, but from too few to be marked as FAIL.
     PartialPartition,

@@ -49,9 +49,7 @@ impl ViolationExplanation {
         let promise = plan.steps.iter().rfind(|step| Some(&*step.text) == broken.promise());
         let question = promise.and_then(|planned| question_for(&planned.step));
         let recording = question.as_ref().map(Question::recording_options).unwrap_or_default();
-        let ends_at_rest = promise.is_none();
-        let options =
-            Options { judged: true, without_logs: true, ends_at_rest, ..Options::default() };
+        let options = Options { judged: true, without_logs: true, ..Options::default() };
         let mut story = Story::with_options(plan, &options, &recording, &mut Silence);
         let timeline = &Timeline::of(&story);
         if let Some(Step::ExpectWorkload(name, _)) = promise.map(|planned| &planned.step) {

@@ -21,8 +21,15 @@ pub(super) fn describe_harm(harm: Harm, aftermath: impl FnOnce() -> Aftermath) -
     }
 
     if is_down {
-        let faults = lasting_faults(&aftermath()).map(|faults| format!(" ({faults})"));
-        parts.push(format!("still down after {}{}", rounded(downtime), faults.unwrap_or_default()));
+        let aftermath = aftermath();
+        let mut text = format!("still down after {}", rounded(downtime));
+        if aftermath.is_served_elsewhere {
+            text += " for clients that do not switch masters";
+        }
+        if let Some(faults) = lasting_faults(&aftermath) {
+            text += &format!(" ({faults})");
+        }
+        parts.push(text);
     } else if downtime > Span::ZERO {
         parts.push(format!("down for {}", rounded(downtime)));
     }

@@ -41,7 +41,9 @@ fn cause(finding: &Finding) -> Vec<String> {
     let line = match cause {
         ViolationCause::Known(weakness) => format!("known: {} ({})", weakness.name, weakness.link),
         ViolationCause::Several(weaknesses) => {
-            let known = "known: any one of these weaknesses can cause the violation".to_owned();
+            let known =
+                "known: it takes the fixes for all of these weaknesses to end the violation"
+                    .to_owned();
             let each = weaknesses.iter().map(|it| format!("  {} ({})", it.name, it.link));
             return std::iter::once(known).chain(each).collect();
         }

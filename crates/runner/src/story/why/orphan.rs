@@ -1,0 +1,107 @@
+//! Explains why no replica migrates to an orphaned master (§8.7).
+
+use crate::story::Act;
+use crate::story::why::Explainer;
+use crate::story::why::views::ViewEvidence;
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_engine::world::view::NodeView;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::NodeRole;
+use sim_store::id::NodeIx;
+use sim_store::rules::Rule;
+
+impl Explainer<'_> {
+    pub(super) fn stalled_migration(
+        &self,
+        view: &View,
+        orphan: NodeNo,
+        end: usize,
+    ) -> Option<ViewEvidence> {
+        let orphan_id = view.node(orphan).name()?;
+        let candidate = self.migration_candidate(view, orphan)?;
+        let own = view.node(candidate);
+        let orphan_name = self.names.of_node(orphan);
+
+        let replicas = listed_replicas(own, orphan_id);
+        let obstacle = if !own.is_responsive() {
+            "it is down".to_owned()
+        } else if view.node(orphan).marks_failed(own.name()?) {
+            "it is marked as FAIL".to_owned()
+        } else if let Some(&replica) = replicas.iter().find(|&&replica| !own.marks_failed(replica))
+        {
+            format!("it counts {} as a working replica of {orphan_name}", self.name_of(replica))
+        } else if replicas.is_empty() {
+            let since = self.end_of_migration_target(candidate, orphan_id, end)?;
+            format!(
+                "it has not treated {orphan_name} as a master that needs a replica since {since}"
+            )
+        } else {
+            return None;
+        };
+        Some(ViewEvidence::from_note(format!(
+            "only the spare replica with the lowest node ID migrates; that is {}, and {obstacle}",
+            self.names.of_node(candidate)
+        )))
+    }
+
+    /// Returns the replica that should migrate, in the view of the orphaned master.
+    fn migration_candidate(&self, view: &View, orphan: NodeNo) -> Option<NodeNo> {
+        let own = view.node(orphan);
+        if own.settings().version.has(Rule::DeadReplicasDoNotMigrate) {
+            return None;
+        }
+
+        let mut most = 0;
+        let mut spares = Vec::new();
+        for master in own.known() {
+            let replicas = listed_replicas(own, master);
+            let working = replicas.iter().filter(|&&replica| !own.marks_failed(replica)).count();
+            if working > most {
+                most = working;
+                spares.clear();
+            }
+            if working == most {
+                spares.extend(replicas);
+            }
+        }
+
+        // Only current IDs are recorded, so the order is unknown if a spare has a former ID.
+        let spares: Option<Vec<NodeNo>> = spares.into_iter().map(|id| view.named(id)).collect();
+        spares?.into_iter().min_by_key(|&spare| self.story.id(spare))
+    }
+
+    /// Describes the event that cleared the candidate's `MIGRATE_TO` flag for `orphan`. The flag is
+    /// set when a master is promoted or gets a replica, and is not saved in nodes.conf.
+    fn end_of_migration_target(
+        &self,
+        candidate: NodeNo,
+        orphan: NodeIx,
+        end: usize,
+    ) -> Option<&'static str> {
+        let mut view = self.story.initial_view().clone();
+        let mut cleared = None;
+        for event in &self.story.turns[..end] {
+            match event.act {
+                Act::Started(node, _) if node == candidate => cleared = Some("its own start"),
+                Act::Notice(node, Notice::Role { of, .. } | Notice::Forgotten(of))
+                    if node == candidate && !event.is_found =>
+                {
+                    let before = view.node(node).role_of(of);
+                    if of == orphan && before != NodeRole::Master {
+                        cleared = None;
+                    } else if before == NodeRole::Replica(Some(orphan)) {
+                        cleared = Some("that master's last replica left");
+                    }
+                }
+                _ => {}
+            }
+            event.act.apply_to(&mut view);
+        }
+        cleared
+    }
+}
+
+fn listed_replicas(view: &NodeView, master: NodeIx) -> Vec<NodeIx> {
+    view.known().filter(|&peer| view.role_of(peer) == NodeRole::Replica(Some(master))).collect()
+}

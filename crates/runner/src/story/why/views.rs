@@ -1,0 +1,239 @@
+//! Explains a violation by the views of the nodes involved, and the events that set those views.
+
+use crate::story::narration::duration;
+use crate::story::why::{Explainer, Reason};
+use crate::story::{Act, StoryEvent};
+use sim_engine::invariants::{Violation, ViolationKind};
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_node::effect::Notice;
+use sim_node::effect::notice::NodeRole;
+use sim_scenario::units::plural;
+use sim_store::slot::{SLOTS, SlotSet};
+
+/// Recorded facts about a violation.
+#[derive(Debug, Default)]
+pub(super) struct ViewEvidence {
+    /// Statements about the moment of the violation.
+    pub(super) notes: Vec<String>,
+    /// The events that led to it, in chronological order.
+    pub(super) rows: Vec<Reason>,
+}
+
+impl ViewEvidence {
+    pub(super) fn from_note(note: String) -> ViewEvidence {
+        ViewEvidence { notes: vec![note], rows: Vec::new() }
+    }
+
+    pub(super) fn add_row(&mut self, event: &StoryEvent, text: String) {
+        let position = self.rows.partition_point(|row| row.at <= event.at);
+        let row = Reason { at: event.at, until: event.at, text, after: Vec::new() };
+        self.rows.insert(position, row);
+    }
+}
+
+impl Explainer<'_> {
+    /// Returns the facts that explain a violation, or `None` if the views do not explain it.
+    pub(super) fn evidence_in_views(&self, violation: &Violation) -> Option<ViewEvidence> {
+        use ViolationKind as Kind;
+
+        let kind = violation.kind()?;
+        let end = self.events_until(violation.at);
+        let view = &self.view_before(end);
+        match (kind, violation.nodes.as_slice()) {
+            (
+                Kind::SlotsDisowned
+                | Kind::UnassignedOnSomeNodes
+                | Kind::OwnerDiffers
+                | Kind::DownSlotsUnassigned
+                | Kind::DownOwnerFailing
+                | Kind::SlotsWithoutOwner
+                | Kind::MovedSlotReverted
+                | Kind::MovedSlotUnassigned
+                | Kind::FailoverReverted,
+                nodes,
+            ) => Some(self.slot_history(*self.story.witness_slots.get(&kind)?, nodes, end)),
+            (Kind::ElectedWithStaleMasterSet | Kind::FailWithStaleMasterSet, &[node, ..]) => {
+                Some(self.counted_masters(view, node))
+            }
+            (Kind::ServedEarlyAfterStart | Kind::ServedEarlyAfterMinority, &[node]) => {
+                self.short_rejoin_delay(violation, node, end)
+            }
+            (Kind::FollowsReplica, &[replica]) => self.replica_chain(view, replica, end),
+            (Kind::NoReplicaMigrates, &[orphan]) => self.stalled_migration(view, orphan, end),
+            (Kind::OneSidedMembership, &[one, other]) => {
+                self.one_sided_membership(view, one, other, end)
+            }
+            (Kind::ReplicaUsesWrongAddress, &[replica, master]) => {
+                self.lost_address(view, replica, master, end)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the last notice of `node` before event `end` that satisfies `matches`.
+    fn last_notice(
+        &self,
+        node: NodeNo,
+        end: usize,
+        matches: impl Fn(Notice) -> bool,
+    ) -> Option<&StoryEvent> {
+        let (index, _) = self.decisions_of(node, end).rfind(|&(_, notice)| matches(notice))?;
+        Some(&self.story.turns[index])
+    }
+
+    fn counted_masters(&self, view: &View, node: NodeNo) -> ViewEvidence {
+        let own = view.node(node);
+        let masters = own.voters();
+        let mut covered = SlotSet::default();
+        for run in own.slots().runs().iter().filter(|run| masters.contains(&run.owner)) {
+            covered.insert_run(run.first, run.last);
+        }
+
+        let names: Vec<&str> = masters.iter().map(|&master| self.name_of(master)).collect();
+        let mut note = format!(
+            "{} lists {} with slots",
+            self.names.of_node(node),
+            plural(masters.len(), "master")
+        );
+        if !names.is_empty() {
+            note += &format!(" ({})", names.join(", "));
+        }
+        let uncovered = usize::from(SLOTS) - usize::from(covered.len());
+        if uncovered > 0 {
+            note += &format!(", and no master for {}", plural(uncovered, "slot"));
+        }
+        ViewEvidence::from_note(note)
+    }
+
+    fn short_rejoin_delay(
+        &self,
+        violation: &Violation,
+        node: NodeNo,
+        end: usize,
+    ) -> Option<ViewEvidence> {
+        let is_start = violation.kind() == Some(ViolationKind::ServedEarlyAfterStart);
+        let since = self.story.turns[..end].iter().rfind(|event| match event.act {
+            Act::Started(started, _) => is_start && started == node,
+            Act::Notice(by, Notice::State { ok: false, .. }) => !is_start && by == node,
+            _ => false,
+        })?;
+
+        let name = self.names.of_node(node);
+        let waited = duration(violation.at.since(since.at));
+        let note = if is_start {
+            format!("{name} serves clients {waited} after it started, without the startup delay")
+        } else {
+            format!(
+                "{name} refuses clients for {waited} in all, but does not wait for the rejoin \
+                 delay once it reaches a majority again"
+            )
+        };
+        Some(ViewEvidence::from_note(note))
+    }
+
+    fn replica_chain(&self, view: &View, replica: NodeNo, end: usize) -> Option<ViewEvidence> {
+        let NodeRole::Replica(Some(followed_id)) = view.node(replica).role() else { return None };
+        let followed = view.named(followed_id)?;
+        let NodeRole::Replica(Some(master_id)) = view.node(followed).role() else { return None };
+
+        let name = self.names.of_node(replica);
+        let followed_name = self.names.of_node(followed);
+        let belief = if view.node(replica).role_of(followed_id) == NodeRole::Master {
+            "still lists it as a master"
+        } else {
+            "lists it as a replica, but does not switch"
+        };
+        let mut evidence = ViewEvidence::from_note(format!(
+            "{name} follows {followed_name}, which is a replica of {}; {name} {belief}",
+            self.name_of(master_id)
+        ));
+
+        for (node, master) in [(replica, followed_id), (followed, master_id)] {
+            let change =
+                Notice::Role { of: view.node(node).name()?, role: NodeRole::Replica(Some(master)) };
+            if let Some(event) = self.last_notice(node, end, |notice| notice == change) {
+                let node = self.names.of_node(node);
+                evidence.add_row(
+                    event,
+                    format!("{node} becomes a replica of {}", self.name_of(master)),
+                );
+            }
+        }
+        let demotion = Notice::Role { of: followed_id, role: NodeRole::Replica(Some(master_id)) };
+        if let Some(event) = self.last_notice(replica, end, |notice| notice == demotion) {
+            evidence.add_row(event, format!("{name} learns that {followed_name} is a replica"));
+        }
+        Some(evidence)
+    }
+
+    fn one_sided_membership(
+        &self,
+        view: &View,
+        one: NodeNo,
+        other: NodeNo,
+        end: usize,
+    ) -> Option<ViewEvidence> {
+        let (stranger, unaware) = if view.node(one).knows(view.node(other).name()?) {
+            (one, other)
+        } else {
+            (other, one)
+        };
+        let stranger_id = view.node(stranger).name()?;
+        let unaware_id = view.node(unaware).name()?;
+        let stranger_name = self.names.of_node(stranger);
+        let unaware_name = self.names.of_node(unaware);
+
+        let added = self.last_notice(unaware, end, |notice| notice == Notice::Known(stranger_id));
+        let was_known = added.is_some()
+            || self.view_before(self.hindsight.first.min(end)).node(unaware).knows(stranger_id);
+        let state = if was_known { "no longer lists" } else { "has never added" };
+        let mut evidence = ViewEvidence::from_note(format!(
+            "{stranger_name} knows {unaware_name}, but {unaware_name} {state} the current ID of {stranger_name}"
+        ));
+
+        let mut peers = view.node(unaware).known().filter_map(|peer| view.named(peer));
+        if !peers.any(|peer| view.node(peer).knows(stranger_id)) {
+            evidence.notes.push(format!(
+                "no peer of {unaware_name} knows that ID, so gossip cannot introduce it"
+            ));
+        }
+
+        if let Some(event) = added {
+            evidence.add_row(event, format!("{unaware_name} discovers {stranger_name}"));
+        }
+        if let Some(event) =
+            self.last_notice(stranger, end, |notice| notice == Notice::Known(unaware_id))
+        {
+            evidence.add_row(event, format!("{stranger_name} discovers {unaware_name}"));
+        }
+        Some(evidence)
+    }
+
+    fn lost_address(
+        &self,
+        view: &View,
+        replica: NodeNo,
+        master: NodeNo,
+        end: usize,
+    ) -> Option<ViewEvidence> {
+        let master_id = view.node(master).name()?;
+        let event = self.last_notice(
+            replica,
+            end,
+            |notice| matches!(notice, Notice::AddressLost { about, .. } if about == master_id),
+        )?;
+
+        let replica = self.names.of_node(replica);
+        let master = self.names.of_node(master);
+        let mut evidence = ViewEvidence::default();
+        evidence.add_row(
+            event,
+            format!(
+                "{replica} finds another ID at the address that it has for {master}, and flags \
+             {master} `noaddr`"
+            ),
+        );
+        Some(evidence)
+    }
+}
