@@ -13,6 +13,7 @@ use sim_engine::network::NodeNo;
 use sim_engine::workload::{self, Outage};
 use sim_runner::report::json::clock;
 use sim_runner::report::stats::fingerprint;
+use sim_scenario::roster::GroupKind;
 use sim_store::time::Span;
 
 /// The top-level object. Nodes are identified by index, and times are in microseconds since the
@@ -51,6 +52,8 @@ struct PageNode<'a> {
     name: &'a str,
     address: String,
     id: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    zone: Option<&'a str>,
     /// The node timeout in milliseconds.
     timeout: i64,
     /// True for a standalone server that is not part of the cluster.
@@ -107,6 +110,10 @@ impl<'a> Data<'a> {
             name: timeline.names.of_node(node),
             address: plan.roster.address(node).to_string(),
             id: story.id(node).map(|id| id.to_string()).unwrap_or_default(),
+            zone: plan
+                .roster
+                .group_names(GroupKind::Zone)
+                .find(|zone| plan.roster.group(GroupKind::Zone, zone).contains(&node)),
             timeout: plan.nodes[node.index()].config.node_timeout.0,
             plain: !plan.roster.is_member(node),
             left_out: plan.roster.is_member(node) && !selected.has(node),

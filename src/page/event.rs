@@ -275,18 +275,28 @@ pub(super) enum PageEventKind {
         key: String,
         value: Option<String>,
     },
+    /// The new master lacks acknowledged writes, but the replaced master is still alive.
+    Missing(PageLoss),
     /// Acknowledged writes were lost.
-    ///
-    /// `how` is the cause; `deserted` means that only a replaced master still has the writes.
-    /// `other` is the node that had the writes, or the one that replaced `node`.
     Lost {
-        node: u32,
-        writes: u64,
-        /// The share of each workload in `writes`, by name.
-        workloads: BTreeMap<String, u64>,
-        how: &'static str,
-        other: Option<u32>,
+        #[serde(flatten)]
+        loss: PageLoss,
+        /// The replaced master, if the writes were `Missing` until it dropped its data.
+        dropped_by: Option<u32>,
     },
+}
+
+/// The acknowledged writes that share a cause of loss.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(super) struct PageLoss {
+    pub(super) node: u32,
+    pub(super) writes: u64,
+    /// The share of each workload in `writes`, by name.
+    pub(super) workloads: BTreeMap<String, u64>,
+    /// The cause. `deserted` means that a replaced master accepted the writes and never resynced.
+    pub(super) how: &'static str,
+    /// The node that had the writes, or the one that replaced `node`.
+    pub(super) other: Option<u32>,
 }
 
 impl PageEventKind {
@@ -305,6 +315,7 @@ impl PageEventKind {
             | PageEventKind::Heal
             | PageEventKind::Service(_)
             | PageEventKind::Quorum { .. }
+            | PageEventKind::Missing(_)
             | PageEventKind::Lost { .. }
             | PageEventKind::State { .. } => true,
             PageEventKind::Silent { node, about } | PageEventKind::Answered { node, about } => {

@@ -2,17 +2,21 @@
 
 use std::collections::BTreeMap;
 
-use crate::page::event::{PageEvent, PageEventKind};
+use crate::page::event::{PageEvent, PageEventKind, PageLoss};
 use sim_engine::network::NodeNo;
 use sim_engine::workload::Cause;
-use sim_runner::story::Story;
+use sim_node::effect::Notice;
+use sim_runner::story::{Act, Story};
 use sim_store::time::Time;
 
 /// How long a promotion or startup may take, in microseconds. Lost writes are shown after the
 /// node's last change in this window.
 const SETTLED: u64 = 50_000;
 
-/// Adds one event for each cause of lost writes, summed over all workloads.
+/// Adds the events for each cause of lost writes, summed over all workloads.
+///
+/// The audit dates a loss from the failover. A replaced master that keeps running can still have
+/// the writes, so the page reports them as missing until that master drops its data.
 pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
     let mut found: Vec<(Time, Cause, BTreeMap<String, u64>)> = Vec::new();
     for workload in &story.workloads {
@@ -24,19 +28,56 @@ pub(super) fn add(story: &Story<'_>, zero: Time, events: &mut Vec<PageEvent>) {
             }
         }
     }
-    let lost: Vec<PageEvent> = found
-        .into_iter()
-        .map(|(at, cause, writes)| {
-            let what = lost(cause, writes);
-            let at = settled(events, at.max(zero).0, &what);
-            PageEvent { at, found: false, sent: None, what }
-        })
-        .collect();
-    events.extend(lost);
+
+    for (at, cause, workloads) in found {
+        let loss = page_loss(cause, workloads);
+        let shown_at = settled(events, at.max(zero).0, loss.node);
+        let mut push = |at, what| events.push(PageEvent { at, found: false, sent: None, what });
+        let Some(master) = replaced_master(cause).filter(|&node| is_alive(story, node, at)) else {
+            push(shown_at, PageEventKind::Lost { loss, dropped_by: None });
+            continue;
+        };
+
+        push(shown_at, PageEventKind::Missing(loss.clone()));
+        if let Some(dropped_at) = next_data_drop(story, master, at) {
+            let what = PageEventKind::Lost { loss, dropped_by: Some(master.0) };
+            push(dropped_at.0.max(shown_at), what);
+        }
+    }
     events.sort_by_key(|event| event.at);
 }
 
-fn lost(cause: Cause, workloads: BTreeMap<String, u64>) -> PageEventKind {
+/// Returns the replaced master, unless the cause is that it has discarded the writes.
+fn replaced_master(cause: Cause) -> Option<NodeNo> {
+    match cause {
+        Cause::Failover { master, .. } => master,
+        Cause::Merge { master, over: false, .. } => Some(master),
+        Cause::Merge { .. } | Cause::Restart(_) | Cause::Flush(_) | Cause::Unseen(_) => None,
+    }
+}
+
+fn ends_process(act: &Act, node: NodeNo) -> bool {
+    matches!(*act, Act::Crashed(ended) | Act::Ended(ended, _) if ended == node)
+}
+
+/// Returns true if the node's process is running or paused.
+fn is_alive(story: &Story<'_>, node: NodeNo, at: Time) -> bool {
+    let earlier = story.turns.iter().rev().filter(|turn| turn.at <= at);
+    let mut since_start =
+        earlier.take_while(|turn| !matches!(turn.act, Act::Started(started, _) if started == node));
+    !since_start.any(|turn| ends_process(&turn.act, node))
+}
+
+/// Returns the time of the node's next full resync, flush or exit.
+fn next_data_drop(story: &Story<'_>, node: NodeNo, from: Time) -> Option<Time> {
+    let drops_data = |act: &Act| match *act {
+        Act::Notice(reporter, Notice::Loaded | Notice::Flushed) => reporter == node,
+        _ => ends_process(act, node),
+    };
+    story.turns.iter().find(|turn| turn.at >= from && drops_data(&turn.act)).map(|turn| turn.at)
+}
+
+fn page_loss(cause: Cause, workloads: BTreeMap<String, u64>) -> PageLoss {
     let (node, other) = match cause {
         Cause::Failover { heir, master, .. } => (heir, master),
         Cause::Merge { master, heir, .. } => (master, Some(heir)),
@@ -46,7 +87,7 @@ fn lost(cause: Cause, workloads: BTreeMap<String, u64>) -> PageEventKind {
         Cause::Merge { over: false, .. } => "deserted",
         _ => cause.word(),
     };
-    PageEventKind::Lost {
+    PageLoss {
         node: node.0,
         writes: workloads.values().sum(),
         workloads,
@@ -56,8 +97,7 @@ fn lost(cause: Cause, workloads: BTreeMap<String, u64>) -> PageEventKind {
 }
 
 /// Returns the time of the node's last role, slot or state change within `SETTLED` of `at`.
-fn settled(events: &[PageEvent], at: u64, what: &PageEventKind) -> u64 {
-    let &PageEventKind::Lost { node: loser, .. } = what else { return at };
+fn settled(events: &[PageEvent], at: u64, loser: u32) -> u64 {
     let is_part = |event: &&PageEvent| match event.what {
         PageEventKind::Role { node, .. }
         | PageEventKind::Slots { node, .. }

@@ -114,6 +114,12 @@ fn atomic_slot_migrations_show_their_start_and_end() {
     assert!(html.contains(r#""runs":[[0,999]],"from":0,"to":4"#), "the slots did not move");
 }
 
+fn page_data(path: &str) -> Value {
+    let html = std::fs::read_to_string(path).unwrap();
+    let (_, data) = html.split_once(r#"<script type="application/json">"#).unwrap();
+    serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap()
+}
+
 #[test]
 fn requests_have_their_location_and_reply() {
     let (scenario, output) = (file("page-clients.toml"), file("page-clients.html"));
@@ -129,9 +135,7 @@ fn requests_have_their_location_and_reply() {
     std::fs::write(&scenario, text).unwrap();
     assert!(page(&scenario, &output, &[]).status.success());
 
-    let html = std::fs::read_to_string(output).unwrap();
-    let (_, data) = html.split_once(r#"<script type="application/json">"#).unwrap();
-    let data: Value = serde_json::from_str(data.split_once("</script>").unwrap().0).unwrap();
+    let data = page_data(&output);
     let summary = |request: &Value| {
         let reply = &request["reply"]["first_line"];
         json!([request["beside"], request["node"], request["command"], reply])
@@ -152,5 +156,36 @@ fn requests_have_their_location_and_reply() {
     for key in ["b", "c"] {
         let first = events.iter().copied().flatten().find(|event| event["key"] == key).unwrap();
         assert!(first["at"].as_u64() < data["requests"][3]["at"].as_u64(), "{first}");
+    }
+}
+
+#[test]
+fn writes_are_lost_only_once_the_replaced_master_drops_them() {
+    let cases: [(&str, &[&str]); 6] = [
+        ("'wait 8s'", &["promoted", "missing"]),
+        ("'wait 8s', 'heal'", &["promoted", "missing", "heal", "lost"]),
+        ("'wait 8s', 'kill 7000'", &["promoted", "missing", "down", "lost"]),
+        ("'wait 8s', 'power-off 7000'", &["promoted", "missing", "down", "lost"]),
+        ("'wait 1s', 'pause 7000'", &["down", "promoted", "missing"]),
+        ("'wait 1s', 'kill 7000'", &["down", "promoted", "lost"]),
+    ];
+    let scenario = file("page-losses.toml");
+    let output = file("page-losses.html");
+    for (steps, expected) in cases {
+        let text = format!(
+            "config.cluster-node-timeout = 2000
+            cluster = {{ masters = 3, replicas-per-master = 1, formed = true }}
+            workload = [{{ name = 'shop', prefix = '{{b}}', rate = 10, started = true }}]
+            script.steps = ['wait 2s', 'partition 7000 | rest', {steps}, 'wait 10s']"
+        );
+        std::fs::write(&scenario, text).unwrap();
+        assert!(page(&scenario, &output, &[]).status.success(), "{steps}");
+
+        let data = page_data(&output);
+        let events = data["events"].as_array().unwrap();
+        let mut kinds: Vec<_> = events.iter().filter_map(|event| event["is"].as_str()).collect();
+        kinds.retain(|kind| ["promoted", "heal", "down", "missing", "lost"].contains(kind));
+        kinds.dedup();
+        assert_eq!(kinds, expected, "{steps}");
     }
 }

@@ -31,6 +31,7 @@ import { sideText } from "#web/picture/words.js";
 const GAP = 10;
 const SIDE_LABEL_HEIGHT = 34;
 const WALL_LABEL_WIDTH = 104;
+const WALL_LABEL_ROOM = WALL_LABEL_WIDTH / 2 + GAP;
 /** The limits for the space between the two rows. */
 const CHANNEL_MIN = 22;
 const CHANNEL_MAX = 150;
@@ -87,6 +88,7 @@ class Arranger {
     this.radius = radius;
     this.isDense = isDense;
     this.sides = picture.sides ?? [];
+    this.labelWidths = this.sides.map((side) => labelSize([side.label ?? sideText(side)]).width);
     this.hasReplicas = shards.flat().some(({ bottom }) => bottom.length);
     this.shards = this.hasReplicas || isDense ? shards.map(paired) : shards.map(staggered);
     this.nodes = Object.fromEntries(picture.nodes.map((node) => [node.name, node]));
@@ -101,7 +103,7 @@ class Arranger {
   /** @param {Node} node */
   nodeWidth(node) {
     const tags = tagRows(node, {}).flat();
-    const disc = 2 * this.radius + (this.isDense ? 8 : 2 * RING_SPACE);
+    const disc = 2 * this.radius + (this.isDense ? 8 : 16);
     return Math.max(disc, ...tags.map(({ content }) => labelSize([content]).width + GAP));
   }
 
@@ -115,10 +117,7 @@ class Arranger {
     const shards = this.shards[side].map((shard) => this.shardWidth(shard));
     const widths = [this.isDense ? Math.max(...shards) : sum(shards)];
     widths.push(...this.cards.filter((card) => card.side === side).map(({ width }) => width));
-    if (this.sides.length) {
-      const { width } = labelSize([this.sides[side].label ?? sideText(this.sides[side])]);
-      widths.push(width + (this.sides.length === 2 ? WALL_LABEL_WIDTH / 2 - GAP : 0));
-    }
+    if (this.sides.length) widths.push(this.labelWidths[side] - GAP);
     return Math.max(...widths) + 2 * GAP;
   }
 
@@ -264,7 +263,10 @@ class Arranger {
     if (sum(this.sideNeeds) > width || this.cards.some((card) => card.width + GAP > width)) return null;
 
     const weights = this.shards.map((shards) => sum(shards.map(({ bottom }) => Math.max(1, bottom.length))) + 0.5);
-    const widths = share(width, this.sideNeeds, weights);
+    // The wall's label is left out if it would make the picture smaller.
+    const labelled = this.labelWidths.map((label, side) => Math.max(this.sideNeeds[side], label + WALL_LABEL_ROOM));
+    const hasWallLabel = this.sides.length === 2 && sum(labelled) <= width;
+    const widths = share(width, hasWallLabel ? labelled : this.sideNeeds, weights);
     const edges = [...widths.map((_, side) => sum(widths.slice(0, side))), width];
     const { placed, tintHeight, hasFree } = this.placeCards(edges);
     const space = { top: this.sides.length ? SIDE_LABEL_HEIGHT : 0, height, cards: heightOf(placed) };
@@ -272,7 +274,6 @@ class Arranger {
     if (!rows) return null;
 
     const { places, floor } = rows;
-    const hasWallLabel = this.sides.length === 2;
     const y = SIDE_LABEL_HEIGHT / 2;
     const regions = this.sides.map((_, side) => ({
       areas: [{ x: edges[side], y: 0, width: widths[side], height: hasFree ? floor + tintHeight(side) : height }],

@@ -35,7 +35,7 @@ function drawBody(node, centre, radius) {
   const word = node.word ?? (node.process === "running" ? node.role : node.process);
   const hasWord = Boolean(word) && radius >= WORD_RADIUS_MIN;
   const name = text("name", { x: 0, y: hasWord ? -0.2 * radius : 0 }, node.name);
-  name.style.fontSize = `${radius * Math.min(0.78, (hasWord ? 2.3 : 2.8) / node.name.length)}px`;
+  name.style.fontSize = `${radius * Math.min(0.78, (hasWord ? 2.3 : 3) / node.name.length)}px`;
   return group(
     `body ${node.isClickable ? "target" : ""} ${node.isSelected ? "selected" : ""}`,
     centre,

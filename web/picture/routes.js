@@ -74,7 +74,7 @@ export function routeLines(layout, picture) {
       const label = {
         ...size,
         x: keepInside(layout, point.x - size.width / 2, size.width) + size.width / 2,
-        y: point.y,
+        y: Math.max(size.height / 2, Math.min(point.y, layout.height - size.height / 2)),
       };
       return { label, cost: avoided.reduce((cost, obstacle) => cost + overlapArea(label, obstacle), 0) };
     });

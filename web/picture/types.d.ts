@@ -30,7 +30,7 @@ export interface Node {
   epoch?: number;
   keys?: Key[];
   /** Further facts, such as "refuses clients". */
-  badges?: { text: string; tone: Tone | "outage" | "data" | "epoch" }[];
+  badges?: { text: string; tone: Tone | "outage" | "data" | "epoch" | "zone" }[];
   /** The elapsed part of a timeout, from 0 to 1. It is drawn as a ring. */
   timer?: number;
   opinions?: Opinion[];
@@ -96,6 +96,8 @@ export interface Side {
   /** The number of masters on this side, and in the cluster. */
   masters: number;
   total: number;
+  /** The number of this side's masters whose slots another side has taken over. */
+  replaced: number;
   /** Replaces the label where it would not fit. */
   label?: string;
 }

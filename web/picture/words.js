@@ -50,9 +50,16 @@ export function isMajority({ masters, total }) {
 
 /** @param {Side} side */
 export function sideText(side) {
-  const count = `${side.masters} of ${side.total} ${side.total === 1 ? "master" : "masters"}`;
-  if (2 * side.masters === side.total) return `no majority: ${count}`;
-  return `${isMajority(side) ? "majority" : "minority"}: ${count}`;
+  const { masters, total, replaced } = side;
+  let kind = isMajority(side) ? "majority" : "minority";
+  if (2 * masters === total) kind = "no majority";
+
+  const count = `${masters} of ${total} ${total === 1 ? "master" : "masters"}`;
+  if (!replaced) return `${kind}: ${count}`;
+
+  // A replaced master and its successor both count themselves, so the plain counts would not add up.
+  if (replaced < masters || isMajority(side)) return `${kind}: ${masters} of ${total}, ${replaced} replaced`;
+  return `${kind}: ${replaced} replaced ${replaced === 1 ? "master" : "masters"}`;
 }
 
 /** @param {Write} write */

@@ -37,7 +37,7 @@ const isLocked = () => restrictions !== null && !restrictions.isEditable;
 const isAllowed = (step) => restrictions?.allows?.(step) ?? true;
 
 // Healing is only offered once the scenario contains a network fault.
-const canHeal = () => isAllowed("heal") && /\b(cut|partition|delay|drop|hold|flap|swizzle) /.test(scriptText());
+const canHeal = () => isAllowed("heal") && /(?<![\w-])(cut|partition|delay|drop|hold|flap|swizzle) /.test(scriptText());
 const scriptText = () => TEXT.value.slice(Math.max(0, TEXT.value.search(/^(\[script\]|script\b)/m)));
 
 // Shows or enables the controls that apply to the current scenario and restrictions.

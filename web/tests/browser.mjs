@@ -240,6 +240,9 @@ function layoutErrors() {
   const controls = ":is(#top, #playback, #task-actions, #prompt, #commands) :is(a, button, input, select, output)";
   check(root, visible(root, `#view, #notice, #stages, #task-body, #printed, #drawer, ${controls}`));
   check(inner, visible(inner, ".what, .disc, .holdings .label, .client, .opinion, .sides .label"));
+  for (const name of visible(inner, ".node .name")) {
+    if (parseFloat(name.style.fontSize) * name.getScreenCTM().a < 11) errors.push(`${nameOf(name)} is tiny`);
+  }
   check($("task-body"), visible(root, ".sentence, .choices button, #task .question, #task .verdict"));
   for (const part of visible(root, "#task-body, #printed")) {
     if (part.scrollWidth > part.clientWidth) errors.push(`${part.id} scrolls sideways`);

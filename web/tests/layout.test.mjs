@@ -51,7 +51,7 @@ function layoutErrors() {
   }
   for (const name of visible(".node .name")) {
     const size = parseFloat(name.style.fontSize) * name.getScreenCTM().a;
-    if (size < (innerWidth < 500 ? 9 : 11)) report(name, `is tiny (${size})`);
+    if (size < 11) report(name, `is tiny (${size})`);
   }
   return errors;
 }
@@ -77,7 +77,8 @@ for (const [screen, width, height, addresses] of SCREENS) {
 test("every milestone has a name, at least while it is the current one", async (t) => {
   const page = await open(t, minority, { viewport: { width: 1280, height: 800 } });
   const shown = () => page.locator(".names button:visible").allTextContents();
-  const names = ["cut", "first PFAIL", "marked FAIL", "election", "new master", "writes lost", "heal", "all served"];
+  const failover = ["cut", "first PFAIL", "marked FAIL", "election", "new master"];
+  const names = [...failover, "writes missing", "heal", "writes lost", "all served"];
   assert.deepEqual(await shown(), names);
   await page.setViewportSize({ width: 320, height: 700 });
   await page.waitForFunction(() => document.querySelector(".names [hidden]"));

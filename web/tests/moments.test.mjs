@@ -107,8 +107,12 @@ test("a write in a minority is unsafe, and is only called gone once no node has 
   const screens = await screensAt(page, [zero + 1e6, events.find(({ is }) => is === "heal").at - 1, ended]);
   const verdicts = screens.map((screen) => screen.runs[0].clients.flatMap((client) => client.verdicts).join("; "));
   assert.equal(verdicts[0], "! not safe: 7000 has no majority; ! b = red not safe: only on 7000");
-  assert.match(verdicts[1], /^✕ \d+ writes lost; ! b = red not safe: only on 7000$/);
-  assert.match(verdicts[2], /; ✕ b = red is gone from all nodes$/);
+  assert.match(verdicts[1], /^! new master lacks \d+ writes; ! b = red not safe: only on 7000$/);
+  assert.equal(verdicts[2], `✕ ${/\d+/.exec(verdicts[1])} writes lost; ✕ b = red is gone from all nodes`);
+  assert.deepEqual(
+    screens[1].runs[0].sides.map(({ label }) => label),
+    ["minority: 1 replaced master", "majority: 3 of 3 masters"],
+  );
 
   const [screen] = screens;
   assert.deepEqual(

@@ -49,6 +49,7 @@ test("the slider and the timeline seek to any time", async (t) => {
   await page.locator("#time").fill("10000");
   const end = await headline(page);
   assert.ok(await page.locator("#next").isDisabled());
+  assert.deepEqual(await tags(page, "7003"), ["slots 0–5460"]);
   const box = await page.locator(".lanes").boundingBox();
   await page.mouse.click(box.x + box.width * 0.3, box.y + box.height / 2);
   assert.notEqual(await headline(page), end);
@@ -99,6 +100,15 @@ test("a caption announces every shard that starts refusing clients", async (t) =
     assert.ok(steps.some(({ refused }) => refused));
     steps.slice(1).forEach(({ refused, text: caption }, at) => refused > steps[at].refused && assert.match(caption, /refuses? clients|are not served|No slots are served/));
   }
+});
+
+test("nodes show their zone, and the clock names the first of two kills", async (t) => {
+  const page = await open(t, write("lessons/07-all-green-again.toml", "zones"));
+  await stepTo(page, /are killed/);
+  assert.match(await page.locator("#clock b").textContent(), /after the kill$/);
+  await stepTo(page, /^7001 and 7003 are killed/);
+  assert.match(await page.locator("#clock b").textContent(), /after the first kill$/);
+  for (const node of ["7001", "7003"]) assert.ok((await tags(page, node)).includes("in m2"), node);
 });
 
 test("lost writes get a milestone, a count and a cause", async (t) => {
@@ -315,7 +325,9 @@ test("similar events are merged, and nothing is clipped in presentation mode", a
       const outer = document.querySelector(".scene").getBoundingClientRect();
       for (const part of document.querySelectorAll(".scene :is(.disc, .mark, .opinion)")) {
         const inner = part.getBoundingClientRect();
-        if (inner.height < innerHeight / 40) cut.push(`${text}: ${part.textContent} is small`);
+        const sign = part.matches(".mark") && part.querySelector("text");
+        const size = sign ? parseFloat(getComputedStyle(sign).fontSize) * sign.getScreenCTM().a : inner.height;
+        if (size < innerHeight / 30) cut.push(`${text}: ${part.textContent} is small (${size})`);
         if (inner.bottom > outer.bottom || inner.right > outer.right) cut.push(`${text}: ${part.textContent}`);
       }
     }

@@ -97,7 +97,9 @@ export class Reference {
   checkSide({ members, enclosed, label }, nodes, at) {
     assert.equal(enclosed, members);
     const masters = nodes.filter(({ name, role }) => role === "master" && members.split(" ").includes(name));
-    assert.equal(label, `${masters.length >= 2 ? "majority" : "minority"}: ${masters.length} of 3 masters`);
+    const isReplaced = masters[0].name === "A" && nodes.at(-1).role === "master";
+    const count = isReplaced ? "1 replaced master" : `${masters.length} of 3 masters`;
+    assert.equal(label, `${masters.length >= 2 ? "majority" : "minority"}: ${count}`);
     for (const { name } of masters) this.expect(at, `${name} cluster_size = 3`);
   }
 

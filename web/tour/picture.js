@@ -92,10 +92,17 @@ function sidesAt({ run, at }) {
   const near = run.nodes.filter((node) => !far.includes(node));
   if (!far.length || !near.every((from) => far.every((to) => run.isCut(from, to, at)))) return [];
 
+  /** @param {number} node */
+  const isReplaced = (node) => {
+    const { slots, epoch } = run.state(node, at);
+    const newer = run.nodes.map((other) => run.state(other, at)).filter((other) => other.epoch > epoch);
+    return slots.length > 0 && newer.some((other) => `${other.slots}` === `${slots}`);
+  };
   const sides = [near, far].map((nodes) => ({
     members: nodes.map(nameOf),
     masters: nodes.filter((node) => run.state(node, at).slots.length > 0).length,
     total: run.state(nodes[0], at).masters,
+    replaced: nodes.filter(isReplaced).length,
   }));
   sides[0].members.push(CLIENT);
   return sides;

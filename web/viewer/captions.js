@@ -192,10 +192,16 @@ function flagCleared(run, { events, nodes, at }, flag) {
   return `${run.withVerb(nodes, "clears", "clear")} ${flag} for ${run.list(named(events, "about"))}${took}.`;
 }
 
+/** @param {{ writes: number }[]} losses */
+function lossSubject(losses) {
+  const writes = losses.reduce((sum, loss) => sum + loss.writes, 0);
+  return `${writes.toLocaleString("en")} acknowledged ${plural(writes, "write is", "writes are")}`;
+}
+
 /**
  * Explains why acknowledged writes were lost.
  * @param {Run} run
- * @param {RunEvent<"lost">} event
+ * @param {RunEvent<"missing" | "lost">} event
  */
 function lossCause(run, { node, how, other }) {
   const [name, others] = [node, other].map((node) => node !== null && run.name(node));
@@ -341,11 +347,18 @@ const CAPTIONS = {
     `The workloads could not write to some slots for ${duration(at - since)}, ` +
       "including their timeouts and retry delays.",
   ],
-  "lost": ({ events }, { run }) => {
+  "missing"({ events }, { run }) {
+    const losses = ofKind(events, "missing");
+    const causes = unique(losses.map((loss) => lossCause(run, loss)));
+    return [`${lossSubject(losses)} missing from the new master.`, causes.join(" ")];
+  },
+  "lost"({ events }, { run, nodes }) {
     const losses = ofKind(events, "lost");
-    const writes = losses.reduce((sum, event) => sum + event.writes, 0);
-    const what = `${writes.toLocaleString("en")} acknowledged ${plural(writes, "write is", "writes are")} lost.`;
-    return [what, unique(losses.map((loss) => lossCause(run, loss))).join(" ")];
+    const sentences = losses.map((loss) => lossCause(run, loss));
+    for (const node of losses.flatMap((loss) => loss.dropped_by ?? [])) {
+      sentences.push(`${run.name(node)} has now ${nodes[node].up ? "discarded its own data" : "stopped"}.`);
+    }
+    return [`${lossSubject(losses)} lost.`, unique(sentences).join(" ")];
   },
 
   "candidate"({ events: [{ node, delay, rank, manual }] }, state, run) {

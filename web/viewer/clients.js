@@ -19,6 +19,9 @@ const REQUESTS_MAX = 50;
 /** The samples of longer values are truncated. */
 const VALUE_MAX = 24;
 
+/** @param {number} count */
+const writesText = (count) => `${count.toLocaleString("en")} ${plural(count, "write", "writes")}`;
+
 /**
  * Returns the side of a client, or -1 if it is on none, and a note on its location.
  * @param {Context} context
@@ -82,9 +85,9 @@ function workloadCard(context, { name, beside, slot, switches }) {
   /** @type {Verdict[]} */
   const verdicts = [];
   const lost = state.lost.get(name);
-  if (lost) {
-    verdicts.push({ tone: "fail", text: `✕ ${lost.toLocaleString("en")} ${plural(lost, "write", "writes")} lost` });
-  }
+  if (lost) verdicts.push({ tone: "fail", text: `✕ ${writesText(lost)} lost` });
+  const missing = state.missing.get(name);
+  if (missing) verdicts.push({ tone: "pfail", text: `! new master lacks ${writesText(missing)}` });
   if (risky !== undefined) {
     verdicts.push({ tone: "pfail", text: `! not safe: ${label(risky)} ${riskAt(context, risky)}` });
   }

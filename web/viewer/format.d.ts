@@ -53,10 +53,13 @@ interface Payloads {
   "slots": { node: number; runs: SlotRange[]; from: number | null; to: number | null };
   "observed": { node: number; kind: string; text: string; log: string[] };
   "key": { node: number; key: string; value: string | null };
-  "lost": { node: number; writes: number; workloads: Record<string, number>; how: string; other: number | null };
+  "missing": Loss;
+  "lost": Loss & { dropped_by: number | null };
   /** The end of a write outage that began at `since`. The viewer derives this event from the workloads. */
   "writable": { since: number };
 }
+
+type Loss = { node: number; writes: number; workloads: Record<string, number>; how: string; other: number | null };
 
 export type Kind = keyof Payloads;
 type Common = { at: number; found?: boolean; sent?: number; node?: number };
@@ -97,7 +100,15 @@ export interface RunData {
   start: string;
   zero: number;
   ended: number;
-  nodes: { name: string; address: string; id: string; timeout: number; plain?: boolean; left_out?: boolean }[];
+  nodes: {
+    name: string;
+    address: string;
+    id: string;
+    zone?: string;
+    timeout: number;
+    plain?: boolean;
+    left_out?: boolean;
+  }[];
   outcome: { summary: string; details: string[] };
   opening: {
     nodes: { up: boolean; ok: boolean; master: number | null; epoch: number; slots: SlotRange[]; quorum: Quorum }[];

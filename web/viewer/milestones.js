@@ -75,6 +75,8 @@ export function findMilestones(run, steps) {
         return event.begins && milestone(step, index, "keys move");
       case "migrated":
         return milestone(step, index, "new replica");
+      case "missing":
+        return milestone(step, index, "writes missing");
       case "lost":
         return milestone(step, index, "writes lost");
     }

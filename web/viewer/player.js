@@ -18,7 +18,7 @@ import { reducedMotion } from "#web/viewer/dom.js";
  */
 
 const HELD_KINDS = [
-  ...["down", "up", "partition", "cut", "mend", "heal", "lost"],
+  ...["down", "up", "partition", "cut", "mend", "heal", "missing", "lost"],
   ...["suspect", "reported", "fail", "candidate", "election", "vote", "promoted"],
 ];
 const HOLD_MS = 1200;

@@ -15,7 +15,7 @@ const UNGROUPED_MAX = 15;
  * message in a single step. The effects on clients come last.
  * @type {Partial<Record<Kind, number>>}
  */
-const RANKS = { fault: 0, up: 0, down: 0, reported: 1, service: 3, lost: 4, writable: 4 };
+const RANKS = { fault: 0, up: 0, down: 0, reported: 1, service: 3, missing: 4, lost: 4, writable: 4 };
 const DEFAULT_RANK = 2;
 
 /**

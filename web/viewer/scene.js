@@ -96,6 +96,8 @@ function nodeOf(context, node, flags) {
   const { state, label, isBrief } = context;
   const { up, how, isStarting, keys } = state.nodes[node];
   const badges = slotTags(context, node);
+  const { zone } = state.run.data.nodes[node];
+  if (zone) badges.unshift({ tone: "zone", text: `in ${zone}` });
   if (up || how === "paused") {
     for (const [key, value] of [...keys].slice(isBrief ? -1 : -KEYS_MAX)) {
       badges.push({ tone: "plain", text: `${clip(key, 9)} = ${clip(value, 9)}` });
@@ -215,8 +217,8 @@ export function sceneOf(state, { step, form, labels, chosen, isNarrow }) {
   }
   links.push(...intactLinks(context));
 
-  const namedSides = sides.map(({ nodes, masters, total }) => {
-    const side = { members: nodes.map(label), masters, total };
+  const namedSides = sides.map(({ nodes, ...counts }) => {
+    const side = { members: nodes.map(label), ...counts };
     return context.isBrief && sides.length > 2 ? { ...side, label: sideText(side).replace(/ masters?$/, "") } : side;
   });
   return {

@@ -1,10 +1,20 @@
 // Determines the sides of a partition, and the shards on each side.
 
 import { isMajority } from "#web/picture/words.js";
-import { overlap } from "#web/viewer/slots.js";
+import { covers, overlap } from "#web/viewer/slots.js";
 
 /** @import { State } from "./state.js" */
-/** @typedef {{ nodes: number[], masters: number, total: number }} NetworkSide */
+/** @typedef {{ nodes: number[], masters: number, total: number, replaced: number }} NetworkSide */
+
+/**
+ * @param {State} state
+ * @param {number} successor
+ * @param {number} master
+ */
+function replaces(state, successor, master) {
+  const isNewer = state.own(successor).epoch > state.own(master).epoch;
+  return isNewer && covers(state.ownSlots(successor), state.ownSlots(master));
+}
 
 /**
  * Returns the sides, or a single side if there is no partition. A quorum only exists in a node's view, so each side
@@ -23,7 +33,9 @@ export function sidesOf(state) {
     owners.sort((a, b) => state.own(b).epoch - state.own(a).epoch);
     const view = state.nodes[owners[0] ?? running[0] ?? nodes[0]].slots.all;
     const masters = all.filter((node) => state.nodes[node].up && view.has(node)).length;
-    sides.push({ nodes, masters, total: view.size });
+    const others = state.run.members.filter((node) => !nodes.includes(node));
+    const replaced = owners.filter((node) => view.has(node) && others.some((other) => replaces(state, other, node)));
+    sides.push({ nodes, masters, total: view.size, replaced: replaced.length });
   }
   return sides;
 }

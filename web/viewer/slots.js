@@ -70,3 +70,11 @@ export const mergeRanges = (runs) => new SlotMap().with(runs, 0).of(0);
  */
 export const overlap = (runs, others) =>
   runs.some(([first, last]) => others.some(([from, to]) => first <= to && from <= last));
+
+/**
+ * Returns true if the merged ranges `runs` contain all of `others`.
+ * @param {SlotRange[]} runs
+ * @param {SlotRange[]} others
+ */
+export const covers = (runs, others) =>
+  others.every(([from, to]) => runs.some(([first, last]) => first <= from && to <= last));

@@ -18,14 +18,15 @@ import { shardsOf } from "#web/viewer/sides.js";
 /** @import { Step } from "./steps.js" */
 
 /**
- * The forms, with the units that each needs for a shard, for a replica and vertically.
+ * The forms, with the units that each needs for a shard, for a replica and vertically. At `scaleMin`, a port
+ * number on a disc is still 11 pixels high.
  * @type {(Form & { shard: number, replica: number, height: number, scaleMin: number })[]}
  */
 const FORMS = [
   { name: "full", radius: 37, shard: 165, replica: 120, height: 490, scaleMin: 0.78 },
-  { name: "brief", radius: 30, shard: 120, replica: 80, height: 330, scaleMin: 0.6 },
-  { name: "compact", radius: 22, shard: 110, replica: 62, height: 240, scaleMin: 0.6 },
-  { name: "dense", radius: 20, shard: 0, replica: 0, height: 240, scaleMin: 0 },
+  { name: "brief", radius: 30, shard: 120, replica: 80, height: 330, scaleMin: 0.64 },
+  { name: "compact", radius: 23, shard: 110, replica: 62, height: 240, scaleMin: 0.64 },
+  { name: "dense", radius: 23, shard: 0, replica: 0, height: 240, scaleMin: 0 },
 ];
 /** A large screen is further from the eye than a phone. */
 const ROOMY_SCALE_MIN = 0.8;

@@ -100,6 +100,11 @@ export class State {
      */
     this.lost = new Map();
     /**
+     * The number of each workload's writes that a new master lacks, and that are not lost yet.
+     * @type {Map<string, number>}
+     */
+    this.missing = new Map();
+    /**
      * The values that each key has had on a master, without those that a master has overwritten.
      * @type {Map<string, Set<string>>}
      */
@@ -220,9 +225,15 @@ function applyToCluster(state, event) {
     case "service":
       state.service = { ...event, shards: { ...state.service.shards, ...event.shards } };
       break;
+    case "missing":
+      for (const [name, writes] of Object.entries(event.workloads)) {
+        state.missing.set(name, (state.missing.get(name) ?? 0) + writes);
+      }
+      break;
     case "lost":
       for (const [name, writes] of Object.entries(event.workloads)) {
         state.lost.set(name, (state.lost.get(name) ?? 0) + writes);
+        if (event.dropped_by !== null) state.missing.set(name, (state.missing.get(name) ?? 0) - writes);
       }
       break;
     case "key":

@@ -120,6 +120,7 @@ function joins(run, step, event) {
     case "cleared":
     case "relieved":
       return run.isLarge || agree(event, first, "about");
+    case "missing":
     case "lost":
       return isNow;
     case "state":

@@ -126,8 +126,10 @@ export class Viewer {
 
     // The event at time zero may have no milestone, or be reported slightly later.
     const { zero } = this.stops;
-    const origin = this.narrators[0].milestones.find(({ step, at }) => step === 0 && at - zero < 50_000);
-    return `${elapsedText(this.now.at - zero)} after the ${origin?.text ?? "start"}`;
+    const { milestones } = this.narrators[0];
+    const origin = milestones.find(({ step, at }) => step === 0 && at - zero < 50_000);
+    const isRepeated = milestones.some(({ text, at }) => text === origin?.text && origin.at < at && at <= this.now.at);
+    return `${elapsedText(this.now.at - zero)} after the ${isRepeated ? "first " : ""}${origin?.text ?? "start"}`;
   }
 
   drawClock() {

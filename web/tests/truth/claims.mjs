@@ -148,6 +148,7 @@ const HEADLINES = [
   ["cleared", /^(.+) clears? FAIL for /],
   ["state", /^(.+) serves? clients/, "node", ({ ok }) => ok],
   ["state", /^(.+) refuses? clients\.$/, "node", ({ ok }) => !ok],
+  ["missing", /^[\d,]+ acknowledged writes? (?:is|are) missing from the new master\.$/],
   ["lost", /^[\d,]+ acknowledged writes? (?:is|are) lost\.$/],
   ["candidate", /^(.+) schedules an election/],
   ["too-old", /^(.+) cannot fail over\.$/],

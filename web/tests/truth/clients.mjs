@@ -18,9 +18,11 @@ function isPlaceTrue({ centre, note }, beside, screen, { members, cuts, nodeOf }
 
 function isWorkloadTrue({ line, verdicts }, { name, switches }, world) {
   const { run, at, past, nodes, members, cuts } = world;
-  const lost = past.reduce((sum, event) => sum + (event.workloads?.[name] ?? 0), 0);
-  const shown = /✕ ([\d,]+)/.exec(verdicts.join(" "))?.[1].replaceAll(",", "") ?? 0;
-  if (Number(shown) !== lost) return false;
+  const count = (test) => past.filter(test).reduce((sum, event) => sum + (event.workloads[name] ?? 0), 0);
+  const shown = (pattern) => Number(pattern.exec(verdicts.join(" "))?.[1].replaceAll(",", "") ?? 0);
+  const dropped = count((event) => event.is === "lost" && event.dropped_by !== null);
+  if (shown(/✕ ([\d,]+)/) !== count(({ is }) => is === "lost")) return false;
+  if (shown(/lacks ([\d,]+)/) !== count(({ is }) => is === "missing") - dropped) return false;
   if (!switches.findLast(([time]) => time <= at)?.[1]) return line === "stopped";
 
   const outages = run.workloads.flatMap((workload) => (workload.name === name ? workload.outages : []));

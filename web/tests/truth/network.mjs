@@ -18,11 +18,20 @@ export function groupOf({ members, cuts }, node) {
 // Returns the labels that the views of a group's nodes support.
 export function labelsOf({ nodes }, group) {
   const running = group.filter((node) => nodes[node].up);
+  const outside = nodes.filter((_, node) => !group.includes(node));
+  const replaced = running.filter((node) => {
+    const { owned, epoch } = nodes[node];
+    const hasAllSlots = (other) => owned.every((is, slot) => !is || other.owned[slot]);
+    return owned.includes(1) && outside.some((other) => other.epoch > epoch && hasAllSlots(other));
+  });
   return (running.length ? running : group).map((node) => {
     const owners = new Set(nodes[node].assigned);
     owners.delete(0);
-    const here = running.filter((other) => owners.has(other + 1)).length;
-    return `${["minority", "no majority", "majority"][Math.sign(2 * here - owners.size) + 1]}: ${here} of ${owners.size}`;
+    const here = running.filter((other) => owners.has(other + 1));
+    const kind = ["minority", "no majority", "majority"][Math.sign(2 * here.length - owners.size) + 1];
+    const stale = here.filter((other) => replaced.includes(other)).length;
+    if (stale && stale === here.length && kind !== "majority") return `${kind}: ${stale} replaced`;
+    return `${kind}: ${here.length} of ${owners.size}${stale ? `, ${stale} replaced` : ""}`;
   });
 }
 

@@ -43,6 +43,7 @@ function isTagTrue(tag, node, world) {
       (ranges) => everySlot(ranges, (slot) => facts.owned[slot]) && size(ranges) === owned(),
     ],
     [/^(\d+) slots$/, (count) => Number(count) === owned()],
+    [/^in (.*)$/, (zone) => world.run.nodes[node].zone === zone],
     [/^copy of (.*)$/, (name) => facts.master === nodeOf(name)],
     [/^epoch (\d+)$/, (epoch) => facts.epoch === Number(epoch)],
     [/^refuses clients$/, () => facts.up && !facts.ok],

@@ -121,8 +121,8 @@ export const PARTITION = {
         messages: run.all({ kind: "auth-ack", to: D }),
         calls: [writes(run).lost],
         during: "D asks the masters for their votes.",
-        text: `D has replaced A as one of the ${run.state(D, promotion(run)).masters} masters. A does not know, and
-          still counts itself. Both claim the same slots: a *split brain*.`,
+        text: `D has replaced A as one of the ${run.state(D, promotion(run)).masters} masters. A does not know
+          this. Both claim the same slots: a *split brain*.`,
       }),
     },
     {
