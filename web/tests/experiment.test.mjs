@@ -62,7 +62,7 @@ test("the experiment shows the numbers of its command, and opens a false failove
     const args = ["--timeouts", "500ms", "--seed", `${points[0].example_seed}`, "--print-scenario", "pauses"];
     const expected = sim([...(await commandOf(page)), ...args]);
     await page.getByRole("link", { name: "Watch a false failover" }).press("Enter");
-    await cluster(page).locator(".card").first().waitFor();
+    await cluster(page).locator(".node-button").first().waitFor();
     assert.equal(await textOf(page), expected);
     await page.goBack();
     await page.locator("#tradeoff-sentence", { hasText: "of 500 ms" }).waitFor();

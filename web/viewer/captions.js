@@ -378,7 +378,7 @@ const CAPTIONS = {
   "too-old": ({ events: [{ node, age, allowed }] }, { run }) => [
     `${run.name(node)} cannot fail over.`,
     age === null
-      ? "It has never synced with its master."
+      ? "It has not synced since it started or got this master."
       : `Its data is ${seconds(age)} old, and the limit is ${seconds(allowed)}.`,
   ],
   "election": ({ events: [{ node, epoch }], events }, state, run) => [
