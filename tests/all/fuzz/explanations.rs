@@ -78,6 +78,8 @@ fn lasting_states_are_explained_by_the_views() {
         ("importing_slot_is_unassigned", "down-slots-unassigned", "7002 marks slot 0 as importing"),
         ("old_claim_returns", "moved-slot-reverted", "12288 with config epoch 4 as it starts"),
         ("joins_a_replaced_master", "follows-replica", "follows 7000, which is a replica of 7008"),
+        ("lower_epoch_wins", "claim-without-higher-epoch", "epoch 7) to 7002 (config epoch 3)"),
+        ("new_spare_misses_a_replica", "no-replica-migrates", "that is 7006"),
         ("meet_is_ignored", "one-sided-membership", "7000 has never added the current ID of 7003"),
     ] {
         let text = header(&format!("explanations/{name}"), id);
@@ -99,4 +101,19 @@ fn harm_and_name_describe_the_replay() {
         let text = replay::diagnosed(&shrink::shrink(&file, &target).unwrap(), &target);
         assert!(text.contains(expected), "{name}: {text}");
     }
+}
+
+#[test]
+fn offset_from_before_a_resync_does_not_count() {
+    let file = parse("tests/data/explanations/resync_during_an_election", &[]);
+    let broken = trial::judge(&trial::load(&file).unwrap()).broken;
+    assert!(broken.iter().all(|signature| signature.id() != "better-replica-waiting"));
+}
+
+#[test]
+fn master_without_slots_does_not_count_itself_in_valkey() {
+    let file = parse("tests/data/explanations/slotless_master_decides", &[]);
+    let target = trial::first_failure(&trial::load(&file).unwrap()).unwrap();
+    let text = header("explanations/slotless_master_decides", target.id());
+    assert!(text.contains("(1 of 1)"), "{text}");
 }

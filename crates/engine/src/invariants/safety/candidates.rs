@@ -46,6 +46,12 @@ impl CandidateChecks {
                 *self.overtook.of(node) =
                     own.is_some_and(|own| self.preempts_better_replica(ctx, node, own));
             }
+            // A full resync replaces the offset with which the election was scheduled.
+            Notice::Loaded => {
+                if let Some(scheduled) = self.scheduled.of(node) {
+                    scheduled.offset = 0;
+                }
+            }
             // A master without slots has no data to lose. The view still shows the old owner,
             // because slot changes are published later.
             Notice::Promoted { over, by: PromotionBasis::Votes { .. }, .. }

@@ -89,7 +89,8 @@ impl TimelineBuilder<'_> {
             return Some(RowContent::Hears { nodes: vec![node], about, refusing: Vec::new() });
         };
         let count = self.story.named(reporters).len() as u32;
-        let with_itself = node_view.role() == NodeRole::Master;
+        let with_itself =
+            node_view.name().is_some_and(|id| self.story.named(reporters).contains(&id));
         let tally = MasterCount { count, needed, with_itself };
         // Valkey needs no failure reports if a different node answers at the address
         // (`other-id-means-fail`).

@@ -121,7 +121,8 @@ impl Explainer<'_> {
         }
         if data.stranded.iter().any(is_affected) {
             notes.push(
-                "some of the keys end up stranded on nodes that do not serve them".to_owned(),
+                "the run ends with some of the keys stranded on nodes that do not serve them"
+                    .to_owned(),
             );
         }
         notes

@@ -40,7 +40,7 @@ impl Explainer<'_> {
             return None;
         };
         Some(ViewEvidence::from_note(format!(
-            "only the spare replica with the lowest node ID migrates; that is {}, and {obstacle}",
+            "the spare replica with the lowest node ID is the one to migrate; that is {}, and {obstacle}",
             self.names.of_node(candidate)
         )))
     }
@@ -88,7 +88,7 @@ impl Explainer<'_> {
                     if node == candidate && !event.is_found =>
                 {
                     let before = view.node(node).role_of(of);
-                    if of == orphan && before != NodeRole::Master {
+                    if of == orphan && matches!(before, NodeRole::Replica(_)) {
                         cleared = None;
                     } else if before == NodeRole::Replica(Some(orphan)) {
                         cleared = Some("that master's last replica left");

@@ -59,6 +59,9 @@ impl Explainer<'_> {
             (Kind::ServedEarlyAfterStart | Kind::ServedEarlyAfterMinority, &[node]) => {
                 self.short_rejoin_delay(violation, node, end)
             }
+            (Kind::ClaimWithoutHigherEpoch, &[node, ..]) => {
+                self.accepted_claim(view, violation, node)
+            }
             (Kind::FollowsReplica, &[replica]) => self.replica_chain(view, replica, end),
             (Kind::NoReplicaMigrates, &[orphan]) => self.stalled_migration(view, orphan, end),
             (Kind::OneSidedMembership, &[one, other]) => {
@@ -80,6 +83,37 @@ impl Explainer<'_> {
     ) -> Option<&StoryEvent> {
         let (index, _) = self.decisions_of(node, end).rfind(|&(_, notice)| matches(notice))?;
         Some(&self.story.turns[index])
+    }
+
+    fn accepted_claim(
+        &self,
+        view: &View,
+        violation: &Violation,
+        node: NodeNo,
+    ) -> Option<ViewEvidence> {
+        let first = self.story.turns.iter().position(|event| event.event == violation.event)?;
+        let before = self.view_before(first);
+        for event in
+            self.story.turns[first..].iter().take_while(|event| event.event == violation.event)
+        {
+            let Act::Notice(by, Notice::Slots { first: slot, from: Some(from), to: Some(to), .. }) =
+                event.act
+            else {
+                continue;
+            };
+            let old_epoch = before.node(node).config_epoch_of(from);
+            let new_epoch = view.node(node).config_epoch_of(to);
+            if by == node && new_epoch <= old_epoch {
+                return Some(ViewEvidence::from_note(format!(
+                    "{} reassigns slot {slot} from {} (config epoch {old_epoch}) to {} (config \
+                     epoch {new_epoch})",
+                    self.names.of_node(node),
+                    self.name_of(from),
+                    self.name_of(to)
+                )));
+            }
+        }
+        None
     }
 
     fn counted_masters(&self, view: &View, node: NodeNo) -> ViewEvidence {
@@ -112,6 +146,11 @@ impl Explainer<'_> {
         node: NodeNo,
         end: usize,
     ) -> Option<ViewEvidence> {
+        if self.story.turns.first().is_none_or(|first| violation.at < first.at) {
+            let note = "the delay is cut short while the cluster first starts, before the script";
+            return Some(ViewEvidence::from_note(note.to_owned()));
+        }
+
         let is_start = violation.kind() == Some(ViolationKind::ServedEarlyAfterStart);
         let since = self.story.turns[..end].iter().rfind(|event| match event.act {
             Act::Started(started, _) => is_start && started == node,

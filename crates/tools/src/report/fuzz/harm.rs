@@ -62,11 +62,11 @@ pub(super) fn harm_sentences(finding: &Finding, replays: &ReplayCache) -> Vec<St
     let mut sentences = Vec::new();
     if finding.harms_clients() {
         sentences.push(format!("Harm: {own_text}."));
-    } else {
+    } else if own == Harm::default() {
         sentences.push("Protocol anomaly: no harm to clients is attributed to it.".to_owned());
-        if own != Harm::default() {
-            sentences.push(format!("At the same time: {own_text}."));
-        }
+    } else {
+        sentences.push("Protocol anomaly: whether it causes the harm below is unknown.".to_owned());
+        sentences.push(format!("At the same time: {own_text}."));
     }
 
     let whole = aftermath.harm;
