@@ -5,14 +5,14 @@ use std::fmt;
 use rayon::prelude::*;
 
 use crate::api::error::{Error, ErrorKind, Result};
+use sim_fuzz::campaign::{Campaign, Finding, ShrinkCache};
+use sim_fuzz::known::Weakness;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::tally::Tally;
+use sim_fuzz::{BaseScenario, InvalidBaseScenario, search};
 use sim_scenario::located::Located;
 use sim_store::rng::Seed;
 use sim_store::rules::Defect;
-use sim_tools::fuzz::campaign::{Campaign, Finding, ShrinkCache};
-use sim_tools::fuzz::known::Weakness;
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::fuzz::tally::Tally;
-use sim_tools::fuzz::{BaseScenario, InvalidBaseScenario, search};
 
 /// A fuzz campaign, like `sim fuzz`: it generates fault schedules, checks the invariants and shrinks
 /// the failures. It uses all cores, but its results depend only on its settings and seeds.

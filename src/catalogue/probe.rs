@@ -9,8 +9,8 @@ use sim_runner::runner::record::{Ending, Record, RecordEvent, Sink, Summary};
 use sim_runner::runner::{self, Options};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::plan::{Plan, PlannedStep};
+use sim_servers::real_runner::{self, RunError, Servers};
 use sim_store::rng::Seed;
-use sim_tools::real_runner::{self, RunError, Servers};
 
 /// A scenario that passes if a finding's symptom appears.
 ///

@@ -3,6 +3,7 @@
 //! Runs are deterministic, so the evidence comes from replays, once there is an error to show.
 
 use crate::cli::terminal::width;
+use sim_advice::traffic::audited_story;
 use sim_engine::workload::Figure;
 use sim_runner::report::why::WhyReport;
 use sim_runner::runner::record::{Ending, Silence};
@@ -17,7 +18,6 @@ use sim_scenario::step::{Step, WorkloadOperand};
 use sim_scenario::units::human;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
-use sim_tools::traffic::audited_story;
 
 /// The longest time between a change and its notice, which waits until nodes.conf is saved.
 const NOTICE_DELAY: Span = Span::secs(1);

@@ -7,11 +7,11 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::existing;
 use crate::cli::input::warn;
 use crate::cli::load::print_notes;
+use sim_advice::diagnosis::{Diagnosis, Excerpt, Staleness};
+use sim_advice::incident::{FailoverOutcome, LogAnalysis, LoggedIncident};
+use sim_advice::report::diagnosis::{DiagnosisReport, excerpt};
 use sim_scenario::draft;
 use sim_scenario::listing::ListingError;
-use sim_tools::diagnosis::{Diagnosis, Excerpt, Staleness};
-use sim_tools::incident::{FailoverOutcome, LogAnalysis, LoggedIncident};
-use sim_tools::report::diagnosis::{DiagnosisReport, excerpt};
 
 enum Input {
     Complete(Box<Diagnosis>),

@@ -12,12 +12,12 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::{self, BYTES_MAX, note, warn};
 use crate::cli::load::name;
 use crate::cli::output::{OutputFile, OutputKind};
+use sim_advice::incident::{LogAnalysis, LogError, LogReader, REPLAY_HEADER, Reenactment};
+use sim_advice::report::incident::IncidentReport;
 use sim_runner::report::write_json_line;
 use sim_scenario::draft;
 use sim_scenario::listing::{self, ListedCluster, ListingErrorKind, NodeListing, Origin};
 use sim_store::rules::Version;
-use sim_tools::incident::{LogAnalysis, LogError, LogReader, REPLAY_HEADER, Reenactment};
-use sim_tools::report::incident::IncidentReport;
 
 const SCENARIO: OutputKind = OutputKind {
     name: "a scenario from `sim diagnose`",

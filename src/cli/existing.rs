@@ -6,13 +6,13 @@ use crate::cli::args::{DiagnoseArgs, version_key};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input::{ScenarioFiles, note, read};
 use crate::cli::load::{listing, name, print_diagnostics, print_notes};
+use sim_advice::diagnosis::Diagnosis;
+use sim_advice::settings::{self, SettingsAccount};
 use sim_scenario::listing::Origin;
 use sim_scenario::plan::Plan;
 use sim_scenario::step::PodOptions;
 use sim_scenario::{FileSource, draft};
 use sim_store::rules::Version;
-use sim_tools::diagnosis::Diagnosis;
-use sim_tools::settings::{self, SettingsAccount};
 
 /// The name and the contents of an input file.
 type InputFile = (String, Vec<u8>);

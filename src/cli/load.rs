@@ -37,7 +37,7 @@ pub(super) fn load_quietly(path: &Path, text: &[u8], overrides: &[String]) -> Cl
     plan.map_err(|rejected| {
         // A scenario may quote log lines, but a log has no script.
         let has_script = || String::from_utf8_lossy(text).contains("steps");
-        if sim_tools::incident::is_log(text) && !has_script() {
+        if sim_advice::incident::is_log(text) && !has_script() {
             let hint = "to explain a failover from logs, pass them to `sim diagnose`";
             return CliError::usage(
                 format!("{} is a server log, not a scenario", name(path)),

@@ -9,11 +9,11 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::existing::{self, ConfigFile};
 use crate::cli::load::print_notes;
 use crate::cli::output;
+use sim_advice::report::diagnosis::placement::caveats;
 use sim_runner::report::shell;
 use sim_runner::report::table::{Column, table};
 use sim_scenario::visible::Visible;
 use sim_scenario::{draft, listing};
-use sim_tools::report::diagnosis::placement::caveats;
 
 const TEMPLATE: &str = include_str!("new.toml");
 

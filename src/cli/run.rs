@@ -20,8 +20,8 @@ use sim_runner::runner::record::{Ending, Silence, Sink};
 use sim_runner::runner::{self, Finished, LiveLogs, Options};
 use sim_scenario::plan::Plan;
 use sim_scenario::units::human;
+use sim_servers::real_runner::{DebuggerStop, RealFinished, Repetition, run_with_stop};
 use sim_store::time::Span;
-use sim_tools::real_runner::{DebuggerStop, RealFinished, Repetition, run_with_stop};
 
 pub(super) fn run(args: &RunArgs, out: &mut dyn io::Write, err: &mut dyn io::Write) -> CliResult {
     if let Some(real) = args.servers.probe()? {

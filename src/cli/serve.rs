@@ -27,8 +27,8 @@ use sim_runner::runner::session::LiveSession;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::plan::Plan;
-use sim_tools::real::RealError;
-use sim_tools::verify::foreign_addresses;
+use sim_servers::real::RealError;
+use sim_servers::verify::foreign_addresses;
 
 /// The number of attempts to find free ports. Retries are needed because another process may take a
 /// port before it is bound.

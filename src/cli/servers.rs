@@ -13,9 +13,9 @@ use sim_runner::runner::record::Sink;
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::{Plan, is_group_name};
 use sim_scenario::visible::sanitised;
+use sim_servers::real_runner::{self, RealFinished, RunError, Servers};
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
-use sim_tools::real_runner::{self, RealFinished, RunError, Servers};
 
 #[derive(Debug, clap::Args)]
 pub(super) struct ServerArgs {

@@ -20,9 +20,9 @@ use sim_runner::story::narration::count;
 use sim_runner::sweep::{BadMeasure, Measure, Results, Seeds, Sweep};
 use sim_scenario::plan::{Plan, PlannedStep};
 use sim_scenario::step::Step;
+use sim_servers::real_runner::{self, RunError, SweepError, unobservable};
 use sim_store::rng::Seed;
 use sim_store::rules::Rule;
-use sim_tools::real_runner::{self, RunError, SweepError, unobservable};
 
 /// `--output` may overwrite the result of an earlier sweep, in any format.
 const SWEEPS: OutputKind = OutputKind { name: "the result of a sweep", matches: is_result };

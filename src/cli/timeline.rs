@@ -8,6 +8,7 @@ use crate::cli::load::load_to_run;
 use crate::cli::progress::{Progress, ProgressSink};
 use crate::cli::servers::RealServers;
 use crate::cli::terminal::width;
+use sim_advice::traffic::audited_story;
 use sim_runner::report::timeline::{SVG_NODES_MAX, TimelineReport};
 use sim_runner::runner::Options;
 use sim_runner::runner::record::{Silence, Sink};
@@ -15,9 +16,8 @@ use sim_runner::story::observed::{ObservedStory, ScriptLog};
 use sim_runner::story::{RecordingOptions, Story, Timeline};
 use sim_scenario::durations::offset;
 use sim_scenario::plan::Plan;
+use sim_servers::real_runner::RealFinished;
 use sim_store::time::{Span, Time};
-use sim_tools::real_runner::RealFinished;
-use sim_tools::traffic::audited_story;
 
 pub(super) fn run(
     args: &TimelineArgs,

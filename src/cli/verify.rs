@@ -13,16 +13,16 @@ use crate::cli::{jobs, output};
 use sim_scenario::diagnostic::{Diagnostic, Rejected};
 use sim_scenario::plan::Plan;
 use sim_scenario::roster::DEFAULT_IP;
-use sim_store::rng::Seed;
-use sim_store::rules::Version;
-use sim_tools::real::RealError;
-use sim_tools::real_runner::RunError;
-use sim_tools::report::verify::VerifyReport;
-use sim_tools::verify::significance::RUNS_MIN;
-use sim_tools::verify::{
+use sim_servers::real::RealError;
+use sim_servers::real_runner::RunError;
+use sim_servers::report::VerifyReport;
+use sim_servers::verify::significance::RUNS_MIN;
+use sim_servers::verify::{
     BackendKind, Experiment, RealServer, Refusal, RunBackend, Sample, VerifyError, forbidden,
     is_unchecked, refusal_at, run_directory, skip_model_only_parts,
 };
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
 
 /// The default number of runs on virtual time.
 const VIRTUAL_RUNS: usize = 20;

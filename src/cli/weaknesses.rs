@@ -13,12 +13,12 @@ use crate::cli::output::{OutputFile, OutputKind};
 use crate::cli::progress::note_slow_build_for;
 use crate::cli::servers::{program_error, run_error};
 use crate::cli::{input, jobs};
+use sim_fuzz::catalogue::RootCause;
 use sim_runner::sweep::Seeds;
 use sim_scenario::visible::sanitised;
+use sim_servers::real_runner::Servers;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
-use sim_tools::fuzz::catalogue::RootCause;
-use sim_tools::real_runner::Servers;
 
 const NAME_WIDTH: usize = 36;
 

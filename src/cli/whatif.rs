@@ -12,19 +12,19 @@ use crate::cli::load::{name, print_notes};
 use crate::cli::progress::{Progress, note_slow_build_for};
 use crate::cli::terminal::width;
 use crate::cli::vary::{varied, without_each};
+use sim_advice::diagnosis::Diagnosis;
+use sim_advice::report::diagnosis::{concerns, placement};
+use sim_advice::report::whatif::{
+    Cases, NODE_TIMEOUT, RULES, Varied, WhatifCaseResult, WhatifReport, csv, down_already,
+    is_down_already, json,
+};
+use sim_advice::settings::SettingsAccount;
+use sim_advice::whatif::{Answer, Each, TrialRunner, WhatifQuestion, as_typed, pods};
 use sim_runner::report::shell;
 use sim_scenario::listing::read_files_for_analysis;
 use sim_scenario::step::is_kubectl_flag;
 use sim_scenario::{FileSource, draft};
 use sim_store::rules::Rule;
-use sim_tools::diagnosis::Diagnosis;
-use sim_tools::report::diagnosis::{concerns, placement};
-use sim_tools::report::whatif::{
-    Cases, NODE_TIMEOUT, RULES, Varied, WhatifCaseResult, WhatifReport, csv, down_already,
-    is_down_already, json,
-};
-use sim_tools::settings::SettingsAccount;
-use sim_tools::whatif::{Answer, Each, TrialRunner, WhatifQuestion, as_typed, pods};
 
 /// The default number of runs.
 const RUNS: u32 = 100;

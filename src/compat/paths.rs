@@ -48,7 +48,7 @@ pub mod codec {
 
 #[cfg(not(target_family = "wasm"))]
 pub mod diagnosis {
-    pub use sim_tools::diagnosis::{
+    pub use sim_advice::diagnosis::{
         AdviceBranch, BranchCase, Deferral, Diagnosis, Finding, KeyLoss, OpenSlotMove as Move,
         OpenSlotMove, Precondition, Problem, Problem as Trouble, Remedy, RemedyError, RemedyKind,
         RemedyKind as Way, ZoneError, ZoneProblem, ZoneRisk,
@@ -57,35 +57,35 @@ pub mod diagnosis {
 
 #[cfg(not(target_family = "wasm"))]
 pub mod fuzz {
-    pub use sim_tools::fuzz::{
+    pub use sim_fuzz::{
         BaseScenario, BaseScenario as Ground, InvalidBaseScenario, InvalidBaseScenario as NoGround,
         Signature, Topology, TopologyShard, embed_files, two_way_cut,
     };
 
     pub mod campaign {
-        pub use sim_tools::fuzz::campaign::{
+        pub use sim_fuzz::campaign::{
             Campaign, Finding, Hit, ShrinkCache as Cut, ShrinkCache, ShrinkProgress as Cutting,
             ShrinkProgress,
         };
     }
 
     pub mod cause {
-        pub use sim_tools::fuzz::cause::{
+        pub use sim_fuzz::cause::{
             RuleChange, ViolationCause as BreachCause, ViolationCause,
             ViolationOrigin as BreachOrigin, ViolationOrigin,
         };
     }
 
     pub mod coverage {
-        pub use sim_tools::fuzz::coverage::{Reached, RuleHit};
+        pub use sim_fuzz::coverage::{Reached, RuleHit};
     }
 
     pub mod effects {
-        pub use sim_tools::fuzz::effects::{RuleEffect, RuleEffects};
+        pub use sim_fuzz::effects::{RuleEffect, RuleEffects};
     }
 
     pub mod exhaustive {
-        pub use sim_tools::fuzz::exhaustive::{
+        pub use sim_fuzz::exhaustive::{
             DurationGrid, InvalidBound, InvalidSearch, NodeTimeouts, PARTITIONS_MAX,
             PartitionDuration, PartitionGap, PartitionShape, PartitionUnit, ScheduleSpace,
             SearchBounds,
@@ -93,54 +93,54 @@ pub mod fuzz {
     }
 
     pub mod harm {
-        pub use sim_tools::fuzz::harm::{CaseHarm, HarmCount, HarmKind, of_scenario};
+        pub use sim_fuzz::harm::{CaseHarm, HarmCount, HarmKind, of_scenario};
     }
 
     pub mod kind {
-        pub use sim_tools::fuzz::kind::{
+        pub use sim_fuzz::kind::{
             FaultKind, FaultKind as Kind, FaultSource as Doer, FaultSource, Kinds,
         };
     }
 
     pub mod known {
-        pub use sim_tools::fuzz::known::Weakness;
+        pub use sim_fuzz::known::Weakness;
     }
 
     pub mod on_server {
-        pub use sim_tools::fuzz::on_server::{
+        pub use sim_fuzz::on_server::{
             FuzzedServer, IncompleteRun, ServerEvidence, ServerIdentity,
         };
     }
 
     pub mod profile {
-        pub use sim_tools::fuzz::profile::{Profile, VariedSetting};
+        pub use sim_fuzz::profile::{Profile, VariedSetting};
     }
 
     pub mod reached {
-        pub use sim_tools::fuzz::coverage::{Reached, RuleHit, RuleHit as Turn};
+        pub use sim_fuzz::coverage::{Reached, RuleHit, RuleHit as Turn};
     }
 
     pub mod shrink {
-        pub use sim_tools::fuzz::shrink::{Shrunk, shrink};
+        pub use sim_fuzz::shrink::{Shrunk, shrink};
     }
 
     pub mod tally {
-        pub use sim_tools::fuzz::tally::{Hits, ServedTwice, Tally};
+        pub use sim_fuzz::tally::{Hits, ServedTwice, Tally};
     }
 
     pub mod triage {
-        pub use sim_tools::fuzz::triage::FailureIndex;
+        pub use sim_fuzz::triage::FailureIndex;
     }
 
     pub mod trial {
-        pub use sim_tools::fuzz::trial::{
+        pub use sim_fuzz::trial::{
             TrialResult, TrialResult as Verdict, broken_promises, expected, first_failure, judge,
             judge_to_the_end, judge_with_promises, load, without_defects,
         };
     }
 
     pub mod trigger {
-        pub use sim_tools::fuzz::trigger::{EventLog, Triggers, WeaknessTrigger};
+        pub use sim_fuzz::trigger::{EventLog, Triggers, WeaknessTrigger};
     }
 }
 
@@ -626,33 +626,35 @@ pub mod node {
 
 #[cfg(all(feature = "terminal", unix))]
 pub mod real {
-    pub use sim_tools::real::{POLL_INTERVAL as GLANCE, POLL_INTERVAL, RealError, last_lines};
+    pub use sim_servers::real::{POLL_INTERVAL as GLANCE, POLL_INTERVAL, RealError, last_lines};
 
     pub mod allowlist {
-        pub use sim_tools::real::allowlist::{Allowlist, CliInput, NotAllowed, is_set_by_the_run};
+        pub use sim_servers::real::allowlist::{
+            Allowlist, CliInput, NotAllowed, is_set_by_the_run,
+        };
     }
 
     pub mod checked {
-        pub use sim_tools::real::checked::{
+        pub use sim_servers::real::checked::{
             CheckedCli, CheckedClient, CheckedError, ServerFiles, prepare_server,
         };
     }
 
     pub mod child {
-        pub use sim_tools::real::child::{GRACE, SupervisedCommand, is_ignored};
+        pub use sim_servers::real::child::{GRACE, SupervisedCommand, is_ignored};
     }
 
     pub mod client {
-        pub use sim_tools::real::client::RespClient;
+        pub use sim_servers::real::client::RespClient;
     }
 
     pub mod group {
-        pub use sim_tools::real::group::ProcessGroup;
+        pub use sim_servers::real::group::ProcessGroup;
     }
 
     #[cfg(target_os = "linux")]
     pub mod lockstep {
-        pub use sim_tools::real::lockstep::{
+        pub use sim_servers::real::lockstep::{
             Breakpoint, ClientId, ClientKey, ClientState, Cluster, DivergentTurn, Hang,
             LockstepError, LockstepNodeSetup, LockstepSetup, LoggedLine, MachineStatus,
             ProbedProgram, ServerExit, ServerWrites, Stepped, TurnHistory, unsupported,
@@ -660,23 +662,23 @@ pub mod real {
     }
 
     pub mod network {
-        pub use sim_tools::real::network::ProxyNetwork;
+        pub use sim_servers::real::network::ProxyNetwork;
     }
 
     pub mod ports {
-        pub use sim_tools::real::ports::{BUS_OFFSET, free};
+        pub use sim_servers::real::ports::{BUS_OFFSET, free};
     }
 
     pub mod program {
-        pub use sim_tools::real::program::{Brand, ServerProgram};
+        pub use sim_servers::real::program::{Brand, ServerProgram};
     }
 
     pub mod server {
-        pub use sim_tools::real::server::{LOG, Server};
+        pub use sim_servers::real::server::{LOG, Server};
     }
 
     pub mod terminal {
-        pub use sim_tools::real::terminal::TerminalProgram;
+        pub use sim_servers::real::terminal::TerminalProgram;
     }
 }
 
@@ -685,38 +687,38 @@ pub mod report {
 
     #[cfg(not(target_family = "wasm"))]
     pub mod diagnosis {
-        pub use sim_tools::report::diagnosis::DiagnosisReport;
+        pub use sim_advice::report::diagnosis::DiagnosisReport;
 
         pub mod placement {
-            pub use sim_tools::report::diagnosis::placement::caveats;
+            pub use sim_advice::report::diagnosis::placement::caveats;
         }
     }
 
     #[cfg(all(feature = "terminal", unix))]
     pub mod differential {
-        pub use sim_tools::report::differential::{DifferentialReport, file_path};
+        pub use sim_fuzz::report::differential::{DifferentialReport, file_path};
     }
 
     #[cfg(not(target_family = "wasm"))]
     pub mod fuzz {
-        pub use sim_tools::report::fuzz::{
+        pub use sim_fuzz::report::{
             FuzzReport, ReplayCommand, ReportContext, directory_name_in, finding_id, folder_name,
         };
 
         pub mod effects {
-            pub use sim_tools::report::fuzz::effects::write;
+            pub use sim_fuzz::report::effects::write;
         }
 
         pub mod exhaustive {
-            pub use sim_tools::report::fuzz::exhaustive::verdict;
+            pub use sim_fuzz::report::exhaustive::verdict;
         }
 
         pub mod page {
-            pub use sim_tools::report::fuzz::page::{page, page_in};
+            pub use sim_fuzz::report::page::{page, page_in};
         }
 
         pub mod replay {
-            pub use sim_tools::report::fuzz::replay::{
+            pub use sim_fuzz::report::replay::{
                 Replay, annotated, annotated as told, diagnosed, explained, text,
             };
         }
@@ -724,7 +726,7 @@ pub mod report {
 
     #[cfg(not(target_family = "wasm"))]
     pub mod incident {
-        pub use sim_tools::report::incident::IncidentReport;
+        pub use sim_advice::report::incident::IncidentReport;
     }
 
     pub mod invariants {
@@ -774,12 +776,12 @@ pub mod report {
 
     #[cfg(all(feature = "terminal", unix))]
     pub mod verify {
-        pub use sim_tools::report::verify::VerifyReport;
+        pub use sim_servers::report::VerifyReport;
     }
 
     #[cfg(not(target_family = "wasm"))]
     pub mod whatif {
-        pub use sim_tools::report::whatif::{
+        pub use sim_advice::report::whatif::{
             Cases, NODE_TIMEOUT, RULES, Varied, WhatifCaseResult as Tried, WhatifCaseResult,
             WhatifReport, csv, down_already, is_down_already, json,
         };
@@ -1126,7 +1128,7 @@ pub mod time {
 
 #[cfg(all(feature = "terminal", unix))]
 pub mod verify {
-    pub use sim_tools::verify::{
+    pub use sim_servers::verify::{
         BackendKind, Comparison, CompletionRow, CompletionRow as EndedRow, Experiment, Fallback,
         LineDifference, LineDifference as SaidDifference, RealReproduction,
         RealReproduction as Sightings, RealServer, Refusal, RunBackend, Sample, TextRow, TimeRow,
@@ -1135,11 +1137,11 @@ pub mod verify {
     };
 
     pub mod evidence {
-        pub use sim_tools::verify::evidence::{Evidence, Topic};
+        pub use sim_servers::verify::evidence::{Evidence, Topic};
     }
 
     pub mod significance {
-        pub use sim_tools::verify::significance::{
+        pub use sim_servers::verify::significance::{
             RUNS_MIN, SEEDS_MIN, Significance as Likeness, Significance, share, times,
         };
     }
@@ -1147,7 +1149,7 @@ pub mod verify {
 
 #[cfg(not(target_family = "wasm"))]
 pub mod whatif {
-    pub use sim_tools::whatif::{
+    pub use sim_advice::whatif::{
         Advice, Answer, Case, CredentialError, Each, FaultOutcome, FaultOutcome as Verdict, Reason,
         SortedSample, SortedSample as Spread, Trial, TrialRunner as Bench, TrialRunner,
         WhatifQuestion as Question, WhatifQuestion, as_typed, roles_at, without_eligible_replica,
@@ -1155,19 +1157,19 @@ pub mod whatif {
     };
 
     pub mod advice {
-        pub use sim_tools::whatif::advice::{Advice, Repair, command_to, rebalance};
+        pub use sim_advice::whatif::advice::{Advice, Repair, command_to, rebalance};
     }
 
     pub mod answer {
-        pub use sim_tools::whatif::answer::Answer;
+        pub use sim_advice::whatif::answer::Answer;
     }
 
     pub mod names {
-        pub use sim_tools::whatif::names::{command_to, host, machine, node};
+        pub use sim_advice::whatif::names::{command_to, host, machine, node};
     }
 
     pub mod pods {
-        pub use sim_tools::whatif::pods::{PodAdvice, PodSetting, stalled_runs, steps};
+        pub use sim_advice::whatif::pods::{PodAdvice, PodSetting, stalled_runs, steps};
     }
 }
 

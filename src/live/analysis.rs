@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use anstream::adapter::strip_str;
 
+use sim_advice::traffic::audited_story;
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::report::why::{PromptsReport, WhyReport};
 use sim_runner::runner::record::{Record, RecordEvent, Silence, Sink};
@@ -13,7 +14,6 @@ use sim_runner::story::why::{self, Question};
 use sim_runner::story::{RecordingOptions, Timeline};
 use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
-use sim_tools::traffic::audited_story;
 
 /// Formats the first diagnostic as a one-line error.
 fn reason(rejected: &Rejected) -> String {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
 use sim_engine::codec::{Requests, bus};
+use sim_servers::real::allowlist::{Allowlist, NotAllowed};
 use sim_store::id::{Endpoint, Ids};
-use sim_tools::real::allowlist::{Allowlist, NotAllowed};
 
 /// Applies the [`Allowlist`] to commands and bus packets. Packets need checking because a real
 /// server connects to any address that it finds in gossip.

@@ -3,11 +3,11 @@
 
 use redis_cluster_sim::{Seed, load};
 use sim_engine::invariants::Invariant;
+use sim_fuzz::Signature;
+use sim_fuzz::cause::RuleChange;
+use sim_fuzz::report::finding_id;
 use sim_scenario::step::Step;
 use sim_store::rules::Rule;
-use sim_tools::fuzz::Signature;
-use sim_tools::fuzz::cause::RuleChange;
-use sim_tools::report::fuzz::finding_id;
 
 use crate::common;
 use crate::support::project::{Finished, Project};

@@ -167,9 +167,9 @@ fn the_allow_list_refuses_no_shipped_scenario() {
 
 #[test]
 fn only_the_checked_types_talk_to_real_processes() {
-    let inside = common::path("crates/tools/src/real");
+    let inside = common::path("crates/servers/src/real");
     for (path, code) in common::sources().iter().filter(|(path, _)| !path.starts_with(&inside)) {
-        if !code.contains("crate::real") && !code.contains("sim_tools::real") {
+        if !code.contains("crate::real") && !code.contains("sim_servers::real") {
             continue;
         }
         // This file only re-exports the released names.

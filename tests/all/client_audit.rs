@@ -6,6 +6,10 @@ use std::process::Command;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use sim_advice::traffic::{
+    ClientRecovery, FaultWindow, ShardLayout, TrafficAudit, WorkProfile, WorkRecovery, WorkWindow,
+    WriteFindings,
+};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::external::ClientAction;
 use sim_engine::workload::Cause;
@@ -14,10 +18,6 @@ use sim_scenario::diagnostic::Rejected;
 use sim_scenario::plan::Plan;
 use sim_store::resp::args;
 use sim_store::time::Span;
-use sim_tools::traffic::{
-    ClientRecovery, FaultWindow, ShardLayout, TrafficAudit, WorkProfile, WorkRecovery, WorkWindow,
-    WriteFindings,
-};
 
 use crate::common;
 

@@ -6,7 +6,7 @@ use crate::common::{self, files_below};
 
 /// The modules of each crate, grouped into layers with the lowest layer first. A module may only
 /// import from lower layers, not from its own layer. The scenario crate is not layered.
-const LAYERS: [(&str, &[&[&str]]); 6] = [
+const LAYERS: &[(&str, &[&[&str]])] = &[
     (
         "crates/store/src",
         &[
@@ -44,15 +44,14 @@ const LAYERS: [(&str, &[&[&str]]); 6] = [
         ],
     ),
     ("crates/runner/src", &[&["runner"], &["story"], &["sweep"], &["lesson"], &["report"]]),
+    ("crates/servers/src", &[&["real"], &["real_runner"], &["verify"], &["report"]]),
     (
-        "crates/tools/src",
+        "crates/advice/src",
         &[
-            &["real", "settings", "traffic"],
+            &["settings", "traffic"],
             &["trial"],
-            &["real_runner"],
             &["remedy"],
-            &["fuzz", "whatif", "diagnosis", "incident", "verify"],
-            &["differential"],
+            &["whatif", "diagnosis", "incident"],
             &["report"],
         ],
     ),
@@ -84,7 +83,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 #[test]
 fn a_module_uses_only_lower_layers() {
     let (mut uses, mut violations) = (0, Vec::new());
-    for (folder, layers) in LAYERS {
+    for &(folder, layers) in LAYERS {
         let layer_of = |module: &str| layers.iter().position(|layer| layer.contains(&module));
         for (file, code) in files_below(folder, "rs") {
             let top = file.strip_prefix(common::path(folder)).unwrap().iter().next().unwrap();

@@ -16,8 +16,8 @@ use sim_runner::story::observed::ObservedStory;
 use sim_runner::story::{Story, Timeline};
 use sim_scenario::listing::NodeLine;
 use sim_scenario::plan::Plan;
+use sim_servers::real_runner::{NodeSnapshot, ObservedService, Trace, TraceEvent};
 use sim_store::time::{Span, Time, Wall};
-use sim_tools::real_runner::{NodeSnapshot, ObservedService, Trace, TraceEvent};
 
 use crate::common;
 

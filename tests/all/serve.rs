@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use redis_cluster_sim::codec::write_command;
 use redis_cluster_sim::resp::{Reply, args};
-use sim_tools::real::ports;
+use sim_servers::real::ports;
 
 use crate::support::served::{Client, serve, serve_at};
 

@@ -1,20 +1,18 @@
-//! The analysis tools behind `sim fuzz`, `sim whatif`, `sim diagnose` and `sim verify`. Each works
-//! by running many simulations.
+//! The released paths of `sim-advice`, `sim-fuzz` and `sim-servers`. New code uses those crates.
 
-mod compat;
-pub mod diagnosis;
+pub use sim_advice::{diagnosis, incident, remedy, settings, traffic, trial, whatif};
+pub use sim_fuzz as fuzz;
 #[cfg(all(feature = "servers", unix))]
-pub mod differential;
-pub mod fuzz;
-pub mod incident;
+pub use sim_fuzz::differential;
+pub use sim_servers::real_runner;
 #[cfg(all(feature = "servers", unix))]
-pub mod real;
-pub mod real_runner;
-pub mod remedy;
-pub mod report;
-pub mod settings;
-pub mod traffic;
-pub mod trial;
-#[cfg(all(feature = "servers", unix))]
-pub mod verify;
-pub mod whatif;
+pub use sim_servers::{real, verify};
+
+pub mod report {
+    pub use sim_advice::report::{diagnosis, incident, whatif};
+    pub use sim_fuzz::report as fuzz;
+    #[cfg(all(feature = "servers", unix))]
+    pub use sim_fuzz::report::differential;
+    #[cfg(all(feature = "servers", unix))]
+    pub use sim_servers::report as verify;
+}

@@ -6,10 +6,10 @@ use clap::{Subcommand, ValueEnum};
 
 use crate::cli::args::JobsArgs;
 use crate::cli::servers::ServerArgs;
-use sim_runner::sweep::Seeds;
-use sim_tools::fuzz::exhaustive::{
+use sim_fuzz::exhaustive::{
     PARTITIONS_MAX, PartitionDuration, PartitionGap, PartitionShape, PartitionUnit,
 };
+use sim_runner::sweep::Seeds;
 
 #[derive(Debug, clap::Args)]
 pub(in crate::cli) struct SweepArgs {

@@ -6,9 +6,9 @@ use crate::cli::args::version_key;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::input::ScenarioFiles;
 use crate::cli::load;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::{BaseScenario, InvalidBaseScenario, embed_files};
 use sim_scenario::located::Located;
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::fuzz::{BaseScenario, InvalidBaseScenario, embed_files};
 
 /// Loads the scenario at `path`, checks that its promises hold without faults, and prints how its
 /// steps are used.

@@ -17,20 +17,20 @@ use crate::cli::fuzz::seeds::{self, Gap, TriedSeeds};
 use crate::cli::fuzz::{HTML_REPORT, TEXT_REPORT};
 use crate::cli::output;
 use sim_engine::invariants::Harm;
+use sim_fuzz::campaign::{Campaign, Finding, Hit, ShrinkCache};
+use sim_fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
+use sim_fuzz::exhaustive::{Numbering, SearchBounds};
+use sim_fuzz::on_server::ServerEvidence;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::report::replay::{self, Replay};
+use sim_fuzz::report::{ReplayCache, directory_name_in};
+use sim_fuzz::shrink::Shrunk;
+use sim_fuzz::tally::Tally;
+use sim_fuzz::{BaseScenario, Signature, harm};
 use sim_scenario::file::ScenarioFile;
 use sim_scenario::located::Located;
 use sim_store::rng::Seed;
 use sim_store::rules::Version;
-use sim_tools::fuzz::campaign::{Campaign, Finding, Hit, ShrinkCache};
-use sim_tools::fuzz::cause::{RuleChange, ViolationCause, ViolationOrigin};
-use sim_tools::fuzz::exhaustive::{Numbering, SearchBounds};
-use sim_tools::fuzz::on_server::ServerEvidence;
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::fuzz::shrink::Shrunk;
-use sim_tools::fuzz::tally::Tally;
-use sim_tools::fuzz::{BaseScenario, Signature, harm};
-use sim_tools::report::fuzz::replay::{self, Replay};
-use sim_tools::report::fuzz::{ReplayCache, directory_name_in};
 
 /// The format version of [`STATE`]. Increase it whenever a test case can get another verdict: older
 /// versions are still accepted, but their results are kept apart (see [`super::earlier`]). Version 1

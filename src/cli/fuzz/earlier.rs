@@ -4,9 +4,9 @@
 //! reported, and merged with each other. Resuming the campaign moves them aside and starts again.
 
 use crate::cli::fuzz::directory::CampaignState;
+use sim_fuzz::campaign::Finding;
+use sim_fuzz::kind::Kinds;
 use sim_store::rng::Seed;
-use sim_tools::fuzz::campaign::Finding;
-use sim_tools::fuzz::kind::Kinds;
 
 /// The note on a report of earlier results.
 pub(super) const NOTE: [&str; 2] = [

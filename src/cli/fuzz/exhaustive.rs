@@ -8,12 +8,12 @@ use crate::cli::args::ExhaustiveArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::search::CampaignRun;
 use crate::cli::progress::Stopwatch;
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::exhaustive::{InvalidSearch, PartitionDuration, SearchBounds};
 use sim_scenario::durations::approx_duration;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
-use sim_tools::fuzz::campaign::Campaign;
-use sim_tools::fuzz::exhaustive::{InvalidSearch, PartitionDuration, SearchBounds};
 
 /// How long to run sample test cases for the time estimate.
 const SAMPLE_TIME: Duration = Duration::from_millis(250);

@@ -35,20 +35,20 @@ use crate::cli::progress::note_slow_build;
 use crate::cli::signal::Signals;
 use crate::cli::versions;
 use crate::cli::{input, jobs};
-use sim_scenario::units;
-use sim_store::rng::Seed;
-use sim_store::rules::Version;
-use sim_tools::fuzz::campaign::{Campaign, Finding};
-use sim_tools::fuzz::cause::RuleChange;
-use sim_tools::fuzz::kind::FaultKind;
-use sim_tools::fuzz::on_server::FuzzedServer;
-use sim_tools::fuzz::profile::{Profile, VariedSetting};
-use sim_tools::fuzz::{Signature, embed_files, shrink, trial};
-use sim_tools::report::fuzz::exhaustive::verdict;
-use sim_tools::report::fuzz::{
+use sim_fuzz::campaign::{Campaign, Finding};
+use sim_fuzz::cause::RuleChange;
+use sim_fuzz::kind::FaultKind;
+use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::profile::{Profile, VariedSetting};
+use sim_fuzz::report::exhaustive::verdict;
+use sim_fuzz::report::{
     CampaignReport, FuzzReport, ReplayCache, ReportContext, counterexample, effects, page, remedy,
     replay,
 };
+use sim_fuzz::{Signature, embed_files, shrink, trial};
+use sim_scenario::units;
+use sim_store::rng::Seed;
+use sim_store::rules::Version;
 
 /// The number of test cases to run if neither `--seeds` nor `--for` is given.
 const DEFAULT_CASES: u64 = 10_000;

@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::INCOMPLETE;
 use crate::cli::servers::{program_error, run_error};
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::kind::FaultKind;
+use sim_fuzz::on_server::{FuzzedServer, ServerIdentity};
+use sim_fuzz::profile::Profile;
+use sim_fuzz::tally::Tally;
+use sim_fuzz::trial;
 use sim_scenario::units::plural;
+use sim_servers::real_runner::{RunError, preflight};
 use sim_store::rng::Seed;
-use sim_tools::fuzz::campaign::Campaign;
-use sim_tools::fuzz::kind::FaultKind;
-use sim_tools::fuzz::on_server::{FuzzedServer, ServerIdentity};
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::fuzz::tally::Tally;
-use sim_tools::fuzz::trial;
-use sim_tools::real_runner::{RunError, preflight};
 
 /// The server on which a campaign's test cases have run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

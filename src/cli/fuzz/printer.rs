@@ -4,11 +4,9 @@ use std::io;
 use std::path::Path;
 
 use crate::cli::args::FuzzFormat;
-use sim_tools::fuzz::campaign::Finding;
-use sim_tools::fuzz::remedy::RemedyReport;
-use sim_tools::report::fuzz::{
-    CampaignReport, ReplayCache, ReplayCommand, counterexample, json, remedy,
-};
+use sim_fuzz::campaign::Finding;
+use sim_fuzz::remedy::RemedyReport;
+use sim_fuzz::report::{CampaignReport, ReplayCache, ReplayCommand, counterexample, json, remedy};
 
 pub(super) struct ResultPrinter<'a> {
     pub(super) out: &'a mut dyn io::Write,

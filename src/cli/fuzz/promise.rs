@@ -6,11 +6,11 @@ use crate::cli::error::CliResult;
 use crate::cli::fuzz::printer::ResultPrinter;
 use crate::cli::fuzz::search::{CampaignRun, Interruption};
 use crate::cli::progress::{Progress, Stopwatch};
+use sim_fuzz::Signature;
+use sim_fuzz::campaign::{Finding, Hit};
+use sim_fuzz::remedy::{RemedyObstacle, RemedyReport, RemedyVerdict};
+use sim_fuzz::shrink::Shrunk;
 use sim_store::rng::Seed;
-use sim_tools::fuzz::Signature;
-use sim_tools::fuzz::campaign::{Finding, Hit};
-use sim_tools::fuzz::remedy::{RemedyObstacle, RemedyReport, RemedyVerdict};
-use sim_tools::fuzz::shrink::Shrunk;
 
 /// The results about the user's promises that have been printed.
 #[derive(Default)]

@@ -8,15 +8,15 @@ use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult};
 use crate::cli::fuzz::directory::CampaignDir;
 use crate::cli::progress::Progress;
+use sim_fuzz::campaign::Finding;
+use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::trial;
 use sim_scenario::units::plural;
-use sim_store::rng::Seed;
-use sim_tools::fuzz::campaign::Finding;
-use sim_tools::fuzz::on_server::FuzzedServer;
-use sim_tools::fuzz::trial;
-use sim_tools::verify::{
+use sim_servers::verify::{
     BackendKind, Experiment, RealReproduction, RealServer, RunBackend, Sample,
     skip_model_only_parts,
 };
+use sim_store::rng::Seed;
 
 /// The number of findings to replay concurrently. Servers on the wall clock are mostly idle.
 const CONCURRENCY: usize = 6;

@@ -15,13 +15,13 @@ use crate::cli::fuzz::printer::ResultPrinter;
 use crate::cli::fuzz::promise::PromiseAnswer;
 use crate::cli::progress::{Progress, Stopwatch};
 use crate::cli::signal::{Signal, Signals};
+use sim_fuzz::Signature;
+use sim_fuzz::campaign::{Campaign, Finding, ShrinkProgress};
+use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::report::ReplayCache;
+use sim_fuzz::tally::Tally;
 use sim_scenario::units::plural;
 use sim_store::rng::Seed;
-use sim_tools::fuzz::Signature;
-use sim_tools::fuzz::campaign::{Campaign, Finding, ShrinkProgress};
-use sim_tools::fuzz::on_server::FuzzedServer;
-use sim_tools::fuzz::tally::Tally;
-use sim_tools::report::fuzz::ReplayCache;
 
 /// The maximum number of test cases to run between checks of the clock and signals.
 const BATCH_MAX: usize = 256;

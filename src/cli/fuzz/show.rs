@@ -7,12 +7,12 @@ use crate::cli::args::SearchArgs;
 use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::fuzz::{directory, exhaustive};
 use crate::cli::{input, jobs, load};
+use sim_fuzz::campaign::{Campaign, ShrinkCache};
+use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::report::{ReplayCommand, finding_id, replay};
 use sim_scenario::visible::Visible;
 use sim_store::rng::Seed;
-use sim_tools::fuzz::campaign::{Campaign, ShrinkCache};
-use sim_tools::fuzz::on_server::FuzzedServer;
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::report::fuzz::{ReplayCommand, finding_id, replay};
 
 /// Prints the test case of a seed, or the shrunk scenario of a finding ID.
 pub(super) fn run(

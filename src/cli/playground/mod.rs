@@ -12,7 +12,7 @@ use crate::cli::error::{CliError, CliResult, ExitStatus};
 use crate::cli::input::{ScenarioFiles, note};
 use crate::cli::load;
 use crate::playground::limits;
-use sim_tools::fuzz::embed_files;
+use sim_fuzz::embed_files;
 
 pub(super) fn run(args: &PlaygroundArgs, out: &mut dyn io::Write) -> CliResult {
     if let Some(path) = &args.output {

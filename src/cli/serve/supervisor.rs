@@ -13,8 +13,8 @@ use signal_hook::flag;
 use crate::cli::progress::Stopwatch;
 use crate::cli::signal::{GRACE_PERIOD, Signal};
 use crate::live::ServeControl;
-use sim_tools::real::RealError;
-use sim_tools::real::child::{SupervisedCommand, is_ignored};
+use sim_servers::real::RealError;
+use sim_servers::real::child::{SupervisedCommand, is_ignored};
 
 const TICK: Duration = Duration::from_millis(10);
 /// Signals that arrive within this interval are treated as one signal, because `timeout` signals

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use rayon::prelude::*;
 use redis_cluster_sim::catalogue::{Finding, Probe};
 use redis_cluster_sim::scenario::{self, file::ScenarioFile};
-use sim_tools::fuzz::cause::{ViolationCause, ViolationOrigin};
-use sim_tools::fuzz::known::Weakness;
-use sim_tools::fuzz::trial;
+use sim_fuzz::cause::{ViolationCause, ViolationOrigin};
+use sim_fuzz::known::Weakness;
+use sim_fuzz::trial;
 
 use crate::common;
 use crate::support::project::Project;

@@ -11,14 +11,14 @@ use std::ops::{ControlFlow, RangeInclusive};
 use sim_engine::network::NodeNo;
 use sim_engine::world::data::{DataRecord, KeyName};
 use sim_engine::world::{ClientEvent, World};
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::profile::Profile;
 use sim_runner::runner::record::{Ending, Record, RecordEvent, Silence, Sink};
 use sim_runner::runner::{self, Options};
 use sim_scenario::plan::Plan;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::rng::{Purpose, Seed, SmallStream};
 use sim_store::time::Span;
-use sim_tools::fuzz::campaign::Campaign;
-use sim_tools::fuzz::profile::Profile;
 
 use crate::support::size::scaled;
 
@@ -43,7 +43,7 @@ pub fn scenario(seed: u64, mut profile: Profile) -> (Plan, String) {
     profile.clients = 0;
     profile.rest = Span::secs(20);
     let file = Campaign { profile, ground: None }.plan(Seed(seed));
-    let generated = sim_tools::fuzz::trial::load(&file).unwrap();
+    let generated = sim_fuzz::trial::load(&file).unwrap();
     let mut file: toml::Table = file.to_toml().unwrap().parse().unwrap();
 
     let config = file["config"].as_table_mut().unwrap();

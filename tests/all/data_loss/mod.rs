@@ -235,5 +235,5 @@ fn a_replica_with_other_data_has_not_converged() {
 #[test]
 fn a_run_does_not_end_early_while_a_replica_differs() {
     let plan = crate::common::load("tests/data/causes/lost_slot_comes_back.toml", &[]);
-    assert_eq!(violations(&sim_tools::fuzz::trial::judge(&plan).report), ["replica-data-differs"]);
+    assert_eq!(violations(&sim_fuzz::trial::judge(&plan).report), ["replica-data-differs"]);
 }

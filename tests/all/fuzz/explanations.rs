@@ -1,7 +1,7 @@
 //! Tests that the header of a finding states only what happened in its run.
 
-use sim_tools::fuzz::{Signature, shrink, trial};
-use sim_tools::report::fuzz::replay;
+use sim_fuzz::report::replay;
+use sim_fuzz::{Signature, shrink, trial};
 
 use super::causes::parse;
 

@@ -5,7 +5,7 @@ use redis_cluster_sim::fuzz::known::Weakness;
 use redis_cluster_sim::fuzz::profile::Profile;
 use redis_cluster_sim::fuzz::tally::Tally;
 use redis_cluster_sim::rng::Seed;
-use sim_tools::fuzz::search::{first_finding, needs_planted_bug};
+use sim_fuzz::search::{first_finding, needs_planted_bug};
 
 /// The sizes of the campaign at which its findings are examined.
 const SIZES: [u64; 3] = [50, 400, 2_000];

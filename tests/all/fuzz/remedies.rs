@@ -5,12 +5,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use serde_json::{Value, json};
 
 use crate::support::project::Project;
+use sim_fuzz::BaseScenario;
+use sim_fuzz::campaign::{Campaign, Finding};
+use sim_fuzz::profile::Profile;
+use sim_fuzz::remedy::RemedyVerdict;
+use sim_fuzz::report::remedy;
 use sim_store::rng::Seed;
-use sim_tools::fuzz::BaseScenario;
-use sim_tools::fuzz::campaign::{Campaign, Finding};
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::fuzz::remedy::RemedyVerdict;
-use sim_tools::report::fuzz::remedy;
 
 const SEARCH: &str = "fuzz a.toml --exhaustive 1 --shapes two-way --durations 5T --runs 1";
 const NO_LOSS: &str = "expect workload shop lost = 0";

@@ -7,8 +7,8 @@ use redis_cluster_sim::report::fuzz::replay;
 use redis_cluster_sim::scenario::file::ScenarioFile;
 use redis_cluster_sim::scenario::step::Step;
 use redis_cluster_sim::time::Span;
-use sim_tools::fuzz::campaign::ShrinkCache;
-use sim_tools::fuzz::cause::{FixEffect, fix_effect};
+use sim_fuzz::campaign::ShrinkCache;
+use sim_fuzz::cause::{FixEffect, fix_effect};
 
 use super::causes::parse;
 

@@ -1,8 +1,8 @@
 //! Tests that `sim diagnose` gives no all-clear while any part of its input speaks against one.
 
 use serde_json::Value;
-use sim_tools::diagnosis::{Diagnosis, Problem};
-use sim_tools::report::diagnosis::DiagnosisReport;
+use sim_advice::diagnosis::{Diagnosis, Problem};
+use sim_advice::report::diagnosis::DiagnosisReport;
 
 use crate::support::project::Project;
 

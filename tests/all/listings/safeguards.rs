@@ -3,7 +3,7 @@
 use redis_cluster_sim::diagnosis::Diagnosis;
 use redis_cluster_sim::report::diagnosis::DiagnosisReport;
 use redis_cluster_sim::scenario::file::{Directive, Directives};
-use sim_tools::diagnosis::Staleness;
+use sim_advice::diagnosis::Staleness;
 
 use crate::support::project::Project;
 

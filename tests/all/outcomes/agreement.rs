@@ -1,15 +1,15 @@
 //! Checks that all commands report the same figures for the same run.
 
 use serde_json::Value;
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::trial;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_runner::story::Story;
 use sim_runner::story::narration::duration;
 use sim_store::rng::Seed;
 use sim_store::time::Span;
-use sim_tools::fuzz::campaign::Campaign;
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::fuzz::trial;
 
 use super::{record, scenario};
 use crate::support::project::Project;

@@ -3,7 +3,7 @@
 use redis_cluster_sim::runner::Options;
 use redis_cluster_sim::runner::record::Sink;
 use redis_cluster_sim::scenario::plan::Plan;
-use sim_tools::real_runner::{self, Servers};
+use sim_servers::real_runner::{self, Servers};
 
 use crate::support::operator::{self, Backend};
 

@@ -3,13 +3,13 @@
 use std::net::SocketAddr;
 
 use sim_engine::network::NodeNo;
+use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::profile::Profile;
 use sim_runner::runner::Options;
 use sim_runner::runner::interpreter::ClusterView as _;
 use sim_runner::runner::record::Ending;
+use sim_servers::real_runner::{self, RealFinished};
 use sim_store::resp::{Args, Reply};
-use sim_tools::fuzz::on_server::FuzzedServer;
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::real_runner::{self, RealFinished};
 
 use crate::data_loss::closed_loop::{self, Acknowledgements, Comparison, Reader};
 use crate::data_loss::{DETACH, STEAL_SLOT, WRITE};

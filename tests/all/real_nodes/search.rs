@@ -13,7 +13,7 @@ const SMALL: &str = "\
 
 /// Writes the profile `p.toml`, whose test cases have `steps` faults of the given kinds.
 fn write_profile(project: &Project, steps: u32, kinds: &[&str]) {
-    let all = sim_tools::fuzz::kind::FaultKind::all().map(|kind| kind.name());
+    let all = sim_fuzz::kind::FaultKind::all().map(|kind| kind.name());
     let weights: String =
         all.map(|name| format!("{name} = {}\n", u32::from(kinds.contains(&name)))).collect();
     project.write("p.toml", &format!("steps = {steps}\nrest = '20s'\n[weights]\n{weights}"));

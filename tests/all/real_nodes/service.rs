@@ -1,11 +1,11 @@
 //! Checks the record of service of real servers against clients in the same run.
 
 use sim_engine::service::{ServiceLog, ServiceRecord};
+use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::profile::Profile;
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
-use sim_tools::fuzz::on_server::FuzzedServer;
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::real_runner::{Servers, run_with_clients};
+use sim_servers::real_runner::{Servers, run_with_clients};
 
 use crate::real_nodes::servers;
 use crate::service_probes::clients::ProbingClients;

@@ -4,8 +4,8 @@
 use sim_runner::runner::Options;
 use sim_runner::runner::record::Silence;
 use sim_scenario::step::Step;
+use sim_servers::real_runner::{self, Servers};
 use sim_store::rules::Version;
-use sim_tools::real_runner::{self, Servers};
 
 use crate::real_nodes::servers;
 use crate::upstream::{Case, cases};

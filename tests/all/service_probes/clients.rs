@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use sim_advice::trial::key_in;
 use sim_engine::network::graph::Paths;
 use sim_engine::network::{NodeNo, Site};
 use sim_engine::world::{ClientEvent, ClientNo};
+use sim_servers::real_runner::ClientNetwork;
 use sim_store::resp::{Args, Reply, args};
 use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
-use sim_tools::real_runner::ClientNetwork;
-use sim_tools::trial::key_in;
 
 use crate::service_probes::scenario::ProbedScenario;
 

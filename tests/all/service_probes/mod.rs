@@ -13,10 +13,10 @@ use std::rc::Rc;
 
 use sim_engine::service::{ServiceLog, ServiceRecord};
 use sim_engine::stage::Stage;
+use sim_fuzz::profile::Profile;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options, Sampler};
 use sim_store::time::{Span, Time};
-use sim_tools::fuzz::profile::Profile;
 
 use clients::ProbingClients;
 use compare::Comparison;

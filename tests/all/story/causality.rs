@@ -2,7 +2,11 @@
 
 use rayon::prelude::*;
 
+use sim_advice::traffic::audited_story;
 use sim_engine::invariants::{Invariant, Violation};
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::profile::Profile;
+use sim_fuzz::report::replay;
 use sim_runner::report::timeline::TimelineReport;
 use sim_runner::runner::record::Silence;
 use sim_runner::runner::{self, Options};
@@ -11,10 +15,6 @@ use sim_runner::story::{Story, Timeline, moments};
 use sim_scenario::plan::Plan;
 use sim_store::rng::Seed;
 use sim_store::time::{Span, Time};
-use sim_tools::fuzz::campaign::Campaign;
-use sim_tools::fuzz::profile::Profile;
-use sim_tools::report::fuzz::replay;
-use sim_tools::traffic::audited_story;
 
 use super::plain;
 use super::questions::{CLUSTER, read};

@@ -130,6 +130,13 @@ pub fn count(number: impl ToString) -> String {
     text
 }
 
+/// Converts the first character to uppercase.
+#[must_use]
+pub fn capitalize(text: &str) -> String {
+    let mut chars = text.chars();
+    chars.next().map_or_else(String::new, |first| first.to_uppercase().chain(chars).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

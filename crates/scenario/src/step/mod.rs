@@ -14,8 +14,8 @@
 //! 3. **Validation.** In `ScriptCheck::now` (`plan/validate.rs`), reject uses of the step that are
 //!    certain to fail.
 //! 4. **Interpreter.** Execute the step in `crates/runner/src/runner/interpreter`.
-//! 5. **Tools.** If the step names nodes, renumber them in `crates/tools/src/fuzz/shrink/renumber.rs`.
-//!    If real servers cannot run it, refuse it in `crates/tools/src/verify/unsupported.rs`.
+//! 5. **Tools.** If the step names nodes, renumber them in `crates/fuzz/src/shrink/renumber.rs`.
+//!    If real servers cannot run it, refuse it in `crates/servers/src/verify/unsupported.rs`.
 //! 6. **Tests and manual.** Add the step to the round-trip test in `step/text/tests`, and document
 //!    it in `docs/scenario.md`.
 //!

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use crate::cli::args::FaultName;
 use crate::live::free_port;
+use sim_advice::traffic::ShardLayout;
 use sim_engine::network::NodeNo;
 use sim_engine::world::{ProcessStatus, World};
 use sim_node::clients::command::pauses_writes;
@@ -11,7 +12,6 @@ use sim_runner::runner::session::LiveSession;
 use sim_store::resp::{Args, args};
 use sim_store::slot::Slot;
 use sim_store::time::Span;
-use sim_tools::traffic::ShardLayout;
 
 /// How long a replaced master stays frozen or isolated. Clients get this long to find its successor.
 const REPLACED_FOR: Span = Span::millis(1_500);

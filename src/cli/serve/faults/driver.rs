@@ -10,6 +10,7 @@ use std::sync::Arc;
 use crate::cli::args::FaultName;
 use crate::cli::serve::faults::catalogue::{self, FaultAction, FaultTarget};
 use crate::cli::serve::faults::measurement::{FaultMeasurement, FaultStage, MeasuredWrites};
+use sim_advice::traffic::{OPERATOR_NAME, ShardLayout, TrafficAudit, WorkWindow};
 use sim_engine::network::NodeNo;
 use sim_engine::stage::external::ClientAction;
 use sim_engine::world::ProcessStatus;
@@ -17,7 +18,6 @@ use sim_runner::runner::session::LiveSession;
 use sim_store::resp::{Args, args};
 use sim_store::slot::Slot;
 use sim_store::time::{Span, Time};
-use sim_tools::traffic::{OPERATOR_NAME, ShardLayout, TrafficAudit, WorkWindow};
 
 /// The time from the first served command to the fault, which shows which masters are in use.
 const WARM_UP: Span = Span::secs(1);

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::cli::args::FaultName;
+use sim_advice::traffic::{LostWrite, WorkProfile, WriteFindings};
 use sim_store::time::Span;
-use sim_tools::traffic::{LostWrite, WorkProfile, WriteFindings};
 
 /// No client can learn of a failover at once, so writes to the old master within this period are
 /// not held against it.

@@ -22,7 +22,7 @@ use crate::cli::progress::Stopwatch;
 use crate::cli::serve::faults::measurement::FaultMeasurement;
 use crate::cli::serve::faults::verdict::FinishedFaultRun;
 use crate::cli::signal::Signal;
-use sim_tools::real::child::is_ignored;
+use sim_servers::real::child::is_ignored;
 
 const TICK: Duration = Duration::from_millis(20);
 

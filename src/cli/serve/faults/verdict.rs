@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::cli::args::FaultName;
 use crate::cli::serve::faults::measurement::{FaultMeasurement, FaultStage};
+use sim_advice::traffic::{StalledWork, WorkRecovery};
 use sim_runner::story::narration::duration;
 use sim_store::time::Span;
-use sim_tools::traffic::{StalledWork, WorkRecovery};
 
 /// A client fails for not recovering only if it had this long, or the whole `--timeout`.
 const RECOVERY_ALLOWED: Span = Span::secs(10);

@@ -11,8 +11,8 @@ use redis_cluster_sim::runner::record::{Job, Record, RecordEvent, Sink};
 use redis_cluster_sim::scenario::file::{ScenarioFile, ScriptTable};
 use redis_cluster_sim::scenario::plan::Plan;
 use redis_cluster_sim::slot::Slot;
-use sim_tools::fuzz::trial::load;
-use sim_tools::trial::key_in;
+use sim_advice::trial::key_in;
+use sim_fuzz::trial::load;
 
 pub const GENERATIONS: u8 = 5;
 /// A reshard starts with a master's first slot, and moves ten keys at a time.

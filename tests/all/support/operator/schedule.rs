@@ -4,10 +4,10 @@ use redis_cluster_sim::diagnosis::Problem;
 use redis_cluster_sim::rng::{Purpose, Seed};
 use redis_cluster_sim::scenario::file::ScriptStep;
 use redis_cluster_sim::time::Span;
-use sim_tools::fuzz::campaign::Campaign;
-use sim_tools::fuzz::kind::FaultKind;
-use sim_tools::fuzz::on_server::FuzzedServer;
-use sim_tools::fuzz::profile::Profile;
+use sim_fuzz::campaign::Campaign;
+use sim_fuzz::kind::FaultKind;
+use sim_fuzz::on_server::FuzzedServer;
+use sim_fuzz::profile::Profile;
 
 use super::cluster::{Backend, GENERATIONS, Snapshot, TestCluster};
 

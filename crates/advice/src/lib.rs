@@ -1,0 +1,12 @@
+//! Advice for operators and application authors: `sim diagnose`, `sim whatif`, and the audit of real
+//! clients behind `sim serve --faults`.
+
+mod compat;
+pub mod diagnosis;
+pub mod incident;
+pub mod remedy;
+pub mod report;
+pub mod settings;
+pub mod traffic;
+pub mod trial;
+pub mod whatif;

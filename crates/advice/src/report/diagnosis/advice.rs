@@ -1,0 +1,336 @@
+//! The instructions that resolve each problem.
+
+use crate::diagnosis::{AdviceBranch, BranchCase, Finding, KeyLoss, Problem, Remedy, RemedyKind};
+use crate::report::diagnosis::{DiagnosisReport, placement, words};
+use crate::report::words::access_reminder;
+use sim_runner::story::narration::capitalize;
+use sim_store::id::NodeId;
+
+/// A paragraph, and the commands that follow it.
+pub(in crate::report) type AdviceParagraph = (String, Vec<String>);
+
+impl DiagnosisReport<'_> {
+    /// Returns everything that the operator has to read and type for a finding, in order.
+    pub(in crate::report) fn instructions(&self, finding: &Finding) -> Vec<AdviceParagraph> {
+        let mut instructions = self.paragraphs(finding);
+        let deployment = &self.diagnosis.cluster().deployment;
+        let has_commands = |it: &&Finding| self.paragraphs(it).iter().any(|it| !it.1.is_empty());
+        if let Some(reminder) = access_reminder(deployment.needs_password, deployment.is_tls)
+            && self.findings.iter().find(has_commands) == Some(finding)
+        {
+            instructions.insert(0, (reminder, Vec::new()));
+        }
+        instructions
+    }
+
+    fn paragraphs(&self, finding: &Finding) -> Vec<AdviceParagraph> {
+        let mut paragraphs = Vec::new();
+        let Some(remedy) = &finding.remedy else {
+            let text = self.without_remedy(finding);
+            if text.is_empty() {
+                return paragraphs;
+            }
+            // Repairing a link needs no command, but it lets nodes resync.
+            if !finding.trouble.has_remedies() {
+                for guard in self.diagnosis.safeguards(&finding.trouble, &[]) {
+                    paragraphs.extend(self.safeguard(&guard));
+                }
+            }
+            paragraphs.push((text, Vec::new()));
+            return paragraphs;
+        };
+
+        paragraphs.extend(self.possible_successors(remedy));
+        for branch in remedy.steps.iter().flatten() {
+            paragraphs.extend(branch.safeguards.iter().flat_map(|guard| self.safeguard(guard)));
+            paragraphs.push((self.branch(&finding.trouble, branch), branch.commands.clone()));
+        }
+        paragraphs
+    }
+
+    /// Returns a check of the masters without slots, if the remedy can give up on a shard's keys.
+    fn possible_successors(&self, remedy: &Remedy) -> Option<AdviceParagraph> {
+        let mut branches = remedy.steps.iter().flatten();
+        if !branches.any(|it| it.case == Some(BranchCase::NoCopy) || it.way == RemedyKind::Reassign)
+        {
+            return None;
+        }
+        let masters = self.diagnosis.unqueried_slotless_masters();
+        if masters.is_empty() {
+            return None;
+        }
+
+        let text = format!(
+            "First check {}. A master that is listed without slots may be a promoted replica \
+             whose claim was not accepted, and hold the most recent copy. If it has keys or \
+             claims slots, back it up, skip the steps below, and add its listing to the input:",
+            self.names(&masters)
+        );
+        Some((text, self.diagnosis.claim_checks(&masters)))
+    }
+
+    /// Returns the text that belongs before the commands of a finding's remedy.
+    pub(in crate::report) fn advice(&self, finding: &Finding) -> String {
+        let Some(remedy) = &finding.remedy else { return self.without_remedy(finding) };
+        let mut texts = Vec::new();
+        if self.possible_successors(remedy).is_some() {
+            texts.push("A master without slots may have the keys: see `instructions`.".to_owned());
+        }
+        for branch in remedy.steps.iter().filter_map(|step| step.first()) {
+            if !branch.safeguards.is_empty() {
+                let warning =
+                    "Keys can be LOST: first do the checks and backups in `instructions`.";
+                texts.push(warning.to_owned());
+            }
+            texts.push(self.branch(&finding.trouble, branch));
+        }
+        texts.join(" ")
+    }
+
+    fn without_remedy(&self, finding: &Finding) -> String {
+        if let Some(error) = &finding.error {
+            return format!("No fix could be tested in simulation ({error}).");
+        }
+        let text = match &finding.trouble {
+            _ if finding.deferral.is_some() => "",
+            Problem::OneHost(_) => "",
+            Problem::Zone(problem) => return placement::advice(problem),
+            Problem::CutLink { .. } => {
+                "Check that the nodes can reach each other's bus ports (after the `@`)."
+            }
+            Problem::Unreachable(_) => {
+                "Do not promote or reset anything. Check that the nodes can reach each other's bus \
+                    ports (after the `@`). A node that has moved may still list its old address: in \
+                    that case, add `kubectl get pods -o wide`, or put the `redis-cli -h ADDRESS` \
+                    command before each listing."
+            }
+            Problem::OpenOnReplica(..) => {
+                "There is no tested fix: `redis-cli --cluster fix` cannot clear a mark on a \
+                 replica (valkey-io/valkey#998 and #1664). Get the master's listing to see \
+                 whether it has the mark too. If it does not, the mark is probably stale."
+            }
+            Problem::Loading(_) => "Wait for this to finish before you restart or promote a node.",
+            Problem::LinkDown(_) => {
+                "Look for the cause in the replica's log, such as a wrong `masterauth`, a blocked \
+                    port or a full resync in progress. Do not promote it."
+            }
+            Problem::OwnAddress(_) => {
+                "Unless this is due to NAT, set `cluster-announce-ip` to the current address."
+            }
+            Problem::Outsiders(ids)
+                if ids.iter().all(|id| self.diagnosis.claims_of_outsider(*id).is_some()) =>
+            {
+                "Keep clients away from it, and do not MEET it while it claims slots. Copy any keys \
+                    that only it has, then replace it with an empty node."
+            }
+            Problem::Unowned(_) if self.masters() == 0 => {
+                "If this is a new cluster, create it with `redis-cli --cluster create`."
+            }
+            Problem::MastersOnOneHost { .. } => {
+                "There is no tested fix with the running nodes. Spread the masters over at least \
+                 three hosts: start or add a replica on another host, and run CLUSTER FAILOVER on \
+                 it once it has synced."
+            }
+            Problem::Leftovers(_) => {
+                "Pass the CLUSTER NODES of every node. CLUSTER FORGET needs a node's real ID, which \
+                 an entry in handshake does not show."
+            }
+            _ => "There is no tested fix for this.",
+        };
+        text.to_owned()
+    }
+
+    /// Describes a branch: its condition, what to do, and then what is lost.
+    fn branch(&self, problem: &Problem, branch: &AdviceBranch) -> String {
+        let master = branch.master.map(|id| self.holder(id)).unwrap_or_default();
+        let mut conditions = Vec::from_iter(branch.case.as_ref().map(|check| match check {
+            BranchCase::HasNewestCopy(id) => {
+                format!("{} has the most recent copy", self.holder(*id))
+            }
+            BranchCase::NoCopy => "no node has a copy".to_owned(),
+            BranchCase::IsGone => "a node is gone for good".to_owned(),
+        }));
+        if matches!(branch.way, RemedyKind::TakeOver | RemedyKind::StartReplica) {
+            conditions.push(format!("{master} is really down and not just partitioned"));
+        }
+
+        let mut text = self.action(problem, branch, &master);
+        if !conditions.is_empty() {
+            text = format!("if {}, {text}", conditions.join(" and "));
+        }
+        if let Some(loss) = &branch.loss {
+            text += &format!(". {}", describe_loss(loss));
+        }
+        capitalize(&text) + if branch.commands.is_empty() { "." } else { ":" }
+    }
+
+    /// Names a node that may have a copy. The ID of a forgotten master is made up.
+    fn holder(&self, id: NodeId) -> String {
+        if self.diagnosis.claims_of_outsider(id).is_some() {
+            return format!("the lone node {}", self.diagnosis.name(id));
+        }
+        match self.diagnosis.node(id) {
+            Some(_) => self.diagnosis.name(id),
+            None => "the forgotten master".to_owned(),
+        }
+    }
+
+    fn restart(&self, ids: &[NodeId]) -> String {
+        let names: Vec<String> = ids.iter().map(|id| self.diagnosis.name(*id)).collect();
+        let mut text = format!("restart {}", names.join(", "));
+
+        let nodes = &self.diagnosis.cluster().nodes;
+        let has_pod_table = nodes.iter().any(|node| node.facts.pod_status.is_some());
+        let without_pod = nodes.iter().filter(|it| ids.contains(&it.id) && it.facts.pod.is_none());
+        let without_pod: Vec<NodeId> = without_pod.map(|node| node.id).collect();
+        if has_pod_table && !without_pod.is_empty() {
+            text += &format!(
+                ". No pod in the table has the address of {}: such a node can only return in a pod \
+                 that mounts its old volume",
+                self.names(&without_pod)
+            );
+        }
+        text
+    }
+
+    fn action(&self, problem: &Problem, branch: &AdviceBranch, master: &str) -> String {
+        let it = if self.affected(problem).0.len() == 1 { "it" } else { "them" };
+        let text = match (branch.way, problem) {
+            (RemedyKind::Wait, _) if branch.master.is_some() => {
+                return format!(
+                    "wait a minute: a replica that was in sync with {master} is normally elected \
+                     without help. Go on only if that does not happen, because the replicas may \
+                     then be stale or empty"
+                );
+            }
+            (RemedyKind::TakeOver | RemedyKind::Promote, _) if branch.master.is_some() => {
+                if branch.case != Some(BranchCase::NoCopy) {
+                    return format!("promote this replica, and do not restart {master} first");
+                }
+                "promote an empty replica"
+            }
+            (RemedyKind::Untested, _) => {
+                "change nothing: the simulation confirmed no repair for this case"
+            }
+            (RemedyKind::Identify, _) => {
+                "get the full output of CLUSTER NODES and pass it to `sim diagnose`. The repair \
+                    depends on node IDs, roles or slots that this input does not show"
+            }
+            (RemedyKind::Forget, _) if branch.case == Some(BranchCase::IsGone) => {
+                "remove it instead. There is one command for each node, in the same order"
+            }
+            (RemedyKind::Fix, _) if branch.safeguards.is_empty() => {
+                "mark the slot as importing wherever moved keys may be. A target can lose its mark \
+                    in a failover, and redis-cli may then overlook its keys"
+            }
+            (
+                RemedyKind::Wait | RemedyKind::TakeOver | RemedyKind::Promote | RemedyKind::Claim,
+                _,
+            ) => {
+                "check again in a minute: connected nodes usually converge on their own. If they \
+                 still disagree, check that they can reach each other's bus ports (after the \
+                 `@`), then bump the owner's config epoch"
+            }
+            (RemedyKind::Ask, Problem::NoReplica(_) | Problem::Unowned(_)) => {
+                "this listing can omit nodes that are down. Run CLUSTER NODES to see them"
+            }
+            (RemedyKind::Ask, Problem::Lone(_)) => {
+                "do not assign slots to it if the other nodes form a cluster, because that creates a \
+                    second one. It then has to join with MEET and REPLICATE. For the exact commands, \
+                    get the listing of another node and pass both to `sim diagnose`"
+            }
+            (RemedyKind::Ask, Problem::LostAddress(_)) => {
+                "forget nothing yet. If the masters are running under the same IDs, as after pods \
+                 have swapped addresses, this node only needs a CLUSTER MEET with each. Get the \
+                 listings of the other nodes, and pass them all to `sim diagnose`"
+            }
+            (RemedyKind::Ask, _) => {
+                "before changing anything, get a listing from another node and pass both to `sim diagnose`"
+            }
+            (RemedyKind::Start, _) if !branch.commands.is_empty() => {
+                "start it, and run these commands with its host and port"
+            }
+            (RemedyKind::Start, _) if branch.master.is_some() => "start it",
+            (RemedyKind::Start, _) => return self.restart(&branch.starts),
+            (RemedyKind::StartReplica, _) => {
+                return format!(
+                    "stop any server at the address of {master}, then start this replica and promote it"
+                );
+            }
+            (RemedyKind::Adopt, _) => {
+                "readmit it under its new ID, and answer `yes` to any question"
+            }
+            (RemedyKind::Reassign, _) => {
+                "as a last resort, give the slots to another master. If a node of the shard still \
+                    answers, even with a new ID, add its listing first, because it may have the keys. \
+                    If a forgotten node or one without a nodes.conf has them on disk, first start a \
+                    new node with a copy of only its AOF or RDB file, and add that listing. After a \
+                    migration, also check CLUSTER COUNTKEYSINSLOT on the other masters, and assign \
+                    each slot to the one that has its keys"
+            }
+            (RemedyKind::Cover, _) => {
+                "assign each slot to the master that has its keys, and answer `yes`"
+            }
+            (RemedyKind::Join, _) => "join each empty node as a replica",
+            (RemedyKind::Allow, _) => {
+                "if this is unintended, enable failover, and update redis.conf to match"
+            }
+            (RemedyKind::Fix, _) => {
+                "close the slots with redis-cli. If it stops because a key has different values on \
+                 two nodes, delete the outdated copy (after ASKING on an importing node) and rerun it"
+            }
+            (RemedyKind::AddSlots, _) => {
+                "assign the slots to the master that probably had them before"
+            }
+            (RemedyKind::Meet, _) => "connect the nodes with CLUSTER MEET",
+            (RemedyKind::FailOver, _) => {
+                "move masters to other hosts with a manual failover, which pauses writes briefly"
+            }
+            (RemedyKind::Replicate, Problem::ReplicasOnItsHost(_)) => {
+                "swap the masters of two replicas"
+            }
+            (RemedyKind::Replicate, Problem::NoReplica(_)) => "use spare nodes as replicas",
+            (RemedyKind::Replicate, _) => return format!("attach {it} to a master"),
+            (RemedyKind::AddNode | RemedyKind::AddMaster, _) if self.diagnosis.uses_loopback() => {
+                "start an empty node and add it. It must run on the same host for as long as the \
+                 nodes use loopback addresses"
+            }
+            (RemedyKind::AddNode, _) => {
+                "start an empty node on another host, and add it as a replica"
+            }
+            (RemedyKind::Rebalance, Problem::Skewed(_)) => {
+                "unless this is intended, rebalance the slots"
+            }
+            (RemedyKind::Rebalance, _) => "rebalance slots onto the empty masters",
+            (RemedyKind::AddMaster, _) => {
+                "start an empty node on another host, and move slots to it"
+            }
+            (RemedyKind::Forget, _) => {
+                return format!("remove {it} from every node with CLUSTER FORGET");
+            }
+        };
+        text.to_owned()
+    }
+}
+
+fn describe_loss(loss: &KeyLoss) -> String {
+    let text = match loss {
+        KeyLoss::Slots(slots) => return format!("All keys of {} are LOST", words::slots(slots)),
+        KeyLoss::SinceLastSave => "Writes that its AOF or RDB file lacks are LOST",
+        KeyLoss::Unreplicated => "Writes since the replica lost its link are LOST",
+        KeyLoss::KeysOfOtherMasters => {
+            "Writes that this copy lacks are LOST, including any keys of these slots on another master"
+        }
+        KeyLoss::KeysOfStoppedNodes => {
+            "Keys that no running master has are LOST. If a stopped or forgotten node has them on \
+                disk, start it instead, have it MEET a member at least a minute after any FORGET, and \
+                run `sim diagnose` again"
+        }
+        KeyLoss::SinceFailover => {
+            "Restart any failed master BEFORE this command. One that was importing a slot and returns \
+                later may take its shard back, and the writes since its failover are then LOST"
+        }
+        KeyLoss::KeysOfReplicas => "Keys that only a replica has are LOST when it resyncs",
+    };
+    text.to_owned()
+}

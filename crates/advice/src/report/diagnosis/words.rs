@@ -1,0 +1,431 @@
+//! The messages that describe each problem.
+
+use crate::diagnosis::Problem;
+use crate::report::diagnosis::{DiagnosisReport, placement};
+use crate::report::words::join_names;
+use sim_runner::story::narration::capitalize;
+use sim_store::id::NodeId;
+use sim_store::rules::majority;
+use sim_store::slot::{SLOTS, SlotSet};
+
+/// The maximum number of slot ranges to list before falling back to a count.
+const RANGES_MAX: usize = 4;
+
+/// Returns the stable identifier of a problem, as used in JSON output.
+pub(super) fn kind(trouble: &Problem) -> &'static str {
+    match trouble {
+        Problem::Lone(_) => "lone-node",
+        Problem::Moved(_) => "new-addresses",
+        Problem::Unreachable(_) => "unreachable",
+        Problem::Forgotten { .. } => "forgotten-master",
+        Problem::OpenOnReplica(..) => "open-slots-on-replica",
+        Problem::Loading(_) => "loading",
+        Problem::LinkDown(_) => "link-down",
+        Problem::Chained(_) => "chained-replicas",
+        Problem::Orphans(_) => "replicas-without-master",
+        Problem::Outsiders(_) => "not-joined",
+        Problem::OwnAddress(_) => "address-differs",
+        Problem::Skewed(_) => "skewed-slots",
+        Problem::NoMajority { .. } => "no-majority",
+        Problem::NoHeir(_) => "no-heir",
+        Problem::NotReplacedYet(_) => "not-replaced-yet",
+        Problem::HeldBack(_) => "held-back",
+        Problem::LostAddress(_) => "lost-address",
+        Problem::Unowned(_) => "unowned-slots",
+        Problem::Suspected { .. } => "suspected",
+        Problem::CutLink { .. } => "cut-link",
+        Problem::TwoOwners { .. } => "two-owners",
+        Problem::Stranger { .. } => "unknown-nodes",
+        Problem::OpenSlots(_) => "open-slots",
+        Problem::OneHost(_) => "one-host",
+        Problem::FewMasters(_) => "few-masters",
+        Problem::MastersOnOneHost { .. } => "masters-on-one-host",
+        Problem::NoReplica(_) => "no-replica",
+        Problem::NoFailover(_) => "no-failover",
+        Problem::ReplicasOnItsHost(_) => "replicas-on-its-host",
+        Problem::Zone(problem) => placement::kind(problem),
+        Problem::Down(_) => "down",
+        Problem::Empty(_) => "masters-without-slots",
+        Problem::Leftovers(_) => "leftovers",
+    }
+}
+
+/// Formats a slot set, for example `slot 5` or `slots 0-5460 and 7000`.
+pub(super) fn slots(slots: &SlotSet) -> String {
+    let runs = slots.runs().map(|(first, last)| match first == last {
+        true => first.number().to_string(),
+        false => format!("{}-{}", first.number(), last.number()),
+    });
+    let runs: Vec<String> = runs.collect();
+    match runs.len() {
+        1 if slots.len() == 1 => format!("slot {}", runs[0]),
+        0..=RANGES_MAX => format!("slots {}", join_names(&runs)),
+        _ => format!("{} slots", slots.len()),
+    }
+}
+
+impl DiagnosisReport<'_> {
+    pub(super) fn names(&self, ids: &[NodeId]) -> String {
+        join_names(&ids.iter().map(|id| self.diagnosis.name(*id)).collect::<Vec<_>>())
+    }
+
+    fn slots_of(&self, ids: &[NodeId]) -> SlotSet {
+        let mut all = SlotSet::default();
+        let nodes = ids.iter().filter_map(|id| self.diagnosis.node(*id));
+        nodes.filter_map(|node| node.slots()).for_each(|slots| all.union_with(slots));
+        all
+    }
+
+    /// Returns the nodes and slots affected by a problem.
+    pub(super) fn affected(&self, trouble: &Problem) -> (Vec<NodeId>, SlotSet) {
+        let with_slots = |ids: &[NodeId]| (ids.to_vec(), self.slots_of(ids));
+        match trouble {
+            Problem::NoMajority { down: ids, .. }
+            | Problem::MastersOnOneHost { masters: ids, .. }
+            | Problem::FewMasters(ids)
+            | Problem::NotReplacedYet(ids)
+            | Problem::HeldBack(ids)
+            | Problem::NoFailover(ids)
+            | Problem::NoReplica(ids) => with_slots(ids),
+            Problem::Lone(id) | Problem::Skewed(id) => with_slots(&[*id]),
+            Problem::Moved(ids) | Problem::Unreachable(ids) => with_slots(ids),
+            Problem::Forgotten { replicas, slots } => (replicas.clone(), slots.clone()),
+            Problem::OpenOnReplica(id, slots) => (vec![*id], slots.clone()),
+            Problem::Loading(ids)
+            | Problem::LinkDown(ids)
+            | Problem::Chained(ids)
+            | Problem::Orphans(ids)
+            | Problem::Outsiders(ids)
+            | Problem::OwnAddress(ids) => (ids.clone(), SlotSet::default()),
+            Problem::NoHeir(masters) => with_slots(&self.diagnosis.with_dead_replicas(masters)),
+            Problem::LostAddress(id) | Problem::ReplicasOnItsHost(id) => with_slots(&[*id]),
+            Problem::Unowned(slots) => (Vec::new(), slots.clone()),
+            Problem::TwoOwners { slots, claims } => {
+                (claims.iter().map(|(owner, _)| *owner).collect(), slots.clone())
+            }
+            Problem::Stranger { unknown: ids, .. }
+            | Problem::Suspected { suspects: ids, .. }
+            | Problem::CutLink { others: ids, .. }
+            | Problem::Down(ids)
+            | Problem::Empty(ids)
+            | Problem::Leftovers(ids) => (ids.clone(), SlotSet::default()),
+            Problem::OpenSlots(moves) => {
+                let mut nodes: Vec<NodeId> =
+                    moves.iter().flat_map(|it| [it.from, it.to]).flatten().collect();
+                nodes.sort_unstable();
+                nodes.dedup();
+                (nodes, moves.iter().map(|it| it.slot).collect())
+            }
+            Problem::Zone(problem) => with_slots(&problem.masters),
+            Problem::OneHost(_) => (Vec::new(), SlotSet::default()),
+        }
+    }
+
+    pub(in crate::report) fn trouble(&self, trouble: &Problem) -> String {
+        let (ids, all) = self.affected(trouble);
+        let (names, slots) = (self.names(&ids), slots(&all));
+        let is_one = ids.len() == 1;
+        let (is, has) = if is_one { ("is", "has") } else { ("are", "have") };
+        let are_slots = if all.len() == 1 { "is" } else { "are" };
+        match trouble {
+            Problem::Lone(_) if all.is_empty() => {
+                "This node knows no other node and has no slots. If every node looks like this, \
+                 the cluster was never created, or all nodes lost their state: run `redis-cli \
+                 --cluster create` with all their addresses. If a CLUSTER MEET had no effect, \
+                 check the bus port (by default, the port plus 10000). Otherwise this node is \
+                 new, was reset or has lost its nodes.conf."
+                    .to_owned()
+            }
+            Problem::Lone(_) => format!(
+                "This node knows no other node and claims only {slots}. If the cluster is new, \
+                    the nodes never met: check that they reach each other's bus ports (by default, \
+                    the port plus 10000). Otherwise it may have lost its nodes.conf but kept its \
+                    keys. Do not wipe it."
+            ),
+            Problem::Moved(ids) => format!(
+                "{names} {is} running, but other nodes use an old address or have none.{}",
+                self.describe_isolation(ids)
+            ),
+            Problem::Unreachable(ids) => format!(
+                "{names} {is} running, but unreachable according to every other listing.{}",
+                self.describe_isolation(ids)
+            ),
+            Problem::Forgotten { .. } => format!(
+                "{} {are_slots} unavailable: a master was probably forgotten before a failover. Its \
+                    replica ({names}, listed as `slave -`) may have the only copy of the keys, so do \
+                    not assign the slots to another master.",
+                capitalize(&slots)
+            ),
+            Problem::OpenOnReplica(..) => {
+                format!(
+                    "Replica {names} marks {slots} as migrating or importing, but no listed master does."
+                )
+            }
+            Problem::Loading(_) => format!("{names} {is} loading data or {has} not synced yet."),
+            Problem::LinkDown(_) => format!(
+                "The replication link of {names} is down, so a failover could lose writes or not \
+                 happen."
+            ),
+            Problem::Chained(_) => {
+                format!(
+                    "{names} {is} listed as replicating from another replica, and cannot be \
+                    elected in that role."
+                )
+            }
+            Problem::Orphans(_) => {
+                format!("{names} {is} listed as replicating from an unknown master (`slave -`).")
+            }
+            Problem::Outsiders(_) => format!(
+                "{names} {is} not part of the cluster. A node that knows no peer is new, was \
+                 reset or has lost its nodes.conf."
+            ),
+            Problem::OwnAddress(_) => format!(
+                "{names} {is} listed at another address in the `myself` entry than by peers, so \
+                    clients may be sent to the wrong address."
+            ),
+            Problem::Skewed(_) => format!(
+                "{names} owns {} % of the slots, far more than the other masters.",
+                usize::from(all.len()) * 100 / usize::from(SLOTS)
+            ),
+            Problem::NoMajority { down, of } => format!(
+                "{} {are_slots} unavailable: {names} {is} down. With {} of {of} slot-owning \
+                    masters left, there is no quorum for a failover.",
+                capitalize(&slots),
+                of - down.len()
+            ),
+            Problem::NoHeir(masters) => {
+                // The output of `redis-cli --cluster check` does not show which unreachable node is
+                // the master.
+                let why = match (masters.len(), ids.len() - masters.len()) {
+                    (_, 0) => ", and no replica is listed".to_owned(),
+                    (1, 1) => " (a master and its replica)".to_owned(),
+                    (1, _) => " (a master and its replicas)".to_owned(),
+                    (masters, _) => format!(" ({masters} masters and their replicas)"),
+                };
+                format!("{} {are_slots} unavailable: {names} {is} down{why}.", capitalize(&slots))
+            }
+            Problem::NotReplacedYet(_) => format!(
+                "{} {are_slots} unavailable: {names} {is} down, and no replica is listed as \
+                 promoted yet.",
+                capitalize(&slots)
+            ),
+            Problem::HeldBack(masters) => format!(
+                "{} {are_slots} unavailable: {names} {is} down, and {}.",
+                capitalize(&slots),
+                self.describe_nofailover(masters)
+            ),
+            Problem::NoFailover(masters) => format!(
+                "{}: if {}{names} fails, its slots stay unavailable until you intervene.",
+                self.describe_nofailover(masters),
+                if is_one { "" } else { "one of " }
+            ),
+            Problem::LostAddress(_) if self.diagnosis.may_have_outdated_addresses() => format!(
+                "The queried node has no address for master {names}, which may have moved or lost \
+                 its ID."
+            ),
+            Problem::LostAddress(id)
+                if !self.diagnosis.entries().any(|it| it.id == *id && it.flags.noaddr) =>
+            {
+                format!("Master {names} is listed without an address, so clients may not find it.")
+            }
+            Problem::LostAddress(_) => {
+                let served = if all.is_empty() {
+                    String::new()
+                } else {
+                    format!(" {} {are_slots} unavailable.", capitalize(&slots))
+                };
+                format!(
+                    "Master {names} has lost its address (`noaddr`), usually because a node with \
+                     another ID has answered there, so the old ID may be gone for good.{served}"
+                )
+            }
+            Problem::Unowned(_) => format!(
+                "{} {are_slots} unavailable{}: no listed node owns {}. Unless \
+                 cluster-require-full-coverage is set to no, a node with this view returns \
+                 CLUSTERDOWN for every key.",
+                capitalize(&slots),
+                if self.diagnosis.may_lack_lines() { " if the listing is complete" } else { "" },
+                if all.len() == 1 { "it" } else { "them" },
+            ),
+            Problem::TwoOwners { claims, .. } => {
+                let claim = |(owner, reporters): &(NodeId, Vec<String>)| {
+                    let verb = if reporters.len() == 1 { "reports" } else { "report" };
+                    format!("{} {verb} {}", join_names(reporters), self.diagnosis.name(*owner))
+                };
+                let claims: Vec<String> = claims.iter().map(claim).collect();
+                format!("The nodes disagree on the owner of {slots}: {}.", claims.join("; "))
+            }
+            Problem::Suspected { asked, suspects } => {
+                let them = if is_one { "it" } else { "them" };
+                let then = match self.are_half_of_the_masters(suspects) {
+                    true => {
+                        "Either the queried node is isolated, or the masters have lost quorum, \
+                        in which case no replica can be elected."
+                            .to_owned()
+                    }
+                    false => {
+                        format!("If other nodes can still reach {them}, this is not an outage.")
+                    }
+                };
+                format!(
+                    "{} cannot reach {names} (flagged `fail?`). {then}",
+                    self.source_name(*asked)
+                )
+            }
+            Problem::CutLink { asked, .. } => format!(
+                "{} cannot reach {names} (flagged as failing), but other nodes can, which points \
+                 to a broken link or a recent change.",
+                self.source_name(*asked)
+            ),
+            Problem::Stranger { asked, .. } => {
+                format!(
+                    "{} is missing {names} from its node table, unlike other nodes.",
+                    self.source_name(*asked)
+                )
+            }
+            Problem::OpenSlots(moves) => {
+                let marks = Vec::from_iter(self.diagnosis.entries().flat_map(|entry| &entry.open));
+                let one = moves.first().map(|it| (it.from, it.to));
+                let name = |id: NodeId| self.diagnosis.name(id);
+                let way = match one.filter(|way| moves.iter().all(|it| (it.from, it.to) == *way)) {
+                    Some((Some(from), Some(to))) => format!(" from {} to {}", name(from), name(to)),
+                    Some((Some(from), None)) => format!(" away from {}", name(from)),
+                    Some((None, Some(to))) => format!(" to {}", name(to)),
+                    _ => String::new(),
+                };
+                let mut text = format!(
+                    "{} {are_slots} marked as moving{way}, so keys may be on several nodes.",
+                    capitalize(&slots)
+                );
+                if marks.iter().all(|mark| mark.is_importing) {
+                    text += " An importing mark comes from a migration, or from a start with keys \
+                        of another master's slots, as after a restore.";
+                }
+                text
+            }
+            Problem::Zone(problem) => placement::text(self.diagnosis, problem),
+            Problem::OneHost(ip) => {
+                let host = placement::machine(self.diagnosis, None);
+                let nodes = &self.diagnosis.cluster().nodes;
+                let has_all_hosts = nodes.iter().all(|node| self.diagnosis.has_host(node));
+                let subject =
+                    if has_all_hosts { "All nodes" } else { "All nodes with a known address" };
+                let mut text = format!(
+                    "{subject} are on host {host}: if it fails, the whole cluster goes down."
+                );
+                if ip.is_loopback() && nodes.iter().any(|node| !node.facts.is_host_assumed) {
+                    text += " Clients on another host or in another container cannot follow redirects \
+                             to this address (see `cluster-announce-ip`).";
+                }
+                text
+            }
+            Problem::FewMasters(_) if is_one => {
+                format!(
+                    "Only {names} owns slots: if it fails, no master is left to vote for a failover."
+                )
+            }
+            Problem::FewMasters(_) => {
+                format!(
+                    "Only {names} own slots: if one fails, the other cannot form a quorum for a failover."
+                )
+            }
+            Problem::MastersOnOneHost { masters, of, .. } => {
+                let host = placement::machine(self.diagnosis, masters.first());
+                let nodes = &self.diagnosis.cluster().nodes;
+                let is_exact =
+                    nodes.iter().all(|it| it.slots().is_none() || self.diagnosis.has_host(it));
+                let bound = if is_exact { "" } else { "At least " };
+                format!(
+                    "{bound}{} of {of} slot-owning masters are on host {host}: if it fails, the \
+                        cluster loses quorum and cannot fail over.",
+                    masters.len()
+                )
+            }
+            Problem::NoReplica(ids)
+                if ids.iter().filter_map(|id| self.diagnosis.node(*id)).any(|it| !it.is_up) =>
+            {
+                format!("{names} {has} no listed replica to fail over to.")
+            }
+            Problem::NoReplica(_) => {
+                let (replica, fails) = if is_one {
+                    ("replica", "it fails")
+                } else {
+                    ("replicas", "one of them fails")
+                };
+                let running = if self.diagnosis.may_hide_replicas() { "running " } else { "" };
+                format!(
+                    "{names} {has} no {running}{replica}: if {fails}, its slots become unavailable."
+                )
+            }
+            Problem::ReplicasOnItsHost(master) => {
+                let host = placement::machine(self.diagnosis, Some(master));
+                format!(
+                    "{names} and all of its replicas share host {host}: if it fails, {slots} \
+                        will be unavailable."
+                )
+            }
+            Problem::Down(ids) => self.describe_down(ids),
+            Problem::Empty(_) => format!(
+                "{names} {is} listed without slots. Such a master has no vote in failovers. It \
+                 may be new or drained, or a former replica that still has keys."
+            ),
+            Problem::Leftovers(_) => {
+                format!(
+                    "{names} {is} still listed, but in handshake, without an address, or replaced."
+                )
+            }
+        }
+    }
+
+    /// Returns a sentence about the outage if the other masters lack a quorum without `ids`.
+    fn describe_isolation(&self, ids: &[NodeId]) -> &'static str {
+        match self.are_half_of_the_masters(ids) {
+            true => {
+                " By default, no keys are served while a majority of masters cannot reach \
+                each other."
+            }
+            false => "",
+        }
+    }
+
+    /// Returns a message naming the replicas of `masters` that have automatic failover disabled.
+    fn describe_nofailover(&self, masters: &[NodeId]) -> String {
+        let replicas = self.diagnosis.held_back(masters);
+        let has = if replicas.len() == 1 { "has" } else { "have" };
+        format!("{} {has} automatic failover disabled (`nofailover`)", self.names(&replicas))
+    }
+
+    /// Returns the display name of the node that produced a listing.
+    fn source_name(&self, id: Option<NodeId>) -> String {
+        id.map_or("One of the nodes".to_owned(), |id| self.diagnosis.name(id))
+    }
+
+    fn are_half_of_the_masters(&self, ids: &[NodeId]) -> bool {
+        let votes = |id: &&NodeId| self.diagnosis.node(**id).is_some_and(|it| it.slots().is_some());
+        self.masters().saturating_sub(ids.iter().filter(votes).count()) < majority(self.masters())
+    }
+
+    /// Describes failed nodes that own no slots, and names any masters left without a replica.
+    fn describe_down(&self, ids: &[NodeId]) -> String {
+        let nodes = &self.diagnosis.cluster().nodes;
+        let has_no_replica = |master: &NodeId| {
+            !nodes.iter().any(|node| node.master() == Some(*master) && node.is_up)
+        };
+        let masters = ids.iter().filter_map(|id| self.diagnosis.node(*id)?.master());
+        let mut unprotected: Vec<NodeId> = masters.filter(has_no_replica).collect();
+        unprotected.dedup();
+        let is = if ids.len() == 1 { "is" } else { "are" };
+        let names = self.names(ids);
+        match unprotected.len() {
+            0 => format!("{names} {is} down."),
+            1 => format!(
+                "{names} {is} down, which leaves {} without a replica.",
+                self.names(&unprotected)
+            ),
+            _ => format!(
+                "{names} {is} down, which leaves {} without replicas.",
+                self.names(&unprotected)
+            ),
+        }
+    }
+}

@@ -1,0 +1,290 @@
+//! The sentences that describe an incident.
+
+use crate::incident::{
+    FailoverOutcome, FailureCause, LogAnalysis, LogSummary, LoggedIncident, LoggedNode,
+};
+use crate::report::words::join_names;
+use sim_runner::story::narration::capitalize;
+use sim_scenario::durations;
+use sim_store::time::Span;
+
+pub(super) const NOTHING_FOUND: &str = "These logs show no failure and no failover. That does not \
+    prove that there was none: check that they cover the time in question, and that `loglevel` is \
+    `notice` or more verbose. Logs do not show the addresses that clients are redirected to, or \
+    open slots; to check those, pass CLUSTER NODES from each node.";
+
+pub(super) fn cause_name(cause: FailureCause) -> &'static str {
+    match cause {
+        FailureCause::CrashReport | FailureCause::Killed | FailureCause::Vanished => "crashed",
+        FailureCause::Stopped => "stopped",
+        FailureCause::Stalled => "stalled",
+        FailureCause::CutOff => "cut-off",
+        FailureCause::Manual => "manual",
+        FailureCause::Exited | FailureCause::Silent | FailureCause::Unknown => "unknown",
+    }
+}
+
+/// Returns the causes that the evidence leaves, if it excludes any.
+pub(super) fn possible_causes(incident: &LoggedIncident) -> Option<Vec<&'static str>> {
+    Some(match incident.cause {
+        FailureCause::Unknown => return None,
+        FailureCause::Exited => vec!["crashed", "stopped"],
+        FailureCause::Silent if incident.has_survived => vec!["stalled", "cut-off"],
+        FailureCause::Silent => vec!["stalled", "cut-off", "crashed"],
+        cause => vec![cause_name(cause)],
+    })
+}
+
+pub(super) fn outcome_name(outcome: FailoverOutcome) -> &'static str {
+    match outcome {
+        FailoverOutcome::Promoted => "promoted",
+        FailoverOutcome::NotNeeded => "not-needed",
+        FailoverOutcome::BackTooSoon => "back-too-soon",
+        FailoverOutcome::Stranger => "stranger",
+        FailoverOutcome::Forgotten => "forgotten",
+        FailoverOutcome::NoQuorum => "no-quorum",
+        FailoverOutcome::NotFlagged => "not-flagged",
+        FailoverOutcome::NoReplica => "no-replica",
+        FailoverOutcome::NoFailover => "no-failover",
+        FailoverOutcome::DataTooOld => "data-too-old",
+        FailoverOutcome::NoElection => "no-election",
+        FailoverOutcome::VotesDenied => "votes-denied",
+        FailoverOutcome::NoVotes => "no-votes",
+        FailoverOutcome::ManualTimedOut => "manual-timed-out",
+        FailoverOutcome::Unknown => "unknown",
+    }
+}
+
+/// Returns a name such as `master cache-0 (10.0.0.1:6379, 7e9437ea…)`.
+fn name(role: &str, node: &LoggedNode) -> String {
+    let id = node.id.map(|id| format!("{}…", &id.to_string()[..8]));
+    let mut names: Vec<String> =
+        [node.log.clone(), node.address.clone(), id].into_iter().flatten().collect();
+    names.dedup();
+    match &names[..] {
+        [] => format!("a {role}"),
+        [only] => format!("{role} {only}"),
+        [first, others @ ..] => format!("{role} {first} ({})", others.join(", ")),
+    }
+}
+
+/// Formats the time between two log lines, whose clocks may differ slightly.
+fn duration(millis: i64) -> String {
+    let span = Span::millis(millis.unsigned_abs());
+    let step = match span.as_millis() {
+        ..1_000 => Span::millis(1),
+        1_000..60_000 => Span::millis(100),
+        _ => Span::secs(1),
+    };
+    durations::duration(durations::round(span, step))
+}
+
+pub(super) fn cause(incident: &LoggedIncident) -> String {
+    if incident.is_majority_loss {
+        return "The cluster state changed to `fail`, and these logs show no FAIL flag at that time. \
+                These nodes had not heard from a majority of the masters, or slots had no working \
+                master. Cannot tell whether they stalled or were cut off, or other masters were down."
+            .to_owned();
+    }
+    let role =
+        incident.is_master.map_or("node", |is_master| if is_master { "master" } else { "replica" });
+    let node = name(role, &incident.node);
+    let subject = capitalize(&node);
+    let remedy = match incident.node.log {
+        Some(_) if incident.lacks_earlier_lines => {
+            "Its log begins with the restart; add the earlier lines, as from `kubectl logs --previous`."
+        }
+        Some(_) => "Its own log does not decide this; check the host's kernel log.",
+        None => "Add its own log; for a restarted pod, use `kubectl logs --previous`.",
+    };
+    match incident.cause {
+        FailureCause::CrashReport => format!("{subject} crashed and wrote a bug report."),
+        FailureCause::Killed => format!(
+            "{subject} crashed: its process exited without logging a shutdown, as it does after \
+             SIGKILL, the OOM killer or a fatal error."
+        ),
+        FailureCause::Vanished => format!(
+            "{subject} crashed, unless lines are missing: it started again without having logged \
+             a shutdown. These logs show no refused connection; its host may have failed, or it \
+             may have hung before it was killed."
+        ),
+        FailureCause::Stopped => format!("{subject} was stopped by a signal or by SHUTDOWN."),
+        FailureCause::Stalled => format!(
+            "{subject} stalled; it did not crash. It logged nothing while it was flagged FAIL, and \
+             the same process then continued. Look for a slow command, a fork, swapping, CPU \
+             throttling or a paused machine."
+        ),
+        FailureCause::CutOff => format!(
+            "{subject} was cut off from a majority of the masters. It was running, and reported the cluster as down."
+        ),
+        FailureCause::Manual => format!("A manual failover of {node} was requested."),
+        FailureCause::Exited => format!(
+            "{subject} probably exited: its port refused connections. Cannot tell whether it \
+             crashed, was stopped or was blocked by a firewall. {remedy}"
+        ),
+        FailureCause::Silent if incident.has_survived => format!(
+            "{subject} stalled or was cut off, and the same process then continued. The logs do not \
+             show which: check SLOWLOG, forks, swapping and CPU throttling, and the network."
+        ),
+        FailureCause::Silent => format!(
+            "{subject} stopped replying without closing its connections. Cannot tell whether it \
+             stalled, was cut off or lost its host. {remedy}"
+        ),
+        FailureCause::Unknown if incident.flagged_at.is_some() => {
+            format!(
+                "{subject} was flagged FAIL, which normally means that a majority of the masters \
+                 had no reply from it within `cluster-node-timeout`. Cannot tell why. {remedy}"
+            )
+        }
+        FailureCause::Unknown if incident.outcome == FailoverOutcome::Promoted => {
+            format!("{subject} lost its slots. Cannot tell why: add the logs of the other nodes.")
+        }
+        FailureCause::Unknown => {
+            format!("A failover of {node} was due or requested. Cannot tell why. {remedy}")
+        }
+    }
+}
+
+pub(super) fn outcome(incident: &LoggedIncident) -> String {
+    let since = |from: Option<i64>, to: Option<i64>, event: &str| {
+        from.zip(to)
+            .filter(|(from, to)| from <= to)
+            .map(|(from, to)| format!(" {} after {event}", duration(to - from)))
+    };
+    let delay = |to| {
+        since(incident.exited_at, to, "the exit")
+            .or_else(|| since(incident.flagged_at, to, "the FAIL flag"))
+    };
+    let mut text = match incident.outcome {
+        FailoverOutcome::Promoted => {
+            let delay = delay(incident.promoted_at).unwrap_or_default();
+            format!("{} was promoted{delay}.", capitalize(&name("replica", &incident.successor)))
+        }
+        FailoverOutcome::NotNeeded => "No failover was needed.".to_owned(),
+        FailoverOutcome::Unknown | FailoverOutcome::NotFlagged if incident.is_majority_loss => {
+            String::new()
+        }
+        FailoverOutcome::Unknown => open_outcome(incident).to_owned(),
+        other => format!("These logs show no promotion: {}", obstacle(other)),
+    };
+    if let Some(delay) =
+        delay(incident.back_at).filter(|_| incident.outcome != FailoverOutcome::Stranger)
+    {
+        text += &format!(" The failed node was reachable again{delay}.");
+    }
+    if incident.wiped_replica {
+        text += " It loaded no data at startup, and a replica then resynced from it, so any keys \
+            that the replica had were lost.";
+    }
+    text
+}
+
+/// Describes the end of an incident whose logs neither prove nor exclude a promotion.
+fn open_outcome(incident: &LoggedIncident) -> &'static str {
+    if incident.recovered_at.is_some() {
+        "A peer's cluster state changed to `fail` and back to `ok`, as it does when a replica takes \
+         over. The replica's log would confirm that."
+    } else if incident.has_returned_as_replica {
+        "It came back as a replica: either it already was one and no failover was needed, or \
+         another node had taken over its slots."
+    } else {
+        "Cannot tell whether a replica was promoted. If a failover was due, add the logs of the \
+         replicas and of the other masters."
+    }
+}
+
+fn obstacle(outcome: FailoverOutcome) -> &'static str {
+    match outcome {
+        FailoverOutcome::BackTooSoon => "the master was back before an election could start.",
+        FailoverOutcome::Stranger => {
+            "they have no FAIL flag for the master. It came back without its nodes.conf, and took \
+             a new ID. Pass a listing to `sim diagnose` for the repair."
+        }
+        FailoverOutcome::Forgotten => {
+            "the master was removed with CLUSTER FORGET, and an election needs a master that is flagged FAIL."
+        }
+        FailoverOutcome::NoQuorum => {
+            "they have no FAIL flag for the master, and suggest that too few masters could reach \
+             each other to form a quorum."
+        }
+        FailoverOutcome::NotFlagged => {
+            "they have no FAIL flag for the master. Cannot tell why: it may have come back too soon or \
+             with a new ID, it may have been forgotten, or there was no quorum."
+        }
+        FailoverOutcome::NoReplica => {
+            "the master was flagged FAIL, but no replica was connected to it."
+        }
+        FailoverOutcome::NoFailover => {
+            "the master was flagged FAIL, but they show neither an election by its replica nor a \
+             reason. Check for `cluster-replica-no-failover yes`, which has this effect."
+        }
+        FailoverOutcome::DataTooOld => {
+            "the replica started no election because its data was too old, or it had not synced since \
+             its own start (`cluster-replica-validity-factor`)."
+        }
+        FailoverOutcome::NoElection => {
+            "the master was flagged FAIL, but these logs show no election. Cannot tell why: check \
+             that a replica was running, and add its log."
+        }
+        FailoverOutcome::VotesDenied => {
+            "the replica started an election, but at least one master denied its vote."
+        }
+        FailoverOutcome::NoVotes => {
+            "the replica started an election, but had too few of the masters' votes as far as its log goes."
+        }
+        FailoverOutcome::ManualTimedOut => "the request timed out.",
+        FailoverOutcome::Promoted | FailoverOutcome::NotNeeded | FailoverOutcome::Unknown => "",
+    }
+}
+
+pub(super) fn caveats(incident: &LoggedIncident) -> String {
+    let Some(log) = &incident.node.log else { return String::new() };
+    let caveats = [
+        (
+            incident.is_matched_by_time,
+            format!("{log} was matched to this node only by the time of its outage."),
+        ),
+        (
+            incident.needs_whole_log,
+            format!("This assumes that no later lines are missing from {log}."),
+        ),
+    ];
+    caveats.into_iter().filter(|it| it.0).map(|it| it.1).collect::<Vec<_>>().join(" ")
+}
+
+pub(super) fn notes(analysis: &LogAnalysis) -> Vec<String> {
+    let mut notes = analysis.notes.clone();
+    let shifted = analysis.logs.iter().filter(|it| it.shift.abs() >= 100).map(|log| {
+        format!("{} by {}{}", log.name, if log.shift < 0 { "-" } else { "+" }, duration(log.shift))
+    });
+    let mut add = |names: Vec<String>, before: &str, after: &str| {
+        notes.extend((!names.is_empty()).then(|| format!("{before}{}{after}", join_names(&names))));
+    };
+    let names = |test: fn(&LogSummary) -> bool| {
+        analysis.logs.iter().filter(|it| test(it)).map(|it| it.name.clone()).collect()
+    };
+    add(shifted.collect(), "Times were corrected for clock skew or time zones: ", ".");
+    if !analysis.incidents.is_empty() {
+        add(
+            names(|it| !it.is_aligned && !it.is_unrelated),
+            "No shared event confirms the clock of ",
+            ".",
+        );
+    }
+    add(
+        names(|it| it.is_unrelated),
+        "These failures could not be matched to any line in ",
+        ". Such a log may be from a different cluster or time, or lack the lines that name the nodes.",
+    );
+    add(
+        names(|it| it.is_mixed),
+        "The lines of several nodes are mixed in ",
+        ". Pass one file per node, or use `kubectl logs --prefix`.",
+    );
+    if analysis.is_partial {
+        notes.push(
+            "Only the latest incidents are shown. To see earlier ones, pass an excerpt.".to_owned(),
+        );
+    }
+    notes
+}

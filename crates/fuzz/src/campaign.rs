@@ -1,0 +1,205 @@
+//! Runs a fuzzing campaign and turns its violations into deduplicated findings.
+//!
+//! Shrinking is expensive and most violations share a few causes, so a failing test case is shrunk
+//! only if no earlier finding explains it (`dedup`).
+
+use std::collections::BTreeMap;
+
+use rayon::prelude::*;
+
+use crate::cause::{RuleChange, ViolationCause};
+use crate::dedup::{self, Analysis};
+use crate::generate::{self, BaseScenario, TestCase};
+use crate::kind::{FaultKind, Kinds};
+use crate::profile::Profile;
+use crate::shrink::Shrunk;
+use crate::signature::Signature;
+use crate::tally::Tally;
+use crate::triage::FailureClass;
+use crate::trial::{self, LoggedTrial};
+use sim_engine::invariants::Harm;
+use sim_runner::runner::record::Ending;
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::file::ScenarioFile;
+use sim_store::rng::Seed;
+
+/// Generates and runs test cases, and shrinks the ones that fail.
+#[derive(Debug, Clone)]
+pub struct Campaign {
+    pub profile: Profile,
+    /// The cluster to test, or `None` to generate a cluster for each seed.
+    pub ground: Option<BaseScenario>,
+}
+
+/// A violation and the seed of a test case that triggers it.
+pub type Hit = (Signature, u64);
+
+/// Cached triage and shrinking results, which let a campaign resume without repeating work.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ShrinkCache {
+    /// The shrunk test cases. `None` means that the violation could not be reproduced.
+    pub shrunk: BTreeMap<Hit, Option<Shrunk>>,
+    /// For each triaged violation, the rule change that appears to fix it, if any.
+    pub likely: BTreeMap<Hit, Option<RuleChange>>,
+    /// Whether each triaged violation was explained by earlier findings. Only older campaigns
+    /// contain any entries.
+    pub explained: BTreeMap<Hit, bool>,
+    /// The findings so far, each paired with the other violations that have the same cause.
+    pub found: Vec<(Hit, Vec<Signature>)>,
+}
+
+impl ShrinkCache {
+    #[must_use]
+    pub fn new() -> ShrinkCache {
+        ShrinkCache::default()
+    }
+
+    /// Discards results that depend on earlier findings. This keeps the outcome the same regardless
+    /// of how the seeds were split across runs.
+    pub fn reset_findings(&mut self) {
+        self.explained.clear();
+        self.found.clear();
+    }
+}
+
+/// A shrunk test case that demonstrates one weakness.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Finding {
+    pub signature: Signature,
+    /// Other violations with the same cause.
+    pub also: Vec<Signature>,
+    pub kinds: Kinds,
+    /// The seed of the test case that was shrunk.
+    pub seed: Seed,
+    pub shrunk: Shrunk,
+    pub cause: ViolationCause,
+}
+
+impl Finding {
+    #[must_use]
+    pub fn new(signature: &Signature, seed: Seed, shrunk: &Shrunk) -> Finding {
+        Finding {
+            signature: signature.clone(),
+            also: Vec::new(),
+            kinds: Kinds::of(&shrunk.file),
+            seed,
+            shrunk: shrunk.clone(),
+            cause: shrunk.cause.clone(),
+        }
+    }
+
+    /// Returns false for a protocol anomaly, whose harm is at most concurrent with it.
+    pub(crate) fn harms_clients(&self) -> bool {
+        self.signature.promise().is_some()
+            || (self.signature.concerns_clients() && self.shrunk.harm != Harm::default())
+    }
+
+    pub(crate) fn hit(&self) -> Hit {
+        (self.signature.clone(), self.seed.0)
+    }
+
+    /// Returns true if the finding covers this signature.
+    #[must_use]
+    pub fn covers(&self, signature: &Signature) -> bool {
+        self.signature == *signature || self.also.contains(signature)
+    }
+}
+
+/// Progress through the queue of failing test cases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ShrinkProgress {
+    /// The 1-based position of the next test case.
+    pub number: usize,
+    /// The length of the queue, including entries that will be skipped as duplicates.
+    pub of: usize,
+}
+
+impl Campaign {
+    #[must_use]
+    pub fn plan(&self, seed: Seed) -> ScenarioFile {
+        self.case(seed).into_file()
+    }
+
+    pub(crate) fn case(&self, seed: Seed) -> TestCase {
+        match &self.profile.exhaustive {
+            Some(schedules) => schedules.case(seed, &self.profile),
+            None => generate::case(seed, &self.profile, self.ground.as_ref()),
+        }
+    }
+
+    /// Runs the test cases for `seeds` in parallel on the current rayon pool.
+    ///
+    /// # Errors
+    /// Fails if a generated test case is invalid, which indicates a bug in the generator.
+    pub fn run(
+        &self,
+        seeds: impl IntoParallelIterator<Item = Seed>,
+    ) -> Result<Tally, Box<Rejected>> {
+        let merge = |mut total: Tally, other: Tally| {
+            total.merge(&other);
+            Ok(total)
+        };
+        seeds.into_par_iter().map(|seed| self.run_one(seed)).try_reduce(Tally::default, merge)
+    }
+
+    /// Runs the test case for one seed on the current thread.
+    ///
+    /// # Errors
+    /// Fails if the generated test case is invalid, which indicates a bug in the generator.
+    pub fn run_one(&self, seed: Seed) -> Result<Tally, Box<Rejected>> {
+        let case = self.case(seed);
+        // On failure, reload the test case from its text to get errors with source locations.
+        let plan =
+            case.plan().map_err(|error| trial::load(&self.plan(seed)).err().unwrap_or(error))?;
+        let LoggedTrial { result: mut verdict, log, .. } = trial::judge_and_log(&plan, None);
+        self.drop_foreign(seed, &plan, &mut verdict.broken);
+        let kinds: Kinds = plan.steps.iter().filter_map(|step| FaultKind::of(&step.text)).collect();
+        let mut tally = Tally::default();
+        tally.add(seed, kinds, &verdict);
+        // An exhaustive search must not vouch for a schedule that did not run to its end.
+        let is_cut_short =
+            matches!(verdict.ending, Ending::InVain | Ending::Limit | Ending::Impossible);
+        if is_cut_short && self.profile.exhaustive.is_some() {
+            tally.incomplete.insert(seed.0, verdict.ending.word().to_owned());
+        }
+        for signature in verdict.broken {
+            let class = FailureClass::of_run(&plan, &signature, &verdict.report, &log);
+            tally.failures.add(signature, class, kinds, seed);
+        }
+        Ok(tally)
+    }
+
+    /// Triages and shrinks the failing test cases in `tally`, reusing the results cached in `cache`.
+    ///
+    /// `should_continue` is called before each expensive step. If it returns false, the findings so far are
+    /// returned and a later call can resume.
+    pub fn findings(
+        &self,
+        tally: &Tally,
+        cache: &mut ShrinkCache,
+        should_continue: impl Fn() -> bool,
+    ) -> Vec<Finding> {
+        self.findings_with_progress(tally, cache, |_| should_continue())
+    }
+
+    /// Like [`Campaign::findings`], but also passes the current progress to the callback.
+    pub fn findings_with_progress(
+        &self,
+        tally: &Tally,
+        cache: &mut ShrinkCache,
+        should_continue: impl Fn(ShrinkProgress) -> bool,
+    ) -> Vec<Finding> {
+        dedup::findings(self, tally, cache, Analysis::Complete, &should_continue)
+    }
+
+    /// Returns the same findings as [`Campaign::findings_with_progress`], but without the affected
+    /// versions and the rules that end new findings. `cache` is then unfit for a complete report.
+    pub fn named_findings(
+        &self,
+        tally: &Tally,
+        cache: &mut ShrinkCache,
+        should_continue: impl Fn(ShrinkProgress) -> bool,
+    ) -> Vec<Finding> {
+        dedup::findings(self, tally, cache, Analysis::NameOnly, &should_continue)
+    }
+}

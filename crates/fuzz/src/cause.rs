@@ -1,0 +1,280 @@
+//! Names a violation after a known weakness, or finds the version rule that ends it.
+//!
+//! A name needs two kinds of evidence: the weakness's trigger occurs in the run, and its fix, if it
+//! has one, ends the violation. A fix alone is not enough, because any rule change shifts the
+//! timing of a run. Injected defects and removed rules are never looked up, so they are named, or
+//! reported as new, exactly as a real bug would be.
+
+use std::fmt;
+
+use rayon::prelude::*;
+
+pub use crate::change::RuleChange;
+use crate::change::{known_fix_reverts, with_change, with_changes};
+pub use crate::evidence::FixEffect;
+use crate::evidence::SeedSample;
+use crate::find_first::find_first;
+use crate::known::Weakness;
+use crate::signature::Signature;
+use crate::triage::property;
+use crate::trial;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::Plan;
+use sim_store::rules::{Defect, Version};
+
+/// The root cause of a violation.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ViolationCause {
+    /// An injected defect. Only older campaigns contain this cause.
+    Defect(Defect),
+    /// A rule override, given as the change that reverts it. Only older campaigns contain this cause.
+    Altered(RuleChange),
+    /// A side effect of enabling all known fixes. The value is the change that reverts the
+    /// offending fix, or `None` if several must be reverted.
+    SideEffect(Option<RuleChange>),
+    Known(&'static Weakness),
+    /// Several known weaknesses, whose fixes end the violation only together.
+    Several(Vec<&'static Weakness>),
+    /// No known weakness matches, but this rule change ends the violation.
+    Rule(RuleChange),
+    /// No known weakness matches, and no single rule change could be shown to end the violation.
+    Unknown,
+}
+
+/// The cause of a violation and the versions that it affects.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ViolationOrigin {
+    pub cause: ViolationCause,
+    /// The affected versions. Empty if the violation is too rare to reproduce with other seeds.
+    pub versions: Vec<&'static str>,
+}
+
+impl ViolationOrigin {
+    /// Determines why `file` triggers `target`, and which versions are affected.
+    #[must_use]
+    pub fn of(file: &ScenarioFile, target: &Signature) -> ViolationOrigin {
+        let Ok(plan) = trial::load(file) else {
+            return ViolationOrigin { cause: ViolationCause::Unknown, versions: Vec::new() };
+        };
+        ViolationOrigin::complete(&plan, target, name(&plan, target))
+    }
+
+    /// Adds the results that take hundreds of runs to a cause from [`name`].
+    pub(crate) fn complete(
+        plan: &Plan,
+        target: &Signature,
+        mut cause: ViolationCause,
+    ) -> ViolationOrigin {
+        let Some(sample) = SeedSample::gather(plan, target) else {
+            return ViolationOrigin { cause, versions: Vec::new() };
+        };
+        if cause == ViolationCause::Unknown {
+            cause = ending_rule(&sample).map_or(cause, ViolationCause::Rule);
+        }
+        ViolationOrigin { cause, versions: affected_versions(&sample) }
+    }
+}
+
+/// Returns the known cause of a violation, or else [`ViolationCause::Unknown`].
+pub(crate) fn name(plan: &Plan, target: &Signature) -> ViolationCause {
+    let Some(sample) = SeedSample::gather(plan, target) else { return ViolationCause::Unknown };
+    let suspects = Weakness::suspects(plan, target, &sample.triggers);
+    if let Some(cause) = confirmed(&sample, &suspects) {
+        return cause;
+    }
+    if let Some(limitation) = suspects.iter().find(|weakness| weakness.ends.is_none()) {
+        return ViolationCause::Known(limitation);
+    }
+    side_effect(&sample).unwrap_or(ViolationCause::Unknown)
+}
+
+/// Returns the suspect whose fix ends the violation most reliably or, failing that, the suspects
+/// whose fixes end it together.
+fn confirmed(sample: &SeedSample<'_>, suspects: &[&'static Weakness]) -> Option<ViolationCause> {
+    let remaining = |weaknesses: &[&Weakness]| {
+        sample
+            .failures_left(&with_changes(&sample.plan, weaknesses.iter().filter_map(|it| it.ends)))
+    };
+    let mut fixable: Vec<&Weakness> =
+        suspects.iter().copied().filter(|it| it.ends.is_some()).collect();
+
+    let mut nearly_fixed = None;
+    for &weakness in &fixable {
+        match remaining(&[weakness]) {
+            Some(0) => return Some(ViolationCause::Known(weakness)),
+            Some(_) => nearly_fixed = nearly_fixed.or(Some(weakness)),
+            None => {}
+        }
+    }
+    if let Some(weakness) = nearly_fixed {
+        return Some(ViolationCause::Known(weakness));
+    }
+
+    if fixable.len() < 2 || remaining(&fixable).is_none() {
+        return None;
+    }
+    for index in (0..fixable.len()).rev() {
+        let removed = fixable.remove(index);
+        if remaining(&fixable).is_none() {
+            fixable.insert(index, removed);
+        }
+    }
+    Some(ViolationCause::Several(fixable))
+}
+
+/// Checks whether the violation occurs only because all known fixes are enabled.
+fn side_effect(sample: &SeedSample<'_>) -> Option<ViolationCause> {
+    let reverts = known_fix_reverts(&sample.plan)?;
+    if !sample.is_ruled_out_in(&with_changes(&sample.plan, reverts.iter().copied())) {
+        return None;
+    }
+    let culprit = find_first(&reverts, |&change| {
+        sample.is_ruled_out_in(&with_change(&sample.plan, change)?).then_some(change)
+    });
+    Some(ViolationCause::SideEffect(culprit))
+}
+
+/// Returns a rule change that ends the violation and its harm, preferring the rules of real releases.
+fn ending_rule(sample: &SeedSample<'_>) -> Option<RuleChange> {
+    let (plan, target) = (&sample.plan, sample.target);
+    let property = property(plan, target);
+    // The fix for an unrelated weakness can only remove the occasion for the violation, such as the
+    // election in which it shows. A timing rule can only make it rarer.
+    let is_plausible = |change: &RuleChange| {
+        let mut fixed = Weakness::all().iter().filter(|it| it.ends == Some(*change)).peekable();
+        !change.rule.affects_only_timing()
+            && (fixed.peek().is_none() || fixed.any(|it| it.can_cause(target, property)))
+    };
+    let mut changes: Vec<RuleChange> = RuleChange::all().filter(is_plausible).collect();
+    changes.sort_by_key(|change| (!change.has, change.rule.versions().is_empty()));
+
+    sample.seeds_to_rule_out()?;
+    find_first(&changes, |&change| {
+        let changed = with_change(plan, change)?;
+        let is_fixed = sample.effect_of(&changed) == FixEffect::Fixed;
+        (is_fixed && sample.is_ruled_out_in(&changed)).then_some(change)
+    })
+}
+
+/// Runs `file` with and without `changes`, and returns their weakest effect over a few seeds.
+#[must_use]
+pub fn fix_effect(file: &ScenarioFile, target: &Signature, changes: &[RuleChange]) -> FixEffect {
+    let Some(sample) = trial::load(file).ok().and_then(|it| SeedSample::gather(&it, target)) else {
+        return FixEffect::Untested;
+    };
+    sample.effect_of(&with_changes(&sample.plan, changes.iter().copied()))
+}
+
+fn affected_versions(sample: &SeedSample<'_>) -> Vec<&'static str> {
+    let is_affected = |(_, version): &&(&str, Version)| {
+        let mut other = sample.plan.clone();
+        other.nodes.iter_mut().for_each(|node| node.config.upgrade(*version));
+        sample.is_reproducible() && sample.recurs_in(&other)
+    };
+    Version::ALL.par_iter().filter(is_affected).map(|(name, _)| *name).collect()
+}
+
+impl ViolationCause {
+    /// Parses the output of [`fmt::Display`].
+    #[must_use]
+    pub fn named(text: &str) -> Option<ViolationCause> {
+        if text == "unknown" {
+            return Some(ViolationCause::Unknown);
+        }
+        let (what, name) = text.split_once(' ')?;
+        Some(match what {
+            "defect" => ViolationCause::Defect(Defect::named(name)?),
+            "altered" => ViolationCause::Altered(RuleChange::named(name)?),
+            "side-effect" if name == "several" => ViolationCause::SideEffect(None),
+            "side-effect" => ViolationCause::SideEffect(Some(RuleChange::named(name)?)),
+            "known" | "limit" => ViolationCause::Known(Weakness::from_key(name)?),
+            "several" => ViolationCause::Several(
+                name.split(' ').map(Weakness::from_key).collect::<Option<_>>()?,
+            ),
+            "rule" => ViolationCause::Rule(RuleChange::named(name)?),
+            _ => return None,
+        })
+    }
+
+    /// Returns the known weaknesses that make up the cause.
+    #[must_use]
+    pub fn weaknesses(&self) -> &[&'static Weakness] {
+        match self {
+            ViolationCause::Known(weakness) => std::slice::from_ref(weakness),
+            ViolationCause::Several(weaknesses) => weaknesses,
+            _ => &[],
+        }
+    }
+
+    /// Returns the single rule change that removes the violation, if there is one.
+    #[must_use]
+    pub fn fix(&self) -> Option<RuleChange> {
+        match self {
+            ViolationCause::Altered(change) | ViolationCause::Rule(change) => Some(*change),
+            ViolationCause::SideEffect(change) => *change,
+            ViolationCause::Known(weakness) => weakness.ends,
+            ViolationCause::Several(_) | ViolationCause::Defect(_) | ViolationCause::Unknown => {
+                None
+            }
+        }
+    }
+}
+
+/// Formats the cause as it is stored in `campaign.json`.
+impl fmt::Display for ViolationCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ViolationCause::Defect(defect) => write!(f, "defect {}", defect.name()),
+            ViolationCause::Altered(change) => write!(f, "altered {change}"),
+            ViolationCause::SideEffect(Some(change)) => write!(f, "side-effect {change}"),
+            ViolationCause::SideEffect(None) => write!(f, "side-effect several"),
+            ViolationCause::Known(weakness) if weakness.ends.is_none() => {
+                write!(f, "limit {}", weakness.key())
+            }
+            ViolationCause::Known(weakness) => write!(f, "known {}", weakness.key()),
+            ViolationCause::Several(weaknesses) => {
+                write!(f, "several")?;
+                weaknesses.iter().try_for_each(|weakness| write!(f, " {}", weakness.key()))
+            }
+            ViolationCause::Rule(change) => write!(f, "rule {change}"),
+            ViolationCause::Unknown => write!(f, "unknown"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn causes_round_trip_through_strings() {
+        let change = RuleChange::named("+votes-are-not-spaced").unwrap();
+        let others = [
+            ViolationCause::Altered(change),
+            ViolationCause::SideEffect(Some(change)),
+            ViolationCause::SideEffect(None),
+            ViolationCause::Several(Weakness::all()[..2].iter().collect()),
+            ViolationCause::Rule(change),
+            ViolationCause::Unknown,
+        ];
+        for cause in Weakness::all().iter().map(ViolationCause::Known).chain(others) {
+            assert_eq!(ViolationCause::named(&cause.to_string()), Some(cause));
+        }
+    }
+
+    #[test]
+    fn causes_of_older_campaigns_are_read() {
+        for (stored, id) in [
+            ("known +old-roles-are-dropped", "stale-demotion-accepted"),
+            ("known +empty-replicas-wait", "empty-replica-takes-over"),
+            ("known +imports-are-defended", "imported-slot-reverts"),
+            ("limit single-master-no-quorum", "single-master-no-quorum"),
+            ("limit force-during-migration", "migration-during-failover"),
+            ("limit https://github.com/redis/redis/issues/1547", "epoch-bump-beats-election"),
+            ("limit https://redis.io/docs/latest/commands/cluster-failover/", "takeovers-collide"),
+        ] {
+            let cause = ViolationCause::named(stored);
+            assert!(matches!(cause, Some(ViolationCause::Known(it)) if it.id == id), "{stored}");
+        }
+    }
+}

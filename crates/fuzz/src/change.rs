@@ -1,0 +1,189 @@
+//! Enables and disables version rules in a plan.
+
+use std::fmt;
+
+use crate::known::Weakness;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
+use sim_store::rng::Seed;
+use sim_store::rules::{Rule, Version};
+
+/// An override that enables or disables one version rule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RuleChange {
+    pub rule: Rule,
+    /// True to enable the rule, false to disable it.
+    pub has: bool,
+}
+
+impl RuleChange {
+    /// Returns two changes for every rule: one that enables it and one that disables it.
+    pub fn all() -> impl Iterator<Item = RuleChange> {
+        let rules = Rule::ALL.iter().filter(|rule| !rule.is_retired());
+        rules.flat_map(|&rule| [true, false].map(|has| RuleChange { rule, has }))
+    }
+
+    /// Returns the changes that fix all known weaknesses of `version`. If one fix enables a rule
+    /// and another fix disables it, the fix that comes first in priority order wins.
+    #[must_use]
+    pub fn fixes(version: Version) -> Vec<RuleChange> {
+        let (mut changed, mut remedies) = (version, Vec::<RuleChange>::new());
+        for change in Weakness::fixes() {
+            let is_taken = remedies.iter().any(|earlier| earlier.rule == change.rule);
+            if let Some(version) = change.apply(changed).filter(|_| !is_taken) {
+                let rival = change.rule.conflicting_rule().filter(|&rival| changed.has(rival));
+                remedies.extend(rival.map(|rule| RuleChange { rule, has: false }));
+                changed = version;
+                remedies.push(change);
+            }
+        }
+        remedies
+    }
+
+    /// Parses a change such as `+votes-are-not-spaced`.
+    #[must_use]
+    pub fn named(text: &str) -> Option<RuleChange> {
+        let change = |name, has| Rule::named(name).map(|rule| RuleChange { rule, has });
+        text.strip_prefix('+')
+            .and_then(|name| change(name, true))
+            .or_else(|| text.strip_prefix('-').and_then(|name| change(name, false)))
+    }
+
+    /// Applies the change to `version`, or returns `None` if the change has no effect. If two rules
+    /// are mutually exclusive, enabling one disables the other. Reverting the change enables the
+    /// other rule again.
+    fn apply(self, version: Version) -> Option<Version> {
+        if version.has(self.rule) == self.has {
+            return None;
+        }
+        let changed = if self.has { version.with(self.rule) } else { version.without(self.rule) };
+        Some(match self.rule.conflicting_rule() {
+            Some(rival) if self.has => changed.without(rival),
+            Some(rival) if version.changes().any(|it| it == (rival, false)) => changed.with(rival),
+            _ => changed,
+        })
+    }
+
+    /// Returns true if a release that the nodes of `plan` run, or are upgraded to, lacks this change.
+    /// Rule overrides are not taken into account.
+    pub(crate) fn is_missing_from_release(self, plan: &Plan) -> bool {
+        let upgrades = plan.steps.iter().filter_map(|planned| match planned.step {
+            Step::Upgrade(_, version) => Some(version),
+            _ => None,
+        });
+        let mut versions = plan.nodes.iter().map(|node| node.config.version).chain(upgrades);
+        versions.any(|version| self.rule.is_in(version.release()) != self.has)
+    }
+
+    /// Returns the names of the versions that already include this change.
+    #[must_use]
+    pub fn versions(self) -> Vec<&'static str> {
+        let having = Version::ALL.iter().filter(|(_, version)| version.has(self.rule) == self.has);
+        having.map(|(name, _)| *name).collect()
+    }
+
+    /// Returns the sign and the rule's display name, for use in reports.
+    #[must_use]
+    pub fn display_name(self) -> String {
+        format!("{}{}", if self.has { '+' } else { '-' }, self.rule.display_name())
+    }
+}
+
+/// Formats the change with the rule's stable name, as campaigns store it.
+impl fmt::Display for RuleChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", if self.has { '+' } else { '-' }, self.rule.name())
+    }
+}
+
+/// Returns the changes that revert the known fixes. Returns `None` unless the plan enables every
+/// known fix.
+pub(crate) fn known_fix_reverts(plan: &Plan) -> Option<Vec<RuleChange>> {
+    let version = plan.nodes.first()?.config.version;
+    let baseline = version.changes().fold(version, |baseline, (rule, has)| match has {
+        true => baseline.without(rule),
+        false => baseline.with(rule),
+    });
+    let fixes = RuleChange::fixes(baseline);
+    let follows = |it: &RuleChange| version.has(it.rule) == it.has;
+    let revert = |it: &RuleChange| RuleChange { has: !it.has, ..*it };
+    (!fixes.is_empty() && fixes.iter().all(follows))
+        .then(|| fixes.iter().rev().map(revert).collect())
+}
+
+pub(crate) fn with_seed(mut plan: Plan, seed: u64) -> Plan {
+    plan.header.seed = Seed(seed);
+    plan
+}
+
+/// Returns a copy of `plan` with `change` applied to all nodes and upgrade targets, or `None` if
+/// the change has no effect.
+pub(crate) fn with_change(plan: &Plan, change: RuleChange) -> Option<Plan> {
+    let mut changed = plan.clone();
+    apply_change(&mut changed, change).then_some(changed)
+}
+
+/// Returns a copy of `plan` with all `changes` applied.
+pub(crate) fn with_changes(plan: &Plan, changes: impl Iterator<Item = RuleChange>) -> Plan {
+    let mut changed = plan.clone();
+    for change in changes {
+        apply_change(&mut changed, change);
+    }
+    changed
+}
+
+/// Applies `change` in place. Returns true if the plan was modified.
+fn apply_change(plan: &mut Plan, change: RuleChange) -> bool {
+    let mut is_changed = false;
+    for node in &mut plan.nodes {
+        if let Some(version) = change.apply(node.config.version) {
+            node.config.upgrade(version);
+            is_changed = true;
+        }
+    }
+    for planned in &mut plan.steps {
+        if let Step::Upgrade(_, to) = &mut planned.step
+            && let Some(version) = change.apply(*to)
+        {
+            *to = version;
+            is_changed = true;
+        }
+    }
+    is_changed
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::Campaign;
+    use crate::profile::Profile;
+    use crate::trial;
+
+    fn plan_with(version: &'static str, rules: Vec<RuleChange>) -> Plan {
+        let mut profile = Profile::default();
+        (profile.version, profile.rules) = (Some(version), rules);
+        trial::load(&Campaign { profile, ground: None }.plan(Seed(1))).unwrap()
+    }
+
+    #[test]
+    fn known_fixes_are_reverted_only_if_all_are_enabled() {
+        for (name, version) in Version::ALL {
+            let mut remedies = RuleChange::fixes(version);
+            let plan = plan_with(name, remedies.clone());
+            let back = known_fix_reverts(&plan).expect("all fixes are enabled");
+            let usual = with_changes(&plan, back.into_iter());
+            assert!(usual.nodes.iter().all(|node| node.config.version == version), "{name}");
+            remedies.pop();
+            assert_eq!(known_fix_reverts(&plan_with(name, remedies)), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn enabling_a_rule_disables_its_rival() {
+        let version = Version::named("valkey-8.1").unwrap();
+        let change = RuleChange::named("+slots-are-handed-over").unwrap();
+        let changed = change.apply(version).unwrap();
+        assert!(changed.has(change.rule) && changed.contradiction().is_none());
+        assert_eq!(RuleChange { has: false, ..change }.apply(changed), Some(version));
+    }
+}

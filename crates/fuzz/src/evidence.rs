@@ -1,0 +1,170 @@
+//! Reruns a test case with other seeds to distinguish a real fix from chance.
+
+use std::sync::OnceLock;
+
+use crate::change::with_seed;
+use crate::harm;
+use crate::signature::Signature;
+use crate::triage::{FailureClass, property};
+use crate::trial::{self, LoggedTrial, TrialResult};
+use crate::trigger::Triggers;
+use sim_engine::invariants::Invariant;
+use sim_runner::runner::record::Ending;
+use sim_scenario::plan::Plan;
+
+/// The number of failing seeds to collect, and the number of seeds to try for that.
+const FAILURES: usize = 4;
+const SEEDS: u64 = 24;
+/// A rule counts as ending a violation if no seed fails with it where this many would fail without
+/// it. A rule that only makes the violation 50 times rarer passes this test in under 1% of cases.
+const EXPECTED_FAILURES: u64 = 250;
+/// The most seeds to run for that test. Nothing is concluded about rarer violations.
+const MAX_SEEDS: u64 = 2_000;
+/// The number of seeds from which the failure rate is estimated.
+const RATE_SEEDS: u64 = 64;
+
+/// Yields `own` first, then the remaining seeds in `1..=others`.
+pub(crate) fn own_seed_and_others(own: u64, others: u64) -> impl Iterator<Item = u64> {
+    std::iter::once(own).chain((1..=others).filter(move |&seed| seed != own))
+}
+
+/// The effect of a rule change on a violation, from the weakest to the strongest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FixEffect {
+    /// The violation still occurs.
+    Recurs,
+    /// The violation is gone, but the run no longer tests its invariant or its property.
+    Untested,
+    /// The violation is gone, but writes are still lost or slots stay down, or the property is
+    /// violated in another way.
+    HarmRemains,
+    Fixed,
+}
+
+impl FixEffect {
+    /// Compares a run that violates `target` with one that does not.
+    fn between(
+        before: &TrialResult,
+        after: &TrialResult,
+        target: &Signature,
+        property: Option<Invariant>,
+    ) -> FixEffect {
+        if matches!(after.ending, Ending::InVain | Ending::Limit | Ending::Impossible) {
+            return FixEffect::Untested;
+        }
+        if target.promise().is_some() {
+            return FixEffect::Fixed;
+        }
+
+        // A change may merely defeat the preconditions of a check.
+        let checked = property.unwrap_or(target.invariant);
+        if after.report.count(checked) == 0 || after.report.count(target.invariant) == 0 {
+            return FixEffect::Untested;
+        }
+
+        let own = harm::of_failure(&before.report, target);
+        let other_losses = before.report.harm().lost_writes - own.lost_writes;
+        let left = after.report.harm();
+        if after.broken.iter().any(|it| it.violates(checked))
+            || (left.is_down && !before.report.harm().is_down)
+            || (own.lost_writes > 0 && left.lost_writes > other_losses)
+            || (checked == Invariant::Availability && own.is_down && left.is_down)
+        {
+            return FixEffect::HarmRemains;
+        }
+        FixEffect::Fixed
+    }
+}
+
+/// A test case and a few seeds with which it violates `target`.
+pub(crate) struct SeedSample<'a> {
+    /// The test case, with the first failing seed.
+    pub(crate) plan: Plan,
+    pub(crate) target: &'a Signature,
+    /// The triggers that occur with that seed.
+    pub(crate) triggers: Triggers,
+    failing: OnceLock<Vec<u64>>,
+    seeds_to_rule_out: OnceLock<Option<u64>>,
+}
+
+impl<'a> SeedSample<'a> {
+    /// Finds a failing seed, starting with the plan's own. Returns `None` if there is none.
+    pub(crate) fn gather(plan: &Plan, target: &'a Signature) -> Option<SeedSample<'a>> {
+        for seed in own_seed_and_others(plan.header.seed.0, SEEDS) {
+            let plan = with_seed(plan.clone(), seed);
+            let LoggedTrial { result, log, .. } = trial::judge_and_log(&plan, None);
+            if result.broken.contains(target) {
+                let triggers = FailureClass::of_run(&plan, target, &result.report, &log).triggers;
+                let failing = OnceLock::new();
+                let seeds_to_rule_out = OnceLock::new();
+                return Some(SeedSample { plan, target, triggers, failing, seeds_to_rule_out });
+            }
+        }
+        None
+    }
+
+    fn failing(&self) -> &[u64] {
+        self.failing.get_or_init(|| {
+            let own = self.plan.header.seed.0;
+            let fails = |&seed: &u64| seed == own || violates(&self.plan, self.target, seed);
+            own_seed_and_others(own, SEEDS).filter(fails).take(FAILURES).collect()
+        })
+    }
+
+    /// Returns the weakest effect that `changed` has on any of the failing seeds.
+    pub(crate) fn effect_of(&self, changed: &Plan) -> FixEffect {
+        if self.recurs_in(changed) {
+            return FixEffect::Recurs;
+        }
+
+        let property = property(&self.plan, self.target);
+        let mut weakest = FixEffect::Fixed;
+        for &seed in self.failing() {
+            let before = trial::judge_with_promises(&with_seed(self.plan.clone(), seed));
+            let after = trial::judge_with_promises(&with_seed(changed.clone(), seed));
+            weakest = weakest.min(FixEffect::between(&before, &after, self.target, property));
+        }
+        weakest
+    }
+
+    /// Returns true if more than one seed fails.
+    pub(crate) fn is_reproducible(&self) -> bool {
+        self.failing().len() > 1
+    }
+
+    /// Returns true if any of the failing seeds also fails in `changed`.
+    pub(crate) fn recurs_in(&self, changed: &Plan) -> bool {
+        self.failing().iter().any(|&seed| violates(changed, self.target, seed))
+    }
+
+    /// Returns the number of seeds that still fail in `changed`, or `None` if the change does not
+    /// help. One seed of a full sample may still fail, because it can have a different cause.
+    pub(crate) fn failures_left(&self, changed: &Plan) -> Option<usize> {
+        if violates(changed, self.target, self.plan.header.seed.0) {
+            return None;
+        }
+        let others = self.failing()[1..].iter();
+        let left = others.filter(|&&seed| violates(changed, self.target, seed)).count();
+        (left <= self.failing().len() / FAILURES).then_some(left)
+    }
+
+    /// Returns the number of seeds that must pass to show that a change does more than make the
+    /// violation rarer, or `None` if the violation is too rare for that.
+    pub(crate) fn seeds_to_rule_out(&self) -> Option<u64> {
+        *self.seeds_to_rule_out.get_or_init(|| {
+            let failing = (1..=RATE_SEEDS).filter(|&seed| violates(&self.plan, self.target, seed));
+            let seeds = (EXPECTED_FAILURES * RATE_SEEDS).checked_div(failing.count() as u64)?;
+            (seeds <= MAX_SEEDS).then_some(seeds)
+        })
+    }
+
+    /// Returns true if there is strong evidence that the violation cannot occur in `changed`.
+    pub(crate) fn is_ruled_out_in(&self, changed: &Plan) -> bool {
+        let passes = |seeds| !(1..=seeds).any(|seed| violates(changed, self.target, seed));
+        !self.recurs_in(changed) && self.seeds_to_rule_out().is_some_and(passes)
+    }
+}
+
+fn violates(plan: &Plan, target: &Signature, seed: u64) -> bool {
+    !trial::triggered(&with_seed(plan.clone(), seed), &[target]).is_empty()
+}

@@ -1,0 +1,106 @@
+//! Enumerates the durations and gaps of a schedule, and turns a schedule into steps.
+
+use std::collections::BTreeSet;
+
+use crate::exhaustive::bounds::{PartitionDuration, PartitionGap};
+use sim_engine::world::Fault;
+use sim_scenario::step::{Step, TimedStep};
+use sim_store::time::Span;
+
+/// The start of the first partition. By then, the workloads have written some data.
+const START: Span = Span::secs(1);
+/// How many node timeouts the workloads keep running after a permanent partition has started, so
+/// that they write both before and after the failover.
+const TIMEOUTS_OF_WRITES: u64 = 5;
+/// The number of node timeouts that reliably outlasts a failover.
+const TIMEOUTS_OF_FAILOVER: u64 = 3;
+
+/// All ways to time a sequence of partitions.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Timings {
+    /// The choices for each partition but the last: its duration, and the gap that follows it.
+    earlier: Vec<Vec<(Span, PartitionGap)>>,
+    last: Vec<PartitionDuration>,
+    timeout: Span,
+}
+
+impl Timings {
+    pub(super) fn new(
+        length: usize,
+        durations: &BTreeSet<PartitionDuration>,
+        gaps: &BTreeSet<PartitionGap>,
+        timeout: Span,
+    ) -> Timings {
+        let finite = durations.iter().filter_map(|duration| match duration {
+            PartitionDuration::For(time) => Some(time.of(timeout)),
+            PartitionDuration::Forever => None,
+        });
+        let choices: Vec<_> =
+            finite.flat_map(|time| gaps.iter().map(move |&gap| (time, gap))).collect();
+        let earlier = vec![choices; length - 1];
+        Timings { earlier, last: durations.iter().copied().collect(), timeout }
+    }
+
+    /// Puts the durations that outlast a failover first, starting with the cheapest. The others
+    /// follow from the longest to the shortest.
+    pub(super) fn sort_likeliest_first(&mut self) {
+        let timeout = self.timeout;
+        let failover = timeout.times(TIMEOUTS_OF_FAILOVER);
+        let rank = |span: Span| (span < failover, span.0.abs_diff(failover.0));
+        for choices in &mut self.earlier {
+            choices.sort_by_key(|&(span, _)| rank(span));
+        }
+        self.last.sort_by_key(|duration| match duration {
+            PartitionDuration::For(time) => rank(time.of(timeout)),
+            PartitionDuration::Forever => rank(timeout.times(TIMEOUTS_OF_WRITES)),
+        });
+    }
+
+    /// Removes and returns the timings in which the last two partitions overlap.
+    pub(super) fn split_off_overlapping(&mut self) -> Option<Timings> {
+        let mut overlapping = self.clone();
+        overlapping.earlier.last_mut()?.retain(|&(_, gap)| gap == PartitionGap::Overlap);
+        self.earlier.last_mut()?.retain(|&(_, gap)| gap != PartitionGap::Overlap);
+        Some(overlapping)
+    }
+
+    /// Returns the number of partitions.
+    pub(super) fn length(&self) -> usize {
+        self.earlier.len() + 1
+    }
+
+    /// Returns the number of timings, saturating at `u64::MAX`.
+    pub(super) fn count(&self) -> u64 {
+        let earlier = self.earlier.iter().map(|choices| choices.len() as u64);
+        earlier.fold(self.last.len() as u64, u64::saturating_mul)
+    }
+
+    /// Returns the steps that inject `faults` with the timing `index`, and the end of the schedule.
+    pub(super) fn steps(&self, mut index: u64, faults: Vec<Fault>) -> (Vec<TimedStep>, Span) {
+        let mut steps: Vec<TimedStep> = Vec::new();
+        // The steps from `active` on have not healed yet.
+        let (mut now, mut active) = (START, 0);
+        let after = |time, fault| TimedStep { after: Some(time), ..Step::from(fault).into() };
+        let heal_at = |end: Span, steps: &mut [TimedStep]| {
+            steps.iter_mut().for_each(|step| step.lasts = step.after.map(|it| Span(end.0 - it.0)));
+        };
+        for (position, fault) in faults.into_iter().enumerate() {
+            steps.push(after(now, fault));
+            let Some(choices) = self.earlier.get(position) else { break };
+            let (duration, gap) = choices[(index % choices.len() as u64) as usize];
+            index /= choices.len() as u64;
+            now = now + duration;
+            let PartitionGap::Healed(gap) = gap else { continue };
+            heal_at(now, &mut steps[active..]);
+            (now, active) = (now + gap.of(self.timeout), steps.len());
+        }
+        match self.last[index as usize] {
+            PartitionDuration::For(duration) => {
+                now = now + duration.of(self.timeout);
+                heal_at(now, &mut steps[active..]);
+            }
+            PartitionDuration::Forever => now = now + self.timeout.times(TIMEOUTS_OF_WRITES),
+        }
+        (steps, now)
+    }
+}

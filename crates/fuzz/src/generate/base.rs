@@ -1,0 +1,263 @@
+//! The base scenario: the cluster, workloads and script that test cases are built on.
+
+use std::sync::Arc;
+
+use crate::generate::script::{LineRole, UserScript};
+use crate::generate::topology::Topology;
+use crate::generate::{OLDEST, TIMEOUT, TIMEOUT_MAX, between, default_workload, pick};
+use crate::profile::Profile;
+use crate::{Signature, promise, trial};
+use sim_runner::runner::record::Silence;
+use sim_runner::runner::{self, Options, WorldView};
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::file::{
+    ClusterTable, Directive, Directives, NetworkTable, ScenarioFile, ScriptStep,
+};
+use sim_scenario::located::Located;
+use sim_scenario::plan::Plan;
+use sim_store::rng::{Seed, SmallStream};
+use sim_store::rules::Version;
+use sim_store::time::Span;
+
+/// The largest supported cluster. Beyond this size a single test case takes hours.
+const NODES_MAX: usize = 1_000;
+
+/// The starting point of a test case: a healthy cluster, its configuration and its workloads.
+#[derive(Debug, Clone)]
+pub struct BaseScenario {
+    pub(super) file: ScenarioFile,
+    /// The cluster before the setup steps.
+    pub(super) formed: Arc<Topology>,
+    /// The cluster after the setup steps.
+    pub(super) topology: Arc<Topology>,
+    pub(super) timeout: Span,
+    /// Whether some nodes run a different version than others.
+    pub(super) is_mixed: bool,
+    /// `None` if the script is invalid. Stored campaigns may have such a script, because the first
+    /// generator ignored it.
+    pub(super) script: Option<Arc<UserScript>>,
+}
+
+/// Compares the files, from which all other fields are derived.
+impl PartialEq for BaseScenario {
+    fn eq(&self, other: &BaseScenario) -> bool {
+        self.file == other.file
+    }
+}
+
+impl Eq for BaseScenario {}
+
+/// Why a scenario cannot be used as the base for fuzzing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum InvalidBaseScenario {
+    #[error(
+        "test cases start from a running cluster; set `formed = true` or `nodes` in `[cluster]`, \
+         or create the cluster before the script's first fault"
+    )]
+    NotFormed,
+    #[error("the cluster must have at least two nodes")]
+    Alone,
+    #[error("the cluster must have at most 1,000 nodes")]
+    Crowded,
+    #[error("`cluster-node-timeout` must be at most 10 minutes")]
+    Patient,
+    #[error("the scenario is invalid, or refers to another file")]
+    Invalid,
+}
+
+impl BaseScenario {
+    /// Uses `file` as the base for test cases. If its script has setup steps, this runs them to
+    /// find the resulting cluster.
+    ///
+    /// # Errors
+    /// Fails if the scenario has no running cluster, or if its size or node timeout is out of range.
+    pub fn of(file: ScenarioFile) -> Result<BaseScenario, InvalidBaseScenario> {
+        let (loadable, plan) = loadable(&file).ok_or(InvalidBaseScenario::Invalid)?;
+        if plan.roster.members().count() > NODES_MAX {
+            return Err(InvalidBaseScenario::Crowded);
+        }
+        let configs = || plan.roster.members().map(|node| &plan.nodes[node.index()].config);
+        let timeout = configs().map(|config| config.node_timeout.span()).max();
+        let timeout = timeout.ok_or(InvalidBaseScenario::NotFormed)?;
+        if timeout > TIMEOUT_MAX {
+            return Err(InvalidBaseScenario::Patient);
+        }
+        let is_mixed = configs().zip(configs().skip(1)).any(|(a, b)| a.version != b.version);
+        let formed = Arc::new(Topology::formed(&plan));
+        let topology = Arc::clone(&formed);
+        let mut base =
+            BaseScenario { file: loadable, formed, topology, timeout, is_mixed, script: None };
+        base.read_script();
+        match base.topology.nodes().len() {
+            0 if base.script.is_none() => Err(InvalidBaseScenario::Invalid),
+            0 => Err(InvalidBaseScenario::NotFormed),
+            1 => Err(InvalidBaseScenario::Alone),
+            _ => Ok(BaseScenario { file, ..base }),
+        }
+    }
+
+    #[must_use]
+    pub fn file(&self) -> &ScenarioFile {
+        &self.file
+    }
+
+    /// Returns the cluster in which the faults occur.
+    #[must_use]
+    pub fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    /// Returns the longest node timeout of any node.
+    #[must_use]
+    pub fn timeout(&self) -> Span {
+        self.timeout
+    }
+
+    /// Returns true if test cases include setup steps or promises from the scenario's script.
+    #[must_use]
+    pub fn has_script(&self) -> bool {
+        self.script.as_ref().is_some_and(|it| it.has(LineRole::Setup) || it.has(LineRole::Promise))
+    }
+
+    /// Returns true if a permanent fault would trivially break one of the scenario's promises.
+    #[must_use]
+    pub fn needs_all_nodes(&self) -> bool {
+        self.script.iter().any(|script| script.needs_all_nodes())
+    }
+
+    /// Returns true if test cases check any `expect` step of the scenario.
+    #[must_use]
+    pub fn has_promises(&self) -> bool {
+        self.script.iter().any(|it| it.has(LineRole::Promise) || it.has(LineRole::Invariants))
+    }
+
+    /// Returns true if an `expect` step of the scenario rules out `signature`.
+    #[must_use]
+    pub fn promises(&self, signature: &Signature) -> bool {
+        let mut invariants = self.script.iter().flat_map(|script| script.invariants());
+        signature.promise().is_some() || invariants.any(|it| signature.violates(it))
+    }
+
+    fn read_script(&mut self) {
+        if self.file.script.value.steps.is_empty() {
+            self.script = Some(Arc::default());
+            return;
+        }
+        // Test cases start all workloads, so the script does not have to.
+        let with_workloads = || {
+            let mut file = self.file.clone();
+            file.workload.iter_mut().for_each(|it| it.value.started = Some(Located::new(true)));
+            UserScript::of(&file)
+        };
+        let Some((mut script, as_written)) = UserScript::of(&self.file).or_else(with_workloads)
+        else {
+            return;
+        };
+        if let Some(topology) = self.topology_after(script.entries(&[LineRole::Setup])) {
+            self.topology = Arc::new(topology);
+        }
+        self.script = Some(Arc::new(script.clone()));
+        self.mark_fault_outcomes(&mut script, &as_written);
+        self.script = Some(Arc::new(script));
+    }
+
+    /// Runs the setup steps and returns the resulting cluster, or `None` if there are no steps.
+    fn topology_after(&self, mut setup: Vec<Located<ScriptStep>>) -> Option<Topology> {
+        setup.first()?;
+        // Leave time for gossip to spread the last change.
+        setup.push(Located::new(ScriptStep::Line("wait 5s".to_owned())));
+        let mut file = ScenarioFile { workload: Vec::new(), lesson: None, ..self.file.clone() };
+        file.script.value.steps = setup;
+        let plan = trial::load(&file).ok()?;
+        let options = Options { without_logs: true, ..Options::default() };
+        let world = runner::run(&plan, &options, &mut Silence).world;
+        Some(Topology::observed(&WorldView(&world), &plan.roster))
+    }
+
+    /// Finds the expectations that hold only because of the script's own faults, such as
+    /// `expect slot 0 owner 7003` after `kill 7000`. They cannot be promises.
+    fn mark_fault_outcomes(&self, script: &mut UserScript, as_written: &Plan) {
+        let lines = script.lines.iter_mut();
+        let candidates: Vec<_> =
+            lines.filter(|line| line.role == LineRole::Promise && line.follows_fault).collect();
+        if candidates.is_empty() {
+            return;
+        }
+        let Ok(without_faults) = self.without_faults(&Profile::default()) else { return };
+        let [broken, broken_anyway] = [&without_faults, as_written].map(promise::broken_in_model);
+        for line in candidates {
+            let signature = line.step.as_ref().map(|step| Signature::of_promise(&step.text));
+            if signature.is_some_and(|it| broken.contains(&it) && !broken_anyway.contains(&it)) {
+                line.role = LineRole::FaultOutcome;
+            }
+        }
+    }
+
+    /// Returns the test case whose schedule is empty. Its workloads run for one node timeout.
+    pub(super) fn without_faults(&self, profile: &Profile) -> Result<Plan, Box<Rejected>> {
+        let seed = Seed(self.file.seed.as_ref().map_or(1, |seed| seed.value));
+        self.test_case(profile, seed, Vec::new(), self.timeout).plan()
+    }
+
+    /// Returns the base as the first generator saw it. That generator ignored the script, and read
+    /// the node timeout only from `[config]`.
+    pub(super) fn for_first_generator(&self) -> BaseScenario {
+        let timeout = self.file.config.0.iter().rfind(|directive| directive.is(TIMEOUT));
+        let timeout = timeout.and_then(|directive| directive.value.value.parse().ok());
+        let topology = if self.formed.shards.is_empty() { &self.topology } else { &self.formed };
+        BaseScenario {
+            topology: Arc::clone(topology),
+            timeout: timeout.map_or(Span::secs(15), Span::millis),
+            is_mixed: false,
+            script: None,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the version that the nodes run. `given` overrides the version in the scenario.
+    pub(crate) fn version<'a>(&'a self, given: Option<&'a str>) -> &'a str {
+        let own = self.file.cluster.as_ref().and_then(|cluster| cluster.value.version.as_ref());
+        let own = own.and_then(|own| Version::resolve(&own.value).ok());
+        given.or(own.map(|own| own.name)).unwrap_or(OLDEST)
+    }
+
+    pub(super) fn generate(profile: &Profile, rng: &mut SmallStream) -> BaseScenario {
+        let masters = between(rng, profile.masters);
+        let replicas = between(rng, profile.replicas);
+        let timeout = profile.node_timeouts[pick(rng, profile.node_timeouts.len())];
+        let latency = profile.latencies[pick(rng, profile.latencies.len())];
+        let is_cold = rng.below(3) == 0;
+        let file = ScenarioFile {
+            config: Directives(vec![Directive::new(TIMEOUT, timeout.as_millis().to_string())]),
+            network: Some(NetworkTable {
+                latency: Some(Located::new(format!("{}..{}", latency.0, latency.1))),
+                ..NetworkTable::default()
+            }),
+            cluster: Some(Located::new(ClusterTable {
+                masters: Located::new(masters),
+                replicas_per_master: Some(Located::new(replicas)),
+                formed: Some(Located::new(true)),
+                start: is_cold.then(|| Located::new("cold".to_owned())),
+                ..ClusterTable::default()
+            })),
+            workload: default_workload(profile.clients),
+            ..ScenarioFile::default()
+        };
+        let formed = Arc::new(Topology::even(masters, replicas));
+        let topology = Arc::clone(&formed);
+        BaseScenario { file, formed, topology, timeout, is_mixed: false, script: None }
+    }
+}
+
+/// Returns a copy of `file` whose settings are valid, and the plan of those settings. The settings
+/// may require a version that only the profile names, so other versions are tried as well.
+fn loadable(file: &ScenarioFile) -> Option<(ScenarioFile, Plan)> {
+    let others = Version::ALL.into_iter().map(|(name, _)| with_version(file.clone(), name));
+    let load = |file: ScenarioFile| trial::load_nodes(&file).map(|plan| (file, plan));
+    std::iter::once(file.clone()).chain(others).find_map(load)
+}
+
+pub(crate) fn with_version(mut file: ScenarioFile, version: &str) -> ScenarioFile {
+    file.cluster.get_or_insert_default().value.version = Some(Located::new(version.to_owned()));
+    file
+}

@@ -1,0 +1,72 @@
+//! Generates steps that add and remove cluster nodes.
+
+use crate::generate::pick;
+use crate::generate::schedule::ScheduleBuilder;
+use sim_scenario::argv;
+use sim_scenario::step::{ProcessAction, RedisCli};
+use sim_store::time::Span;
+
+/// An upper bound on the time until a new server accepts connections.
+const STARTED: Span = Span::millis(100);
+/// The time allowed for `add-node` to finish and for all nodes to learn about the new node.
+const JOINED: Span = Span::secs(2);
+/// The timeout for `del-node`, which sends several requests to every node.
+const FORGOTTEN: Span = Span::secs(4);
+
+impl ScheduleBuilder<'_> {
+    /// Adds a replica to the original master of the current shard.
+    pub(super) fn add_replica(&mut self) {
+        self.add_node(argv![
+            "--cluster-slave",
+            "--cluster-master-id",
+            self.nodes.id_of(self.shard)
+        ]);
+    }
+
+    /// Adds a master and, once it has joined, moves some of the current shard's slots to it.
+    pub(super) fn add_master(&mut self) {
+        let Some(node) = self.add_node(Vec::new()) else { return };
+        let slots = [1, 5, 20][pick(self.rng, 3)];
+        let known = JOINED + self.duration();
+        self.nodes.give_slots(node, slots);
+        self.emit_later(known, self.reshard_from_to(self.shard, node, slots));
+        self.start_maintenance(known + JOINED);
+    }
+
+    fn add_node(&mut self, options: Vec<String>) -> Option<u32> {
+        if self.in_maintenance() {
+            return None;
+        }
+        let node = self.nodes.add(self.shard)?;
+        let known = self.other_master();
+        self.emit(self.process(ProcessAction::Start, node));
+        let add = argv!["add-node", self.nodes.address(node), self.nodes.address(known)];
+        self.emit_later(STARTED, RedisCli::cluster_manager([add, options].concat()));
+        self.start_maintenance(STARTED + JOINED);
+        Some(node)
+    }
+
+    /// Removes a replica, or a master that was added earlier. A master's slots are moved back
+    /// first. The last live node of a shard is never removed.
+    pub(super) fn remove_node(&mut self) {
+        if self.in_maintenance() {
+            return;
+        }
+        let node = self.replica();
+        let is_left = |&other: &u32| other != node && !self.is_dead(other);
+        if node == self.shard || !self.nodes.shard(self.shard).iter().any(is_left) {
+            return;
+        }
+        let slots = self.nodes.given_slots(node);
+        let mut later = Span::ZERO;
+        if slots > 0 {
+            self.emit(self.reshard_from_to(node, self.shard, slots));
+            later = JOINED + self.duration();
+        }
+        let known = self.other_master();
+        let remove = argv!["del-node", self.nodes.address(known), self.nodes.id_of(node)];
+        self.emit_later(later, RedisCli::cluster_manager(remove));
+        self.start_maintenance(later + FORGOTTEN);
+        self.nodes.remove(node);
+    }
+}

@@ -1,0 +1,258 @@
+//! Runs a campaign's test cases on a real server, on virtual time, instead of the model.
+//!
+//! Only the four properties, the scenario's promises and crashes can be observed there.
+
+mod findings;
+
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use rayon::prelude::*;
+use serde::{Deserialize, Serialize};
+
+use crate::campaign::Campaign;
+use crate::coverage::Reached;
+use crate::kind::{FaultKind, Kinds};
+use crate::profile::Profile;
+use crate::promise::is_promise;
+use crate::signature::Signature;
+use crate::tally::Tally;
+use crate::trial::{self, TrialResult};
+use sim_engine::world::Stats;
+use sim_runner::runner::Options;
+use sim_runner::runner::record::{Ending, Record, Sink, Summary};
+use sim_scenario::diagnostic::Rejected;
+use sim_scenario::plan::Plan;
+use sim_servers::real_runner::{self, RunError, Servers};
+use sim_store::rng::Seed;
+
+/// A server program on which test cases are run.
+#[derive(Debug, Clone)]
+pub struct FuzzedServer {
+    servers: Servers,
+    identity: ServerIdentity,
+}
+
+/// Identifies a build of a server, regardless of its path.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServerIdentity {
+    /// The product and its version, such as `Valkey 9.1.2`.
+    pub title: String,
+    /// A hash of the program's file and of its output for `--version`.
+    pub hash: String,
+}
+
+impl std::fmt::Display for ServerIdentity {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} (hash {})", self.title, self.hash)
+    }
+}
+
+/// The run of a shrunk test case on a real server. It is stored, so that reports need no server.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServerEvidence {
+    /// The product and its version.
+    pub server: String,
+    /// The failure that `sim run` reports.
+    pub failure: String,
+    /// The output of `sim timeline`.
+    pub timeline: String,
+}
+
+/// The reason why a test case has no result.
+#[derive(Debug, thiserror::Error)]
+pub enum IncompleteRun {
+    #[error(transparent)]
+    Driver(#[from] RunError),
+    /// The script did not reach its expectations.
+    #[error("{0}")]
+    Script(String),
+    #[error("the run was cancelled")]
+    Cancelled,
+}
+
+/// A sink that ignores all records, and ends the run on request.
+struct Cancellation<'a>(&'a (dyn Fn() -> bool + Sync));
+
+impl Sink for Cancellation<'_> {
+    fn record(&mut self, _: &Record) -> ControlFlow<()> {
+        ControlFlow::Continue(())
+    }
+
+    fn is_cancelled(&self) -> bool {
+        (self.0)()
+    }
+}
+
+impl FuzzedServer {
+    /// The faults that are not generated. The first three need the model's internals, an upgrade
+    /// needs a second program, and some servers deliberately panic on a corrupt nodes.conf.
+    pub const UNSUPPORTED: [FaultKind; 5] = [
+        FaultKind::LoseMessage,
+        FaultKind::HoldMessage,
+        FaultKind::CrashPoint,
+        FaultKind::Upgrade,
+        FaultKind::TearConfig,
+    ];
+
+    /// Identifies a program.
+    ///
+    /// # Errors
+    /// Fails if the program is not a server that can run on virtual time.
+    pub fn probe(path: &Path) -> Result<FuzzedServer, RunError> {
+        Servers::single(path).map(FuzzedServer::new)
+    }
+
+    #[must_use]
+    pub fn new(servers: Servers) -> FuzzedServer {
+        let hash = format!("{:016x}", servers.default_hash());
+        FuzzedServer { identity: ServerIdentity { title: servers.default_title(), hash }, servers }
+    }
+
+    #[must_use]
+    pub fn identity(&self) -> &ServerIdentity {
+        &self.identity
+    }
+
+    #[must_use]
+    pub fn servers(&self) -> &Servers {
+        &self.servers
+    }
+
+    /// Selects the server's version and disables the unsupported faults.
+    pub fn restrict(&self, profile: &mut Profile) {
+        profile.version = Some(self.servers.version());
+        FuzzedServer::UNSUPPORTED.into_iter().for_each(|kind| profile.set_weight(kind, 0));
+    }
+
+    /// Like [`Campaign::run`]. Runs that cannot be completed are listed in [`Tally::incomplete`],
+    /// and so are those that end because `is_cancelled` returns true.
+    ///
+    /// # Errors
+    /// Fails if a generated test case is invalid, which indicates a bug in the generator.
+    pub fn run(
+        &self,
+        campaign: &Campaign,
+        seeds: Vec<Seed>,
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) -> Result<Tally, Box<Rejected>> {
+        let run_one = |seed| {
+            // Load the text, so that the run is exactly that of `sim run`.
+            let file = campaign.plan(seed);
+            let mut tally = Tally::default();
+            match self.judge(&trial::load(&file)?, true, is_cancelled) {
+                Ok(result) => tally.add(seed, Kinds::of(&file), &result),
+                Err(error) => tally.add_incomplete(seed, error.to_string()),
+            }
+            Ok(tally)
+        };
+        let merge = |mut total: Tally, other: Tally| {
+            total.merge(&other);
+            Ok(total)
+        };
+        seeds.into_par_iter().with_max_len(1).map(run_one).try_reduce(Tally::default, merge)
+    }
+
+    /// Runs a test case. With `ends_at_rest`, it ends as soon as the cluster has settled.
+    ///
+    /// # Errors
+    /// Fails if a server hangs or does not start, or if the script does not finish.
+    pub fn judge(
+        &self,
+        plan: &Plan,
+        ends_at_rest: bool,
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) -> Result<TrialResult, IncompleteRun> {
+        if is_cancelled() {
+            return Err(IncompleteRun::Cancelled);
+        }
+        let has_promises = plan.steps.iter().any(|planned| is_promise(&planned.step));
+        let ends_at_rest = ends_at_rest && !has_promises;
+        let options = Options { judged: true, ends_at_rest, ..Options::default() };
+        let mut last = None;
+        let mut broken = trial::broken_promises(plan, |variant| {
+            let finished = real_runner::run_variant(
+                variant,
+                plan,
+                &self.servers,
+                &options,
+                &mut Cancellation(is_cancelled),
+            );
+            let finished = finished.map(|it| (it.summary, it.report, it.crash_site));
+            match last.insert(finished) {
+                Ok((summary, _, None)) => summary.clone(),
+                // No promise is decided after an error or a crash.
+                _ => Summary {
+                    ending: Ending::Unheard,
+                    failure: None,
+                    stats: Stats::default(),
+                    fingerprint: 0,
+                },
+            }
+        });
+        let (summary, report, crash_site) = last.expect("the plan runs at least once")?;
+        let report = report.unwrap_or_default();
+        match (crash_site, summary.failure) {
+            // Any other violation may be a consequence of the crash.
+            (Some(site), _) => broken = BTreeSet::from([Signature::of_crash(&site)]),
+            _ if summary.ending == Ending::Unheard => return Err(IncompleteRun::Cancelled),
+            (None, Some(failure)) if summary.ending != Ending::Unexpected || broken.is_empty() => {
+                return Err(IncompleteRun::Script(failure.message));
+            }
+            (None, _) => broken.extend(report.violations().map(Signature::of)),
+        }
+        Ok(TrialResult { ending: summary.ending, broken, report, reached: Reached::default() })
+    }
+
+    /// Returns the number of `runs` with consecutive seeds that violate the invariant or the
+    /// promise of `target`.
+    ///
+    /// # Errors
+    /// Fails if a run cannot be completed.
+    pub fn reproductions(
+        &self,
+        plan: &Plan,
+        target: &Signature,
+        runs: usize,
+    ) -> Result<usize, IncompleteRun> {
+        let is_alike =
+            |it: &Signature| it.invariant == target.invariant && it.promise() == target.promise();
+        let mut plan = plan.clone();
+        (0..runs).try_fold(0, |count, _| {
+            let is_reproduced = self.judge(&plan, true, &|| false)?.broken.iter().any(is_alike);
+            plan.header.seed.0 = plan.header.seed.0.wrapping_add(1);
+            Ok(count + usize::from(is_reproduced))
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check_faults_are_supported(seeds: u64) {
+        for version in ["redis-8.10", "valkey-9.1"] {
+            let mut profile = Profile::default();
+            profile.version = Some(version);
+            FuzzedServer::UNSUPPORTED.into_iter().for_each(|kind| profile.set_weight(kind, 0));
+            let campaign = Campaign { profile, ground: None };
+            for seed in (0..seeds).map(Seed) {
+                let kinds = Kinds::of(&campaign.plan(seed));
+                let unsupported = kinds.iter().find(|it| FuzzedServer::UNSUPPORTED.contains(it));
+                assert_eq!(unsupported, None, "{version}, {seed:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn no_test_case_contains_an_unsupported_fault() {
+        check_faults_are_supported(5);
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn no_test_case_contains_an_unsupported_fault_with_many_seeds() {
+        check_faults_are_supported(100);
+    }
+}

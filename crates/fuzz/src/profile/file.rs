@@ -1,0 +1,391 @@
+//! Reads and writes profile files.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::cause::RuleChange;
+use crate::generate::{ORDINARY_TIMEOUTS, TIMEOUT_MAX};
+use crate::kind::FaultKind;
+use crate::profile::settings::{self, SettingTable};
+use crate::profile::{GENERATOR, Profile};
+use sim_scenario::diagnostic::{Diagnostic, Rejected};
+use sim_scenario::file::{Directive, Directives};
+use sim_scenario::located::Located;
+use sim_scenario::plan::{defects, versions};
+use sim_scenario::source::{ByteSpan, Source};
+use sim_scenario::units::{self, InvalidValue, SpanRange};
+use sim_scenario::{FileKind, suggest};
+use sim_store::rules::Version;
+use sim_store::time::Span;
+
+/// Larger clusters are slow to simulate and do not find additional bugs.
+const MASTERS_MAX: u64 = 50;
+const REPLICAS_MAX: u64 = 5;
+const STEPS_MAX: u64 = 100;
+const CLIENTS_MAX: u64 = 100;
+const WEIGHT_MAX: u64 = 1_000;
+const DEAD_MAX: u64 = 100;
+/// The maximum duration of a cut, in node timeouts.
+const CUT_MAX: u64 = 300;
+/// The maximum quiet period, which is far longer than any recovery.
+const REST_MAX: Span = Span::secs(3_600);
+
+/// A fuzzing profile. Each key overrides the corresponding value of the base profile.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
+struct ProfileFile {
+    /// The built-in profile that supplies the defaults: `default` or `partitions`.
+    base: Option<Located<String>>,
+    /// The number of masters, such as `3` or `"3..4"`.
+    masters: Option<Located<CountRange>>,
+    /// The number of replicas per master, such as `1` or `"0..2"`.
+    replicas_per_master: Option<Located<CountRange>>,
+    /// The number of faults per test case, such as `5` or `"2..7"`.
+    steps: Option<Located<CountRange>>,
+    /// The node timeouts to choose from, such as `["1s", "5s"]`.
+    node_timeouts: Option<Located<Vec<Located<String>>>>,
+    /// The network latency ranges to choose from, such as `["1ms", "20ms..100ms"]`.
+    latencies: Option<Located<Vec<Located<String>>>>,
+    /// The number of clients that write during each test case.
+    clients: Option<Located<u32>>,
+    /// The quiet period after the last fault, such as `"90s"`.
+    rest: Option<Located<String>>,
+    /// The maximum number of nodes to kill permanently.
+    dead_for_good: Option<Located<u32>>,
+    /// The percentage of manual failovers that run at the same time as a failover in another shard.
+    failovers_together: Option<Located<u32>>,
+    /// The percentage of cuts that last longer than four node timeouts.
+    long_cuts: Option<Located<u32>>,
+    /// The maximum duration of a long cut, in node timeouts.
+    longest_cut: Option<Located<u32>>,
+    /// The percentage of two-sided partitions in which one node still reaches both sides.
+    bridged_cuts: Option<Located<u32>>,
+    /// The percentage of test cases with a cut that never heals.
+    permanent_cuts: Option<Located<u32>>,
+    /// The percentage of kills, power failures and partitions that affect a whole host or zone.
+    domain_faults: Option<Located<u32>>,
+    /// The revision of the generator. Revision 1 reproduces the test cases of older campaigns.
+    generator: Option<Located<u32>>,
+    /// The version of all nodes, such as `valkey-9.1`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    version: Option<Located<String>>,
+    /// Version rules to enable (`+name`) or disable (`-name`) on all nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    rules: Option<Located<Vec<Located<String>>>>,
+    /// Defects to inject into all nodes, such as `["half-is-a-majority"]`. Only violations caused
+    /// by these defects are reported.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    defects: Option<Located<Vec<Located<String>>>>,
+    /// Server settings to randomise, each with the values to choose from:
+    /// `appendonly = ["yes", "no"]`.
+    #[serde(default, skip_serializing_if = "SettingTable::is_empty")]
+    settings: SettingTable,
+    /// The relative frequency of each fault kind. A weight of 0 disables the kind.
+    #[serde(default)]
+    weights: Directives,
+}
+
+/// A number or an inclusive range.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+enum CountRange {
+    /// A fixed number.
+    Exactly(u32),
+    /// An inclusive range, such as `"3..4"`.
+    Between(String),
+}
+
+/// Parses a profile. `name` is the file name to show in errors.
+pub(super) fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
+    let schema = schemars::schema_for!(ProfileFile).into();
+    let form = FileKind { schema: &schema, description: "the profile", if_empty: None };
+    let (file, source, mut errors) = sim_scenario::tables::<ProfileFile>(name, bytes, &[], &form)?;
+    let profile = ProfileReader { source: &source, errors: &mut errors }.profile(&file);
+    if errors.is_empty() { Ok(profile) } else { sim_scenario::reject(source, errors) }
+}
+
+/// Serialises every field of `profile` as TOML.
+pub(super) fn write(profile: &Profile) -> String {
+    let count = |(low, high)| Some(Located::new(CountRange::Between(format!("{low}..{high}"))));
+    let list = |all: Vec<String>| Some(Located::new(all.into_iter().map(Located::new).collect()));
+    let weight = |kind: FaultKind| Directive::new(kind.name(), profile.weight(kind).to_string());
+    let file = ProfileFile {
+        base: None,
+        masters: count(profile.masters),
+        replicas_per_master: count(profile.replicas),
+        steps: count(profile.steps),
+        node_timeouts: list(profile.node_timeouts.iter().map(Span::to_string).collect()),
+        latencies: list(
+            profile.latencies.iter().map(|(low, high)| format!("{low}..{high}")).collect(),
+        ),
+        clients: Some(Located::new(profile.clients)),
+        rest: Some(Located::new(profile.rest.to_string())),
+        dead_for_good: Some(Located::new(profile.dead_for_good)),
+        failovers_together: Some(Located::new(profile.failovers_together)),
+        long_cuts: Some(Located::new(profile.long_cuts)),
+        longest_cut: Some(Located::new(profile.longest_cut)),
+        bridged_cuts: Some(Located::new(profile.bridged_cuts)),
+        permanent_cuts: Some(Located::new(profile.permanent_cuts)),
+        domain_faults: Some(Located::new(profile.domain_faults)),
+        generator: Some(Located::new(profile.generator)),
+        settings: SettingTable::of(&profile.settings),
+        version: profile.version.map(|name| Located::new(name.to_owned())),
+        rules: list(profile.rules.iter().map(RuleChange::to_string).collect())
+            .filter(|_| !profile.rules.is_empty()),
+        defects: list(profile.defects.iter().map(|defect| defect.name().to_owned()).collect())
+            .filter(|_| !profile.defects.is_empty()),
+        weights: Directives(FaultKind::all().map(weight).collect()),
+    };
+    // Serialisation only fails on duplicate keys, and each fault kind appears once.
+    toml::to_string(&file).unwrap_or_default()
+}
+
+/// Parses a duration between 1 ms and `longest`. Redis timers have millisecond resolution.
+fn up_to(longest: Span, text: &str) -> Result<Span, InvalidValue> {
+    let span = units::duration(text)?;
+    match (Span::millis(1)..=longest).contains(&span) {
+        true => Ok(span),
+        false => {
+            let problem = format!("must be between 1ms and {}", units::human(longest));
+            Err(InvalidValue { problem, hint: None })
+        }
+    }
+}
+
+/// Returns true if the file appears to have been written by `sim fuzz --out`. Any feature missing
+/// from such a file was added later, and must stay disabled so that the same seeds still generate
+/// the same test cases.
+fn is_generated(file: &ProfileFile) -> bool {
+    let has_weight =
+        |kind: FaultKind| file.weights.0.iter().any(|weight| weight.name.value == kind.name());
+    file.base.is_none() && FaultKind::original().all(has_weight)
+}
+
+struct ProfileReader<'a> {
+    source: &'a Source,
+    errors: &'a mut Vec<Diagnostic>,
+}
+
+impl ProfileReader<'_> {
+    fn profile(&mut self, file: &ProfileFile) -> Profile {
+        let mut profile = self.base(file.base.as_ref());
+        if is_generated(file) {
+            profile.disable_newer_features();
+        }
+        self.ranged(&mut profile.generator, file.generator.as_ref(), 1, GENERATOR.into());
+        if profile.is_first_generator() || is_generated(file) && file.generator.is_none() {
+            profile.use_first_generator();
+        }
+        self.number(&mut profile.long_cuts, file.long_cuts.as_ref(), 100);
+        let shortest = ORDINARY_TIMEOUTS.into();
+        self.ranged(&mut profile.longest_cut, file.longest_cut.as_ref(), shortest, CUT_MAX);
+        self.number(&mut profile.bridged_cuts, file.bridged_cuts.as_ref(), 100);
+        self.number(&mut profile.permanent_cuts, file.permanent_cuts.as_ref(), 100);
+        self.number(&mut profile.domain_faults, file.domain_faults.as_ref(), 100);
+        self.count(&mut profile.masters, file.masters.as_ref(), 1, MASTERS_MAX);
+        self.count(&mut profile.replicas, file.replicas_per_master.as_ref(), 0, REPLICAS_MAX);
+        self.count(&mut profile.steps, file.steps.as_ref(), 1, STEPS_MAX);
+        self.list(&mut profile.node_timeouts, file.node_timeouts.as_ref(), |text| {
+            up_to(TIMEOUT_MAX, text)
+        });
+        let range = |text: &str| {
+            let SpanRange { low, high } = units::nonzero_span_range(text)?;
+            let problem = format!("must be at most {}", units::human(TIMEOUT_MAX));
+            if high > TIMEOUT_MAX {
+                Err(InvalidValue { problem, hint: None })
+            } else {
+                Ok((low, high))
+            }
+        };
+        self.list(&mut profile.latencies, file.latencies.as_ref(), range);
+        self.number(&mut profile.clients, file.clients.as_ref(), CLIENTS_MAX);
+        self.number(&mut profile.dead_for_good, file.dead_for_good.as_ref(), DEAD_MAX);
+        self.number(&mut profile.failovers_together, file.failovers_together.as_ref(), 100);
+        if let Some(rest) = &file.rest {
+            let time = up_to(REST_MAX, &rest.value);
+            profile.rest = self.check(time, &rest.span).unwrap_or(Span::ZERO);
+        }
+        if let Some(name) = &file.version {
+            profile.version = versions::named(name, self.source, self.errors);
+        }
+        if let Some(changes) = &file.rules {
+            profile.rules =
+                changes.value.iter().filter_map(|change| self.rule_change(change)).collect();
+        }
+        if let Some(names) = &file.defects {
+            profile.defects = defects::named(&names.value, self.source, self.errors);
+        }
+        let version = profile.version.and_then(Version::named).unwrap_or_default();
+        settings::read(&file.settings, version, &mut profile.settings, self.errors);
+        self.weights(&mut profile, &file.weights);
+        profile
+    }
+
+    fn number(&mut self, number: &mut u32, given: Option<&Located<u32>>, max: u64) {
+        self.ranged(number, given, 0, max);
+    }
+
+    fn ranged(&mut self, number: &mut u32, given: Option<&Located<u32>>, min: u64, max: u64) {
+        if let Some(given) = given {
+            let checked = units::count(&given.value.to_string(), min, max);
+            *number = self.check(checked, &given.span).unwrap_or_default() as u32;
+        }
+    }
+
+    fn rule_change(&mut self, change: &Located<String>) -> Option<RuleChange> {
+        let found = RuleChange::named(&change.value);
+        if found.is_none() {
+            let message = format!("invalid rule override `{}`", change.value);
+            let label = "expected `+` or `-` and a rule name from `sim versions`";
+            self.errors.push(Diagnostic::new(message, change.span.clone(), label));
+        }
+        found
+    }
+
+    fn check<T>(&mut self, result: Result<T, InvalidValue>, span: &ByteSpan) -> Option<T> {
+        let report = |InvalidValue { problem, hint }| {
+            let message = "invalid value";
+            self.errors.push(Diagnostic::new(message, span.clone(), problem).maybe_hint(hint));
+        };
+        result.map_err(report).ok()
+    }
+
+    fn base(&mut self, base: Option<&Located<String>>) -> Profile {
+        let Some(Located { value: name, span }) = base else { return Profile::default() };
+        Profile::named(name).unwrap_or_else(|| {
+            let names = Profile::NAMED.map(|(name, _)| name);
+            let message = format!("unknown profile `{name}`");
+            let error = Diagnostic::new(message, span.clone(), "expected a built-in profile");
+            self.errors.push(error.maybe_hint(suggest::hint(name, names)));
+            Profile::default()
+        })
+    }
+
+    /// Parses a number or an ascending range into `to`.
+    fn count(
+        &mut self,
+        to: &mut (u32, u32),
+        count: Option<&Located<CountRange>>,
+        min: u64,
+        max: u64,
+    ) {
+        let Some(Located { value: count, span }) = count else { return };
+        let text = match count {
+            CountRange::Exactly(number) => number.to_string(),
+            CountRange::Between(text) => text.clone(),
+        };
+        let (low, high) = text.split_once("..").unwrap_or((&text, &text));
+        let both = units::count(low, min, max)
+            .and_then(|low| Ok((low as u32, units::count(high, min, max)? as u32)));
+        match self.check(both, span) {
+            Some((low, high)) if low > high => {
+                let hint = format!("`\"{high}..{low}\"`");
+                let label = "the start is greater than the end";
+                let error = Diagnostic::new("this range is empty", span.clone(), label);
+                self.errors.push(error.hint(hint));
+            }
+            Some(range) => *to = range,
+            None => {}
+        }
+    }
+
+    fn list<T>(
+        &mut self,
+        to: &mut Vec<T>,
+        list: Option<&Located<Vec<Located<String>>>>,
+        read: impl Fn(&str) -> Result<T, InvalidValue>,
+    ) {
+        let Some(Located { value: list, span }) = list else { return };
+        if list.is_empty() {
+            let label = "expected at least one value";
+            self.errors.push(Diagnostic::new("this list is empty", span.clone(), label));
+        }
+        *to = list.iter().filter_map(|item| self.check(read(&item.value), &item.span)).collect();
+    }
+
+    fn weights(&mut self, profile: &mut Profile, weights: &Directives) {
+        for weight in &weights.0 {
+            let name = &weight.name.value;
+            let Some(kind) = FaultKind::named(name) else {
+                let message = format!("unknown fault kind `{name}`");
+                let label = "expected a fault kind such as `kill` or `partition`";
+                let error = Diagnostic::new(message, weight.name.span.clone(), label);
+                let names: Vec<&str> = FaultKind::all().map(FaultKind::name).collect();
+                self.errors.push(error.maybe_hint(suggest::hint(name, names)));
+                continue;
+            };
+            let number = units::count(&weight.value.value, 0, WEIGHT_MAX);
+            if let Some(number) = self.check(number, &weight.value.span) {
+                profile.set_weight(kind, number as u32);
+            }
+        }
+        if FaultKind::all().all(|kind| profile.weight(kind) == 0) {
+            let span = weights.0.first().map_or(0..0, |weight| weight.value.span.clone());
+            let label = "at least one fault kind needs a positive weight";
+            self.errors.push(Diagnostic::new("all weights are 0", span, label));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use sim_store::rules::Defect;
+
+    #[test]
+    fn file_overrides_only_its_own_keys() {
+        let text = "base = \"partitions\"\nmasters = 5\nsteps = \"1..3\"\nlatencies = [\"1ms\"]\n\
+                    defects = [\"pings-introduce\"]\n[weights]\nkill = 7\n";
+        let profile = read("a.toml", text.as_bytes()).unwrap();
+        let expected = {
+            let mut profile = Profile::named("partitions").unwrap();
+            profile.masters = (5, 5);
+            profile.steps = (1, 3);
+            profile.latencies = vec![(Span::millis(1), Span::millis(1))];
+            profile.defects = vec![Defect::PingsIntroduce];
+            profile.set_weight(FaultKind::Kill, 7);
+            profile
+        };
+        assert_eq!(profile, expected);
+        assert_eq!(read("empty.toml", b"").unwrap(), Profile::default());
+        assert_eq!(read("again.toml", write(&expected).as_bytes()).unwrap(), expected);
+    }
+
+    #[test]
+    fn invalid_values_are_reported() {
+        for (text, expected) in [
+            ("mastres = 3", "unknown key `mastres`"),
+            ("base = \"partition\"", "did you mean `partitions`?"),
+            ("masters = 0", "must be between 1 and 50"),
+            ("steps = \"7..2\"", "this range is empty"),
+            ("latencies = []", "this list is empty"),
+            ("rest = \"0s\"", "invalid value"),
+            ("rest = \"10000h\"", "must be between 1ms and 1h"),
+            ("node-timeouts = [\"1us\"]", "must be between 1ms and 10m"),
+            ("node-timeouts = [\"18446744073709551615us\"]", "must be between 1ms and 10m"),
+            ("latencies = [\"0s..1h\"]", "must be at most 10m"),
+            ("rules = [\"elections-restart\"]", "expected `+` or `-` and a rule"),
+            ("defects = [\"no-rank\"]", "did you mean `no-ranks`?"),
+            ("defects = [\"no-ranks\", \"no-ranks\"]", "duplicate defect `no-ranks`"),
+            ("failovers-together = 101", "must be between 0 and 100"),
+            ("permanent-cuts = 101", "must be between 0 and 100"),
+            ("longest-cut = 3", "must be between 4 and 300"),
+            ("generator = 3", "must be between 1 and 2"),
+            ("dead-for-good = 1000", "must be between 0 and 100"),
+            ("[settings]\nappendonyl = [\"no\"]", "did you mean `appendonly`?"),
+            ("[settings]\nappendonly = [\"no\", \"maybe\"]", "invalid value `maybe`"),
+            ("[settings]\nappendonly = \"no\"", "expected an array, found a string"),
+            ("[settings]\nappendonly = []", "this list is empty"),
+            ("[settings]\ncluster-node-timeout = [5]", "use the `node-timeouts` key instead"),
+            ("[weights]\nkil = 3", "did you mean `kill`?"),
+            (
+                "base = \"partitions\"\n[weights]\npartition = 0\nsplit = 0\nisolate = 0\none-way = 0\n\
+              flap = 0\nswizzle = 0\nhold-message = 0\nslow-path = 0\nlossy-path = 0",
+                "all weights are 0",
+            ),
+        ] {
+            let shown = read("a.toml", text.as_bytes()).unwrap_err().render();
+            assert!(shown.contains(expected), "{text}: {shown}");
+        }
+    }
+}

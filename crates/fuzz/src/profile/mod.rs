@@ -1,0 +1,191 @@
+//! Profiles, which control how test cases are generated.
+
+mod file;
+mod settings;
+
+pub use settings::VariedSetting;
+
+use std::sync::Arc;
+
+use crate::cause::RuleChange;
+use crate::exhaustive::ScheduleSpace;
+use crate::kind::{FaultKind, FaultSource};
+use sim_scenario::diagnostic::Rejected;
+use sim_store::rules::Defect;
+use sim_store::time::Span;
+
+/// The current revision of the generator.
+const GENERATOR: u32 = 2;
+
+/// The parameters for generating test cases. All ranges are inclusive.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Profile {
+    pub masters: (u32, u32),
+    /// The number of replicas per master.
+    pub replicas: (u32, u32),
+    /// The number of faults per test case.
+    pub steps: (u32, u32),
+    /// The node timeouts to choose from.
+    pub node_timeouts: Vec<Span>,
+    /// The network latency ranges to choose from.
+    pub latencies: Vec<(Span, Span)>,
+    /// The number of clients that write during the test case.
+    pub clients: u32,
+    /// The minimum quiet period after the last fault.
+    pub rest: Span,
+    /// The maximum number of nodes to kill permanently.
+    pub dead_for_good: u32,
+    /// The percentage of manual failovers that coincide with a manual failover in another shard.
+    pub failovers_together: u32,
+    /// The percentage of cuts that last longer than four node timeouts.
+    pub long_cuts: u32,
+    /// The maximum duration of a long cut, in node timeouts.
+    pub longest_cut: u32,
+    /// The percentage of two-sided partitions in which one node still reaches both sides.
+    pub bridged_cuts: u32,
+    /// The percentage of test cases with a cut that never heals.
+    pub permanent_cuts: u32,
+    /// The percentage of kills, power failures and partitions that affect a whole host or zone.
+    pub domain_faults: u32,
+    /// The revision of the generator. A stored campaign keeps its revision, and so its test cases.
+    generator: u32,
+    /// The server settings to randomise.
+    pub settings: Vec<VariedSetting>,
+    /// The defects to inject into all nodes.
+    pub defects: Vec<Defect>,
+    /// The version rule overrides for all nodes.
+    pub rules: Vec<RuleChange>,
+    /// The version of all nodes, or `None` to use the base scenario's version.
+    pub version: Option<&'static str>,
+    /// The schedules that replace the random faults in an exhaustive search. They are set by
+    /// [`Campaign::exhaustive`](crate::campaign::Campaign::exhaustive), and are not part of a
+    /// profile file.
+    pub exhaustive: Option<Arc<ScheduleSpace>>,
+    /// The relative frequency of each fault kind, indexed by `FaultKind`.
+    weights: Vec<u32>,
+}
+
+impl Default for Profile {
+    fn default() -> Profile {
+        Profile {
+            masters: (3, 4),
+            replicas: (1, 2),
+            steps: (2, 7),
+            node_timeouts: [1, 2, 2, 5].map(Span::secs).to_vec(),
+            latencies: vec![
+                (Span::micros(200), Span::millis(1)),
+                (Span::millis(1), Span::millis(5)),
+                (Span::millis(20), Span::millis(100)),
+            ],
+            clients: 2,
+            rest: Span::secs(90),
+            dead_for_good: 3,
+            failovers_together: 20,
+            long_cuts: 10,
+            longest_cut: 30,
+            bridged_cuts: 15,
+            permanent_cuts: 10,
+            domain_faults: 50,
+            generator: GENERATOR,
+            settings: vec![
+                VariedSetting::new("cluster-require-full-coverage", ["yes", "yes", "yes", "no"]),
+                VariedSetting::new("cluster-replica-validity-factor", ["10", "10", "10", "0"]),
+                VariedSetting::new("appendonly", ["no", "no", "yes"]),
+                VariedSetting::new("repl-diskless-sync", ["no", "yes"]),
+                VariedSetting::new("repl-diskless-sync-delay", ["5", "5", "0"]),
+            ],
+            defects: Vec::new(),
+            rules: Vec::new(),
+            version: None,
+            exhaustive: None,
+            weights: FaultKind::all().map(FaultKind::default_weight).collect(),
+        }
+    }
+}
+
+impl Profile {
+    /// The names and descriptions of the built-in profiles.
+    pub const NAMED: [(&'static str, &'static str); 2] = [
+        ("default", "all kinds of faults and admin commands"),
+        ("partitions", "network faults only"),
+    ];
+
+    #[must_use]
+    pub fn named(name: &str) -> Option<Profile> {
+        let mut profile = Profile::default();
+        match name {
+            "default" => {}
+            "partitions" => {
+                profile.disable_newer_features();
+                (profile.long_cuts, profile.permanent_cuts) = (25, 25);
+                for kind in FaultKind::all().filter(|kind| kind.source() != FaultSource::Network) {
+                    profile.set_weight(kind, 0);
+                }
+            }
+            _ => return None,
+        }
+        Some(profile)
+    }
+
+    /// Returns the default profile of the first release. It is needed to resume campaigns that were
+    /// started with that release.
+    #[must_use]
+    pub fn first_default() -> Profile {
+        let mut profile = Profile::default();
+        profile.disable_newer_features();
+        profile.use_first_generator();
+        profile
+    }
+
+    /// Selects the generator of the first releases. It has only short cuts and faults of single
+    /// nodes, and it ignores the script of the base scenario.
+    pub fn use_first_generator(&mut self) {
+        self.generator = 1;
+        (self.long_cuts, self.bridged_cuts, self.permanent_cuts) = (0, 0, 0);
+        self.domain_faults = 0;
+    }
+
+    #[must_use]
+    pub fn is_first_generator(&self) -> bool {
+        self.generator == 1
+    }
+
+    /// Disables the features added after the first 0.1.0 release, so that each seed generates the
+    /// same test case as it did in that release.
+    fn disable_newer_features(&mut self) {
+        self.dead_for_good = 1;
+        self.failovers_together = 0;
+        self.settings.clear();
+        for kind in FaultKind::all().skip(FaultKind::original().count()) {
+            self.set_weight(kind, 0);
+        }
+    }
+
+    /// Parses a TOML profile. `name` is the file name to show in errors.
+    ///
+    /// # Errors
+    /// Fails if the profile has a syntax error, an unknown key or an invalid value.
+    pub fn read(name: &str, bytes: &[u8]) -> Result<Profile, Box<Rejected>> {
+        file::read(name, bytes)
+    }
+
+    /// Serialises the profile as TOML, including the default values.
+    #[must_use]
+    pub fn to_toml(&self) -> String {
+        file::write(self)
+    }
+
+    /// Returns the relative frequency of `kind`. Upgrades are disabled if the profile has rule
+    /// overrides, because an upgrade would discard the overrides.
+    #[must_use]
+    pub fn weight(&self, kind: FaultKind) -> u32 {
+        match kind {
+            FaultKind::Upgrade if !self.rules.is_empty() => 0,
+            _ => self.weights[kind as usize],
+        }
+    }
+
+    pub fn set_weight(&mut self, kind: FaultKind, weight: u32) {
+        self.weights[kind as usize] = weight;
+    }
+}

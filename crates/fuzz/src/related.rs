@@ -1,0 +1,43 @@
+//! Finds the known weaknesses that may take part in a violation which none of them names.
+
+use crate::change::with_change;
+use crate::known::Weakness;
+use crate::signature::Signature;
+use crate::triage::property;
+use crate::trial::{self, LoggedTrial};
+use sim_scenario::file::ScenarioFile;
+
+/// Returns the related weaknesses, at most one per root cause.
+///
+/// A weakness is related if its trigger precedes the violation, in any shard. It must also be able
+/// to violate the invariant, or have a fix that ends the violation with this seed.
+pub(crate) fn related_weaknesses(
+    file: &ScenarioFile,
+    target: &Signature,
+) -> Vec<&'static Weakness> {
+    let Ok(plan) = trial::load(file) else { return Vec::new() };
+    let LoggedTrial { result, log, .. } = trial::judge_and_log(&plan, None);
+    if !result.broken.contains(target) {
+        return Vec::new();
+    }
+    let until = target.find_in(&result.report).map(|violation| violation.at);
+    let triggers = log.triggers(plan.nodes.len(), until, &[]);
+    let property = property(&plan, target);
+
+    let mut related: Vec<&Weakness> = Vec::new();
+    for weakness in Weakness::all() {
+        let is_listed = related.iter().any(|it| it.cause().id == weakness.cause().id);
+        if is_listed || weakness.triggers.is_disjoint(&triggers) {
+            continue;
+        }
+
+        let fixed = weakness.ends.and_then(|fix| with_change(&plan, fix));
+        if fixed.is_some_and(|fixed| trial::triggered(&fixed, &[target]).is_empty()) {
+            // This is the stronger evidence.
+            related.insert(0, weakness);
+        } else if weakness.can_cause(target, property) {
+            related.push(weakness);
+        }
+    }
+    related
+}

@@ -1,0 +1,65 @@
+//! Compares the service of a changed cluster with that of the unchanged one.
+
+use crate::promise::is_promise;
+use crate::{BaseScenario, trial};
+use sim_runner::runner::record::Ending;
+use sim_scenario::plan::Plan;
+use sim_store::time::Span;
+
+/// Sums over the test cases that ran on one cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ServiceTotals {
+    /// The number of test cases that broke a promise.
+    pub failed: u64,
+    /// The number of test cases that ended during an outage.
+    pub ended_down: u64,
+    pub downtime: Span,
+    pub confirmed_writes: u64,
+}
+
+impl ServiceTotals {
+    /// Runs one test case. Returns `None` if it ends before its promises are checked.
+    pub(super) fn of(plan: &Plan, base: &BaseScenario) -> Option<ServiceTotals> {
+        // Neither call ends a run early, which would shorten a permanent outage.
+        let result = if plan.steps.iter().any(|planned| is_promise(&planned.step)) {
+            trial::judge_with_promises(plan)
+        } else {
+            trial::judge_to_the_end(plan)
+        };
+        let has_failed = result.broken.iter().any(|signature| base.promises(signature));
+        if !has_failed && !matches!(result.ending, Ending::Done | Ending::Unexpected) {
+            return None;
+        }
+
+        let harm = result.report.harm();
+        Some(ServiceTotals {
+            failed: has_failed.into(),
+            ended_down: harm.is_down.into(),
+            downtime: harm.downtime,
+            confirmed_writes: result.report.writes().acknowledged,
+        })
+    }
+
+    fn add(&mut self, other: ServiceTotals) {
+        self.failed += other.failed;
+        self.ended_down += other.ended_down;
+        self.downtime = self.downtime + other.downtime;
+        self.confirmed_writes += other.confirmed_writes;
+    }
+}
+
+/// The results of the same schedules and seeds, with and without a remedy.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RemedyCost {
+    pub cases: u64,
+    pub unchanged: ServiceTotals,
+    pub changed: ServiceTotals,
+}
+
+impl RemedyCost {
+    pub(super) fn add(&mut self, unchanged: ServiceTotals, changed: ServiceTotals) {
+        self.cases += 1;
+        self.unchanged.add(unchanged);
+        self.changed.add(changed);
+    }
+}

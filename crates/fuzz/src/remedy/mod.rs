@@ -1,0 +1,349 @@
+//! Looks for the smallest change with which an operator can keep a broken promise.
+//!
+//! Each candidate (`change`) first runs the known counterexamples, which usually rejects it after one
+//! run. The others face a new search with unused seeds, which also measures their `cost`. All limits
+//! count test cases, so the result does not depend on the number of threads.
+
+mod change;
+mod cost;
+
+pub use change::{OperatorChange, Remedy};
+pub use cost::{RemedyCost, ServiceTotals};
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rayon::prelude::*;
+
+use crate::campaign::{Campaign, Finding};
+use crate::exhaustive::ScheduleSpace;
+use crate::tally::Tally;
+use crate::{BaseScenario, trial};
+use sim_runner::runner::Options;
+use sim_runner::runner::record::Silence;
+use sim_runner::story::Story;
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::plan::Plan;
+use sim_store::rng::Seed;
+use sim_store::time::Span;
+
+/// The most failing test cases of the campaign with which a candidate is screened.
+const SCREENED_CASES: usize = 32;
+/// Without faults, a workload must keep this much of its ratio of confirmed writes. Requiring a single
+/// write would not do, because a WAIT with too short a timeout occasionally succeeds.
+const CONFIRMED_SHARE_MIN: f64 = 0.9;
+/// How long the workloads run to measure that ratio.
+const FAULTLESS_TIME: Span = Span::secs(10);
+/// A new search is as large as the campaign, within these limits.
+const CASES_MIN: u64 = 200;
+const CASES_MAX: u64 = 1_000;
+/// For a rare failure, the search exceeds [`CASES_MAX`] until this many failures would be expected.
+const EXPECTED_FAILURES: u64 = 10;
+/// No further search starts once the failed ones add up to this many complete searches.
+const SEARCHES_MAX: u64 = 4;
+/// The most test cases that also run on the unchanged cluster.
+const COST_CASES: u64 = 100;
+/// A prime above the size of any exhaustive search. Its multiples visit every test case once, and
+/// spread a partial search over all schedules.
+const STRIDE: u64 = 2_654_435_761;
+
+/// The result of looking for a remedy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemedyReport {
+    /// The candidates that were ruled out, smallest first.
+    pub rejected: Vec<(Remedy, Rejection)>,
+    pub verdict: RemedyVerdict,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RemedyVerdict {
+    Survives(Box<RemedyEvidence>),
+    NoneSurvives,
+    /// The work was cancelled. The value is the candidate whose new search had not failed so far.
+    CutShort(Option<Box<RemedyEvidence>>),
+    /// Too many new searches have failed. The value is the number of candidates that are left.
+    GaveUp(usize),
+    NotTried(RemedyObstacle),
+}
+
+/// The reason why no remedy was tried.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RemedyObstacle {
+    RealServer,
+    MissingShards,
+    EarlierResults,
+    NoCounterexample,
+}
+
+impl From<RemedyVerdict> for RemedyReport {
+    fn from(verdict: RemedyVerdict) -> RemedyReport {
+        RemedyReport { rejected: Vec::new(), verdict }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rejection {
+    FailsFirstCounterexample,
+    FailsOtherSchedule,
+    /// A workload's writes go unconfirmed even without faults.
+    Vacuous,
+    /// The changed scenario is invalid or too large to search, or its test cases do not complete.
+    Untestable,
+}
+
+/// A new search in which no promise was broken.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RemedyEvidence {
+    pub remedy: Remedy,
+    /// The schedules of an exhaustive search, or `None` for random test cases.
+    pub space: Option<Arc<ScheduleSpace>>,
+    pub first_seed: u64,
+    pub planned: u64,
+    /// The number of test cases that ran to their end.
+    pub passed: u64,
+    pub cost: RemedyCost,
+}
+
+impl Campaign {
+    /// Looks for a change that keeps all promises. `first` is a shrunk counterexample, and the seeds
+    /// from `unused` on are not part of `tally`. `is_cancelled` is called before each test case.
+    pub fn find_remedy(
+        &self,
+        tally: &Tally,
+        first: &Finding,
+        unused: Seed,
+        is_cancelled: &(dyn Fn() -> bool + Sync),
+    ) -> RemedyReport {
+        let Some((base, faultless)) = self.ground.as_ref().zip(self.faultless_plan()) else {
+            return RemedyVerdict::NotTried(RemedyObstacle::NoCounterexample).into();
+        };
+
+        let mut counterexamples = vec![first.shrunk.file.clone()];
+        counterexamples.extend(failing_seeds(tally, base).into_iter().map(|seed| self.plan(seed)));
+
+        let failures = tally.broken.get(&first.signature).map_or(1, |hits| hits.count.max(1));
+        let for_rare_failure = (tally.plans * EXPECTED_FAILURES / failures).min(tally.plans);
+        let search = RemedySearch {
+            campaign: self,
+            base,
+            counterexamples,
+            confirmed: confirmed_ratios(&faultless),
+            unused,
+            size: tally.plans.clamp(CASES_MIN, CASES_MAX).max(for_rare_failure),
+            searched: 0,
+            is_cancelled,
+        };
+        search.run(&Remedy::candidates(base, &faultless))
+    }
+
+    fn faultless_plan(&self) -> Option<Plan> {
+        let base = self.ground.as_ref()?;
+        base.test_case(&self.profile, Seed(1), Vec::new(), FAULTLESS_TIME).plan().ok()
+    }
+
+    /// Returns the same search for the changed cluster. Faults scale with its node timeout, so a
+    /// longer timeout cannot pass merely by outlasting them.
+    fn with_remedy(&self, remedy: &Remedy) -> Option<Campaign> {
+        let base = BaseScenario::of(remedy.applied_to(self.ground.as_ref()?.file())).ok()?;
+        let changed = Campaign { profile: self.profile.clone(), ground: Some(base) };
+        match &self.profile.exhaustive {
+            Some(space) => changed.exhaustive(space.bounds().clone()).ok(),
+            None => Some(changed),
+        }
+    }
+}
+
+/// Returns seeds that break a promise: the most harmful, then one for each likely cause, and then one
+/// for each combination of faults.
+fn failing_seeds(tally: &Tally, base: &BaseScenario) -> Vec<Seed> {
+    let broken = tally.broken.iter().filter(|(signature, _)| base.promises(signature));
+    let groups = tally.failures.0.iter().filter(|((signature, _), _)| base.promises(signature));
+    let worst = broken.clone().filter_map(|(_, hits)| Some(hits.worst?.seed));
+    let by_cause = groups.filter_map(|(_, hits)| hits.first);
+    let by_faults = broken.flat_map(|(_, hits)| hits.simplest.values().copied());
+
+    let mut seeds = Vec::new();
+    for seed in worst.chain(by_cause).chain(by_faults).map(Seed) {
+        if seeds.len() < SCREENED_CASES && !seeds.contains(&seed) {
+            seeds.push(seed);
+        }
+    }
+    seeds
+}
+
+/// Returns the ratio of confirmed to attempted writes for each workload.
+fn confirmed_ratios(plan: &Plan) -> BTreeMap<String, f64> {
+    let options = Options { without_logs: true, ..Options::default() };
+    let workloads = Story::of(plan, &options, &mut Silence).workloads;
+    workloads
+        .into_iter()
+        .map(|it| (it.name, it.acknowledged as f64 / it.writes.max(1) as f64))
+        .collect()
+}
+
+struct RemedySearch<'a> {
+    campaign: &'a Campaign,
+    base: &'a BaseScenario,
+    /// Test cases of the unchanged cluster, starting with the shrunk one.
+    counterexamples: Vec<ScenarioFile>,
+    /// The [`confirmed_ratios`] of the unchanged cluster without faults.
+    confirmed: BTreeMap<String, f64>,
+    unused: Seed,
+    /// The most test cases in one new search.
+    size: u64,
+    /// The number of test cases in all new searches so far.
+    searched: u64,
+    is_cancelled: &'a (dyn Fn() -> bool + Sync),
+}
+
+/// The result of one test case of a new search.
+enum CaseResult {
+    /// The value holds the runs without and with the remedy, if they were compared.
+    Passed(Option<[ServiceTotals; 2]>),
+    Failed,
+    Incomplete,
+    Cancelled,
+}
+
+impl RemedySearch<'_> {
+    fn run(mut self, candidates: &[Remedy]) -> RemedyReport {
+        let mut rejected = Vec::new();
+        for remedy in candidates {
+            if self.searched >= SEARCHES_MAX * self.size {
+                let verdict = RemedyVerdict::GaveUp(candidates.len() - rejected.len());
+                return RemedyReport { rejected, verdict };
+            }
+            match self.test(remedy) {
+                Ok(verdict) => return RemedyReport { rejected, verdict },
+                Err(rejection) => rejected.push((remedy.clone(), rejection)),
+            }
+        }
+        RemedyReport { rejected, verdict: RemedyVerdict::NoneSurvives }
+    }
+
+    fn test(&mut self, remedy: &Remedy) -> Result<RemedyVerdict, Rejection> {
+        for (index, file) in self.counterexamples.iter().enumerate() {
+            if (self.is_cancelled)() {
+                return Ok(RemedyVerdict::CutShort(None));
+            }
+            let has_failed = self.measure(&remedy.applied_to(file)).map(|run| run.failed > 0);
+            match (index, has_failed) {
+                (0, None) => return Err(Rejection::Untestable),
+                (0, Some(true)) => return Err(Rejection::FailsFirstCounterexample),
+                (_, Some(true)) => return Err(Rejection::FailsOtherSchedule),
+                _ => {}
+            }
+        }
+
+        let changed = self.campaign.with_remedy(remedy).ok_or(Rejection::Untestable)?;
+        let faultless = changed.faultless_plan().ok_or(Rejection::Untestable)?;
+        let ratios = confirmed_ratios(&faultless);
+        for (name, before) in &self.confirmed {
+            if ratios.get(name).is_none_or(|&after| after < before * CONFIRMED_SHARE_MIN) {
+                return Err(Rejection::Vacuous);
+            }
+        }
+
+        self.search(remedy, if remedy.keeps_schedules() { self.campaign } else { &changed })
+    }
+
+    /// Runs the test cases of `schedules` with the remedy, until one of them fails.
+    fn search(
+        &mut self,
+        remedy: &Remedy,
+        schedules: &Campaign,
+    ) -> Result<RemedyVerdict, Rejection> {
+        let mut evidence = Box::new(RemedyEvidence {
+            remedy: remedy.clone(),
+            space: schedules.profile.exhaustive.clone(),
+            first_seed: self.seed(schedules, 0).0,
+            planned: self.size_of(schedules),
+            passed: 0,
+            cost: RemedyCost::default(),
+        });
+
+        let mut done = 0;
+        while done < evidence.planned {
+            // Batches start small, because most candidates fail early.
+            let batch = done..(done + (done / 2).max(4)).min(evidence.planned);
+            done = batch.end;
+            let run = |index| (index, self.run_case(remedy, schedules, index));
+            let results: Vec<_> = batch.into_par_iter().map(run).collect();
+            self.searched += results.len() as u64;
+
+            let mut is_cut_short = false;
+            for (index, result) in results {
+                match result {
+                    CaseResult::Passed(comparison) => {
+                        evidence.passed += 1;
+                        if let Some([unchanged, changed]) = comparison {
+                            evidence.cost.add(unchanged, changed);
+                        }
+                    }
+                    CaseResult::Failed => {
+                        // The next candidates are likely to fail in the same way.
+                        if remedy.keeps_schedules() {
+                            let file = schedules.plan(self.seed(schedules, index));
+                            self.counterexamples.insert(1, file);
+                        }
+                        return Err(Rejection::FailsOtherSchedule);
+                    }
+                    CaseResult::Incomplete => {}
+                    CaseResult::Cancelled => is_cut_short = true,
+                }
+            }
+            if is_cut_short {
+                return Ok(RemedyVerdict::CutShort(Some(evidence)));
+            }
+        }
+
+        if evidence.passed == 0 {
+            return Err(Rejection::Untestable);
+        }
+        Ok(RemedyVerdict::Survives(evidence))
+    }
+
+    fn run_case(&self, remedy: &Remedy, schedules: &Campaign, index: u64) -> CaseResult {
+        if (self.is_cancelled)() {
+            return CaseResult::Cancelled;
+        }
+        let file = remedy.applied_to(&schedules.plan(self.seed(schedules, index)));
+        let Some(run) = self.measure(&file) else { return CaseResult::Incomplete };
+        if run.failed > 0 {
+            return CaseResult::Failed;
+        }
+        if index >= COST_CASES.min(self.size_of(self.campaign)) {
+            return CaseResult::Passed(None);
+        }
+
+        // The cost is always measured on the schedules of the unchanged cluster.
+        let original = self.campaign.plan(self.seed(self.campaign, index));
+        let changed = if remedy.keeps_schedules() {
+            Some(run)
+        } else {
+            self.measure(&remedy.applied_to(&original))
+        };
+        if changed.is_some_and(|run| run.failed > 0) {
+            return CaseResult::Failed;
+        }
+        CaseResult::Passed(self.measure(&original).zip(changed).map(Into::into))
+    }
+
+    fn measure(&self, file: &ScenarioFile) -> Option<ServiceTotals> {
+        ServiceTotals::of(&trial::load(file).ok()?, self.base)
+    }
+
+    fn size_of(&self, campaign: &Campaign) -> u64 {
+        let space = campaign.profile.exhaustive.as_ref();
+        space.map_or(self.size, |space| space.cases().min(self.size.max(CASES_MAX)))
+    }
+
+    /// Returns the seed of a test case in a new search.
+    fn seed(&self, campaign: &Campaign, index: u64) -> Seed {
+        let Some(space) = &campaign.profile.exhaustive else {
+            return Seed(self.unused.0.wrapping_add(index));
+        };
+        // Numbers past the last test case repeat the schedules with further seeds.
+        Seed(self.unused.0.next_multiple_of(space.cases()) + index * STRIDE % space.cases())
+    }
+}

@@ -1,0 +1,104 @@
+//! The full report, with every finding and the complete coverage.
+
+use std::io;
+use std::path::Path;
+
+use crate::campaign::Finding;
+use crate::report::figures::{self, CoverageGaps};
+use crate::report::harm::describe_harm;
+use crate::report::origin::origin;
+use crate::report::ranking::{RankedResult, ResultClass, heading, ranked};
+use crate::report::{CampaignReport, ReplayCommand, directory_name_in, replay, summary};
+use sim_scenario::units::plural;
+use sim_scenario::visible::Visible;
+
+/// Writes the report. Each finding ends with the path of its scenario in `folder`, or with the
+/// scenario itself if `folder` is `None`.
+pub(super) fn write(
+    report: &CampaignReport<'_>,
+    command: Option<&ReplayCommand>,
+    folder: Option<&Path>,
+    out: &mut dyn io::Write,
+) -> io::Result<()> {
+    let mut lines = vec![summary(report)];
+    lines.extend_from_slice(&report.context.notes);
+    let results = ranked(report);
+    for (index, result) in results.iter().enumerate() {
+        if let Some(heading) = heading(&results, index) {
+            lines.extend([String::new(), format!("{heading}:")]);
+        }
+        lines.extend([String::new(), title(report, result)]);
+        lines.extend(facts(report, result).iter().map(|line| format!("  {line}")));
+        lines.extend(command.iter().flat_map(|command| command.lines(&result.id(), usize::MAX)));
+        lines.extend(result.finding.iter().flat_map(|finding| scenario(report, finding, folder)));
+    }
+    lines.push(String::new());
+    lines.extend(totals(report));
+    lines.iter().try_for_each(|line| writeln!(out, "{}", Visible(line.trim_end())))
+}
+
+/// Describes the harm and the violation.
+pub(super) fn title(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> String {
+    let failed = if result.class == ResultClass::FailedPromise { "FAILED " } else { "" };
+    result.with_harm(format!("{failed}{}", result.signature), report)
+}
+
+/// Describes the cause of a result and the test cases that led to it.
+pub(super) fn facts(report: &CampaignReport<'_>, result: &RankedResult<'_>) -> Vec<String> {
+    let mut lines = match result.finding {
+        Some(finding) => {
+            let faults = format!("faults: {} (shrunk from seed {})", finding.kinds, result.seed);
+            [origin(finding, report.replays), vec![faults]].concat()
+        }
+        None => vec![format!("not shrunk, so the cause is unknown (seed {})", result.seed)],
+    };
+    if let Some(hits) = report.tally.broken.get(result.signature) {
+        let worst = hits.worst.filter(|_| result.finding.is_some());
+        let worst = worst.map(|it| {
+            let harm = describe_harm(it.harm, || report.aftermath_of_seed(it.seed));
+            format!("; the worst, with all its faults: {harm} (seed {})", it.seed)
+        });
+        let cases = plural(hits.count as usize, "test case");
+        lines.push(format!("this violation occurred in {cases}{}", worst.unwrap_or_default()));
+    }
+    lines
+}
+
+fn scenario(report: &CampaignReport<'_>, finding: &Finding, folder: Option<&Path>) -> Vec<String> {
+    let Some(folder) = folder else {
+        let text = replay::with_harm(finding, report.replays);
+        return text.lines().map(|line| format!("    {line}")).collect();
+    };
+    let path =
+        folder.join(directory_name_in(folder, finding, report.findings)).join("scenario.toml");
+    vec![format!("  saved as {}", path.display())]
+}
+
+/// Describes the harm, the coverage and the exemptions of all test cases.
+pub(super) fn totals(report: &CampaignReport<'_>) -> Vec<String> {
+    let tally = report.tally;
+    let mut lines = Vec::new();
+    let writes = &tally.writes;
+    if writes.acknowledged > 0 {
+        let lost: u64 = writes.lost.values().sum();
+        let causes: Vec<String> =
+            writes.lost.iter().map(|(cause, lost)| format!("{cause} {lost}")).collect();
+        let causes = if lost == 0 { String::new() } else { format!(" ({})", causes.join(", ")) };
+        lines.push(format!("{} acknowledged writes, {lost} lost{causes}", writes.acknowledged));
+    }
+    lines.extend(figures::harm(report));
+    lines.push(figures::properties(tally));
+    for (exemption, cases) in figures::exemptions(tally) {
+        let (name, cases) = (exemption.name(), plural(cases as usize, "test case"));
+        lines.push(format!("exemption `{name}` in {cases}: {}", exemption.description()));
+    }
+    let CoverageGaps { invariants, faults, paths } = CoverageGaps::of(tally);
+    if !faults.is_empty() {
+        lines.push(format!("faults never injected: {}", faults.join(", ")));
+    }
+    lines.extend(paths.iter().map(|path| format!("never reached: {path}")));
+    if !invariants.is_empty() {
+        lines.push(format!("invariants never exercised: {}", invariants.join(", ")));
+    }
+    lines
+}

@@ -1,0 +1,77 @@
+//! Formats the verdict of an exhaustive search, together with its bounds.
+
+use crate::exhaustive::{Equivalence, KEY_SKEW_PERCENT, ScheduleSpace};
+use crate::tally::Tally;
+use sim_scenario::units::{human, plural};
+
+/// Returns the lines that state what the search has established, and within which bounds.
+#[must_use]
+pub fn verdict(space: &ScheduleSpace, tally: &Tally) -> Vec<String> {
+    let all =
+        format!("all {} within these bounds:", plural(space.schedules() as usize, "schedule"));
+    let has_broken_promise = tally.broken.keys().any(|signature| space.base().promises(signature));
+    let completed = tally.plans - tally.incomplete.len() as u64;
+    let headline = if completed != space.cases() {
+        format!(
+            "Incomplete search: {} of {} test cases within these bounds:",
+            completed,
+            space.cases()
+        )
+    } else if tally.broken.is_empty() {
+        format!("Violations: none among {all}")
+    } else if space.base().has_promises() && !has_broken_promise {
+        format!("Failed `expect` steps: none among {all}")
+    } else {
+        format!("Searched {all}")
+    };
+    std::iter::once(headline).chain(bounds(space).iter().map(|line| format!("  {line}"))).collect()
+}
+
+pub(super) fn bounds(space: &ScheduleSpace) -> Vec<String> {
+    let bounds = space.bounds();
+    let (mut lines, mut longest) = (Vec::new(), 0);
+    for grids in bounds.grids.chunk_by(|one, other| one == other) {
+        let shortest = longest + 1;
+        longest += grids.len();
+        let from = if shortest < longest { format!("{shortest} to ") } else { String::new() };
+        let gaps = match longest {
+            1 => String::new(),
+            _ => format!(" (gap {})", alternatives(&bounds.gaps)),
+        };
+        lines.push(format!(
+            "{from}{} lasting {}{gaps}, {} each",
+            plural(longest, "partition"),
+            alternatives(&grids[0].durations),
+            plural(grids[0].runs as usize, "seed")
+        ));
+    }
+    lines.push(format!(
+        "{}, between {} {}; T = {}",
+        alternatives(&bounds.shapes),
+        space.units(),
+        bounds.unit,
+        human(space.base().timeout())
+    ));
+    lines.extend(assumption(space.equivalence()));
+    lines
+}
+
+/// Names the nodes whose schedules were run only once.
+fn assumption(equivalence: Equivalence) -> Option<String> {
+    let nodes = match equivalence {
+        Equivalence::Nothing => return None,
+        Equivalence::Replicas => "a master's replicas".to_owned(),
+        Equivalence::SimilarShards => {
+            format!("replicas, shards (key counts within {KEY_SKEW_PERCENT}%)")
+        }
+        Equivalence::ShardsOfAnySize => "replicas, shards of any size".to_owned(),
+    };
+    Some(format!("assumed equivalent if set up alike: {nodes}"))
+}
+
+/// Formats a list as `a, b or c`.
+fn alternatives(all: impl IntoIterator<Item = impl ToString>) -> String {
+    let mut all: Vec<String> = all.into_iter().map(|it| it.to_string()).collect();
+    let last = all.pop().unwrap_or_default();
+    if all.is_empty() { last } else { format!("{} or {last}", all.join(", ")) }
+}

@@ -1,0 +1,92 @@
+//! Describes the totals of a campaign: its harm, its coverage and its exemptions.
+
+use std::cmp::Reverse;
+
+use crate::coverage::RuleHit;
+use crate::harm::{HarmCount, HarmKind};
+use crate::kind::FaultKind;
+use crate::report::harm::{lasting_faults, rounded};
+use crate::report::{CampaignReport, list};
+use crate::tally::Tally;
+use sim_engine::invariants::{Exemption, Invariant};
+use sim_scenario::units::plural;
+use sim_store::time::Span;
+
+/// Returns a line for each kind of harm that occurred, with the seed of its worst test case.
+pub(super) fn harm(report: &CampaignReport<'_>) -> Vec<String> {
+    let tally = report.tally;
+    let line = |(kind, &HarmCount { cases, max, seed }): (&HarmKind, &HarmCount)| {
+        let (what, worst) = match kind {
+            HarmKind::AllowedLoss => {
+                ("write loss that Redis allows", plural(max as usize, "write"))
+            }
+            HarmKind::LostKeys => ("keys lost their last copy", plural(max as usize, "key")),
+            HarmKind::StrandedKeys => ("keys stranded at the end", plural(max as usize, "key")),
+            HarmKind::TwoMasters => ("two masters served a slot", rounded(Span(max))),
+            HarmKind::EndedDown => ("still down at the end", rounded(Span(max))),
+        };
+        let mut example = format!("--show {seed}");
+        if *kind == HarmKind::EndedDown
+            && let Some(faults) = lasting_faults(&report.aftermath_of_seed(seed))
+        {
+            example += &format!(", where {faults}");
+        }
+        format!("{what}: {}, up to {worst} ({example})", plural(cases as usize, "case"))
+    };
+    let mut lines: Vec<String> = tally.harm.iter().map(line).collect();
+    let twice = tally.served_twice;
+    // Older campaigns have the count, but no seed.
+    if twice.plans > 0 && !tally.harm.contains_key(&HarmKind::TwoMasters) {
+        let (cases, longest) = (plural(twice.plans as usize, "case"), Span(twice.longest_us));
+        lines.push(format!("two masters served a slot: {cases}, up to {}", rounded(longest)));
+    }
+    lines
+}
+
+/// States how many test cases exercised each of the four properties.
+pub(super) fn properties(tally: &Tally) -> String {
+    if tally.tested.is_empty() && tally.plans > 0 {
+        return "tested: this campaign predates the four properties".to_owned();
+    }
+    let count = |property: &Invariant| {
+        format!("{property} {}", tally.tested.get(property).copied().unwrap_or(0))
+    };
+    format!("tested: {}", Invariant::PROPERTIES.iter().map(count).collect::<Vec<_>>().join(", "))
+}
+
+/// Names the properties that no test case exercised, if there are any.
+pub(super) fn untested_properties(tally: &Tally) -> Option<String> {
+    let mut untested = Invariant::PROPERTIES.to_vec();
+    untested.retain(|property| tally.tested.get(property).is_none_or(|&cases| cases == 0));
+    (!untested.is_empty()).then(|| format!("never tested: {}", list(&untested)))
+}
+
+/// The parts of the protocol that a campaign never exercised. They are reported so that a lack of
+/// findings is not mistaken for a proof of correctness.
+pub(super) struct CoverageGaps {
+    /// The four properties come first.
+    pub(super) invariants: Vec<&'static str>,
+    pub(super) faults: Vec<&'static str>,
+    pub(super) paths: Vec<RuleHit>,
+}
+
+impl CoverageGaps {
+    pub(super) fn of(tally: &Tally) -> CoverageGaps {
+        let mut invariants: Vec<Invariant> = tally.untested().collect();
+        invariants.sort_by_key(|invariant| !Invariant::PROPERTIES.contains(invariant));
+        let faults = FaultKind::all().filter(|kind| !tally.kinds.contains_key(&kind.in_a_script()));
+        let paths = RuleHit::ALL.into_iter().filter(|hit| !tally.reached.contains_key(hit));
+        CoverageGaps {
+            invariants: invariants.into_iter().map(Invariant::display_name).collect(),
+            faults: faults.map(FaultKind::name).collect(),
+            paths: paths.collect(),
+        }
+    }
+}
+
+/// Returns the exemptions that applied and their numbers of test cases, most frequent first.
+pub(super) fn exemptions(tally: &Tally) -> Vec<(Exemption, u64)> {
+    let mut all: Vec<_> = tally.exemptions.iter().map(|(&it, &cases)| (it, cases)).collect();
+    all.sort_by_key(|&(_, cases)| Reverse(cases));
+    all
+}

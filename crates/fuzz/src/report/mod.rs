@@ -1,0 +1,207 @@
+//! Formats the results of a fuzzing campaign.
+
+mod command;
+pub mod counterexample;
+mod details;
+#[cfg(all(feature = "servers", unix))]
+pub mod differential;
+pub mod effects;
+pub mod exhaustive;
+mod explanation;
+mod figures;
+mod harm;
+pub mod json;
+mod layout;
+mod origin;
+pub mod page;
+mod ranking;
+pub mod remedy;
+pub mod replay;
+mod replays;
+mod screen;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub use command::{ReplayCommand, finding_id};
+pub use replays::ReplayCache;
+
+use crate::Signature;
+use crate::aftermath::Aftermath;
+use crate::campaign::{Campaign, Finding};
+use crate::cause::ViolationCause;
+use crate::known::Weakness;
+use crate::legacy;
+use crate::tally::Tally;
+use sim_engine::invariants;
+use sim_scenario::units::plural;
+use sim_store::rng::Seed;
+
+#[derive(Debug)]
+pub struct FuzzReport<'a> {
+    pub tally: &'a Tally,
+    pub findings: &'a [Finding],
+}
+
+/// Describes how a campaign was run, which its results do not record.
+#[derive(Debug, Clone, Default)]
+pub struct ReportContext {
+    /// Sentences to print below the summary, such as the verdict of an exhaustive search.
+    pub notes: Vec<String>,
+    /// The failures that contradict an `expect` step of the user's scenario.
+    pub failed_promises: Vec<Signature>,
+    pub replay: ReplayCommand,
+    /// The file that contains the full report, if it is saved.
+    pub details: Option<PathBuf>,
+}
+
+impl FuzzReport<'_> {
+    /// Returns the most severe invariant kind among the new findings.
+    #[must_use]
+    pub fn worst_new(&self) -> Option<invariants::InvariantKind> {
+        let new = self.findings.iter().filter(|finding| is_new(finding));
+        new.map(|finding| finding.signature.invariant.kind()).min()
+    }
+
+    /// Writes the full report. Each finding is followed by the path of its scenario in `folder`, or
+    /// by the scenario itself if `folder` is `None`.
+    ///
+    /// # Errors
+    /// Fails if writing to `out` fails.
+    pub fn write(&self, folder: Option<&Path>, out: &mut dyn io::Write) -> io::Result<()> {
+        let context = ReportContext::default();
+        details::write(&self.with(&context, &ReplayCache::default()), None, folder, out)
+    }
+
+    /// Like [`FuzzReport::write`], but adds the notes and a replay command for each finding.
+    ///
+    /// # Errors
+    /// Fails if writing to `out` fails.
+    pub fn write_full(
+        &self,
+        context: &ReportContext,
+        folder: Option<&Path>,
+        out: &mut dyn io::Write,
+    ) -> io::Result<()> {
+        self.with(context, &ReplayCache::default()).write_full(folder, out)
+    }
+
+    /// Writes the most important result, and as many others as fit in 22 lines of 80 columns.
+    ///
+    /// # Errors
+    /// Fails if writing to `out` fails.
+    pub fn write_screen(&self, context: &ReportContext, out: &mut dyn io::Write) -> io::Result<()> {
+        self.with(context, &ReplayCache::default()).write_screen(out)
+    }
+
+    fn with<'a>(
+        &'a self,
+        context: &'a ReportContext,
+        replays: &'a ReplayCache,
+    ) -> CampaignReport<'a> {
+        let FuzzReport { tally, findings } = *self;
+        CampaignReport { tally, findings, context, replays, campaign: None, counterexample: None }
+    }
+}
+
+/// The input of every form of the report.
+#[derive(Debug)]
+pub struct CampaignReport<'a> {
+    pub tally: &'a Tally,
+    pub findings: &'a [Finding],
+    pub context: &'a ReportContext,
+    pub replays: &'a ReplayCache,
+    /// The campaign, if its test cases replay on the current model.
+    pub campaign: Option<&'a Campaign>,
+    /// The counterexample that precedes the report.
+    pub counterexample: Option<&'a Finding>,
+}
+
+impl CampaignReport<'_> {
+    /// See [`FuzzReport::write_full`].
+    ///
+    /// # Errors
+    /// Fails if writing to `out` fails.
+    pub fn write_full(&self, folder: Option<&Path>, out: &mut dyn io::Write) -> io::Result<()> {
+        details::write(self, Some(&self.context.replay), folder, out)
+    }
+
+    /// See [`FuzzReport::write_screen`].
+    ///
+    /// # Errors
+    /// Fails if writing to `out` fails.
+    pub fn write_screen(&self, out: &mut dyn io::Write) -> io::Result<()> {
+        screen::lines(self).iter().try_for_each(|line| writeln!(out, "{line}"))
+    }
+
+    fn aftermath_of_seed(&self, seed: u64) -> Aftermath {
+        self.campaign.map(|it| self.replays.aftermath_of_seed(it, Seed(seed))).unwrap_or_default()
+    }
+}
+
+/// Returns the summary line with the counts of test cases and findings.
+fn summary(report: &CampaignReport<'_>) -> String {
+    let CampaignReport { tally, findings, context, .. } = report;
+    let plans = plural(tally.plans as usize, "test case");
+    let all = plural(findings.len(), "finding");
+    let new = findings.iter().filter(|finding| is_new(finding)).count();
+    let known = findings.iter().filter(|finding| Weakness::of(finding).is_some()).count();
+    let side_effects = match findings.len() - new - known {
+        0 => String::new(),
+        others => format!(", {others} caused by fixes"),
+    };
+    let promises = match &context.failed_promises[..] {
+        [] => "",
+        failed if failed.iter().all(Signature::is_crash) => "; the server CRASHED",
+        _ => "; an expectation FAILED",
+    };
+    let is_open = |signature: &&Signature| !findings.iter().any(|it| it.covers(signature));
+    let open = match tally.broken.keys().filter(is_open).count() {
+        0 => String::new(),
+        count => format!("; {} not shrunk", plural(count, "violation")),
+    };
+    format!("{plans}, {all}: {new} new, {known} known{side_effects}{promises}{open}")
+}
+
+/// Returns true if the finding is neither a known weakness nor a side effect of the known fixes.
+fn is_new(finding: &Finding) -> bool {
+    Weakness::of(finding).is_none() && !matches!(finding.cause, ViolationCause::SideEffect(_))
+}
+
+fn list(all: &[impl ToString]) -> String {
+    all.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the directory name for a new finding: its invariant, violation ID and fault kinds.
+#[must_use]
+pub fn folder_name(finding: &Finding) -> String {
+    let Some(step) = finding.signature.promise() else {
+        return slug(finding, finding.signature.id());
+    };
+    // A step can be too long for a file name, and two steps can differ only in punctuation.
+    let start: String = step.chars().take(60).collect();
+    slug(finding, &format!("{start} {}", finding_id(finding.seed, &finding.signature)))
+}
+
+/// Returns the name of a finding's directory in `parent`.
+///
+/// Older campaigns named the directory after the violation message. If such a directory exists, its
+/// name is reused, so that resuming a campaign does not move or delete the user's files. If several of
+/// `all` findings have the same name, each but the one with the lowest seed also gets its seed.
+#[must_use]
+pub fn directory_name_in(parent: &Path, finding: &Finding, all: &[Finding]) -> String {
+    let name = folder_name(finding);
+    if all.iter().any(|other| other.seed.0 < finding.seed.0 && folder_name(other) == name) {
+        return format!("{name}-{}", finding.seed.0);
+    }
+    legacy::messages(finding.signature.id())
+        .map(|message| slug(finding, message))
+        .find(|name| parent.join(name).is_dir())
+        .unwrap_or(name)
+}
+
+fn slug(finding: &Finding, violation: &str) -> String {
+    let text = format!("{} {violation} {}", finding.signature.invariant.name(), finding.kinds);
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    words.collect::<Vec<_>>().join("-").to_ascii_lowercase()
+}

@@ -1,0 +1,131 @@
+//! Formats the results of a fuzzing campaign as a self-contained HTML page.
+
+use std::fmt::Write as _;
+
+use crate::campaign::Finding;
+use crate::report::ranking::{RankedResult, heading, ranked};
+use crate::report::replay::{self, Replay};
+use crate::report::{CampaignReport, FuzzReport, ReplayCache, ReportContext, details, summary};
+use crate::tally::Tally;
+use sim_runner::report::xml::Escaped;
+use sim_scenario::units::plural;
+
+const STYLE: &str = "
+:root { color-scheme: light dark; font: 1rem/1.5 system-ui, sans-serif; }
+body { max-width: 60rem; margin: 2rem auto; padding: 0 1rem; }
+summary { cursor: pointer; padding: .4rem 0; }
+pre { overflow-x: auto; padding: .75rem; border: 1px solid; border-radius: .3rem; font-size: .85rem; }
+svg { width: 100%; height: auto; }
+polyline { fill: none; stroke: currentColor; stroke-width: 2; }
+text { fill: currentColor; font-size: 12px; }
+";
+
+/// Renders the page, with the most harmful findings first.
+#[must_use]
+pub fn page(tally: &Tally, findings: &[Finding]) -> String {
+    page_in(tally, findings, &ReportContext::default())
+}
+
+/// Like [`page`], but adds the notes and marks the failed promises.
+#[must_use]
+pub fn page_in(tally: &Tally, findings: &[Finding], context: &ReportContext) -> String {
+    render(&FuzzReport { tally, findings }.with(context, &ReplayCache::default()), "")
+}
+
+/// Renders the page. `answer` is the text of the first counterexample and the remedy, if any.
+#[must_use]
+pub fn render(report: &CampaignReport<'_>, answer: &str) -> String {
+    let CampaignReport { tally, context, .. } = report;
+    let mut out = String::new();
+    // Writing to a string cannot fail.
+    let _ = write!(
+        out,
+        "<!doctype html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\
+         <meta name=\"viewport\" content=\"width=device-width\"><title>sim fuzz report</title>\
+         <style>{STYLE}</style></head><body>\n<h1>sim fuzz report</h1>\n\
+         <p>{}</p>\n",
+        summary(report)
+    );
+    for note in &context.notes {
+        let _ = writeln!(out, "<p>{}</p>", Escaped(note));
+    }
+    if !answer.is_empty() {
+        let _ = writeln!(out, "<pre tabindex=\"0\">{}</pre>", Escaped(answer.trim_end()));
+    }
+    let results = ranked(report);
+    for (index, result) in results.iter().enumerate() {
+        if let Some(heading) = heading(&results, index) {
+            let _ = writeln!(out, "<h2>{heading}</h2>");
+        }
+        entry(&mut out, report, result);
+    }
+    out.push_str("<h2>All test cases</h2>\n<ul>\n");
+    for line in details::totals(report) {
+        let _ = writeln!(out, "<li>{}</li>", Escaped(&line));
+    }
+    out + "</ul>\n" + &growth(tally) + "</body></html>\n"
+}
+
+/// Renders a result. A finding is a collapsible section with its scenario and timeline.
+fn entry(out: &mut String, report: &CampaignReport<'_>, result: &RankedResult<'_>) {
+    let mut heading = format!("<strong>{}</strong>", Escaped(&details::title(report, result)));
+    for line in details::facts(report, result) {
+        let _ = write!(heading, "<br>{}", Escaped(&line));
+    }
+    let Some(finding) = result.finding else {
+        let _ = writeln!(out, "<p>{heading}</p>");
+        return;
+    };
+    let hits = report.tally.broken.get(&finding.signature).map_or(0, |hits| hits.count);
+    let Replay { scenario, timeline } =
+        replay::explained_with(finding, (hits, report.tally.plans), report.replays);
+    let _ = writeln!(
+        out,
+        "<details><summary>{heading}</summary>\n\
+         <pre tabindex=\"0\">{}</pre>\n<pre tabindex=\"0\">{}</pre></details>",
+        Escaped(&scenario),
+        Escaped(&timeline)
+    );
+}
+
+/// Plots the cumulative number of distinct signatures by seed.
+fn growth(tally: &Tally) -> String {
+    const SIZE: (f64, f64) = (800.0, 160.0);
+    let mut first: Vec<u64> = tally.broken.values().filter_map(|hits| hits.first).collect();
+    first.sort_unstable();
+    let (Some(&start), Some(&end)) = (first.first(), first.last()) else { return String::new() };
+    let x = |seed: u64| (seed - start) as f64 / (end - start).max(1) as f64 * SIZE.0;
+    let y = |count: usize| SIZE.1 - count as f64 / first.len() as f64 * SIZE.1;
+    let steps = first.iter().enumerate().map(|(count, &seed)| {
+        format!("{:.1},{:.1} {:.1},{:.1}", x(seed), y(count), x(seed), y(count + 1))
+    });
+    let points: Vec<String> = steps.collect();
+    let kinds = plural(first.len(), "distinct violation");
+    format!(
+        "<figure><svg viewBox=\"-4 -16 808 184\" role=\"img\" aria-label=\"Distinct violations by seed\">\
+         <polyline points=\"{}\"/><text x=\"0\" y=\"-4\">{kinds}</text></svg>\
+         <figcaption>Each step marks a new kind of violation. The first appeared at seed {start} and the last at seed {end}.</figcaption></figure>\n",
+        points.join(" ")
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Signature;
+    use crate::tally::Hits;
+    use sim_engine::invariants::Invariant;
+
+    #[test]
+    fn chart_steps_at_each_first_seed() {
+        let mut tally = Tally { plans: 11, ..Tally::default() };
+        for (way, first) in [("one", 0), ("two", 5)] {
+            let signature = Signature { invariant: Invariant::OneVotePerEpoch, way: way.into() };
+            let hits = Hits { count: 1, first: Some(first), ..Hits::default() };
+            tally.broken.insert(signature, hits);
+        }
+        let drawn = growth(&tally);
+        assert!(drawn.contains("\"0.0,160.0 0.0,80.0 800.0,80.0 800.0,0.0\""), "{drawn}");
+        assert_eq!(growth(&Tally::default()), "");
+    }
+}

@@ -1,0 +1,104 @@
+//! Writes findings as replayable scenario files.
+
+use crate::Signature;
+use crate::campaign::Finding;
+use crate::report::ReplayCache;
+use crate::report::explanation::ViolationExplanation;
+use crate::report::harm::harm_sentences;
+use crate::report::origin::origin;
+use crate::shrink::Shrunk;
+use sim_runner::story::narration::capitalize;
+use sim_scenario::file::ScenarioFile;
+use sim_store::rng::Seed;
+
+/// The contents of the files in a finding's directory.
+#[derive(Debug)]
+pub struct Replay {
+    /// The shrunk scenario, with a comment header that explains the finding.
+    pub scenario: String,
+    pub timeline: String,
+}
+
+/// Serialises a test case as TOML.
+#[must_use]
+pub fn text(file: &ScenarioFile) -> String {
+    // Serialisation only fails on duplicate directives, which test cases never have.
+    file.to_toml().unwrap_or_default()
+}
+
+/// Serialises a failing test case with a comment header that explains the violation.
+#[must_use]
+pub fn annotated(file: &ScenarioFile, broken: &Signature) -> String {
+    header(broken, &ViolationExplanation::of(file, broken)) + &text(file)
+}
+
+/// Like [`annotated`], but also states the harm, and whether the cause is a known weakness.
+#[must_use]
+pub fn diagnosed(shrunk: &Shrunk, broken: &Signature) -> String {
+    let finding = Finding::new(broken, Seed(0), shrunk);
+    header(broken, &ViolationExplanation::of_shrunk(shrunk, broken))
+        + &diagnosis(&finding, &ReplayCache::default())
+        + &text(&shrunk.file)
+}
+
+/// Like [`annotated`], but also states the harm.
+pub(super) fn with_harm(finding: &Finding, replays: &ReplayCache) -> String {
+    let Finding { shrunk, signature, .. } = finding;
+    header(signature, &ViolationExplanation::of_shrunk(shrunk, signature))
+        + &comments(&harm_sentences(finding, replays))
+        + &text(&shrunk.file)
+}
+
+/// Returns comment lines that state the harm, the cause and the affected versions.
+fn diagnosis(finding: &Finding, replays: &ReplayCache) -> String {
+    let mut sentences = harm_sentences(finding, replays);
+    sentences.extend(origin(finding, replays).iter().map(|line| capitalize(line) + "."));
+    comments(&sentences)
+}
+
+fn comments(lines: &[String]) -> String {
+    lines.iter().map(|line| format!("# {line}\n")).collect()
+}
+
+/// Returns comment lines that state the invariant, the violation and the events that led to it.
+fn header(broken: &Signature, explanation: &ViolationExplanation) -> String {
+    let invariant = broken.invariant;
+    let mut header = format!("# {invariant}: {}.\n", invariant.description());
+    header.push_str(&format!("# Violation: {}.\n", broken.way));
+    for line in explanation.why.lines() {
+        header.push_str(&format!("#   {line}\n"));
+    }
+    if let Some(other) = &explanation.reported_instead {
+        header.push_str(&format!(
+            "# The replay's error names another violation in this run: {}.\n",
+            other.way
+        ));
+    }
+    header
+}
+
+/// Renders the files for a finding whose signature occurred in `hits` out of `plans` test cases.
+#[must_use]
+pub fn explained(finding: &Finding, (hits, plans): (u64, u64)) -> Replay {
+    explained_with(finding, (hits, plans), &ReplayCache::default())
+}
+
+/// Like [`explained`], but reuses the runs in `replays`.
+#[must_use]
+pub fn explained_with(
+    finding: &Finding,
+    (hits, plans): (u64, u64),
+    replays: &ReplayCache,
+) -> Replay {
+    let file = &finding.shrunk.file;
+    let explanation = ViolationExplanation::of_shrunk(&finding.shrunk, &finding.signature);
+    let mut scenario = header(&finding.signature, &explanation);
+    let seed = finding.seed.0;
+    scenario.push_str(&format!(
+        "# This kind of violation, from any cause, occurred in {hits} of {plans} test cases.\n\
+         # Shrunk from seed {seed} (first.toml).\n"
+    ));
+    scenario.push_str(&diagnosis(finding, replays));
+    scenario.push_str(&text(file));
+    Replay { scenario, timeline: explanation.timeline }
+}

@@ -1,0 +1,189 @@
+//! The parsed form of a test case, which the shrinking passes edit.
+
+use std::sync::Arc;
+
+use crate::evidence::own_seed_and_others;
+use crate::promise::is_promise;
+use crate::{Signature, trial};
+use sim_scenario::file::{ScenarioFile, ScriptStep};
+use sim_scenario::located::Located;
+use sim_scenario::plan::Plan;
+use sim_scenario::roster::Roster;
+use sim_scenario::source::Source;
+use sim_scenario::step::{self, Context, Entry, Step};
+use sim_scenario::template;
+use sim_scenario::words::Line;
+use sim_store::time::{Span, Wall};
+
+/// The number of extra seeds to try before giving up on a test case.
+const SEEDS: u64 = 6;
+
+/// A script step in both source and parsed form.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ParsedStep {
+    written: ScriptStep,
+    /// The parsed step. This is `None` for `repeat` blocks and for steps that depend on a value
+    /// computed at run time.
+    pub(super) entry: Option<Entry>,
+}
+
+impl ParsedStep {
+    fn new(written: ScriptStep, roster: &mut Roster, start: Wall) -> ParsedStep {
+        let entry = match &written {
+            ScriptStep::Line(line) => read(line, Context { roster, start }),
+            ScriptStep::Repeat(_) => None,
+        };
+        ParsedStep { written, entry }.register_addresses(roster)
+    }
+
+    /// Registers any new node addresses from this step, so that later steps can refer to them.
+    fn register_addresses(self, roster: &mut Roster) -> ParsedStep {
+        if let Some(step) = self.step() {
+            step.moves().for_each(|(_, to)| roster.add_future_address(to));
+        }
+        self
+    }
+
+    /// Formats `entry` as a step, or returns `None` if it cannot be written as a script line.
+    pub(super) fn of(entry: Entry, roster: &Roster) -> Option<ParsedStep> {
+        let line = entry.short_line(roster).ok()?;
+        // Placeholders were parsed as literal text, so unescape their braces.
+        let written = ScriptStep::Line(template::expand(&line, |_| None).text);
+        Some(ParsedStep { written, entry: Some(entry) })
+    }
+
+    /// Formats a step that has neither a delay nor a duration.
+    pub(super) fn immediate(step: Step, roster: &Roster) -> Option<ParsedStep> {
+        ParsedStep::of(Entry::Step { at: None, after: None, lasts: None, begin: 0, step }, roster)
+    }
+
+    pub(super) fn delay(&self) -> Option<Span> {
+        match self.entry {
+            Some(Entry::Step { after, .. }) => after,
+            _ => None,
+        }
+    }
+
+    /// Returns the length of a wait, unless it is random.
+    pub(super) fn fixed_wait(&self) -> Option<Span> {
+        match self.step()? {
+            Step::Wait(range) if range.low == range.high => Some(range.low),
+            _ => None,
+        }
+    }
+
+    /// Returns the line as it was written, or an empty string for a `repeat` block.
+    pub(super) fn text(&self) -> &str {
+        match &self.written {
+            ScriptStep::Line(line) => line,
+            ScriptStep::Repeat(_) => "",
+        }
+    }
+
+    pub(super) fn step(&self) -> Option<&Step> {
+        match &self.entry {
+            Some(Entry::Step { step, .. }) => Some(step),
+            _ => None,
+        }
+    }
+}
+
+/// Parses a script line without expanding its placeholders.
+fn read(text: &str, context: Context<'_>) -> Option<Entry> {
+    let source = Source::new("", text);
+    let line = step::normalise_line(Line::new(text.to_owned(), 0..text.len(), &source)).ok()?;
+    step::parse(&line, context).ok()
+}
+
+/// A test case split into its settings and its parsed steps.
+#[derive(Debug, Clone)]
+pub(super) struct ParsedCase {
+    /// The scenario without its steps.
+    pub(super) settings: ScenarioFile,
+    pub(super) steps: Vec<ParsedStep>,
+    pub(super) roster: Arc<Roster>,
+}
+
+impl ParsedCase {
+    /// Parses a scenario. Returns `None` if its settings are invalid.
+    pub(super) fn new(file: &ScenarioFile) -> Option<ParsedCase> {
+        let mut settings = file.clone();
+        let steps = std::mem::take(&mut settings.script.value.steps);
+        let Plan { mut roster, header, .. } = trial::load_nodes(&settings)?;
+        let read = |step: Located<_>| ParsedStep::new(step.value, &mut roster, header.start);
+        let steps = steps.into_iter().map(read).collect();
+        Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
+    }
+
+    pub(super) fn file(&self) -> ScenarioFile {
+        let mut file = self.settings.clone();
+        let steps = self.steps.iter().map(|step| Located::new(step.written.clone()));
+        file.script.value.steps = steps.collect();
+        file
+    }
+
+    /// Returns `None` if the test case is invalid.
+    pub(super) fn plan(&self) -> Option<Plan> {
+        trial::load(&self.file()).ok()
+    }
+
+    /// Yields the test case with its own seed, and then with a few others.
+    pub(super) fn with_few_seeds(&self) -> impl Iterator<Item = ParsedCase> {
+        let own = self.settings.seed.as_ref().map_or(1, |seed| seed.value);
+        own_seed_and_others(own, SEEDS).map(|seed| {
+            let mut case = self.clone();
+            case.settings.seed = Some(Located::new(seed));
+            case
+        })
+    }
+
+    /// Returns a copy without the `expect` steps that do not check `target`.
+    pub(super) fn without_other_checks(&self, target: &Signature) -> ParsedCase {
+        let is_other = |step: &ParsedStep| match (step.step(), target.promise()) {
+            (Some(Step::ExpectInvariants(_)), promise) => promise.is_some(),
+            (Some(other), promise) => is_promise(other) && promise != Some(step.text()),
+            (None, _) => false,
+        };
+        self.with_steps(self.steps.iter().filter(|step| !is_other(step)).cloned().collect())
+    }
+
+    /// Returns a copy in which `change` has edited the parsed entries before index `end`.
+    pub(super) fn map_entries(&self, end: usize, change: impl Fn(&mut Entry)) -> ParsedCase {
+        let mut case = self.clone();
+        for step in &mut case.steps[..end] {
+            let Some(mut entry) = step.entry.clone() else { continue };
+            change(&mut entry);
+            if step.entry.as_ref() != Some(&entry)
+                && let Some(changed) = ParsedStep::of(entry, &self.roster)
+            {
+                *step = changed;
+            }
+        }
+        case
+    }
+
+    /// Returns a copy with new settings, mapping each step through `change`. Returns `None` if the
+    /// settings are invalid.
+    pub(super) fn with_settings(
+        &self,
+        settings: ScenarioFile,
+        change: impl Fn(&ParsedStep, &Roster) -> Option<ParsedStep>,
+    ) -> Option<ParsedCase> {
+        let mut roster = trial::load_nodes(&settings)?.roster;
+        let change = |step| Some(change(step, &roster)?.register_addresses(&mut roster));
+        let steps = self.steps.iter().filter_map(change).collect();
+        Some(ParsedCase { settings, steps, roster: Arc::new(roster) })
+    }
+
+    /// Returns a copy with one step replaced, or `None` if the new step cannot be written as a
+    /// line.
+    pub(super) fn with_entry(&self, at: usize, entry: Entry) -> Option<ParsedCase> {
+        let mut steps = self.steps.clone();
+        steps[at] = ParsedStep::of(entry, &self.roster)?;
+        Some(self.with_steps(steps))
+    }
+
+    pub(super) fn with_steps(&self, steps: Vec<ParsedStep>) -> ParsedCase {
+        ParsedCase { settings: self.settings.clone(), steps, roster: Arc::clone(&self.roster) }
+    }
+}

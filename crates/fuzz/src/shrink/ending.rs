@@ -1,0 +1,178 @@
+//! The last steps of a test case, which stop the clients, let the cluster settle and check it.
+//!
+//! A long final wait costs little, because a run ends once the cluster is quiescent. A short one
+//! would make every outage look permanent.
+
+use crate::promise::{is_fault, is_promise};
+use crate::shrink::candidate::{ParsedCase, ParsedStep};
+use crate::{Signature, trial};
+use sim_engine::invariants::{Harm, Invariant, settling_bound};
+use sim_scenario::plan::{Plan, PlannedStep};
+use sim_scenario::step::{Pattern, Step};
+use sim_store::time::Span;
+
+/// The time that a cluster gets beyond the checker's deadlines. It covers the blacklist of CLUSTER
+/// FORGET and the default `repl-timeout`, which both last a minute.
+const GRACE: Span = Span::secs(62);
+
+/// A position in a script, counting only fixed waits.
+#[derive(Default)]
+pub(super) struct ScriptClock {
+    pub(super) now: Span,
+    /// The time at which the last fault so far ends or, if it is permanent, starts.
+    pub(super) faults_end: Span,
+}
+
+impl ScriptClock {
+    pub(super) fn after(steps: &[PlannedStep]) -> ScriptClock {
+        let mut clock = ScriptClock::default();
+        for planned in steps {
+            clock.now = clock.now.max(planned.at.map_or(Span::ZERO, |at| Span(at.0)));
+            let takes = match &planned.step {
+                Step::Wait(range) => range.low,
+                Step::Pattern(Pattern::Flap { lasts, .. } | Pattern::FlapPaths { lasts, .. }) => {
+                    *lasts
+                }
+                Step::Pattern(Pattern::Swizzle { nodes, every }) => {
+                    every.times(2 * nodes.len() as u64)
+                }
+                _ => Span::ZERO,
+            };
+            if is_fault(planned) {
+                let start = clock.now + planned.after.unwrap_or(Span::ZERO);
+                clock.faults_end = clock.faults_end.max(start + planned.lasts.unwrap_or(takes));
+            }
+            if planned.after.is_none() {
+                clock.now = clock.now + takes;
+            }
+        }
+        clock
+    }
+}
+
+/// Returns the index of the first step of the ending.
+pub(super) fn start(case: &ParsedCase) -> usize {
+    let is_stop = |step: &ParsedStep| matches!(step.step(), Some(Step::StopWorkload(_)));
+    let end = final_wait(case).unwrap_or_else(|| first_check(case));
+    case.steps[..end].iter().rposition(|step| !is_stop(step)).map_or(0, |last| last + 1)
+}
+
+/// Returns the index from which all steps are `expect` steps.
+fn first_check(case: &ParsedCase) -> usize {
+    let is_check = |step: &Step| is_promise(step) || matches!(step, Step::ExpectInvariants(_));
+    case.steps.iter().rposition(|it| !it.step().is_some_and(is_check)).map_or(0, |last| last + 1)
+}
+
+pub(super) fn final_wait(case: &ParsedCase) -> Option<usize> {
+    first_check(case).checked_sub(1).filter(|&at| case.steps[at].fixed_wait().is_some())
+}
+
+/// Replaces the final checks with an ending that is long enough whichever steps are removed.
+pub(super) fn settling(case: &ParsedCase) -> Option<ParsedCase> {
+    let plan = case.plan()?;
+    let mut wait = ScriptClock::after(&plan.steps).faults_end + settling_time(&plan);
+    let mut steps = case.steps[..first_check(case)].to_vec();
+
+    let mut ending: Vec<Step> =
+        running_workloads(case, &plan).into_iter().map(Step::StopWorkload).collect();
+    if ending.is_empty() && final_wait(case).is_some() {
+        wait = wait.max(steps.pop()?.fixed_wait()?);
+    }
+    ending.push(Step::wait(rounded_up(wait)));
+    ending.push(Step::ExpectInvariants(Invariant::ALL.to_vec()));
+
+    for step in ending {
+        steps.push(ParsedStep::immediate(step, &case.roster)?);
+    }
+    Some(case.with_steps(steps))
+}
+
+fn running_workloads(case: &ParsedCase, plan: &Plan) -> Vec<String> {
+    let mut running = Vec::new();
+    for workload in &case.settings.workload {
+        let name = &workload.value.name.value;
+        let mut is_running = workload.value.started.as_ref().is_some_and(|it| it.value);
+        for planned in &plan.steps {
+            match &planned.step {
+                Step::StartWorkload(started) if started == name => is_running = true,
+                Step::StopWorkload(stopped) if stopped == name => is_running = false,
+                _ => {}
+            }
+        }
+        if is_running {
+            running.push(name.clone());
+        }
+    }
+    running
+}
+
+fn settling_time(plan: &Plan) -> Span {
+    let timeout = plan.nodes.iter().map(|node| node.config.node_timeout.span()).max();
+    settling_bound(timeout.unwrap_or(Span::ZERO)) + GRACE
+}
+
+fn rounded_up(wait: Span) -> Span {
+    Span(wait.0.next_multiple_of(Span::secs(10).0))
+}
+
+/// Trims the final wait, and returns the harm of `target` in the settled cluster. Returns `None` if
+/// `sim run` would not show the violation.
+pub(super) fn finish(case: ParsedCase, target: &Signature) -> Option<(ParsedCase, Harm)> {
+    let plan = case.plan()?;
+    let settled = trial::judge_with_promises(&settling(&case)?.plan()?).report;
+    let whole = settled.harm();
+    if target.promise().is_some() {
+        // The length of a permanent outage depends on the wait, and must agree with a replay.
+        let harm =
+            if whole.is_down { trial::judge_with_promises(&plan).report.harm() } else { whole };
+        return Some((case, harm));
+    }
+
+    for shorter in with_shorter_waits(&case, &plan, whole.is_down) {
+        let report = trial::judge_to_the_end(&shorter.plan()?).report;
+        let Some(violation) = target.find_in(&report) else { continue };
+        if report.harm() == whole || whole.is_down {
+            return Some((shorter, report.harm_of(violation)));
+        }
+    }
+
+    let report = trial::judge_to_the_end(&plan).report;
+    let violation = target.find_in(&report)?;
+    let is_cut_short = report.harm().is_down && !whole.is_down;
+    let measured = if is_cut_short { &settled } else { &report };
+    Some((case, measured.harm_of(violation)))
+}
+
+/// Returns the test case with final waits that outlast the faults by more and more.
+fn with_shorter_waits(case: &ParsedCase, plan: &Plan, stays_down: bool) -> Vec<ParsedCase> {
+    let Some(at) = final_wait(case) else { return Vec::new() };
+    let last_wait = plan.steps.iter().rposition(|it| matches!(it.step, Step::Wait(_)));
+    let clock = ScriptClock::after(&plan.steps[..last_wait.unwrap_or(0)]);
+    let pending = Span(clock.faults_end.0.saturating_sub(clock.now.0));
+
+    let margins = [Span::secs(10), Span::secs(30), settling_time(plan)];
+    let mut candidates = Vec::new();
+    for &margin in if stays_down { &margins[2..] } else { &margins[..] } {
+        let wait = Step::wait(rounded_up(pending + margin));
+        let mut shorter = case.clone();
+        shorter.steps.splice(at..=at, ParsedStep::immediate(wait, &case.roster));
+        candidates.push(shorter);
+    }
+    candidates
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shrink::tests::{lines, script};
+
+    #[test]
+    fn ending_stops_the_clients_and_outlasts_the_faults() {
+        let steps = ["after 40s kill 7000 for 5s", "wait 3s", "expect cluster ok"];
+        let settled = settling(&script(&steps)).unwrap();
+        let ending = ["stop workload w", "wait 150s", "expect invariants hold"];
+        assert_eq!(lines(&settled), [&steps[..2], &ending].concat());
+        assert_eq!(start(&settled), 2);
+        assert_eq!(lines(&settling(&settled).unwrap()), lines(&settled));
+    }
+}

@@ -1,0 +1,144 @@
+//! Decides whether a candidate still shows the original failure.
+//!
+//! The same signature is not enough. A rare bug could shrink to a common weakness, a known weakness
+//! to something that looks new, or a lost shard to one lost write.
+
+use crate::cause::ViolationCause;
+use crate::change::with_changes;
+use crate::known::Weakness;
+use crate::shrink::promise::PromiseGuard;
+use crate::signature::Signature;
+use crate::triage::FailureClass;
+use crate::trial::{self, LoggedTrial};
+use sim_engine::invariants::Invariant;
+use sim_scenario::plan::Plan;
+use sim_store::time::{Span, Time};
+
+/// How long a candidate may run past the time of the violation. Most candidates pass, so stopping
+/// them early saves a lot of time.
+const DEADLINE_SLACK: Span = Span::secs(3);
+
+/// The way in which a test case fails.
+#[derive(Clone)]
+pub(super) struct CaseFailure {
+    pub(super) class: FailureClass,
+    /// The time from the start of the script to the violation. A promise has none.
+    pub(super) offset: Option<Span>,
+    /// The time by which a similar test case shows the violation, if that is known.
+    deadline: Option<Time>,
+}
+
+impl CaseFailure {
+    /// Runs `plan`, and returns `None` unless it has violated `target` by the time `until`.
+    pub(super) fn of(plan: &Plan, target: &Signature, until: Option<Time>) -> Option<CaseFailure> {
+        let LoggedTrial { result, log, began, .. } = trial::judge_and_log(plan, until);
+        result.broken.get(target)?;
+
+        // Lost writes only count once the cluster has settled.
+        let needs_audit =
+            target.violates(Invariant::Durability) || target.violates(Invariant::SingleOwner);
+        let at = target.find_in(&result.report).map(|violation| violation.at);
+        Some(CaseFailure {
+            class: FailureClass::of_run(plan, target, &result.report, &log),
+            offset: at.map(|at| at.max(began).since(began)),
+            deadline: at.filter(|_| !needs_audit).map(|at| at + DEADLINE_SLACK),
+        })
+    }
+}
+
+enum RequiredCause {
+    /// Known triggers occur, but may belong to steps that the violation does not need.
+    Undecided,
+    /// No known weakness explains the violation.
+    New,
+    Known(Vec<&'static Weakness>),
+}
+
+pub(super) struct ShrinkGoal<'a> {
+    pub(super) target: &'a Signature,
+    original: FailureClass,
+    cause: RequiredCause,
+    /// The extra conditions that apply if the target is a promise.
+    guard: Option<PromiseGuard<'a>>,
+    /// Whether the violation must also show in a run that does not stop early.
+    runs_to_the_end: bool,
+}
+
+impl<'a> ShrinkGoal<'a> {
+    pub(super) fn new(
+        plan: &Plan,
+        target: &'a Signature,
+        failure: &CaseFailure,
+        runs_to_the_end: bool,
+    ) -> ShrinkGoal<'a> {
+        let is_new = is_unexplained(plan, target, failure);
+        ShrinkGoal {
+            target,
+            original: failure.class.clone(),
+            cause: if is_new { RequiredCause::New } else { RequiredCause::Undecided },
+            guard: PromiseGuard::of(plan, target),
+            runs_to_the_end,
+        }
+    }
+
+    /// Requires all further candidates to have this cause.
+    pub(super) fn keep_cause(&mut self, cause: &ViolationCause) {
+        self.cause = match cause.weaknesses() {
+            [] => RequiredCause::New,
+            weaknesses => RequiredCause::Known(weaknesses.to_vec()),
+        };
+    }
+
+    /// Returns the failure of `plan` if it may replace the test case that has the `current` one.
+    pub(super) fn check(&self, plan: &Plan, current: &CaseFailure) -> Option<CaseFailure> {
+        if self.guard.as_ref().is_some_and(|guard| !guard.accepts(plan)) {
+            return None;
+        }
+
+        let until = current.deadline.filter(|_| !self.runs_to_the_end);
+        let failure = CaseFailure::of(plan, self.target, until)?;
+        if !self.original.admits(&failure.class) || !self.has_cause(plan, &failure, current) {
+            return None;
+        }
+
+        let must_replay = self.runs_to_the_end && self.guard.is_none();
+        if must_replay && !trial::judge_to_the_end(plan).broken.contains(self.target) {
+            return None;
+        }
+        Some(failure)
+    }
+
+    fn has_cause(&self, plan: &Plan, failure: &CaseFailure, current: &CaseFailure) -> bool {
+        let triggers = &failure.class.triggers;
+        match &self.cause {
+            RequiredCause::Undecided => true,
+            RequiredCause::New => is_unexplained(plan, self.target, failure),
+            RequiredCause::Known(weaknesses) => {
+                if !triggers.is_subset(&current.class.triggers)
+                    || weaknesses.iter().any(|it| it.triggers.is_disjoint(triggers))
+                {
+                    return false;
+                }
+                let fixed = with_changes(plan, weaknesses.iter().filter_map(|it| it.ends));
+                weaknesses.iter().all(|it| it.ends.is_none())
+                    || trial::triggered(&fixed, &[self.target]).is_empty()
+            }
+        }
+    }
+}
+
+/// Returns true if the violation survives the fixes for all weaknesses that may have caused it,
+/// and no other weakness takes their place.
+fn is_unexplained(plan: &Plan, target: &Signature, failure: &CaseFailure) -> bool {
+    let suspects = Weakness::suspects(plan, target, &failure.class.triggers);
+    if suspects.is_empty() {
+        return true;
+    }
+    if suspects.iter().any(|weakness| weakness.ends.is_none()) {
+        return false;
+    }
+
+    let fixed = with_changes(plan, suspects.iter().filter_map(|weakness| weakness.ends));
+    CaseFailure::of(&fixed, target, failure.deadline)
+        .is_some_and(|left| left.class.triggers.is_subset(&failure.class.triggers))
+}

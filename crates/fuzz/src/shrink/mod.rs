@@ -1,0 +1,208 @@
+//! Shrinks a failing test case to a small one with the same [`Signature`] and the same cause.
+//!
+//! Shrinking is greedy: each pass (`search`) proposes simpler candidates, and accepts the first one
+//! that meets the `goal`. There are two phases:
+//!
+//! 1. Remove the clients, steps and idle time that the violation does not need. This leaves only
+//!    the relevant triggers, so the [`cause`] can then be named.
+//! 2. Simplify the cluster, the settings and the durations, for as long as that cause holds.
+//!
+//! Throughout, the script has an `ending` that lets the cluster settle. It is trimmed last, and
+//! only if the harm stays the same.
+//!
+//! A promise is a statement about one cluster, so its size and settings are kept. `promise` rejects
+//! the candidates that break it trivially.
+//!
+//! Candidates run in parallel, but the first successful candidate in proposal order is always
+//! chosen, so the result is deterministic.
+
+mod added;
+mod candidate;
+mod ending;
+mod goal;
+mod idle;
+mod nodes;
+mod predicate;
+mod promise;
+mod renumber;
+mod search;
+mod settings;
+mod times;
+
+pub(crate) use predicate::shrink_violation_while;
+#[cfg(all(feature = "servers", unix))]
+pub(crate) use predicate::shrink_while;
+
+use crate::cause::{self, ViolationCause, ViolationOrigin};
+use crate::on_server::ServerEvidence;
+use crate::shrink::candidate::{ParsedCase, ParsedStep};
+use crate::shrink::goal::{CaseFailure, ShrinkGoal};
+use crate::shrink::search::ShrinkSearch;
+use crate::signature::Signature;
+use crate::triage::{HarmClass, property};
+use crate::trial;
+use sim_engine::invariants::{Harm, Invariant};
+use sim_scenario::file::ScenarioFile;
+use sim_scenario::located::Located;
+use sim_scenario::step::{Entry, Step};
+
+/// The result of shrinking a test case.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Shrunk {
+    pub file: ScenarioFile,
+    /// The number of candidates that were proposed.
+    pub proposals: u64,
+    pub cause: ViolationCause,
+    /// The versions affected by the violation.
+    pub versions: Vec<&'static str>,
+    /// The harm that belongs to the violation, once the cluster has settled.
+    pub harm: Harm,
+    /// The run of `file` on a real server, if it was shrunk there.
+    pub on_server: Option<ServerEvidence>,
+}
+
+impl Shrunk {
+    /// Adds the affected versions and, for a new finding, the rule that ends it.
+    pub(crate) fn analysed(self, target: &Signature) -> Shrunk {
+        let Ok(plan) = trial::load(&self.file) else { return self };
+        let ViolationOrigin { cause, versions } =
+            ViolationOrigin::complete(&plan, target, self.cause);
+        Shrunk { cause, versions, ..self }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effort {
+    /// Known weaknesses make up most of a campaign's findings, so they get only the cheap passes.
+    Campaign,
+    Thorough,
+}
+
+/// Shrinks `file` as far as possible while it still triggers `target`.
+///
+/// Returns `None` if `file` does not trigger `target`.
+#[must_use]
+pub fn shrink(file: &ScenarioFile, target: &Signature) -> Option<Shrunk> {
+    Some(named(file, target, Effort::Thorough)?.analysed(target))
+}
+
+/// Like [`shrink`], but leaves out the work of [`Shrunk::analysed`].
+pub(crate) fn named(file: &ScenarioFile, target: &Signature, effort: Effort) -> Option<Shrunk> {
+    let given = ParsedCase::new(file)?;
+    let focused = given.without_other_checks(target);
+    let prepared =
+        if target.promise().is_some() { Some(focused) } else { ending::settling(&focused) };
+
+    // A user's scenario may end during a violation that later goes away. It then keeps its ending.
+    for case in prepared.into_iter().chain([given]) {
+        let Some((case, failure)) = reproduce(&case, target) else { continue };
+
+        // Stopping candidates early is much cheaper, but a few violations or outages end later.
+        for runs_to_the_end in [false, true] {
+            let goal = ShrinkGoal::new(&case.plan()?, target, &failure, runs_to_the_end);
+            let search = ShrinkSearch::new(case.clone(), failure.clone(), goal);
+            let Some(shrunk) = run_phases(search, target, effort) else { continue };
+            let harm = HarmClass::of(shrunk.harm, property(&case.plan()?, target));
+            if runs_to_the_end || harm >= failure.class.harm {
+                return Some(shrunk);
+            }
+        }
+    }
+    None
+}
+
+/// Returns `None` if `sim run` would not show the violation in the result.
+fn run_phases(mut search: ShrinkSearch<'_>, target: &Signature, effort: Effort) -> Option<Shrunk> {
+    search.isolate();
+    let cause = cause::name(&search.case.plan()?, target);
+    search.goal.keep_cause(&cause);
+
+    search.simplify_at_once();
+    if effort == Effort::Thorough || target.promise().is_some() || cause.weaknesses().is_empty() {
+        search.simplify_thoroughly();
+    }
+
+    let (mut case, harm) = ending::finish(search.case, target)?;
+    name_the_invariant(&mut case, target);
+    let proposals = search.proposals;
+    Some(Shrunk {
+        file: case.file(),
+        proposals,
+        cause,
+        versions: Vec::new(),
+        harm,
+        on_server: None,
+    })
+}
+
+/// Returns true if `file` triggers `target` with its own seed or one of a few others.
+pub(crate) fn reproduces(file: &ScenarioFile, target: &Signature) -> bool {
+    ParsedCase::new(file).is_some_and(|case| reproduce(&case, target).is_some())
+}
+
+fn reproduce(case: &ParsedCase, target: &Signature) -> Option<(ParsedCase, CaseFailure)> {
+    case.with_few_seeds().find_map(|case| {
+        let failure = CaseFailure::of(&case.plan()?, target, None)?;
+        Some((case, failure))
+    })
+}
+
+/// Sets the title to the signature, and narrows `expect invariants hold` to the violated invariant.
+fn name_the_invariant(plan: &mut ParsedCase, target: &Signature) {
+    plan.settings.title = Some(Located::new(target.to_string()));
+    for step in &mut plan.steps {
+        let mut entry = step.entry.clone();
+        if let Some(Entry::Step { step: Step::ExpectInvariants(which), .. }) = &mut entry
+            && *which == Invariant::ALL
+        {
+            *which = vec![target.invariant];
+            if let Some(named) = entry.and_then(|entry| ParsedStep::of(entry, &plan.roster)) {
+                *step = named;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses a step for a cluster of three masters and three replicas.
+    pub(crate) fn read(line: &str) -> (ParsedCase, ParsedStep) {
+        read_on("masters = 3\nreplicas-per-master = 1\nformed = true", line)
+    }
+
+    pub(crate) fn script(steps: &[&str]) -> ParsedCase {
+        let text = format!(
+            "cluster = {{ masters = 3, formed = true }}\nconfig.cluster-node-timeout = 2000\n\
+             workload = [{{ name = 'w', started = true }}]\nscript.steps = {steps:?}"
+        );
+        ParsedCase::new(&trial::parse(&text).unwrap()).unwrap()
+    }
+
+    pub(crate) fn lines(case: &ParsedCase) -> Vec<&str> {
+        case.steps.iter().map(ParsedStep::text).collect()
+    }
+
+    pub(crate) fn read_on(cluster: &str, line: &str) -> (ParsedCase, ParsedStep) {
+        let text = format!("[cluster]\n{cluster}\n[script]\nsteps = ['{line}']");
+        let file = sim_scenario::parse("plan.toml", text.as_bytes(), &[]).unwrap();
+        let plan = ParsedCase::new(&file).unwrap();
+        let step = plan.steps[0].clone();
+        assert!(step.entry.is_some(), "{line}");
+        (plan, step)
+    }
+
+    #[test]
+    fn hostnames_survive_rounding() {
+        let node = |number: u32, slots: &str| {
+            let id = number.to_string().repeat(40);
+            format!("{id} cache-{number}:6379@16379 master - 0 0 {number} connected {slots}")
+        };
+        let listing = [node(1, "0-8000"), node(2, "8001-16383")].join("\n");
+        let cluster = format!("nodes = '''\n{listing}'''");
+        let (plan, _) = read_on(&cluster, "after 3568ms kill cache-1:6379 for 6379ms");
+        let simpler = times::simpler_at(&plan, 0);
+        assert_eq!(simpler[0].steps[0].text(), "after 3s kill cache-1:6379 for 6379ms");
+    }
+}

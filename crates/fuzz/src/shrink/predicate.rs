@@ -1,0 +1,89 @@
+//! Shrinks a scenario under an expensive predicate, such as one that runs real servers.
+
+use crate::kind::FaultKind;
+use crate::shrink::candidate::ParsedCase;
+use crate::shrink::{added, name_the_invariant, nodes, settings};
+use crate::signature::Signature;
+use sim_scenario::file::{ScenarioFile, ScriptStep};
+use sim_scenario::step::Step;
+
+/// Like [`shrink_while`], for a generated test case that violates `target`.
+pub(crate) fn shrink_violation_while(
+    file: &ScenarioFile,
+    target: &Signature,
+    accepts: &dyn Fn(&ScenarioFile) -> bool,
+) -> ScenarioFile {
+    let Some(mut case) = ParsedCase::new(file) else { return file.clone() };
+    if target.promise().is_some() && !target.is_crash() {
+        // An `expect` step can fail trivially if anything but a fault is removed.
+        let others = |case: &ParsedCase| {
+            let mut file = case.file();
+            file.script.value.steps.retain(
+                |step| !matches!(&step.value, ScriptStep::Line(it) if FaultKind::of(it).is_some()),
+            );
+            file
+        };
+        let original = others(&case);
+        drop_chunks(&mut case, 1, &|it| others(it) == original && accepts(&it.file()));
+    } else {
+        let mut without_clients = settings::without_clients(&case).into_iter();
+        case = without_clients.find(|it| accepts(&it.file())).unwrap_or(case);
+        // Without these steps, a candidate is either undecided or slow.
+        let endings = |case: &ParsedCase| {
+            let steps = case.steps.iter().filter_map(|it| it.step());
+            steps.filter(|it| matches!(it, Step::Wait(_) | Step::StopWorkload(_))).count()
+        };
+        let original = endings(&case);
+        case = shrink_case(case, &|it| endings(it) == original && accepts(&it.file()));
+    }
+    name_the_invariant(&mut case, target);
+    case.file()
+}
+
+/// Removes steps, nodes and settings from `file` for as long as `accepts` returns true. The last
+/// step is always kept.
+///
+/// Unlike [`shrink`](super::shrink), this tries each chunk of steps only once and leaves durations
+/// alone. It needs far fewer candidates, but the result may not be minimal.
+#[cfg_attr(not(all(feature = "servers", unix)), allow(dead_code))]
+pub(crate) fn shrink_while(
+    file: &ScenarioFile,
+    accepts: &dyn Fn(&ScenarioFile) -> bool,
+) -> ScenarioFile {
+    let Some(case) = ParsedCase::new(file) else { return file.clone() };
+    shrink_case(case, &|case| accepts(&case.file())).file()
+}
+
+fn shrink_case(mut case: ParsedCase, accepts: &dyn Fn(&ParsedCase) -> bool) -> ParsedCase {
+    let mut size = case.steps.len().div_ceil(2);
+    while size > 1 {
+        drop_chunks(&mut case, size, accepts);
+        size = (size / 2).min(case.steps.len() / 2);
+    }
+    drop_chunks(&mut case, 1, accepts);
+    let before = case.file();
+    for propose in [settings::simpler, added::fewer, nodes::smaller] {
+        while let Some(smaller) = propose(&case).into_iter().find(accepts) {
+            case = smaller;
+        }
+    }
+    // A smaller cluster or a default setting can make more steps redundant.
+    if case.file() != before {
+        drop_chunks(&mut case, 1, accepts);
+    }
+    case
+}
+
+/// Tries to remove each chunk of `size` steps. It works backwards, because later steps depend on
+/// earlier ones.
+fn drop_chunks(case: &mut ParsedCase, size: usize, accepts: &dyn Fn(&ParsedCase) -> bool) {
+    let mut end = case.steps.len().saturating_sub(1);
+    while end > 0 {
+        let start = end.saturating_sub(size);
+        let candidate = case.with_steps([&case.steps[..start], &case.steps[end..]].concat());
+        if accepts(&candidate) {
+            *case = candidate;
+        }
+        end = start;
+    }
+}

@@ -1,0 +1,187 @@
+//! Runs the shrinking passes.
+//!
+//! Most violations are races, so a valid simplification can make the violation disappear just by
+//! shifting the timing. When shrinking stalls, candidates are therefore retried with other seeds.
+
+use std::collections::BTreeSet;
+
+use crate::find_first::find_first;
+use crate::shrink::candidate::ParsedCase;
+use crate::shrink::goal::{CaseFailure, ShrinkGoal};
+use crate::shrink::{added, ending, idle, nodes, settings, times};
+use crate::trial;
+
+/// A test case with more steps than this, apart from waits and the ending, probably has some that
+/// only shift the timing.
+const SHORT: usize = 3;
+
+pub(super) struct ShrinkSearch<'a> {
+    pub(super) case: ParsedCase,
+    failure: CaseFailure,
+    pub(super) goal: ShrinkGoal<'a>,
+    pub(super) proposals: u64,
+    with_other_seeds: bool,
+    /// The texts of the candidates so far. Later passes propose many of them again.
+    tried: BTreeSet<String>,
+}
+
+impl<'a> ShrinkSearch<'a> {
+    pub(super) fn new(case: ParsedCase, failure: CaseFailure, goal: ShrinkGoal<'a>) -> Self {
+        let tried = BTreeSet::from([trial::text(&case.file())]);
+        ShrinkSearch { case, failure, goal, proposals: 0, with_other_seeds: false, tried }
+    }
+
+    /// Removes the clients, steps and idle time that the violation does not need.
+    pub(super) fn isolate(&mut self) {
+        self.shorten_recovery();
+        self.truncate();
+        self.accept_first(settings::without_clients(&self.case));
+        self.drop_steps(ending::start(&self.case).div_ceil(2));
+        self.remove_idle_time();
+        while self.drop_steps(1) {}
+
+        if self.action_count() > SHORT {
+            self.with_other_seeds = true;
+            self.drop_steps(1);
+            self.with_other_seeds = false;
+            self.remove_idle_time();
+        }
+    }
+
+    /// Tries the simplifications that change many things with one candidate.
+    pub(super) fn simplify_at_once(&mut self) {
+        if self.may_change_cluster() {
+            self.accept_first(settings::simpler(&self.case).into_iter().take(1).collect());
+        }
+        self.accept_repeatedly(added::fewer);
+        self.accept_first(times::all_rounded(&self.case, ending::start(&self.case)));
+    }
+
+    /// Repeats all passes until none makes progress, because each creates opportunities for others.
+    pub(super) fn simplify_thoroughly(&mut self) {
+        loop {
+            while self.simplify_structure() {}
+            self.remove_idle_time();
+            self.shorten_durations();
+            if self.action_count() <= 1 && !self.may_change_cluster() {
+                break;
+            }
+
+            self.with_other_seeds = true;
+            let is_smaller = self.simplify_structure();
+            self.with_other_seeds = false;
+            if !is_smaller {
+                break;
+            }
+        }
+    }
+
+    fn may_change_cluster(&self) -> bool {
+        self.goal.target.promise().is_none()
+    }
+
+    fn simplify_structure(&mut self) -> bool {
+        let mut is_smaller = self.accept_first(settings::without_clients(&self.case));
+        is_smaller |= self.drop_steps(1);
+        is_smaller |= self.accept_repeatedly(added::fewer);
+        if self.may_change_cluster() {
+            is_smaller |= self.accept_repeatedly(nodes::smaller);
+            is_smaller |= self.accept_repeatedly(settings::simpler);
+        }
+        is_smaller
+    }
+
+    /// Shortens the wait before a promise as far as its guard allows. These runs do not end early,
+    /// so that makes all later candidates cheaper.
+    fn shorten_recovery(&mut self) {
+        if self.goal.target.promise().is_some()
+            && let Some(at) = ending::final_wait(&self.case)
+        {
+            self.accept_repeatedly(|case| times::simpler_at(case, at));
+        }
+    }
+
+    /// Returns the number of steps apart from waits and the ending.
+    fn action_count(&self) -> usize {
+        let body = &self.case.steps[..ending::start(&self.case)];
+        body.iter().filter(|step| step.fixed_wait().is_none()).count()
+    }
+
+    fn truncate(&mut self) {
+        if let Some(offset) = self.failure.offset {
+            self.accept_first(idle::truncated(&self.case, offset));
+        }
+    }
+
+    fn remove_idle_time(&mut self) {
+        for at in 0..ending::start(&self.case) {
+            self.accept_first(idle::sooner(&self.case, at));
+        }
+    }
+
+    fn shorten_durations(&mut self) {
+        for at in 0..ending::start(&self.case) {
+            self.accept_repeatedly(|case| times::simpler_at(case, at));
+        }
+    }
+
+    /// Removes chunks of `size` steps, and halves the size until it reaches one.
+    fn drop_steps(&mut self, mut size: usize) -> bool {
+        let before = self.case.steps.len();
+        // The chunks before `start` have been tried at this size.
+        let mut start = 0;
+        while size > 0 {
+            let steps = self.case.steps.clone();
+            let starts = start..(ending::start(&self.case) + 1).saturating_sub(size);
+            let candidates = starts
+                .step_by(size)
+                .map(|from| self.case.with_steps([&steps[..from], &steps[from + size..]].concat()));
+
+            let is_smaller = self.accept_first(candidates.collect());
+            if is_smaller {
+                start =
+                    steps.iter().zip(&self.case.steps).take_while(|(old, new)| old == new).count();
+            } else {
+                size /= 2;
+                start = 0;
+            }
+        }
+        self.case.steps.len() < before
+    }
+
+    fn accept_repeatedly(&mut self, propose: impl Fn(&ParsedCase) -> Vec<ParsedCase>) -> bool {
+        let mut is_smaller = false;
+        while self.accept_first(propose(&self.case)) {
+            is_smaller = true;
+        }
+        is_smaller
+    }
+
+    /// Accepts the first candidate, in proposal order, that meets the goal.
+    fn accept_first(&mut self, mut candidates: Vec<ParsedCase>) -> bool {
+        self.proposals += candidates.len() as u64;
+        if self.with_other_seeds {
+            candidates = candidates.iter().flat_map(ParsedCase::with_few_seeds).collect();
+        }
+        let texts: Vec<(usize, String)> =
+            candidates.iter().map(|case| trial::text(&case.file())).enumerate().collect();
+
+        let found = find_first(&texts, |(index, text)| {
+            if self.tried.contains(text) {
+                return None;
+            }
+            // An invalid candidate counts as passing.
+            let plan = trial::read(text).ok()?;
+            Some((*index, self.goal.check(&plan, &self.failure)?))
+        });
+
+        // Other threads may have run later candidates, but the result must not depend on that.
+        let examined = found.as_ref().map_or(texts.len(), |(index, _)| index + 1);
+        self.tried.extend(texts.into_iter().take(examined).map(|(_, text)| text));
+
+        let Some((index, failure)) = found else { return false };
+        self.case = candidates.swap_remove(index);
+        self.failure = failure;
+        true
+    }
+}

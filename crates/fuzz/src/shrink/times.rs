@@ -1,0 +1,129 @@
+//! The shrinking pass that rounds and shortens durations.
+
+use crate::shrink::candidate::ParsedCase;
+use sim_scenario::step::{Entry, Pattern, Step};
+use sim_store::time::Span;
+
+/// Returns candidates in which all durations before index `end` are rounded, the coarsest first.
+pub(super) fn all_rounded(case: &ParsedCase, end: usize) -> Vec<ParsedCase> {
+    let mut candidates = Vec::new();
+    for grain in [Span::secs(1), Span::millis(100)] {
+        let round = |span: Span| Span(((span.0 + grain.0 / 2) / grain.0).max(1) * grain.0);
+        candidates.push(case.map_entries(end, |entry| {
+            let Entry::Step { after, lasts, step, .. } = entry else { return };
+            *after = after.map(round);
+            *lasts = lasts.map(round);
+            match step {
+                Step::Wait(range) if range.low == range.high => {
+                    *step = Step::wait(round(range.low))
+                }
+                Step::Pattern(Pattern::Flap { lasts, .. }) => *lasts = round(*lasts),
+                _ => {}
+            }
+        }));
+    }
+    candidates
+}
+
+/// Returns candidates with simpler durations in the step at index `at`.
+pub(super) fn simpler_at(case: &ParsedCase, at: usize) -> Vec<ParsedCase> {
+    let Some(entry) = &case.steps[at].entry else { return Vec::new() };
+    simpler(entry).into_iter().filter_map(|entry| case.with_entry(at, entry)).collect()
+}
+
+/// Returns variants of a step with a simpler start time, followed by variants with a simpler
+/// duration.
+fn simpler(entry: &Entry) -> Vec<Entry> {
+    let Entry::Step { at, after, lasts, begin, ref step } = *entry else { return Vec::new() };
+    let with = |after, lasts, step| Entry::Step { at, after, lasts, begin, step };
+    let delays = after.into_iter().flat_map(simpler_spans);
+    let mut all: Vec<Entry> = delays.map(|after| with(Some(after), lasts, step.clone())).collect();
+    let mut propose = |time, changed: &dyn Fn(Span) -> Entry| {
+        all.extend(simpler_spans(time).into_iter().map(changed));
+    };
+    match (lasts, step) {
+        (Some(lasts), _) => propose(lasts, &|lasts| with(after, Some(lasts), step.clone())),
+        (None, Step::Wait(range)) if range.low == range.high => {
+            propose(range.low, &|time| with(after, None, Step::wait(time)));
+        }
+        (None, &Step::Pattern(Pattern::Flap { ref groups, every, lasts })) => {
+            let flap = |lasts| Pattern::Flap { groups: groups.clone(), every, lasts };
+            propose(lasts, &|lasts| with(after, None, Step::Pattern(flap(lasts))));
+        }
+        _ => {}
+    }
+    all
+}
+
+/// Returns simpler alternatives to a duration. Values rounded to a coarser unit come first,
+/// starting with the coarsest unit. A shorter value in the same unit comes last.
+fn simpler_spans(time: Span) -> Vec<Span> {
+    const GRAINS: [u64; 4] = [1_000_000, 100_000, 10_000, 1_000];
+    let mut simpler = Vec::new();
+    for grain in GRAINS {
+        let units = time.0 / grain;
+        if time.0.is_multiple_of(grain) {
+            simpler.push(Span(round_number_below(units) * grain));
+            break;
+        }
+        simpler.extend([units, units + 1].map(|units| Span(units * grain)));
+    }
+    simpler.retain(|other| other.0 > 0 && *other != time);
+    simpler
+}
+
+/// Returns the largest of 0, 1, 2, 3, 5, 10, 20, 30, 50 and so on that is less than `number`.
+fn round_number_below(number: u64) -> u64 {
+    let below = number.saturating_sub(1);
+    let Some(power) = below.checked_ilog10().map(|digits| 10_u64.pow(digits)) else { return 0 };
+    match below / power {
+        digit @ 1..=3 => digit * power,
+        4 => 3 * power,
+        _ => 5 * power,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shrink::candidate::ParsedStep;
+    use crate::shrink::tests::read;
+
+    #[test]
+    fn all_durations_of_a_step_are_simplified() {
+        for (text, after, lasting_for) in [
+            ("after 3568ms pause 7004 for 1378ms", Some(3_568), Some(1_378)),
+            ("wait 90s", None, Some(90_000)),
+            ("wait 1s..2s", None, None),
+            ("after 2s redis-cli -p 7005 cluster failover takeover", Some(2_000), None),
+            ("expect invariants hold", None, None),
+            ("after 5s flap 7001 | rest every 50ms for 3s", Some(5_000), Some(3_000)),
+            ("after 7001ms swizzle 7000 7001 every 7002ms", Some(7_001), None),
+        ] {
+            let (plan, step) = read(text);
+            let entry = step.entry.unwrap();
+            let Entry::Step { after: read_after, .. } = &entry else { panic!("{text}") };
+            assert_eq!(*read_after, after.map(Span::millis), "{text}");
+            let times = [after, lasting_for].into_iter().flatten().map(Span::millis);
+            assert_eq!(simpler(&entry).len(), times.flat_map(simpler_spans).count(), "{text}");
+            let written = ParsedStep::of(entry, &plan.roster).unwrap();
+            assert_eq!(written.text(), text);
+        }
+    }
+
+    #[test]
+    fn whole_units_step_down_through_round_numbers() {
+        let numbers = [0, 1, 2, 4, 5, 6, 10, 11, 45, 90, 102];
+        assert_eq!(numbers.map(round_number_below), [0, 0, 1, 3, 3, 5, 5, 10, 30, 50, 100]);
+    }
+
+    #[test]
+    fn durations_are_simplified_one_at_a_time() {
+        let (plan, step) = read("after 3568ms pause 7004 for 1378ms");
+        let simpler = simpler(&step.entry.unwrap());
+        let lines = simpler.into_iter().map(|entry| ParsedStep::of(entry, &plan.roster).unwrap());
+        let lines: Vec<String> = lines.map(|step| step.text().to_owned()).collect();
+        assert_eq!(lines[0], "after 3s pause 7004 for 1378ms");
+        assert!(lines.iter().any(|line| line == "after 3568ms pause 7004 for 1s"), "{lines:?}");
+    }
+}

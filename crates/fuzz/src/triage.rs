@@ -1,0 +1,156 @@
+//! Triage: groups failing test cases by their likely cause, so that few of them need shrinking.
+//!
+//! Test cases with the same signature can have different causes. They are therefore also grouped
+//! by the known triggers that occurred in them. A new bug then shows as a group without triggers,
+//! however common the known weaknesses with its signature are.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::change::{RuleChange, with_change};
+use crate::harm;
+use crate::kind::Kinds;
+use crate::known::Weakness;
+use crate::signature::Signature;
+use crate::tally::Hits;
+use crate::trial;
+use crate::trigger::{EventLog, Triggers};
+use sim_engine::invariants::{Harm, Invariant, Report, violation_property};
+use sim_engine::workload::Figure;
+use sim_scenario::plan::Plan;
+use sim_scenario::step::Step;
+use sim_store::rng::Seed;
+
+/// A coarse measure of the harm that a violation stands for. Shrinking never lowers it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum HarmClass {
+    #[default]
+    Minor,
+    /// Availability is violated, and slots are still down at the end of the run.
+    StaysDown,
+    /// Durability is violated, and at least five keys lose writes. The value rises at 30 keys,
+    /// which is about one shard of a generated test case, then at 300, and so on.
+    LosesKeys(u32),
+}
+
+impl HarmClass {
+    /// Classifies the part of `harm` that a violation of `property` can account for.
+    pub(crate) fn of(harm: Harm, property: Option<Invariant>) -> HarmClass {
+        match property {
+            Some(Invariant::Durability) if harm.lost_keys >= 5 => {
+                HarmClass::LosesKeys((harm.lost_keys / 3).ilog10())
+            }
+            Some(Invariant::Availability) if harm.is_down => HarmClass::StaysDown,
+            _ => HarmClass::Minor,
+        }
+    }
+}
+
+/// Returns the end-to-end property that a violation or a user's promise in `plan` concerns.
+pub(crate) fn property(plan: &Plan, signature: &Signature) -> Option<Invariant> {
+    let Some(promise) = signature.promise() else { return violation_property(signature.id()) };
+    match &plan.steps.iter().find(|step| step.text == promise)?.step {
+        Step::ExpectWorkload(_, assertion) => match assertion.figure {
+            Figure::Kept
+            | Figure::Lost
+            | Figure::LostByFailover
+            | Figure::LostByMerge
+            | Figure::NoticedLost => Some(Invariant::Durability),
+            Figure::Unknown | Figure::SlotSeconds | Figure::LongestOutage => {
+                Some(Invariant::Availability)
+            }
+            _ => None,
+        },
+        Step::Expect(_) => Some(Invariant::Availability),
+        _ => None,
+    }
+}
+
+/// The features by which failures with the same signature are told apart.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct FailureClass {
+    /// The triggers of the known weaknesses that may have caused the failure.
+    pub(crate) triggers: Triggers,
+    pub(crate) harm: HarmClass,
+}
+
+impl FailureClass {
+    /// Classifies the first violation of `signature` in a run. A promise is judged on the whole run.
+    pub(crate) fn of_run(
+        plan: &Plan,
+        signature: &Signature,
+        report: &Report,
+        log: &EventLog,
+    ) -> FailureClass {
+        let violation = signature.find_in(report);
+        let property = property(plan, signature);
+        // These violations name the nodes that observe a problem, which may be in any shard.
+        let is_local = property != Some(Invariant::Convergence)
+            && signature.invariant != Invariant::ClustersComeBack;
+        let nodes = violation.filter(|_| is_local).map_or(&[][..], |violation| &violation.nodes);
+        let mut triggers = log.triggers(plan.nodes.len(), violation.map(|it| it.at), nodes);
+        let suspects = Weakness::suspects(plan, signature, &triggers);
+        triggers.retain(|trigger| suspects.iter().any(|it| it.triggers.contains(trigger)));
+        FailureClass {
+            triggers,
+            harm: HarmClass::of(harm::of_failure(report, signature), property),
+        }
+    }
+
+    /// Returns true if a failure of the class `candidate` may replace one of this class during
+    /// shrinking. It must be as harmful, and must not bring in another known weakness with the same
+    /// signature.
+    pub(crate) fn admits(&self, candidate: &FailureClass) -> bool {
+        candidate.harm >= self.harm && candidate.triggers.is_subset(&self.triggers)
+    }
+}
+
+/// Returns the fix of the first suspect that ends the violation with the test case's own seed.
+pub(crate) fn likely_fix(
+    plan: &Plan,
+    target: &Signature,
+    suspects: &[&Weakness],
+) -> Option<RuleChange> {
+    suspects.iter().filter_map(|weakness| weakness.ends).find(|&fix| {
+        with_change(plan, fix).is_some_and(|fixed| trial::triggered(&fixed, &[target]).is_empty())
+    })
+}
+
+/// The failing test cases of a campaign, grouped by signature and class.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<FailureGroup>", into = "Vec<FailureGroup>")]
+pub struct FailureIndex(pub(crate) BTreeMap<(Signature, FailureClass), Hits>);
+
+type FailureGroup = ((Signature, FailureClass), Hits);
+
+impl FailureIndex {
+    pub(crate) fn add(
+        &mut self,
+        signature: Signature,
+        class: FailureClass,
+        kinds: Kinds,
+        seed: Seed,
+    ) {
+        self.0.entry((signature, class)).or_default().count_plan(kinds, seed);
+    }
+
+    pub(crate) fn merge(&mut self, other: &FailureIndex) {
+        for (group, hits) in &other.0 {
+            self.0.entry(group.clone()).or_default().merge(hits);
+        }
+    }
+}
+
+impl From<Vec<FailureGroup>> for FailureIndex {
+    fn from(groups: Vec<FailureGroup>) -> FailureIndex {
+        FailureIndex(groups.into_iter().collect())
+    }
+}
+
+impl From<FailureIndex> for Vec<FailureGroup> {
+    fn from(index: FailureIndex) -> Vec<FailureGroup> {
+        index.0.into_iter().collect()
+    }
+}

@@ -1,0 +1,303 @@
+//! The state of the cluster while a log is replayed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::trigger::elections::ElectionHistory;
+use crate::trigger::members::MemberHistory;
+use crate::trigger::slots::MigrationHistory;
+use crate::trigger::{Triggers, WeaknessTrigger};
+use sim_engine::network::graph::{Path, Paths};
+use sim_engine::network::{NodeNo, Site};
+use sim_engine::world::View;
+use sim_engine::world::observe::{Fault, RecordPayload};
+use sim_node::effect::Notice;
+use sim_node::effect::notice::{AdminCommand, NodeRole};
+use sim_store::id::NodeIx;
+use sim_store::time::{Span, Time};
+
+/// The reason why a replica has not synced with its current master.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Unsynced {
+    Started,
+    Demoted,
+    /// It executed CLUSTER REPLICATE.
+    Repointed,
+    Migrated,
+    /// It followed a new master of its own accord, usually after a failover.
+    Followed,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct NodeHistory {
+    /// True once the process has published the view that it started with.
+    pub(super) is_loaded: bool,
+    pub(super) is_restarted: bool,
+    pub(super) unsynced: Option<Unsynced>,
+    /// The cause of the role change that the node is about to publish.
+    next_unsynced: Option<Unsynced>,
+    /// The node that has taken over from this one, while this one still acts as a master.
+    pub(super) successor: Option<NodeNo>,
+    /// The shards that the node has belonged to, ending with the current one. A shard is named
+    /// after its first master.
+    shards: Vec<NodeNo>,
+}
+
+/// The state that all detectors share. They see it as it was before the current event.
+pub(super) struct ClusterState {
+    pub(super) now: Time,
+    pub(super) view: View,
+    paths: Paths,
+    /// The paths on which messages are being held back.
+    held: BTreeSet<(NodeNo, NodeNo)>,
+    /// For each path, the time of the last fault or repair before which it was cut.
+    restored: BTreeMap<(Site, Site), Time>,
+    nodes: Vec<NodeHistory>,
+    /// The triggers so far, each with its shard if it is local to one.
+    fired: BTreeSet<(WeaknessTrigger, Option<NodeNo>)>,
+}
+
+pub(super) struct ClusterHistory {
+    cluster: ClusterState,
+    elections: ElectionHistory,
+    migrations: MigrationHistory,
+    members: MemberHistory,
+}
+
+impl ClusterHistory {
+    pub(super) fn new(size: usize) -> ClusterHistory {
+        let node = |number| NodeHistory { shards: vec![NodeNo(number)], ..NodeHistory::default() };
+        let cluster = ClusterState {
+            now: Time(0),
+            view: View::default(),
+            paths: Paths::new(size as u32),
+            held: BTreeSet::new(),
+            restored: BTreeMap::new(),
+            nodes: (0..size as u32).map(node).collect(),
+            fired: BTreeSet::new(),
+        };
+        ClusterHistory {
+            cluster,
+            elections: ElectionHistory::new(size),
+            migrations: MigrationHistory::default(),
+            members: MemberHistory::new(size),
+        }
+    }
+
+    pub(super) fn replay(&mut self, at: Time, what: &RecordPayload<'_>) {
+        let cluster = &mut self.cluster;
+        cluster.now = at;
+        match *what {
+            RecordPayload::Notice { node, ref notice } => {
+                self.members.notice(cluster, node, notice);
+                if cluster.node(node).is_loaded {
+                    self.elections.notice(cluster, node, notice);
+                    self.migrations.notice(cluster, node, notice);
+                }
+            }
+            _ => {
+                self.elections.process_event(cluster, what);
+                self.members.process_event(cluster, what);
+            }
+        }
+        cluster.absorb(what);
+    }
+
+    /// Adds the triggers that describe the final state, and returns those that concern `nodes`.
+    pub(super) fn finish(mut self, until: Option<Time>, nodes: &[NodeNo]) -> Triggers {
+        let cluster = &mut self.cluster;
+        cluster.now = until.unwrap_or(cluster.now);
+        self.elections.finish(cluster);
+        self.members.finish(cluster);
+        let is_affected = |shard: NodeNo| {
+            nodes.is_empty() || nodes.iter().any(|&node| cluster.node(node).shards.contains(&shard))
+        };
+        let fired = cluster.fired.iter().filter(|(_, shard)| shard.is_none_or(is_affected));
+        fired.map(|&(trigger, _)| trigger).collect()
+    }
+}
+
+impl ClusterState {
+    /// Records a trigger in the shard of `node` if `condition` is true.
+    pub(super) fn fire(&mut self, trigger: WeaknessTrigger, node: NodeNo, condition: bool) {
+        if condition {
+            self.fired.insert((trigger, Some(self.shard(node))));
+        }
+    }
+
+    /// Records a trigger that can affect any shard if `condition` is true.
+    pub(super) fn fire_everywhere(&mut self, trigger: WeaknessTrigger, condition: bool) {
+        if condition {
+            self.fired.insert((trigger, None));
+        }
+    }
+
+    /// Discards a trigger in the shard of `node`.
+    pub(super) fn retract(&mut self, trigger: WeaknessTrigger, node: NodeNo) {
+        self.fired.remove(&(trigger, Some(self.shard(node))));
+    }
+
+    /// Discards the triggers that describe the previous promotion in the shard of `node`. Once the
+    /// shard's data has changed hands again, that promotion does not explain a loss.
+    pub(super) fn drop_promotion_triggers(&mut self, node: NodeNo) {
+        for trigger in [
+            WeaknessTrigger::SiblingUnheard,
+            WeaknessTrigger::LowerRankWins,
+            WeaknessTrigger::LiveMasterReplaced,
+            WeaknessTrigger::ForcedFailover,
+            WeaknessTrigger::PromotedSinceStart,
+            WeaknessTrigger::PromotedSinceDemotion,
+            WeaknessTrigger::PromotedSinceReplicate,
+            WeaknessTrigger::PromotedSinceMigration,
+        ] {
+            self.retract(trigger, node);
+        }
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = NodeNo> + use<> {
+        (0..self.nodes.len() as u32).map(NodeNo)
+    }
+
+    pub(super) fn node(&self, node: NodeNo) -> &NodeHistory {
+        &self.nodes[node.index()]
+    }
+
+    pub(super) fn shard(&self, node: NodeNo) -> NodeNo {
+        self.node(node).shards.last().copied().unwrap_or(node)
+    }
+
+    /// Returns the other replicas in the shard of `node`, including those that are down.
+    pub(super) fn siblings(&self, node: NodeNo) -> Vec<NodeNo> {
+        let is_sibling = |&other: &NodeNo| {
+            other != node && self.is_replica(other) && self.shard(other) == self.shard(node)
+        };
+        self.all().filter(is_sibling).collect()
+    }
+
+    pub(super) fn is_replica(&self, node: NodeNo) -> bool {
+        matches!(self.view.node(node).role(), NodeRole::Replica(_))
+    }
+
+    pub(super) fn master_of(&self, node: NodeNo) -> Option<NodeIx> {
+        match self.view.node(node).role() {
+            NodeRole::Replica(master) => master,
+            NodeRole::Master | NodeRole::Unknown => None,
+        }
+    }
+
+    /// Returns true if `node` owns slots in its own view.
+    pub(super) fn claims_slots(&self, node: NodeNo) -> bool {
+        let view = self.view.node(node);
+        view.name().is_some_and(|name| view.owns_slots(name))
+    }
+
+    /// Returns the masters with slots that have not been replaced, including those that are down.
+    pub(super) fn owners(&self) -> Vec<NodeNo> {
+        let is_owner =
+            |&node: &NodeNo| self.claims_slots(node) && self.node(node).successor.is_none();
+        self.all().filter(is_owner).collect()
+    }
+
+    pub(super) fn is_up(&self, node: NodeNo) -> bool {
+        self.view.node(node).is_responsive()
+    }
+
+    /// Returns true if both nodes are responsive and neither direction is cut.
+    pub(super) fn are_connected(&self, one: NodeNo, other: NodeNo) -> bool {
+        self.is_up(one) && self.is_up(other) && !self.are_cut(one, other)
+    }
+
+    pub(super) fn are_cut(&self, one: NodeNo, other: NodeNo) -> bool {
+        let is_cut = |from: NodeNo, to: NodeNo| self.paths.between(from.into(), to.into()).cut;
+        is_cut(one, other) || is_cut(other, one)
+    }
+
+    /// Returns true if no fault keeps a message from arriving at once. After a cut, a link needs
+    /// some time to reconnect or to retransmit.
+    pub(super) fn delivers(&self, from: NodeNo, to: NodeNo) -> bool {
+        let is_recovering = |from: NodeNo, to: NodeNo| {
+            let restored = self.restored.get(&(from.into(), to.into()));
+            restored.is_some_and(|&at| self.now.since(at) <= self.node_timeout(from))
+        };
+        self.are_connected(from, to)
+            && !is_recovering(from, to)
+            && !is_recovering(to, from)
+            && self.paths.between(from.into(), to.into()) == Path::default()
+            && !self.held.contains(&(from, to))
+    }
+
+    pub(super) fn node_timeout(&self, node: NodeNo) -> Span {
+        self.view.node(node).node_timeout().span()
+    }
+
+    fn absorb(&mut self, what: &RecordPayload<'_>) {
+        match *what {
+            RecordPayload::Started { node, incarnation, .. } => {
+                let history = &mut self.nodes[node.index()];
+                (history.is_loaded, history.is_restarted) = (false, incarnation > 0);
+                history.unsynced = Some(Unsynced::Started);
+            }
+            RecordPayload::Fault(fault) => self.absorb_fault(fault),
+            RecordPayload::Notice { node, ref notice } => self.absorb_notice(node, notice),
+            _ => {}
+        }
+        self.view.absorb(what);
+    }
+
+    fn absorb_fault(&mut self, fault: &Fault) {
+        let cut = self.paths.impaired().filter(|(_, _, path)| path.cut);
+        self.restored.extend(cut.map(|(from, to, _)| ((from, to), self.now)));
+        fault.change_paths(&mut self.paths);
+        match *fault {
+            Fault::Trap((from, to, _), _) => self.held.extend([(from, to)]),
+            Fault::Release(from, to) => self.held.retain(|&path| path != (from, to)),
+            _ => {}
+        }
+    }
+
+    fn absorb_notice(&mut self, node: NodeNo, notice: &Notice) {
+        let history = &mut self.nodes[node.index()];
+        match *notice {
+            Notice::AllTold => history.is_loaded = true,
+            // A replica can start before its master, whose ID is unknown until now.
+            Notice::Myself(name) if self.view.named(name).is_none() => {
+                let shard = self.shard(node);
+                for replica in self.all() {
+                    if self.master_of(replica) == Some(name) {
+                        self.nodes[replica.index()].shards.push(shard);
+                    }
+                }
+            }
+            Notice::MasterLink { up: true } => history.unsynced = None,
+            Notice::Migrated { .. } => history.next_unsynced = Some(Unsynced::Migrated),
+            Notice::Obeyed(AdminCommand::Replicate) => {
+                history.next_unsynced = Some(Unsynced::Repointed);
+            }
+            Notice::Promoted { over, .. } => {
+                if let Some(old) = self.view.named(over).filter(|&old| !self.is_replica(old)) {
+                    self.nodes[old.index()].successor = Some(node);
+                }
+            }
+            Notice::Role { of, role: NodeRole::Replica(master) }
+                if self.view.node(node).name() == Some(of) =>
+            {
+                self.follow(node, master.and_then(|master| self.view.named(master)));
+            }
+            _ => {}
+        }
+    }
+
+    /// Records that `node` has become a replica of `master`.
+    fn follow(&mut self, node: NodeNo, master: Option<NodeNo>) {
+        let shard = master.map(|master| self.shard(master));
+        let was_master = self.view.node(node).role() == NodeRole::Master;
+        let history = &mut self.nodes[node.index()];
+        history.shards.extend(shard);
+        history.successor = None;
+        let cause = history.next_unsynced.take().or(was_master.then_some(Unsynced::Demoted));
+        history.unsynced = cause.or(history.unsynced).or(Some(Unsynced::Followed));
+        // The predecessor has won its slots back.
+        if let Some(master) = master {
+            self.nodes[master.index()].successor.take_if(|successor| *successor == node);
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! Records the events of a run that triggers are evaluated on.
+
+use crate::trigger::Triggers;
+use crate::trigger::history::ClusterHistory;
+use sim_engine::network::NodeNo;
+use sim_engine::world::View;
+use sim_engine::world::observe::{Observer, Record, RecordPayload, Wants};
+use sim_engine::world::record_log::RecordLog;
+use sim_store::id::Ids;
+use sim_store::time::Time;
+
+/// The faults, process events and notices of a run, in order.
+///
+/// Recording only copies them, because most test cases pass and their log is never read.
+#[derive(Debug, Clone, Default)]
+pub struct EventLog {
+    records: RecordLog,
+}
+
+impl EventLog {
+    /// Appends a record. Records of other categories than [`View::FULL`] are ignored.
+    pub fn push(&mut self, at: Time, what: &RecordPayload<'_>) {
+        self.records.push(at, what);
+    }
+
+    /// Returns the triggers that occurred in a cluster of `size` nodes, up to and including
+    /// `until`. A trigger that is local to a shard counts only if one of `nodes` has belonged to
+    /// that shard, or if `nodes` is empty.
+    #[must_use]
+    pub fn triggers(&self, size: usize, until: Option<Time>, nodes: &[NodeNo]) -> Triggers {
+        let mut history = ClusterHistory::new(size);
+        self.records.replay(until, &mut |at, what| {
+            // A deadline is judged before a fault or repair at the same instant takes effect.
+            if Some(at) != until || !matches!(what, RecordPayload::Fault(_)) {
+                history.replay(at, what);
+            }
+        });
+        history.finish(until, nodes)
+    }
+}
+
+impl Observer for EventLog {
+    fn wants(&self) -> Wants {
+        View::FULL
+    }
+
+    fn record(&mut self, record: &Record<'_>, _: &Ids) {
+        self.push(record.at, &record.what);
+    }
+}

@@ -1,0 +1,32 @@
+//! Runs unmodified servers on virtual time, in lockstep with the simulated network.
+//!
+//! A preloaded library (`crates/servers/preload`) replaces each server's clocks, sockets and other
+//! sources of nondeterminism. The driver, [`Cluster`], lets one node run at a time, so a run depends
+//! only on the program, the calls made to the driver and the seed. See `docs/lockstep.md`.
+
+mod clients;
+mod cluster;
+mod debugger;
+mod disk;
+mod dry_run;
+mod error;
+mod faults;
+mod history;
+mod log;
+mod node;
+mod peek;
+mod process;
+mod program;
+mod protocol;
+mod sockets;
+mod watchdog;
+
+pub use clients::{ClientId, ClientKey, ClientState, ServerWrites};
+pub use cluster::{Cluster, LockstepSetup, MachineStatus, Stepped};
+pub use debugger::Breakpoint;
+pub use error::{Hang, LockstepError};
+pub use faults::unsupported;
+pub use history::{DivergentTurn, TurnHistory};
+pub use log::LoggedLine;
+pub use node::{LockstepNodeSetup, ServerExit};
+pub use program::ProbedProgram;
