@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::{BitOr, BitOrAssign};
 
 /// A set of node flags, using the same bit values as the wire format.
+// `bitflags!` would generate a `set(flags, bool)`, which conflicts with the public `set(flags)`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Flags(pub u16);
 

@@ -125,11 +125,11 @@ impl SlotSignal {
     }
 }
 
-const ID: usize = 40;
+const ID_LEN: usize = 40;
 
 /// Returns the encoded length of a `CLUSTER SYNCSLOTS` command. `words` holds the lengths of the
 /// arguments that precede the slot ranges.
-fn syncslots(words: &[usize], slots: &SlotSet) -> u64 {
+fn syncslots_bytes(words: &[usize], slots: &SlotSet) -> u64 {
     let limits = slots.runs().flat_map(|(first, last)| [first, last]);
     let mut lengths = vec!["CLUSTER".len(), "SYNCSLOTS".len()];
     lengths.extend(words);
@@ -144,13 +144,22 @@ impl SlotMessage {
     pub fn wire_bytes(&self) -> u64 {
         let no_slots = SlotSet::default();
         match self {
-            SlotMessage::Auth => command_bytes([4, "internal connection".len(), ID]),
-            SlotMessage::Introduce(_) => syncslots(&["CONF".len(), "NODE-ID".len(), ID], &no_slots),
-            SlotMessage::Sync { slots, .. } => syncslots(&["SYNC".len(), ID], slots),
-            SlotMessage::Channel(_) => syncslots(&["RDBCHANNEL".len(), ID], &no_slots),
+            SlotMessage::Auth => command_bytes(["AUTH".len(), "internal connection".len(), ID_LEN]),
+            SlotMessage::Introduce(_) => {
+                syncslots_bytes(&["CONF".len(), "NODE-ID".len(), ID_LEN], &no_slots)
+            }
+            SlotMessage::Sync { slots, .. } => syncslots_bytes(&["SYNC".len(), ID_LEN], slots),
+            SlotMessage::Channel(_) => syncslots_bytes(&["RDBCHANNEL".len(), ID_LEN], &no_slots),
             SlotMessage::Establish { slots, .. } => {
-                let words = ["ESTABLISH", "SOURCE", "NAME", "SLOTSRANGE"].map(str::len);
-                syncslots(&[words[0], words[1], ID, words[2], ID, words[3]], slots)
+                let words = [
+                    "ESTABLISH".len(),
+                    "SOURCE".len(),
+                    ID_LEN,
+                    "NAME".len(),
+                    ID_LEN,
+                    "SLOTSRANGE".len(),
+                ];
+                syncslots_bytes(&words, slots)
             }
             SlotMessage::Fine(text) => line_bytes(text.len()),
             SlotMessage::Refused(text) => line_bytes(text.len()),
@@ -158,9 +167,9 @@ impl SlotMessage {
             SlotMessage::Write(write) => write.wire_bytes(),
             SlotMessage::Applied(offset) => {
                 let words = ["ACK".len(), "wait-stream-eof".len(), digits(*offset)];
-                syncslots(&words, &no_slots)
+                syncslots_bytes(&words, &no_slots)
             }
-            SlotMessage::Signal(signal) => syncslots(&[signal.word().len()], &no_slots),
+            SlotMessage::Signal(signal) => syncslots_bytes(&[signal.word().len()], &no_slots),
         }
     }
 }

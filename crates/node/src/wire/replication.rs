@@ -17,6 +17,9 @@ use sim_store::slot::Slot;
 
 pub use sim_store::keys::position::Position;
 
+/// The length of a node ID, a replication ID or an EOF mark.
+const ID_LEN: usize = 40;
+
 /// A message on a replication link.
 #[derive(Debug, Clone)]
 pub enum ReplMessage {
@@ -159,30 +162,39 @@ impl ReplMessage {
                 command_bytes(["REPLCONF".len(), "ip-address".len(), address.len()])
             }
             ReplMessage::Capabilities | ReplMessage::CapabilitiesAndVersion(_, None) => {
-                command_bytes([8, 4, 3, 4, 6])
+                command_bytes(["REPLCONF", "capa", "eof", "capa", "psync2"].map(str::len))
             }
             ReplMessage::CapabilitiesFor(_) | ReplMessage::CapabilitiesAndVersion(_, Some(_)) => {
-                command_bytes([8, 4, 3, 4, 6, "cluster-master".len(), 40])
+                command_bytes([
+                    "REPLCONF".len(),
+                    "capa".len(),
+                    "eof".len(),
+                    "capa".len(),
+                    "psync2".len(),
+                    "cluster-master".len(),
+                    ID_LEN,
+                ])
             }
             ReplMessage::Psync(None) => command_bytes(["PSYNC".len(), "?".len(), "-1".len()]),
             ReplMessage::Psync(Some(known)) => {
-                command_bytes(["PSYNC".len(), 40, digits(known.offset + 1)])
+                command_bytes(["PSYNC".len(), ID_LEN, digits(known.offset + 1)])
             }
             ReplMessage::Ack(offset) => {
                 command_bytes(["REPLCONF".len(), "ACK".len(), digits(*offset)])
             }
             ReplMessage::AckAndFsync(offset, fsynced) => {
-                let (offset, fsynced) = (digits(*offset), digits(*fsynced));
+                let offset = digits(*offset);
+                let fsynced = digits(*fsynced);
                 command_bytes(["REPLCONF".len(), "ACK".len(), offset, "FACK".len(), fsynced])
             }
             ReplMessage::Newline => 1,
             ReplMessage::Fine(text) | ReplMessage::Refused(text) => line_bytes(text.len()),
             ReplMessage::FullResync(at) => {
-                line_bytes("FULLRESYNC ".len() + 40 + 1 + digits(at.offset))
+                line_bytes("FULLRESYNC ".len() + ID_LEN + 1 + digits(at.offset))
             }
-            ReplMessage::Continue(_) => line_bytes("CONTINUE ".len() + 40),
+            ReplMessage::Continue(_) => line_bytes("CONTINUE ".len() + ID_LEN),
             ReplMessage::DumpSize(bytes) => line_bytes(digits(*bytes)),
-            ReplMessage::DumpBegins(_) => line_bytes("EOF:".len() + 40),
+            ReplMessage::DumpBegins(_) => line_bytes("EOF:".len() + ID_LEN),
             ReplMessage::DumpPart(dump, part) => dump.part(*part).bytes,
             ReplMessage::Command(command) => command.wire_bytes(),
             ReplMessage::Slots(message) => message.wire_bytes(),

@@ -143,16 +143,17 @@ impl CompactGossip {
     /// Removes all entries.
     #[inline]
     pub(crate) fn clear(&mut self) {
-        (self.newest, self.count) = (0, 0);
+        self.newest = 0;
+        self.count = 0;
         self.pong_offsets.fill(ABSENT);
     }
 
     /// Adds a node, which must not already be present.
     #[inline]
     pub(crate) fn insert(&mut self, ix: PeerIx, offset: u8) {
-        let pulse = offset.max(NEVER_SEEN);
-        self.pong_offsets[ix.index()] = pulse;
-        self.newest = self.newest.max(pulse);
+        let offset = offset.max(NEVER_SEEN);
+        self.pong_offsets[ix.index()] = offset;
+        self.newest = self.newest.max(offset);
         self.count += 1;
     }
 
@@ -164,13 +165,18 @@ impl CompactGossip {
 
     /// Decodes the entry for a node, or returns `None` if it is not included.
     pub(crate) fn entry(&self, ix: PeerIx) -> Option<Gossip> {
-        let pulse = *self.pong_offsets.get(ix.index()).filter(|_| self.count > 0)?;
-        let flags = self.names.first_flags(ix).filter(|_| pulse != ABSENT)?;
+        // Clearing a section only resets the count, so the offsets of an empty one may be stale.
+        let offset = *self.pong_offsets.get(ix.index())?;
+        if self.count == 0 || offset == ABSENT {
+            return None;
+        }
+
+        let flags = self.names.first_flags(ix)?;
         Some(Gossip {
             node: self.names.node(ix),
             endpoint: self.names.endpoint(ix),
             ping_sent: 0,
-            pong_received: if pulse == NEVER_SEEN { 0 } else { self.base + u32::from(pulse) },
+            pong_received: if offset == NEVER_SEEN { 0 } else { self.base + u32::from(offset) },
             flags,
         })
     }
