@@ -11,9 +11,10 @@ impl Table {
 
     pub(crate) fn audit(&self, ids: &Ids) {
         self.order.audit();
-        self.vitals.audit();
+        self.hot_state.audit();
         assert_eq!(self.len() + self.free.len(), self.capacity(), "wrong list of free indices");
 
+        // Recompute the counters from the records.
         let mut counts = PeerCounts::default();
         let mut replicas = 0;
         for &ix in self.order() {
@@ -24,9 +25,10 @@ impl Table {
             );
             replicas += self.replicas(ix).len();
         }
-        assert_eq!(self.census, counts, "wrong peer counts");
+        assert_eq!(self.counts, counts, "wrong peer counts");
         assert_eq!(self.replicas as usize, replicas, "wrong replica count");
 
+        // Check the cached node list, if it has been built.
         let Some(listed) = self.listed.get() else { return };
         assert_eq!(listed.len(), self.len(), "stale node list");
         for (entry, &ix) in listed.iter().zip(self.order()) {
@@ -42,7 +44,7 @@ impl Table {
         assert_eq!(self.is_reported(ix), !reports.is_empty(), "stale REPORTED bit");
         assert_eq!(self.is_healthy(ix), self.compute_healthy(ix), "stale HEALTHY bit");
         assert_eq!(self.is_eligible(ix), self.compute_eligible(ix), "stale ELIGIBLE bit");
-        let (bits, _) = self.vitals.sampling_arrays();
+        let (bits, _) = self.hot_state.sampling_arrays();
         let bucket_len = usize::from(bits[ix.index()].bucket_len());
         assert_eq!(bucket_len, self.order.bucket(ix).count(), "stale bucket length");
 
@@ -64,7 +66,7 @@ mod tests {
     fn detects_corrupted_tables() {
         let mut lab = crate::lab::Lab::converged();
         lab.assert_audit_detects(0, "wrong peer counts", |node| {
-            node.bus.table.census.pfail += 1;
+            node.bus.table.counts.pfail += 1;
         });
         lab.assert_audit_detects(0, "wrong replica count", |node| {
             node.bus.table.replicas += 1;
@@ -82,13 +84,13 @@ mod tests {
             node.bus.table.peer_mut(PeerIx(1)).set_reported(true);
         });
         lab.assert_audit_detects(0, "HEALTHY", |node| {
-            node.bus.table.vitals.set_healthy(PeerIx(0), false);
+            node.bus.table.hot_state.set_healthy(PeerIx(0), false);
         });
         lab.assert_audit_detects(0, "ELIGIBLE", |node| {
-            node.bus.table.vitals.set_eligible(PeerIx(1), false);
+            node.bus.table.hot_state.set_eligible(PeerIx(1), false);
         });
         lab.assert_audit_detects(0, "bucket length", |node| {
-            node.bus.table.vitals.set_bucket_len(PeerIx(1), 9);
+            node.bus.table.hot_state.set_bucket_len(PeerIx(1), 9);
         });
         lab.assert_audit_detects(0, "list its replica", |node| {
             node.bus.table.take_replicas(PeerIx(0));

@@ -46,7 +46,7 @@ impl Table {
     #[must_use]
     #[inline]
     pub fn counts(&self) -> PeerCounts {
-        self.census
+        self.counts
     }
 
     pub fn set_flags(&mut self, ix: PeerIx, flags: Flags) {
@@ -62,10 +62,10 @@ impl Table {
         let before = self.link(ix);
         self.peer_mut(ix).set_link(link);
         if !self.flags(ix).any(HIDDEN) {
-            let unlinked = &mut self.census.unlinked;
+            let unlinked = &mut self.counts.unlinked;
             *unlinked = *unlinked - u32::from(before.is_none()) + u32::from(link.is_none());
         }
-        self.vitals.set_eligible(ix, self.compute_eligible(ix));
+        self.hot_state.set_eligible(ix, self.compute_eligible(ix));
     }
 
     /// Initialises a node's link and last pong time to their steady-state values.
@@ -86,29 +86,30 @@ impl Table {
 
     pub(super) fn put_flags(&mut self, ix: PeerIx, flags: Flags) {
         let usual = !self.shares_names || self.names.first_flags(ix) == Some(flags);
-        self.vitals.set_flags(ix, flags, usual);
+        self.hot_state.set_flags(ix, flags, usual);
     }
 
     fn change_flags(&mut self, ix: PeerIx, flags: Flags) {
-        let (before, linked) = (self.flags(ix), self.link(ix).is_some());
+        let before = self.flags(ix);
+        let linked = self.link(ix).is_some();
         self.put_flags(ix, flags);
-        self.census.replace(PeerCounts::of(before, linked), PeerCounts::of(flags, linked));
+        self.counts.replace(PeerCounts::of(before, linked), PeerCounts::of(flags, linked));
         self.topology += u64::from(before != flags);
-        self.vitals.set_status(ix, self.compute_eligible(ix), self.compute_healthy(ix));
+        self.hot_state.set_status(ix, self.compute_eligible(ix), self.compute_healthy(ix));
     }
 
     /// Returns true if a node can be included in gossip (§4.4).
     #[inline]
     pub(crate) fn is_eligible(&self, ix: PeerIx) -> bool {
-        self.vitals.is_eligible(ix)
+        self.hot_state.is_eligible(ix)
     }
 
     /// Computes whether a node can be included in gossip, bypassing the cached bit.
     #[inline]
     pub(super) fn compute_eligible(&self, ix: PeerIx) -> bool {
         let unfit = Flags::MYSELF | Flags::PFAIL | Flags::HANDSHAKE | Flags::NOADDR;
-        let worth_it = self.link(ix).is_some() || self.peer(ix).slot_count > 0;
-        worth_it && !self.flags(ix).any(unfit)
+        let has_link_or_slots = self.link(ix).is_some() || self.peer(ix).slot_count > 0;
+        has_link_or_slots && !self.flags(ix).any(unfit)
     }
 
     /// Computes the value that [`Table::is_healthy`] caches.
@@ -119,7 +120,7 @@ impl Table {
 
     #[inline]
     pub(super) fn refresh_healthy(&mut self, ix: PeerIx) {
-        self.vitals.set_healthy(ix, self.compute_healthy(ix));
+        self.hot_state.set_healthy(ix, self.compute_healthy(ix));
     }
 
     /// Sets the time of the pending ping, or clears it with `Millis::NEVER`.
@@ -133,13 +134,13 @@ impl Table {
     #[inline]
     pub fn set_pong_received(&mut self, ix: PeerIx, time: Millis) {
         self.peer_mut(ix).answered = time;
-        self.vitals.set_pong(ix, whole_seconds(time));
+        self.hot_state.set_pong(ix, whole_seconds(time));
     }
 
     /// Updates a node's pong time with a value from gossip, if that value is more recent (§5.9.2).
     #[inline]
     pub fn advance_pong(&mut self, ix: PeerIx, seconds: u32) {
-        self.vitals.advance_pong(ix, seconds);
+        self.hot_state.advance_pong(ix, seconds);
     }
 
     /// Returns true if a node has any failure reports, including expired ones that have not been
@@ -163,6 +164,7 @@ impl Table {
         ix: PeerIx,
         change: impl FnOnce(&mut Vec<FailReport>) -> T,
     ) -> T {
+        // `history_mut` allocates an entry, so it is only called for a node that has reports.
         let mut reports = match self.fail_reports(ix) {
             [] => Vec::new(),
             _ => std::mem::take(&mut self.history_mut(ix).fail_reports),
@@ -187,7 +189,7 @@ impl Table {
         let old = std::mem::replace(&mut self.peer_mut(ix).slot_count, count);
         if (old == 0) != (count == 0) {
             self.topology += 1;
-            self.vitals.set_eligible(ix, self.compute_eligible(ix));
+            self.hot_state.set_eligible(ix, self.compute_eligible(ix));
         }
     }
 }
@@ -250,21 +252,21 @@ mod tests {
     fn gossip_eligibility_needs_link_or_slots_4_4() {
         let (mut table, _, peers) = filled(1, 1);
         let ix = peers[0];
-        assert!(!table.vitals.is_eligible(ix));
+        assert!(!table.hot_state.is_eligible(ix));
         table.set_link(ix, Some(LinkId(2)));
-        assert!(table.vitals.is_eligible(ix));
+        assert!(table.hot_state.is_eligible(ix));
         table.set_link(ix, None);
         table.set_slot_count(ix, 1);
-        assert!(table.vitals.is_eligible(ix));
+        assert!(table.hot_state.is_eligible(ix));
         table.set_slot_count(ix, 0);
-        assert!(!table.vitals.is_eligible(ix));
+        assert!(!table.hot_state.is_eligible(ix));
         table.set_link(ix, Some(LinkId(2)));
         for flag in [Flags::MYSELF, Flags::PFAIL, Flags::HANDSHAKE, Flags::NOADDR] {
             table.set_flags(ix, flag);
-            assert!(!table.vitals.is_eligible(ix));
+            assert!(!table.hot_state.is_eligible(ix));
             table.clear_flags(ix, flag);
         }
         table.set_flags(ix, Flags::FAIL);
-        assert!(table.vitals.is_eligible(ix), "FAIL nodes should be eligible");
+        assert!(table.hot_state.is_eligible(ix), "FAIL nodes should be eligible");
     }
 }

@@ -12,20 +12,34 @@ impl Table {
     #[inline]
     pub fn silent_since(&mut self, moment: Millis, silent: &mut Vec<PeerIx>) {
         let second = whole_seconds(moment);
-        if self.vitals.none_before(second) {
+        if self.hot_state.none_before(second) {
+            // Every fast-path peer has replied, which leaves only the slow-path peers.
             silent.clear();
-            silent.extend_from_slice(self.vitals.slow());
+            silent.extend_from_slice(self.hot_state.slow());
         } else if self.len() <= SMALL_TABLE {
-            let latest = self.vitals.max_offset(second);
-            let all = self.order.sequence().iter().copied();
+            // Scan in iteration order, so that the result needs no sorting.
+            let max_offset = self.hot_state.max_offset(second);
+            let peers = self.order.sequence().iter().copied();
             silent.clear();
-            silent.extend(all.filter(|&ix| self.vitals.is_silent(ix, latest)));
+            silent.extend(peers.filter(|&ix| self.hot_state.is_silent(ix, max_offset)));
             return;
         } else {
-            self.vitals.silent_since(second, silent);
+            self.hot_state.silent_since(second, silent);
         }
+
         if silent.len() > 1 {
             silent.sort_unstable_by_key(|&ix| self.order.rank(ix));
+        }
+    }
+
+    /// Inserts `peer` into a list that is in iteration order, unless it is already listed or is no
+    /// longer in the table.
+    pub(crate) fn insert_in_order(&self, peers: &mut Vec<PeerIx>, peer: PeerIx) {
+        let rank = self.rank(peer);
+        let position = peers.partition_point(|&other| self.rank(other) < rank);
+        let is_in_table = self.order().get(rank) == Some(&peer);
+        if is_in_table && peers.get(position) != Some(&peer) {
+            peers.insert(position, peer);
         }
     }
 
@@ -33,20 +47,20 @@ impl Table {
     /// check is conservative, so false negatives are possible.
     #[inline]
     pub(crate) fn all_answered_since(&self, moment: Millis) -> bool {
-        self.all_peers_on_fast_path() && self.vitals.none_before(whole_seconds(moment))
+        self.all_peers_on_fast_path() && self.hot_state.none_before(whole_seconds(moment))
     }
 
     /// Returns true if the only slow-path node is `myself`.
     #[inline]
     pub(crate) fn all_peers_on_fast_path(&self) -> bool {
-        self.vitals.slow().len() <= 1
+        self.hot_state.slow().len() <= 1
     }
 
     /// Recomputes the lower bound on pong times if it is at or before `moment`.
     #[inline]
     pub(crate) fn refresh_earliest_pong(&mut self, moment: Millis) {
-        if self.all_peers_on_fast_path() && !self.vitals.none_before(whole_seconds(moment)) {
-            self.vitals.recompute_earliest();
+        if self.all_peers_on_fast_path() && !self.hot_state.none_before(whole_seconds(moment)) {
+            self.hot_state.recompute_earliest();
         }
     }
 }

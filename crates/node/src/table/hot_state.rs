@@ -28,7 +28,7 @@ const BASE_STEP: u32 = 128;
 /// The hot state of all peers in a table.
 #[derive(Debug, Clone, Default)]
 pub(super) struct HotState {
-    traits: Vec<PeerBits>,
+    peer_bits: Vec<PeerBits>,
     /// The time of each peer's last pong, in seconds after `base`. A value of [`NEVER_SEEN`] or
     /// less means that the peer last replied before `base`, or never.
     pong_offsets: Vec<u8>,
@@ -53,21 +53,21 @@ pub(super) struct HotState {
 impl HotState {
     /// Resets a peer's state, growing the arrays if the index is new.
     pub(super) fn reset(&mut self, ix: PeerIx) {
-        let at = ix.index();
-        if at == self.traits.len() {
-            self.traits.push(PeerBits::default());
+        let index = ix.index();
+        if index == self.peer_bits.len() {
+            self.peer_bits.push(PeerBits::default());
             self.pong_offsets.push(0);
             self.flags.push(Flags::NONE);
             self.slow_positions.push(0);
             self.chances.push();
             // Reserve now, so that moving a peer to the slow path never allocates.
-            let peers = self.traits.len();
+            let peers = self.peer_bits.len();
             self.slow.reserve(peers - self.slow.len());
             self.saved_offsets.reserve(peers - self.saved_offsets.len());
         }
-        self.pong_offsets[at] = 0;
+        self.pong_offsets[index] = 0;
         self.old.remove(&ix);
-        self.change(ix, |own| own.set(FAST_PATH_BITS, false));
+        self.change(ix, |bits| bits.set(FAST_PATH_BITS, false));
     }
 
     /// Returns the Unix time that pong offsets are relative to.
@@ -79,17 +79,24 @@ impl HotState {
     /// Modifies a peer's bits and moves it between the fast and slow paths as needed.
     #[inline(always)]
     fn change(&mut self, ix: PeerIx, change: impl FnOnce(&mut PeerBits)) {
-        let at = ix.index();
-        let own = &mut self.traits[at];
-        let before = *own;
-        change(own);
-        let settled = own.has_fast_path_bits();
-        if before.has(SLOW_PATH) && own.bucket_len() > 0 && !settled {
+        let bits = &mut self.peer_bits[ix.index()];
+        let before = *bits;
+        change(bits);
+
+        // A peer that stays on the slow path needs no further work.
+        let is_in_table = bits.bucket_len() > 0;
+        if before.has(SLOW_PATH) && is_in_table && !bits.has_fast_path_bits() {
             return;
         }
-        let has_valid_offset = self.pong_offsets[at] > NEVER_SEEN || !self.old.contains_key(&ix);
-        own.set(SLOW_PATH, own.bucket_len() > 0 && !(settled && has_valid_offset));
-        let after = *own;
+
+        // The fast path also requires a pong time that is not too old for a one-byte offset.
+        let has_valid_offset =
+            self.pong_offsets[ix.index()] > NEVER_SEEN || !self.old.contains_key(&ix);
+        let fits_fast_path = bits.has_fast_path_bits() && has_valid_offset;
+        bits.set(SLOW_PATH, is_in_table && !fits_fast_path);
+        let after = *bits;
+
+        // Update the state that depends on the peer's path.
         if before.is_fast_path() != after.is_fast_path() {
             self.chances.set(ix, after.is_fast_path().then_some(after.bucket_len()));
             self.earliest = self.earliest.min(self.pong_secs(ix));
@@ -122,36 +129,36 @@ impl HotState {
     /// compact gossip entries.
     pub(super) fn set_flags(&mut self, ix: PeerIx, flags: Flags, is_initial: bool) {
         self.flags[ix.index()] = flags;
-        self.change(ix, |own| own.set(INITIAL_FLAGS, is_initial));
+        self.change(ix, |bits| bits.set(INITIAL_FLAGS, is_initial));
     }
 
     #[inline]
     pub(super) fn is_healthy(&self, ix: PeerIx) -> bool {
-        self.traits[ix.index()].has(HEALTHY)
+        self.peer_bits[ix.index()].has(HEALTHY)
     }
 
     #[inline]
     pub(super) fn set_healthy(&mut self, ix: PeerIx, healthy: bool) {
-        self.change(ix, |own| own.set(HEALTHY, healthy));
+        self.change(ix, |bits| bits.set(HEALTHY, healthy));
     }
 
     #[inline]
     pub(super) fn is_eligible(&self, ix: PeerIx) -> bool {
-        self.traits[ix.index()].has(ELIGIBLE)
+        self.peer_bits[ix.index()].has(ELIGIBLE)
     }
 
     /// Sets a peer's eligible and healthy bits together.
     #[inline]
     pub(super) fn set_status(&mut self, ix: PeerIx, eligible: bool, healthy: bool) {
-        self.change(ix, |own| {
-            own.set(ELIGIBLE, eligible);
-            own.set(HEALTHY, healthy);
+        self.change(ix, |bits| {
+            bits.set(ELIGIBLE, eligible);
+            bits.set(HEALTHY, healthy);
         });
     }
 
     #[inline]
     pub(super) fn set_eligible(&mut self, ix: PeerIx, eligible: bool) {
-        self.change(ix, |own| own.set(ELIGIBLE, eligible));
+        self.change(ix, |bits| bits.set(ELIGIBLE, eligible));
     }
 
     /// Sets the length of a peer's hash chain. A length of 0 means that the peer is not in the
@@ -161,7 +168,7 @@ impl HotState {
         debug_assert!(bucket_len <= usize::from(BUCKET_MAX), "the hash chain is too long");
         let bucket_len = u8::try_from(bucket_len).unwrap_or(BUCKET_MAX).min(BUCKET_MAX);
         self.chances.invalidate();
-        self.change(ix, |own| own.set_bucket_len(bucket_len));
+        self.change(ix, |bits| bits.set_bucket_len(bucket_len));
     }
 
     /// Returns the time of a peer's last pong in whole seconds.
@@ -169,14 +176,14 @@ impl HotState {
     pub(super) fn pong_secs(&self, ix: PeerIx) -> u32 {
         match self.pong_offsets[ix.index()] {
             0..=NEVER_SEEN => self.old.get(&ix).copied().unwrap_or(0),
-            pulse => self.base + u32::from(pulse),
+            offset => self.base + u32::from(offset),
         }
     }
 
     /// Converts a Unix time to a pong offset, or returns `None` if it is out of range.
     #[inline]
-    fn after_base(&self, seconds: u32) -> Option<u8> {
-        u8::try_from(seconds.wrapping_sub(self.base)).ok().filter(|&pulse| pulse > NEVER_SEEN)
+    fn offset_of(&self, seconds: u32) -> Option<u8> {
+        u8::try_from(seconds.wrapping_sub(self.base)).ok().filter(|&offset| offset > NEVER_SEEN)
     }
 
     pub(super) fn set_pong(&mut self, ix: PeerIx, seconds: u32) {
@@ -187,23 +194,25 @@ impl HotState {
     }
 
     fn store_pong(&mut self, ix: PeerIx, seconds: u32) {
-        let pulse = self.after_base(seconds);
+        let offset = self.offset_of(seconds);
         self.earliest = self.earliest.min(seconds);
-        self.pong_offsets[ix.index()] = pulse.unwrap_or(0);
-        if pulse.is_none() && seconds > 0 {
+        self.pong_offsets[ix.index()] = offset.unwrap_or(0);
+        if offset.is_none() && seconds > 0 {
             self.old.insert(ix, seconds);
         } else if !self.old.is_empty() {
             self.old.remove(&ix);
         }
+
+        // The new time may move the peer between the fast and slow paths.
         self.change(ix, |_| {});
     }
 
     /// Advances a peer's pong time. Earlier times are ignored.
     #[inline]
     pub(super) fn advance_pong(&mut self, ix: PeerIx, seconds: u32) {
-        if let Some(pulse) = self.after_base(seconds) {
-            let own = &mut self.pong_offsets[ix.index()];
-            *own = pulse.max(*own);
+        if let Some(offset) = self.offset_of(seconds) {
+            let stored = &mut self.pong_offsets[ix.index()];
+            *stored = offset.max(*stored);
         } else if seconds > self.pong_secs(ix) {
             self.set_pong(ix, seconds);
         }
@@ -212,19 +221,19 @@ impl HotState {
     #[cold]
     fn move_base(&mut self, base: u32) {
         let before = std::mem::replace(&mut self.base, base);
-        for at in 0..self.pong_offsets.len() {
-            let seconds = match self.pong_offsets[at] {
-                0..=NEVER_SEEN => self.old.get(&PeerIx(at as u16)).copied().unwrap_or(0),
-                pulse => before + u32::from(pulse),
+        for index in 0..self.pong_offsets.len() {
+            let seconds = match self.pong_offsets[index] {
+                0..=NEVER_SEEN => self.old.get(&PeerIx(index as u16)).copied().unwrap_or(0),
+                offset => before + u32::from(offset),
             };
-            self.store_pong(PeerIx(at as u16), seconds);
+            self.store_pong(PeerIx(index as u16), seconds);
         }
     }
 
     /// Returns the bits and pong offsets of all peers, for sampling.
     #[inline]
     pub(super) fn sampling_arrays(&self) -> (&[PeerBits], &[u8]) {
-        (&self.traits, &self.pong_offsets)
+        (&self.peer_bits, &self.pong_offsets)
     }
 
     #[inline]
@@ -235,14 +244,14 @@ impl HotState {
     /// Returns a peer's pong offset, or `None` if it is on the slow path.
     #[inline]
     pub(super) fn fast_path_offset(&self, ix: PeerIx) -> Option<u8> {
-        self.traits[ix.index()].is_fast_path().then(|| self.pong_offsets[ix.index()])
+        self.peer_bits[ix.index()].is_fast_path().then(|| self.pong_offsets[ix.index()])
     }
 
     /// Computes the selection probabilities for a sample of `wanted` peers, unless they are cached.
     #[inline]
     pub(super) fn prepare_probabilities(&mut self, wanted: usize) {
         if !self.chances.are_for(wanted) {
-            self.chances.recompute(wanted, &self.traits);
+            self.chances.recompute(wanted, &self.peer_bits);
         }
     }
 
@@ -257,7 +266,7 @@ impl HotState {
     pub(super) fn slow_probabilities(&self) -> impl Iterator<Item = (PeerIx, Probability)> + '_ {
         self.slow
             .iter()
-            .map(|&ix| (ix, self.chances.of_bucket_len(self.traits[ix.index()].bucket_len())))
+            .map(|&ix| (ix, self.chances.of_bucket_len(self.peer_bits[ix.index()].bucket_len())))
     }
 
     /// Returns the highest pong offset whose time is at or before `second`.
@@ -281,25 +290,26 @@ impl HotState {
     /// Recomputes the oldest pong time among the fast-path peers. The result remains a valid lower
     /// bound afterwards, because pong times only increase.
     pub(super) fn recompute_earliest(&mut self) {
+        // Mask the slow-path peers for the duration of the scan, so that it needs no branches.
         self.saved_offsets.clear();
         for &ix in &self.slow {
             self.saved_offsets.push(std::mem::replace(&mut self.pong_offsets[ix.index()], u8::MAX));
         }
         let earliest =
-            self.pong_offsets.iter().fold(u8::MAX, |earliest, &pulse| earliest.min(pulse));
+            self.pong_offsets.iter().fold(u8::MAX, |earliest, &offset| earliest.min(offset));
         for (&ix, &kept) in self.slow.iter().zip(&self.saved_offsets) {
             self.pong_offsets[ix.index()] = kept;
         }
         self.earliest = match earliest {
             0..=NEVER_SEEN => 0,
-            pulse => self.base + u32::from(pulse),
+            offset => self.base + u32::from(offset),
         };
     }
 
     /// Returns true if [`silent_since`](HotState::silent_since) would include this peer.
     #[inline]
     pub(super) fn is_silent(&self, ix: PeerIx, latest: u8) -> bool {
-        self.pong_offsets[ix.index()] <= latest || self.traits[ix.index()].has(SLOW_PATH)
+        self.pong_offsets[ix.index()] <= latest || self.peer_bits[ix.index()].has(SLOW_PATH)
     }
 
     /// Collects the slow-path peers and the peers whose last pong was at or before `second`.
@@ -308,23 +318,25 @@ impl HotState {
         silent.clear();
         silent.extend_from_slice(&self.slow);
         let limit = self.max_offset(second);
-        let mut add = |at: usize| {
-            if self.traits[at].is_fast_path() {
-                silent.push(PeerIx(at as u16));
-            }
-        };
 
+        // Compare a group of offsets at a time. The mask has one bit for each peer that is due.
         let (groups, _) = self.pong_offsets.as_chunks::<LANES>();
         for (group, &offsets) in groups.iter().enumerate() {
-            let mut due = u8x16::new(offsets).simd_le(u8x16::splat(limit)).to_bitmask();
-            while due != 0 {
-                add(group * LANES + due.trailing_zeros() as usize);
-                due &= due - 1;
+            let mut due_mask = u8x16::new(offsets).simd_le(u8x16::splat(limit)).to_bitmask();
+            while due_mask != 0 {
+                let index = group * LANES + due_mask.trailing_zeros() as usize;
+                if self.peer_bits[index].is_fast_path() {
+                    silent.push(PeerIx(index as u16));
+                }
+                // Clear the lowest set bit.
+                due_mask &= due_mask - 1;
             }
         }
-        for at in groups.len() * LANES..self.pong_offsets.len() {
-            if self.pong_offsets[at] <= limit {
-                add(at);
+
+        // Check the peers after the last full group.
+        for index in groups.len() * LANES..self.pong_offsets.len() {
+            if self.pong_offsets[index] <= limit && self.peer_bits[index].is_fast_path() {
+                silent.push(PeerIx(index as u16));
             }
         }
     }
@@ -334,42 +346,49 @@ impl HotState {
     #[inline]
     pub(super) fn merge(&mut self, by_node: &[u16], gossip: &[Gossip], limit: u32) -> usize {
         for (merged, entry) in gossip.iter().enumerate() {
-            let Some(&at) = by_node.get(entry.node.0 as usize) else { return merged };
-            let Some(pulse) = self.after_base(entry.pong_received) else { return merged };
-            let is_healthy = self.traits.get(usize::from(at)).is_some_and(|own| own.has(HEALTHY));
+            let Some(&index) = by_node.get(entry.node.0 as usize) else { return merged };
+            let Some(offset) = self.offset_of(entry.pong_received) else { return merged };
+            let is_healthy =
+                self.peer_bits.get(usize::from(index)).is_some_and(|bits| bits.has(HEALTHY));
             if !is_healthy || entry.flags.is_failing() {
                 return merged;
             }
-            let own = &mut self.pong_offsets[usize::from(at)];
-            *own = if entry.pong_received <= limit { pulse.max(*own) } else { *own };
+
+            let stored = &mut self.pong_offsets[usize::from(index)];
+            *stored = if entry.pong_received <= limit { offset.max(*stored) } else { *stored };
         }
         gossip.len()
     }
 
     /// Merges compact gossip entries, which must use the same indices as this table. Entries that
-    /// need the slow path are appended to `rest`. Pong times after `limit` are ignored.
+    /// need the slow path are appended to `unmerged`. Pong times after `limit` are ignored.
     #[inline]
     pub(super) fn merge_compact(
         &mut self,
         compact: &CompactGossip,
         limit: u32,
-        rest: &mut Vec<Gossip>,
+        unmerged: &mut Vec<Gossip>,
     ) {
+        // A bulk merge needs offsets from the same base time, none of which exceeds the limit.
         if compact.base != self.base || compact.base + u32::from(compact.newest) > limit {
-            rest.extend(compact.iter());
+            unmerged.extend(compact.iter());
             return;
         }
+
+        // Merge all peers in one branch-free loop, after saving the offsets that may be exceptions.
         self.saved_offsets.clear();
         for &ix in &self.slow {
             self.saved_offsets.push(self.pong_offsets[ix.index()]);
         }
-        for (own, received) in self.pong_offsets.iter_mut().zip(&compact.pong_offsets) {
-            *own = (*received).max(*own);
+        for (stored, received) in self.pong_offsets.iter_mut().zip(&compact.pong_offsets) {
+            *stored = (*received).max(*stored);
         }
-        for (&ix, &kept) in self.slow.iter().zip(&self.saved_offsets) {
-            if !self.traits[ix.index()].has(HEALTHY) {
-                self.pong_offsets[ix.index()] = kept;
-                rest.extend(compact.entry(ix));
+
+        // Undo the merge for unhealthy peers, and leave their entries to the caller.
+        for (&ix, &saved) in self.slow.iter().zip(&self.saved_offsets) {
+            if !self.peer_bits[ix.index()].has(HEALTHY) {
+                self.pong_offsets[ix.index()] = saved;
+                unmerged.extend(compact.entry(ix));
             }
         }
     }
@@ -377,10 +396,10 @@ impl HotState {
     /// Asserts that the slow-path list, the probabilities and the pong bound match the peers' bits.
     pub(super) fn audit(&self) {
         let mut slow = 0;
-        for (at, &bits) in self.traits.iter().enumerate() {
-            let ix = PeerIx(at as u16);
+        for (index, &bits) in self.peer_bits.iter().enumerate() {
+            let ix = PeerIx(index as u16);
             if bits.has(SLOW_PATH) {
-                let listed = self.slow.get(usize::from(self.slow_positions[at]));
+                let listed = self.slow.get(usize::from(self.slow_positions[index]));
                 assert_eq!(listed, Some(&ix), "a peer is missing from the slow-path list");
                 slow += 1;
             } else if bits.is_fast_path() {

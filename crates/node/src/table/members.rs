@@ -80,18 +80,19 @@ impl Table {
         } else {
             self.peers[at] = peer;
         }
-        self.vitals.reset(ix);
+        self.hot_state.reset(ix);
         self.put_flags(ix, flags);
-        self.census.replace(PeerCounts::default(), PeerCounts::of(flags, false));
+        self.counts.replace(PeerCounts::default(), PeerCounts::of(flags, false));
         self.topology += 1;
         self.refresh_healthy(ix);
         self.put_in_order(ids, ix);
     }
 
     fn put_in_order(&mut self, ids: &Ids, ix: PeerIx) {
-        if self.order.insert(ix, ids.id(self.node(ix))) {
+        let was_rehashed = self.order.insert(ix, ids.id(self.node(ix)));
+        if was_rehashed {
             for &other in self.order.sequence() {
-                self.vitals.set_bucket_len(other, self.order.bucket(other).count());
+                self.hot_state.set_bucket_len(other, self.order.bucket(other).count());
             }
         } else {
             self.refresh_bucket_len(ix);
@@ -100,7 +101,7 @@ impl Table {
 
     fn take_out_of_order(&mut self, ix: PeerIx) {
         self.order.remove(ix);
-        self.vitals.set_bucket_len(ix, 0);
+        self.hot_state.set_bucket_len(ix, 0);
         self.refresh_bucket_len(ix);
     }
 
@@ -108,15 +109,15 @@ impl Table {
     fn refresh_bucket_len(&mut self, bucket_of: PeerIx) {
         let bucket_len = self.order.bucket(bucket_of).count();
         for ix in self.order.bucket(bucket_of) {
-            self.vitals.set_bucket_len(ix, bucket_len);
+            self.hot_state.set_bucket_len(ix, bucket_len);
         }
     }
 
     /// Removes a node from the table. The caller must clear any references to it (§2.5).
     pub fn remove(&mut self, ix: PeerIx) {
         debug_assert!(self.contains(ix), "the node was already removed");
-        let census = PeerCounts::of(self.flags(ix), self.link(ix).is_some());
-        self.census.replace(census, PeerCounts::default());
+        let counts = PeerCounts::of(self.flags(ix), self.link(ix).is_some());
+        self.counts.replace(counts, PeerCounts::default());
         self.topology += 1;
         self.names_mut().forget(ix);
         self.take_out_of_order(ix);

@@ -67,7 +67,7 @@ pub(crate) use small_sample::SmallSample;
 /// The nodes that one process knows, including itself.
 #[derive(Debug, Clone)]
 pub struct Table {
-    vitals: HotState,
+    hot_state: HotState,
     names: Arc<Names>,
     /// The IDs and addresses of all nodes, cached on first use.
     listed: OnceCell<Arc<[Listed]>>,
@@ -75,7 +75,7 @@ pub struct Table {
     histories: Histories,
     free: Vec<PeerIx>,
     order: BucketOrder,
-    census: PeerCounts,
+    counts: PeerCounts,
     /// The empty slot set, shared by all nodes without slots.
     no_slots: Arc<SlotSet>,
     /// The total length of all replica lists.
@@ -98,14 +98,14 @@ impl Table {
     #[must_use]
     pub fn new(seed: u64) -> Table {
         Table {
-            vitals: HotState::default(),
+            hot_state: HotState::default(),
             names: Arc::default(),
             listed: OnceCell::new(),
             peers: Vec::new(),
             histories: Histories::new(Millis::NEVER),
             free: Vec::new(),
             order: BucketOrder::new(seed),
-            census: PeerCounts::default(),
+            counts: PeerCounts::default(),
             no_slots: Arc::default(),
             replicas: 0,
             shares_names: false,
@@ -182,7 +182,7 @@ impl Table {
     #[must_use]
     #[inline]
     pub fn flags(&self, ix: PeerIx) -> Flags {
-        self.vitals.flags(ix)
+        self.hot_state.flags(ix)
     }
 
     /// Returns the outbound link to a node, even if it is still connecting (§3.1.3).
@@ -204,22 +204,27 @@ impl Table {
     #[must_use]
     #[inline]
     pub fn pong_received(&self, ix: PeerIx) -> Millis {
-        let (pulse, answered) = (self.pong_secs(ix), self.peer(ix).answered);
-        if whole_seconds(answered) == pulse { answered } else { Millis(i64::from(pulse) * 1_000) }
+        let seconds = self.pong_secs(ix);
+        let direct_pong = self.peer(ix).answered;
+        if whole_seconds(direct_pong) == seconds {
+            direct_pong
+        } else {
+            Millis(i64::from(seconds) * 1_000)
+        }
     }
 
     /// Returns the time of a node's last pong in whole seconds (§0.3.3).
     #[must_use]
     #[inline]
     pub fn pong_secs(&self, ix: PeerIx) -> u32 {
-        self.vitals.pong_secs(ix)
+        self.hot_state.pong_secs(ix)
     }
 
     /// Returns true if a node has no pending ping, no failure reports and no PFAIL or FAIL flag.
     #[must_use]
     #[inline]
     pub fn is_healthy(&self, ix: PeerIx) -> bool {
-        self.vitals.is_healthy(ix)
+        self.hot_state.is_healthy(ix)
     }
 
     /// Returns a node's replicas in insertion order (§2.4).
@@ -313,7 +318,7 @@ impl Table {
     /// Returns a random sampler for the table. This consumes one value from `stream`.
     #[inline]
     pub fn sampler(&self, stream: &mut Stream) -> Sampler<'_> {
-        Sampler::new(&self.vitals, stream.burst())
+        Sampler::new(&self.hot_state, stream.burst())
     }
 
     /// Samples all the nodes for a gossip section in one call. Returns `None` if the table is too
@@ -326,9 +331,10 @@ impl Table {
         fresh_nodes: usize,
         skipped: Option<PeerIx>,
     ) -> Option<SmallSample> {
-        let is_small = self.capacity() <= small_sample::MAX_CAPACITY;
-        is_small
-            .then(|| SmallSample::draw(&self.vitals, stream.burst(), quota, fresh_nodes, skipped))
+        if self.capacity() > small_sample::MAX_CAPACITY {
+            return None;
+        }
+        Some(SmallSample::draw(&self.hot_state, stream.burst(), quota, fresh_nodes, skipped))
     }
 
     /// Picks a random bucket, and returns the position in the table order of the first node at or
@@ -340,9 +346,12 @@ impl Table {
     /// Adds a node to a gossip section, as a compact entry if possible.
     #[inline]
     pub(crate) fn add_to_gossip(&self, ix: PeerIx, section: &mut GossipSection) {
-        match self.shares_names.then(|| self.vitals.fast_path_offset(ix)).flatten() {
-            Some(pulse) => section.compact.insert(ix, pulse),
-            None => section.push(self.gossip_entry(ix)),
+        if self.shares_names
+            && let Some(offset) = self.hot_state.fast_path_offset(ix)
+        {
+            section.compact.insert(ix, offset);
+        } else {
+            section.push(self.gossip_entry(ix));
         }
     }
 
@@ -350,8 +359,8 @@ impl Table {
     #[inline]
     pub(crate) fn open_section(&mut self, section: &mut GossipSection, wanted: usize) -> bool {
         if self.shares_names {
-            self.vitals.prepare_probabilities(wanted);
-            section.compact.open(&self.names, self.vitals.base());
+            self.hot_state.prepare_probabilities(wanted);
+            section.compact.open(&self.names, self.hot_state.base());
         }
         self.shares_names
     }
@@ -374,25 +383,27 @@ impl Table {
     /// node. Pong times after `limit` are ignored (§5.9.2).
     #[inline]
     pub fn merge(&mut self, gossip: &[Gossip], limit: u32) -> usize {
-        self.vitals.merge(self.names.by_node(), gossip, limit)
+        self.hot_state.merge(self.names.by_node(), gossip, limit)
     }
 
     /// Merges the compact entries of a gossip section. Entries that need the slow path are appended
-    /// to `rest`.
+    /// to `unmerged`.
     #[inline]
     pub(crate) fn merge_compact(
         &mut self,
         section: &GossipSection,
         limit: u32,
-        rest: &mut Vec<Gossip>,
+        unmerged: &mut Vec<Gossip>,
     ) {
-        let briefs = &section.compact;
-        if briefs.count == 0 {
+        let compact = &section.compact;
+        if compact.count == 0 {
             return;
         }
-        match briefs.uses_names(&self.names) {
-            true => self.vitals.merge_compact(briefs, limit, rest),
-            false => rest.extend(briefs.iter()),
+
+        if compact.uses_names(&self.names) {
+            self.hot_state.merge_compact(compact, limit, unmerged);
+        } else {
+            unmerged.extend(compact.iter());
         }
     }
 }
@@ -482,7 +493,9 @@ mod tests {
         let (table, mut ids, peers) = filled(3, 1);
         let names = Arc::clone(&table.names);
         let mut copies = [Table::new(7), Table::new(8)];
-        copies.iter_mut().for_each(|copy| copy.fill(&ids, &names, Millis(1)));
+        for copy in &mut copies {
+            copy.fill(&ids, &names, Millis(1));
+        }
         assert!(Arc::ptr_eq(&copies[0].names, &copies[1].names));
         let elsewhere =
             ids.intern_endpoint(sim_store::id::Endpoint { port: 7, ..Default::default() });

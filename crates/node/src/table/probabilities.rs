@@ -69,24 +69,20 @@ impl Probabilities {
 
     /// Computes probabilities that select slightly fewer than `wanted` peers on average.
     #[cold]
-    pub(super) fn recompute(&mut self, wanted: usize, traits: &[PeerBits]) {
-        let present = traits.iter().filter(|own| own.bucket_len() > 0);
-        let buckets: u64 = present.map(|own| WHOLE / u64::from(own.bucket_len())).sum();
-        let early = (wanted as u64).saturating_sub(wanted.isqrt() as u64 * 3 / 2);
-        // Choose the cutoff so that about `early` peers arrive before it. Each non-empty bucket has
-        // an arrival rate of 1.
-        let moment = (u128::from(early * WHOLE) * u128::from(ONE) / u128::from(buckets.max(1)))
-            .min(u128::from(ONE)) as u64;
+    pub(super) fn recompute(&mut self, wanted: usize, peer_bits: &[PeerBits]) {
+        // The peers in a bucket share its arrival rate equally.
+        let cutoff = arrival_cutoff(wanted, peer_bits);
+        self.by_bucket_len[0] = NONE;
         for bucket_len in 1..=BUCKET_MAX {
             self.by_bucket_len[usize::from(bucket_len)] =
-                chance(exponential_cdf(moment / u64::from(bucket_len)));
+                chance(exponential_cdf(cutoff / u64::from(bucket_len)));
         }
-        self.by_bucket_len[0] = NONE;
+
+        for (index, bits) in peer_bits.iter().enumerate() {
+            let bucket_len = bits.is_fast_path().then_some(bits.bucket_len());
+            self.set(PeerIx(index as u16), bucket_len);
+        }
         self.wanted = wanted;
-        for (at, own) in traits.iter().enumerate() {
-            let plain = own.is_fast_path().then_some(own.bucket_len());
-            self.set(PeerIx(at as u16), plain);
-        }
     }
 
     /// Asserts that a peer's probability matches its bits, unless it is marked as stale.
@@ -100,10 +96,25 @@ impl Probabilities {
     }
 }
 
+/// Returns the time, in 32.32 fixed point, by which slightly fewer than `wanted` peers are expected
+/// to arrive. Each non-empty bucket has an arrival rate of 1.
+fn arrival_cutoff(wanted: usize, peer_bits: &[PeerBits]) -> u64 {
+    // Each peer adds its share of a bucket, scaled by `WHOLE` to keep the shares exact.
+    let present = peer_bits.iter().filter(|bits| bits.bucket_len() > 0);
+    let scaled_buckets: u64 = present.map(|bits| WHOLE / u64::from(bits.bucket_len())).sum();
+
+    // Aim about 1.5 standard deviations below the quota, so that it is rarely exceeded.
+    let arrivals = (wanted as u64).saturating_sub(wanted.isqrt() as u64 * 3 / 2);
+    let cutoff = u128::from(arrivals * WHOLE) * u128::from(ONE) / u128::from(scaled_buckets.max(1));
+    cutoff.min(u128::from(ONE)) as u64
+}
+
 /// Computes `1 - exp(-x)` from its Taylor series. It uses 32.32 fixed point instead of floats, so
 /// that the result is identical on every platform.
 fn exponential_cdf(x: u64) -> u64 {
-    let (mut sum, mut term, mut divisor) = (0_i64, x, 1);
+    let mut sum = 0_i64;
+    let mut term = x;
+    let mut divisor = 1;
     while term > 0 {
         sum += if divisor % 2 == 1 { term as i64 } else { -(term as i64) };
         divisor += 1;

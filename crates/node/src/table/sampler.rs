@@ -33,9 +33,9 @@ const SHARES: [u64; 1 + BUCKET_MAX as usize] = {
 /// A random sampler over a table's nodes (§0.6.4).
 #[derive(Debug)]
 pub struct Sampler<'a> {
-    vitals: &'a HotState,
-    traits: &'a [PeerBits],
-    pulses: &'a [u8],
+    hot_state: &'a HotState,
+    peer_bits: &'a [PeerBits],
+    pong_offsets: &'a [u8],
     burst: SmallStream,
     /// The current batch of samples.
     drawn: [PeerIx; BLOCK],
@@ -57,19 +57,20 @@ pub struct Quota {
 /// `dictGetRandomKey` picks a non-empty bucket and then an entry of its chain (§0.6.4). Picking a
 /// node uniformly and accepting it with probability `1 / bucket_len` gives the same distribution.
 #[inline]
-pub(super) fn pick(traits: &[PeerBits], chance: u32) -> (usize, bool) {
+pub(super) fn pick(peer_bits: &[PeerBits], chance: u32) -> (usize, bool) {
     // The integer part of the product picks the node, and the fractional part determines whether
     // the pick is accepted.
-    let product = u64::from(chance).wrapping_mul(traits.len() as u64);
-    let (picked, fraction) = ((product >> 32) as usize, product & u64::from(u32::MAX));
-    (picked, fraction < SHARES[usize::from(traits[picked].bucket_len())])
+    let product = u64::from(chance).wrapping_mul(peer_bits.len() as u64);
+    let picked = (product >> 32) as usize;
+    let fraction = product & u64::from(u32::MAX);
+    (picked, fraction < SHARES[usize::from(peer_bits[picked].bucket_len())])
 }
 
 impl<'a> Sampler<'a> {
     #[inline]
-    pub(super) fn new(vitals: &'a HotState, burst: SmallStream) -> Sampler<'a> {
-        let (traits, pulses) = vitals.sampling_arrays();
-        Sampler { vitals, traits, pulses, burst, drawn: [PeerIx(0); BLOCK], left: 0..0 }
+    pub(super) fn new(hot_state: &'a HotState, burst: SmallStream) -> Sampler<'a> {
+        let (peer_bits, pong_offsets) = hot_state.sampling_arrays();
+        Sampler { hot_state, peer_bits, pong_offsets, burst, drawn: [PeerIx(0); BLOCK], left: 0..0 }
     }
 
     /// Fills most of the quota in one pass over all peers (see `table::probabilities`). Fast-path
@@ -82,24 +83,31 @@ impl<'a> Sampler<'a> {
         quota: &mut Quota,
         slow: &mut Vec<PeerIx>,
     ) {
-        let mut dice = SimdRng::new(&mut self.burst);
+        let mut rng = SimdRng::new(&mut self.burst);
         let (count, newest) = select_independently(
-            &mut dice,
-            self.vitals.chances(),
-            self.pulses,
+            &mut rng,
+            self.hot_state.chances(),
+            self.pong_offsets,
             &mut compact.pong_offsets,
         );
-        for (ix, chance) in self.vitals.slow_probabilities() {
+
+        // That pass never selects slow-path peers, so each of them gets a separate draw.
+        for (ix, chance) in self.hot_state.slow_probabilities() {
             if (self.burst.bits() as Probability) < chance {
                 slow.push(ix);
             }
         }
+
         if count + slow.len() > quota.wanted {
             compact.clear();
             slow.clear();
             return;
         }
-        (compact.count, compact.newest) = (count, newest);
+
+        compact.count = count;
+        compact.newest = newest;
+
+        // Slow-path peers only count as entries once the caller has found them usable.
         quota.draws -= count + slow.len();
         quota.wanted -= count;
     }
@@ -115,7 +123,7 @@ impl<'a> Sampler<'a> {
         for _ in 0..words {
             let word = self.burst.bits();
             for half in [word as u32, (word >> 32) as u32] {
-                let (picked, accepted) = pick(self.traits, half);
+                let (picked, accepted) = pick(self.peer_bits, half);
                 self.drawn[drawn % BLOCK] = PeerIx(picked as u16);
                 drawn += usize::from(accepted);
             }
@@ -171,13 +179,15 @@ impl<'a> Sampler<'a> {
         while quota.wanted > 0 && quota.draws > 0 {
             quota.draws -= 1;
             let ix = self.draw_of(quota.wanted);
-            if !self.traits[ix.index()].is_fast_path() {
+            if !self.peer_bits[ix.index()].is_fast_path() {
                 return Some(ix);
             }
-            let pulse = self.pulses[ix.index()].max(NEVER_SEEN);
-            let previous = std::mem::replace(&mut compact.pong_offsets[ix.index()], pulse);
+
+            // A peer that is drawn again overwrites its own entry and adds nothing to the count.
+            let offset = self.pong_offsets[ix.index()].max(NEVER_SEEN);
+            let previous = std::mem::replace(&mut compact.pong_offsets[ix.index()], offset);
             let added = usize::from(previous == ABSENT);
-            compact.newest = compact.newest.max(pulse);
+            compact.newest = compact.newest.max(offset);
             compact.count += added;
             quota.wanted -= added;
         }
@@ -189,43 +199,52 @@ impl<'a> Sampler<'a> {
 /// selected peers to `out`. Returns the number of selected peers and their highest offset.
 #[inline]
 fn select_independently(
-    dice: &mut SimdRng,
+    rng: &mut SimdRng,
     chances: &[Probability],
-    pulses: &[u8],
+    offsets: &[u8],
     out: &mut [u8],
 ) -> (usize, u8) {
-    let (chances, few_chances) = chances.as_chunks();
-    let (pulses, few_pulses) = pulses.as_chunks();
-    let (told, few_told) = out.as_chunks_mut();
-    let (mut count, mut newest) = (0, u8x16::ZERO);
-    let runs = chances.chunks(RUN).zip(pulses.chunks(RUN)).zip(told.chunks_mut(RUN));
-    for ((chances, pulses), told) in runs {
-        let mut counts = u8x16::ZERO;
-        for ((chances, pulses), told) in chances.iter().zip(pulses).zip(told) {
-            let selected = select_lanes(dice.next_batch(), chances, pulses);
-            counts += selected.min(u8x16::ONE);
+    // Split the arrays into groups of 16 peers, one peer per SIMD lane.
+    let (chances, tail_chances) = chances.as_chunks();
+    let (offsets, tail_offsets) = offsets.as_chunks();
+    let (out, tail_out) = out.as_chunks_mut();
+    let mut count = 0;
+    let mut newest = u8x16::ZERO;
+
+    // Each lane counts in a byte, so the lanes are added up after every `RUN` groups.
+    let runs = chances.chunks(RUN).zip(offsets.chunks(RUN)).zip(out.chunks_mut(RUN));
+    for ((chances, offsets), out) in runs {
+        let mut lane_counts = u8x16::ZERO;
+        for ((chances, offsets), out) in chances.iter().zip(offsets).zip(out) {
+            let selected = select_lanes(rng.next_batch(), chances, offsets);
+            lane_counts += selected.min(u8x16::ONE);
             newest = newest.max(selected);
-            *told = selected.to_array();
+            *out = selected.to_array();
         }
-        count += counts.to_array().iter().map(|&count| usize::from(count)).sum::<usize>();
+        count += lane_counts.to_array().iter().map(|&count| usize::from(count)).sum::<usize>();
     }
-    let (mut chances, mut pulses) = ([Probability::MIN; 16], [0; 16]);
-    chances[..few_chances.len()].copy_from_slice(few_chances);
-    pulses[..few_pulses.len()].copy_from_slice(few_pulses);
-    let selected = select_lanes(dice.next_batch(), &chances, &pulses);
-    few_told.copy_from_slice(&selected.to_array()[..few_told.len()]);
-    count += few_told.iter().filter(|&&pulse| pulse != ABSENT).count();
-    (count, newest.max(selected).to_array().into_iter().fold(0, u8::max))
+
+    // Pad the remaining peers to a full group, with lanes that are never selected.
+    let mut padded_chances = [Probability::MIN; 16];
+    let mut padded_offsets = [0; 16];
+    padded_chances[..tail_chances.len()].copy_from_slice(tail_chances);
+    padded_offsets[..tail_offsets.len()].copy_from_slice(tail_offsets);
+    let selected = select_lanes(rng.next_batch(), &padded_chances, &padded_offsets);
+    tail_out.copy_from_slice(&selected.to_array()[..tail_out.len()]);
+    count += tail_out.iter().filter(|&&offset| offset != ABSENT).count();
+    newest = newest.max(selected);
+
+    (count, newest.to_array().into_iter().fold(0, u8::max))
 }
 
 /// Returns the pong offsets of 16 peers, with unselected peers masked to zero. A peer is selected
 /// if its random value is below its probability.
 #[inline]
-fn select_lanes(thrown: [i16x8; 2], chances: &[Probability; 16], pulses: &[u8; 16]) -> u8x16 {
+fn select_lanes(random: [i16x8; 2], chances: &[Probability; 16], pong_offsets: &[u8; 16]) -> u8x16 {
     let [low, high]: [i16x8; 2] = bytemuck::must_cast(*chances);
-    let wins: i16x16 = bytemuck::must_cast([low.simd_gt(thrown[0]), high.simd_gt(thrown[1])]);
+    let wins: i16x16 = bytemuck::must_cast([low.simd_gt(random[0]), high.simd_gt(random[1])]);
     let wins: u8x16 = bytemuck::must_cast(i8x16::from_i16x16_saturate(wins));
-    u8x16::new(*pulses).max(u8x16::splat(NEVER_SEEN)) & wins
+    u8x16::new(*pong_offsets).max(u8x16::splat(NEVER_SEEN)) & wins
 }
 
 /// The number of 16-peer groups that can be counted before a byte counter overflows.
@@ -241,18 +260,18 @@ mod tests {
 
     /// Builds a set of test peers. Every third peer has a bucket length of 2, and every seventh
     /// peer is on the slow path.
-    fn vitals(peers: u16) -> HotState {
-        let mut vitals = HotState::default();
+    fn hot_state(peers: u16) -> HotState {
+        let mut hot_state = HotState::default();
         for at in 0..peers {
             let ix = PeerIx(at);
-            vitals.reset(ix);
-            vitals.set_flags(ix, Flags::MASTER, true);
-            vitals.set_bucket_len(ix, if at % 3 == 0 { 2 } else { 1 });
-            vitals.set_eligible(ix, true);
-            vitals.set_healthy(ix, at % 7 != 0);
-            vitals.set_pong(ix, 100);
+            hot_state.reset(ix);
+            hot_state.set_flags(ix, Flags::MASTER, true);
+            hot_state.set_bucket_len(ix, if at % 3 == 0 { 2 } else { 1 });
+            hot_state.set_eligible(ix, true);
+            hot_state.set_healthy(ix, at % 7 != 0);
+            hot_state.set_pong(ix, 100);
         }
-        vitals
+        hot_state
     }
 
     fn names(peers: usize) -> Arc<Names> {
@@ -273,16 +292,16 @@ mod tests {
 
     /// Samples a gossip section and returns the selected peers and the number of attempts left.
     fn sample(
-        vitals: &mut HotState,
+        hot_state: &mut HotState,
         seed: u64,
         wanted: usize,
         way: Method,
     ) -> (Vec<PeerIx>, usize) {
         let mut briefs = CompactGossip::default();
-        vitals.prepare_probabilities(wanted);
-        briefs.open(&names(vitals.chances().len()), vitals.base());
+        hot_state.prepare_probabilities(wanted);
+        briefs.open(&names(hot_state.chances().len()), hot_state.base());
         let mut quota = Quota { draws: 3 * wanted, wanted };
-        let mut lottery = Sampler::new(vitals, burst(seed));
+        let mut lottery = Sampler::new(hot_state, burst(seed));
         let mut all: Vec<PeerIx> = Vec::new();
         if way == Method::Early {
             lottery.sample_bulk(&mut briefs, &mut quota, &mut all);
@@ -309,22 +328,22 @@ mod tests {
     fn compact_entries_do_not_change_the_sample_4_4() {
         for seed in 0..200 {
             for wanted in [1, 3, 12, 39] {
-                let mut vitals = vitals(40);
-                let plain = sample(&mut vitals, seed, wanted, Method::Plain);
-                assert_eq!(plain, sample(&mut vitals, seed, wanted, Method::OneByOne));
+                let mut hot_state = hot_state(40);
+                let plain = sample(&mut hot_state, seed, wanted, Method::Plain);
+                assert_eq!(plain, sample(&mut hot_state, seed, wanted, Method::OneByOne));
             }
         }
     }
 
     #[test]
     fn bulk_pass_rarely_exceeds_quota() {
-        let mut vitals = vitals(301);
-        vitals.prepare_probabilities(30);
+        let mut hot_state = hot_state(301);
+        hot_state.prepare_probabilities(30);
         let early = (0..1_000).filter(|&seed| {
             let (mut briefs, mut quota) =
                 (CompactGossip::default(), Quota { draws: 90, wanted: 30 });
-            briefs.open(&names(301), vitals.base());
-            let mut lottery = Sampler::new(&vitals, burst(seed));
+            briefs.open(&names(301), hot_state.base());
+            let mut lottery = Sampler::new(&hot_state, burst(seed));
             lottery.sample_bulk(&mut briefs, &mut quota, &mut Vec::new());
             briefs.count >= 8
         });
@@ -335,11 +354,11 @@ mod tests {
     #[ignore = "slow"]
     fn bulk_pass_has_the_same_distribution_4_4() {
         const PACKETS: u64 = 3_000;
-        let mut vitals = vitals(301);
+        let mut hot_state = hot_state(301);
         let mut shares = |way| {
             let mut kinds = [0; 4];
             for seed in 0..PACKETS {
-                let (all, _) = sample(&mut vitals, seed, 30, way);
+                let (all, _) = sample(&mut hot_state, seed, 30, way);
                 assert_eq!(all.len(), 30);
                 assert!(all.windows(2).all(|pair| pair[0] < pair[1]), "samples should be distinct");
                 for ix in all {
@@ -358,15 +377,15 @@ mod tests {
 
     #[test]
     fn sampling_stops_when_attempts_run_out_4_4() {
-        let (all, draws) = sample(&mut vitals(2), 1, 30, Method::Plain);
+        let (all, draws) = sample(&mut hot_state(2), 1, 30, Method::Plain);
         assert_eq!((all.len(), draws), (2, 0));
     }
 
     #[test]
     fn removed_peer_is_never_sampled_0_6_4() {
-        let mut vitals = vitals(5);
-        vitals.set_bucket_len(PeerIx(3), 0);
-        let mut lottery = Sampler::new(&vitals, burst(1));
+        let mut hot_state = hot_state(5);
+        hot_state.set_bucket_len(PeerIx(3), 0);
+        let mut lottery = Sampler::new(&hot_state, burst(1));
         assert!((0..500).all(|_| lottery.draw() != PeerIx(3)));
     }
 }

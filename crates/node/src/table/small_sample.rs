@@ -27,34 +27,44 @@ impl SmallSample {
     /// Samples peers until the quota is met or no candidates are left. `skipped` is never chosen.
     #[inline]
     pub(super) fn draw(
-        vitals: &HotState,
-        mut burst: SmallStream,
+        hot_state: &HotState,
+        mut rng: SmallStream,
         quota: Quota,
-        mut fresh_nodes: usize,
+        mut candidates: usize,
         skipped: Option<PeerIx>,
     ) -> SmallSample {
-        let (traits, _) = vitals.sampling_arrays();
-        let flags = &vitals.all_flags()[..traits.len()];
-        let mut few = SmallSample { drawn: [PeerIx(0); MAX_ENTRIES], count: 0 };
-        let (mut draws, mut selected) = (quota.draws, skipped.map_or(0, |ix| 1 << ix.index()));
-        let mut open = quota.wanted.min(fresh_nodes) > 0;
-        while open {
-            let word = burst.bits();
+        let (peer_bits, _) = hot_state.sampling_arrays();
+        let flags = &hot_state.all_flags()[..peer_bits.len()];
+        let mut sample = SmallSample { drawn: [PeerIx(0); MAX_ENTRIES], count: 0 };
+        let mut draws_left = quota.draws;
+        // One bit for each peer that must not be added again.
+        let mut seen_mask = skipped.map_or(0, |ix| 1 << ix.index());
+
+        // The outcomes are random, so the loop uses arithmetic instead of unpredictable branches.
+        let mut needs_more = quota.wanted.min(candidates) > 0;
+        while needs_more {
+            // Each random word supplies two attempts.
+            let word = rng.bits();
             for half in [word as u32, (word >> 32) as u32] {
-                let (at, accepted) = pick(traits, half);
-                let (is_drawn, is_fit) = (accepted & open, traits[at].has(ELIGIBLE));
-                let is_ineligible = !is_fit & !flags[at].any(Flags::PASSED_OVER);
-                let new_bit = u64::from(is_drawn & is_fit) << (at % MAX_CAPACITY) & !selected;
-                few.drawn[few.count % MAX_ENTRIES] = PeerIx(at as u16);
-                // These operations cannot wrap, because `open` is false once any limit is reached.
-                few.count = few.count.wrapping_add(usize::from(new_bit != 0));
-                selected |= new_bit;
-                fresh_nodes = fresh_nodes.wrapping_sub(usize::from(is_drawn & is_ineligible));
-                draws = draws.wrapping_sub(usize::from(is_drawn));
-                open = (few.count < quota.wanted.min(fresh_nodes)) & (draws > 0);
+                let (index, accepted) = pick(peer_bits, half);
+                let is_drawn = accepted & needs_more;
+                let is_eligible = peer_bits[index].has(ELIGIBLE);
+                let is_ruled_out = !is_eligible & !flags[index].any(Flags::PASSED_OVER);
+
+                // Always store the peer, but advance the count only if it is eligible and new.
+                let peer_bit = u64::from(is_drawn & is_eligible) << (index % MAX_CAPACITY);
+                let new_bit = peer_bit & !seen_mask;
+                sample.drawn[sample.count % MAX_ENTRIES] = PeerIx(index as u16);
+                sample.count = sample.count.wrapping_add(usize::from(new_bit != 0));
+                seen_mask |= new_bit;
+
+                // No counter can wrap, because `needs_more` is false once any limit is reached.
+                candidates = candidates.wrapping_sub(usize::from(is_drawn & is_ruled_out));
+                draws_left = draws_left.wrapping_sub(usize::from(is_drawn));
+                needs_more = (sample.count < quota.wanted.min(candidates)) & (draws_left > 0);
             }
         }
-        few
+        sample
     }
 
     #[inline]
@@ -84,15 +94,15 @@ mod tests {
         ]
     }
 
-    fn vitals(kinds: &[Kind]) -> HotState {
-        let mut vitals = HotState::default();
+    fn hot_state(kinds: &[Kind]) -> HotState {
+        let mut hot_state = HotState::default();
         for (at, &(bucket_len, fit, flags)) in (0..).zip(kinds) {
-            vitals.reset(PeerIx(at));
-            vitals.set_flags(PeerIx(at), flags, true);
-            vitals.set_bucket_len(PeerIx(at), bucket_len);
-            vitals.set_eligible(PeerIx(at), fit);
+            hot_state.reset(PeerIx(at));
+            hot_state.set_flags(PeerIx(at), flags, true);
+            hot_state.set_bucket_len(PeerIx(at), bucket_len);
+            hot_state.set_eligible(PeerIx(at), fit);
         }
-        vitals
+        hot_state
     }
 
     proptest! {
@@ -102,13 +112,13 @@ mod tests {
             seed: u64,
         ) {
             kinds.push((1, false, Flags::MASTER | Flags::MYSELF));
-            let vitals = vitals(&kinds);
+            let hot_state = hot_state(&kinds);
             let burst = Seed(seed).small_stream(Purpose::Gossip, 0, 0);
             let mut fresh_nodes = kinds.len().saturating_sub(2);
             let wanted = (kinds.len() / 10).max(3).min(fresh_nodes);
             let quota = Quota { draws: 3 * wanted, wanted };
-            let few = SmallSample::draw(&vitals, burst.clone(), quota, fresh_nodes, None);
-            let (mut lottery, mut all) = (Sampler::new(&vitals, burst), Vec::new());
+            let few = SmallSample::draw(&hot_state, burst.clone(), quota, fresh_nodes, None);
+            let (mut lottery, mut all) = (Sampler::new(&hot_state, burst), Vec::new());
             for _ in 0..quota.draws {
                 if all.len() >= wanted.min(fresh_nodes) {
                     break;

@@ -6,9 +6,9 @@ use crate::wire::section::ABSENT;
 use proptest::prelude::*;
 use sim_store::id::{EndpointIx, NodeIx};
 
-fn begin(vitals: &mut HotState, ix: PeerIx) {
-    vitals.reset(ix);
-    vitals.set_flags(ix, Flags::MASTER, true);
+fn begin(hot_state: &mut HotState, ix: PeerIx) {
+    hot_state.reset(ix);
+    hot_state.set_flags(ix, Flags::MASTER, true);
 }
 
 proptest! {
@@ -20,20 +20,20 @@ proptest! {
             any::<u32>(),
         ], any::<bool>()), 1..60),
     ) {
-        let (mut vitals, mut model) = (HotState::default(), [0_u32; 3]);
-        (0..3).for_each(|at| begin(&mut vitals, PeerIx(at)));
+        let (mut hot_state, mut model) = (HotState::default(), [0_u32; 3]);
+        (0..3).for_each(|at| begin(&mut hot_state, PeerIx(at)));
         for (at, seconds, advance) in steps {
             let ix = PeerIx(at);
             if advance {
-                vitals.advance_pong(ix, seconds);
+                hot_state.advance_pong(ix, seconds);
                 model[ix.index()] = model[ix.index()].max(seconds);
             } else {
-                vitals.set_pong(ix, seconds);
+                hot_state.set_pong(ix, seconds);
                 model[ix.index()] = seconds;
             }
             for at in 0..3 {
-                prop_assert_eq!(vitals.pong_secs(PeerIx(at)), model[PeerIx(at).index()]);
-                prop_assert_eq!(vitals.flags(PeerIx(at)), Flags::MASTER);
+                prop_assert_eq!(hot_state.pong_secs(PeerIx(at)), model[PeerIx(at).index()]);
+                prop_assert_eq!(hot_state.flags(PeerIx(at)), Flags::MASTER);
             }
         }
     }
@@ -41,77 +41,77 @@ proptest! {
 
 #[test]
 fn pong_times_near_the_base_are_exact() {
-    let mut vitals = HotState::default();
-    (0..2).for_each(|at| begin(&mut vitals, PeerIx(at)));
-    vitals.set_pong(PeerIx(0), 100_000);
-    let base = vitals.base;
-    vitals.advance_pong(PeerIx(1), base - 1);
-    vitals.advance_pong(PeerIx(1), base);
-    assert_eq!(vitals.pong_secs(PeerIx(1)), base);
-    vitals.advance_pong(PeerIx(1), base + 1);
-    assert_eq!(vitals.pong_secs(PeerIx(1)), base + 1);
+    let mut hot_state = HotState::default();
+    (0..2).for_each(|at| begin(&mut hot_state, PeerIx(at)));
+    hot_state.set_pong(PeerIx(0), 100_000);
+    let base = hot_state.base;
+    hot_state.advance_pong(PeerIx(1), base - 1);
+    hot_state.advance_pong(PeerIx(1), base);
+    assert_eq!(hot_state.pong_secs(PeerIx(1)), base);
+    hot_state.advance_pong(PeerIx(1), base + 1);
+    assert_eq!(hot_state.pong_secs(PeerIx(1)), base + 1);
 }
 
 #[test]
 fn packed_fields_are_independent() {
-    let mut vitals = HotState::default();
+    let mut hot_state = HotState::default();
     let ix = PeerIx(0);
-    begin(&mut vitals, ix);
-    vitals.set_pong(ix, 255);
-    vitals.set_bucket_len(ix, 3);
-    vitals.set_flags(ix, Flags::REPLICA, true);
-    vitals.set_healthy(ix, true);
-    assert_eq!(vitals.slow, [ix], "an ineligible peer should be on the slow path");
-    vitals.set_eligible(ix, true);
-    assert_eq!((vitals.pong_secs(ix), vitals.traits[0].bucket_len()), (255, 3));
-    assert!(vitals.traits[0].is_fast_path() && vitals.slow.is_empty());
-    vitals.set_flags(ix, Flags::REPLICA | Flags::NOFAILOVER, false);
-    assert!(!vitals.traits[0].is_fast_path() && vitals.is_healthy(ix));
-    vitals.set_flags(ix, Flags::REPLICA, true);
-    vitals.set_healthy(ix, false);
-    assert!(!vitals.traits[0].is_fast_path() && vitals.is_eligible(ix));
-    vitals.set_bucket_len(ix, 0);
-    assert!(vitals.slow.is_empty(), "a removed peer should leave the slow-path list");
-    vitals.set_healthy(ix, true);
-    assert!(!vitals.traits[0].is_fast_path());
-    assert_eq!((vitals.pong_secs(ix), vitals.traits[0].bucket_len()), (255, 0));
+    begin(&mut hot_state, ix);
+    hot_state.set_pong(ix, 255);
+    hot_state.set_bucket_len(ix, 3);
+    hot_state.set_flags(ix, Flags::REPLICA, true);
+    hot_state.set_healthy(ix, true);
+    assert_eq!(hot_state.slow, [ix], "an ineligible peer should be on the slow path");
+    hot_state.set_eligible(ix, true);
+    assert_eq!((hot_state.pong_secs(ix), hot_state.peer_bits[0].bucket_len()), (255, 3));
+    assert!(hot_state.peer_bits[0].is_fast_path() && hot_state.slow.is_empty());
+    hot_state.set_flags(ix, Flags::REPLICA | Flags::NOFAILOVER, false);
+    assert!(!hot_state.peer_bits[0].is_fast_path() && hot_state.is_healthy(ix));
+    hot_state.set_flags(ix, Flags::REPLICA, true);
+    hot_state.set_healthy(ix, false);
+    assert!(!hot_state.peer_bits[0].is_fast_path() && hot_state.is_eligible(ix));
+    hot_state.set_bucket_len(ix, 0);
+    assert!(hot_state.slow.is_empty(), "a removed peer should leave the slow-path list");
+    hot_state.set_healthy(ix, true);
+    assert!(!hot_state.peer_bits[0].is_fast_path());
+    assert_eq!((hot_state.pong_secs(ix), hot_state.peer_bits[0].bucket_len()), (255, 0));
 }
 
 fn plain(peers: u16, seconds: u32) -> HotState {
-    let mut vitals = HotState::default();
+    let mut hot_state = HotState::default();
     for ix in (0..peers).map(PeerIx) {
-        begin(&mut vitals, ix);
-        vitals.set_bucket_len(ix, 1);
-        vitals.set_eligible(ix, true);
-        vitals.set_healthy(ix, true);
-        vitals.set_pong(ix, seconds);
+        begin(&mut hot_state, ix);
+        hot_state.set_bucket_len(ix, 1);
+        hot_state.set_eligible(ix, true);
+        hot_state.set_healthy(ix, true);
+        hot_state.set_pong(ix, seconds);
     }
-    vitals
+    hot_state
 }
 
 #[test]
 fn only_an_old_pong_forces_the_slow_path() {
-    let mut vitals = plain(2, 0);
-    assert!(vitals.slow.is_empty());
-    vitals.set_pong(PeerIx(0), 100_000);
-    assert!(vitals.slow.is_empty());
-    vitals.set_pong(PeerIx(1), 90_000);
-    assert_eq!(vitals.slow, [PeerIx(1)]);
-    vitals.set_pong(PeerIx(1), 100_000);
-    assert!(vitals.slow.is_empty());
+    let mut hot_state = plain(2, 0);
+    assert!(hot_state.slow.is_empty());
+    hot_state.set_pong(PeerIx(0), 100_000);
+    assert!(hot_state.slow.is_empty());
+    hot_state.set_pong(PeerIx(1), 90_000);
+    assert_eq!(hot_state.slow, [PeerIx(1)]);
+    hot_state.set_pong(PeerIx(1), 100_000);
+    assert!(hot_state.slow.is_empty());
 }
 
 #[test]
 fn silent_and_slow_path_peers_are_found() {
-    let mut vitals = plain(200, 100_000);
-    vitals.set_pong(PeerIx(70), 99_990);
-    vitals.set_healthy(PeerIx(150), false);
+    let mut hot_state = plain(200, 100_000);
+    hot_state.set_pong(PeerIx(70), 99_990);
+    hot_state.set_healthy(PeerIx(150), false);
     let mut silent = Vec::new();
     let mut since = |second| {
-        vitals.silent_since(second, &mut silent);
+        hot_state.silent_since(second, &mut silent);
         silent.sort_unstable();
-        let latest = vitals.max_offset(second);
-        let each = (0..200).map(PeerIx).filter(|&ix| vitals.is_silent(ix, latest));
+        let latest = hot_state.max_offset(second);
+        let each = (0..200).map(PeerIx).filter(|&ix| hot_state.is_silent(ix, latest));
         assert_eq!(silent, each.collect::<Vec<_>>());
         silent.clone()
     };
@@ -125,8 +125,8 @@ fn silent_and_slow_path_peers_are_found() {
 #[test]
 fn clocks_that_agree_have_the_same_base() {
     let (mut early, mut late) = (HotState::default(), HotState::default());
-    for vitals in [&mut early, &mut late] {
-        (0..2).for_each(|at| begin(vitals, PeerIx(at)));
+    for hot_state in [&mut early, &mut late] {
+        (0..2).for_each(|at| begin(hot_state, PeerIx(at)));
     }
     early.set_pong(PeerIx(0), 1_700_000_100);
     late.set_pong(PeerIx(0), 1_700_000_110);
@@ -137,8 +137,8 @@ fn clocks_that_agree_have_the_same_base() {
     assert_eq!(early.pong_secs(PeerIx(0)), 1_700_000_100);
 }
 
-fn pulses(vitals: &HotState, peers: u16) -> Vec<u32> {
-    (0..peers).map(|at| vitals.pong_secs(PeerIx(at))).collect()
+fn pong_offsets(hot_state: &HotState, peers: u16) -> Vec<u32> {
+    (0..peers).map(|at| hot_state.pong_secs(PeerIx(at))).collect()
 }
 
 proptest! {
@@ -153,15 +153,15 @@ proptest! {
         let names = (0..40).map(|at| (NodeIx(at), EndpointIx(at), Flags::MASTER));
         let by_node: Vec<u16> = (0..40).collect();
         let load = |all: &[(u32, bool)]| {
-            let mut vitals = HotState::default();
+            let mut hot_state = HotState::default();
             for (at, &(seconds, is_healthy)) in all.iter().enumerate() {
                 let ix = PeerIx(at as u16);
-                begin(&mut vitals, ix);
-                vitals.set_bucket_len(ix, 1);
-                vitals.set_healthy(ix, is_healthy);
-                vitals.set_pong(ix, START + seconds);
+                begin(&mut hot_state, ix);
+                hot_state.set_bucket_len(ix, 1);
+                hot_state.set_healthy(ix, is_healthy);
+                hot_state.set_pong(ix, START + seconds);
             }
-            vitals
+            hot_state
         };
         let sender = load(&sent);
         briefs.open(&Names::of(names), sender.base);
@@ -191,7 +191,7 @@ proptest! {
                 at_once.advance_pong(ix, entry.pong_received);
             }
         }
-        prop_assert_eq!(pulses(&at_once, 40), pulses(&one_by_one, 40));
+        prop_assert_eq!(pong_offsets(&at_once, 40), pong_offsets(&one_by_one, 40));
         let is_unhealthy = |entry: &&Gossip| !at_once.is_healthy(PeerIx(entry.node.0 as u16));
         let (left, entries) = (rest.iter().filter(is_unhealthy).count(), briefs.iter());
         prop_assert_eq!(left, entries.filter(|entry| is_unhealthy(&entry)).count());
@@ -202,7 +202,7 @@ proptest! {
 #[should_panic(expected = "missing from the slow-path list")]
 fn audit_detects_an_unlisted_peer() {
     let mut lab = crate::lab::Lab::converged();
-    let state = &mut lab.node(0).bus.table.vitals;
+    let state = &mut lab.node(0).bus.table.hot_state;
     state.slow.clear();
     state.audit();
 }
@@ -211,7 +211,7 @@ fn audit_detects_an_unlisted_peer() {
 #[should_panic(expected = "wrong lower bound")]
 fn audit_detects_a_wrong_pong_bound() {
     let mut lab = crate::lab::Lab::converged();
-    let state = &mut lab.node(0).bus.table.vitals;
+    let state = &mut lab.node(0).bus.table.hot_state;
     state.earliest = u32::MAX;
     state.audit();
 }
@@ -220,7 +220,7 @@ fn audit_detects_a_wrong_pong_bound() {
 #[should_panic(expected = "stale gossip probability")]
 fn audit_detects_a_stale_probability() {
     let mut lab = crate::lab::Lab::converged();
-    let state = &mut lab.node(0).bus.table.vitals;
+    let state = &mut lab.node(0).bus.table.hot_state;
     state.prepare_probabilities(3);
     state.chances.set(PeerIx(0), Some(1));
     state.audit();
