@@ -18,13 +18,15 @@ pub struct Announced(Option<(Endpoint, EndpointIx)>);
 
 /// Derives the announced address and ports from the configuration (§1.2.1).
 pub(super) fn announced_endpoint(config: &Config) -> Endpoint {
-    let or = |announced: u16, real: u16| if announced == 0 { real } else { announced };
-    Endpoint {
-        ip: config.announce_ip,
-        port: or(config.announce_port, config.port),
-        cport: or(config.announce_bus_port, config.port.saturating_add(Endpoint::BUS_PORT_OFFSET)),
-        pport: 0,
-    }
+    let port = match config.announce_port {
+        0 => config.port,
+        announced => announced,
+    };
+    let cport = match config.announce_bus_port {
+        0 => config.port.saturating_add(Endpoint::BUS_PORT_OFFSET),
+        announced => announced,
+    };
+    Endpoint { ip: config.announce_ip, port, cport, pport: 0 }
 }
 
 impl Bus {
@@ -102,6 +104,7 @@ impl Bus {
         end: &LinkEnd,
         packet: &Packet,
     ) {
+        // A packet on the outbound link shows that the stored address works.
         if self.table.link(peer) == Some(end.id) {
             return;
         }
@@ -109,13 +112,16 @@ impl Bus {
         if endpoint == ctx.ids.endpoint(self.table.endpoint(peer)) {
             return;
         }
-        let ix = ctx.ids.intern_endpoint(endpoint);
-        self.set_peer_endpoint(peer, ix);
+
+        // Close the link to the old address. The next cron run connects to the new one.
+        self.set_peer_endpoint(peer, ctx.ids.intern_endpoint(endpoint));
         self.close_link(ctx, peer);
         self.table.clear_flags(peer, Flags::NOADDR);
         self.todo.add(Todo::SAVE | Todo::UPDATE);
         let node = self.id_of(ctx.ids, peer);
         self.log(ctx, BusLine::NewAddress { node, at: endpoint });
+
+        // Replication must move too if the peer is this node's master.
         if !self.is_master() && self.my_master() == Some(peer) {
             ctx.decide(Decision::Follow(endpoint));
         }

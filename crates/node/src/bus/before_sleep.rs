@@ -1,8 +1,7 @@
 //! Deferred work that runs at the end of an event loop iteration, as in `clusterBeforeSleep`
 //! (§0.4).
 
-use crate::bus::{Bus, BusCtx, PongTo, Todo};
-use sim_store::rules::Rule;
+use crate::bus::{Bus, BusCtx, PongTo, Todo, later};
 
 impl Bus {
     #[inline]
@@ -29,17 +28,22 @@ impl Bus {
 
     #[inline(never)]
     pub(crate) fn run_deferred_work(&mut self, ctx: &mut BusCtx<'_>) {
+        // Work that the steps below defer waits for the next iteration.
         let todo = std::mem::take(&mut self.todo);
-        let state_first = self.rules.version.has(Rule::FailureActsAtOnce);
+
+        let state_first = later::updates_state_before_failover(self);
         if todo.any(Todo::UPDATE) && state_first {
             self.update_state(ctx);
         }
+
         if todo.any(Todo::MANUAL_FAILOVER) && !self.is_master() {
             self.manual_failover_step(ctx);
             self.failover_step(ctx);
         } else if todo.any(Todo::FAILOVER) {
             self.failover_step(ctx);
         }
+
+        // The failover step may have promoted this node, which must take effect first.
         self.then(ctx, move |bus, ctx| {
             if todo.any(Todo::UPDATE) && !state_first {
                 bus.update_state(ctx);
@@ -96,7 +100,9 @@ mod tests {
                 node.bus.table.set_flags(master, Flags::FAIL);
                 node.bus.election.time = now;
                 if !linked {
-                    peers.iter().for_each(|&ix| node.bus.close_link(ctx, ix));
+                    for &ix in &peers {
+                        node.bus.close_link(ctx, ix);
+                    }
                 }
                 // The election requests a save from inside `before_sleep`.
                 node.bus.todo = Todo::FAILOVER;

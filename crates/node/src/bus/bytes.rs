@@ -35,7 +35,7 @@ impl BytesOneWay {
 impl BusBytes {
     /// Appends the byte counters to `CLUSTER INFO` output.
     pub(super) fn write_to(&self, out: &mut String) -> fmt::Result {
-        let (sent, received) = (self.sent, self.received);
+        let BusBytes { sent, received } = self;
         for (kind, sent, received) in [
             ("", sent.all, received.all),
             ("pubsub_", sent.published, received.published),

@@ -4,13 +4,16 @@
 //! PFAIL and, on a replica, advances any failover. Redis scans every peer on every run. This module
 //! visits only the peers that may need attention, and a property test checks that the result is the
 //! same.
+//!
+//! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
+//! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
+//! effect on the protocol.
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, later, proposed};
 use crate::config::Config;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
-use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
 /// The number of cron runs between pings to a random peer (§1.1).
@@ -25,15 +28,11 @@ impl Bus {
         self.sync_announced_ip(ctx);
         self.sync_names(ctx.config);
         self.sync_nofailover(ctx.config);
+
         self.pfail_nodes = self.table.counts().pfail;
         self.expire_handshakes(ctx);
-        // This comes first, so that a connection attempt to a dead peer is not taken for a link.
-        self.resend_meets(ctx);
-        self.connect_missing(ctx);
-        if self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
-            self.ping_at_random(ctx);
-        }
-        let new_pfail = self.check_peers(ctx);
+
+        let new_pfail = self.probe_peers(ctx);
         self.end_cluster_cron(ctx, new_pfail);
     }
 
@@ -41,17 +40,29 @@ impl Bus {
     /// due (§7.1-§7.4).
     pub(crate) fn peers_only_cron(&mut self, ctx: &mut BusCtx<'_>) {
         self.cron_iteration += 1;
-        let topology = self.table.topology();
+        let old_topology = self.table.topology();
         self.pfail_nodes = self.table.counts().pfail;
-        self.resend_meets(ctx);
+
+        let new_pfail = self.probe_peers(ctx);
+        if new_pfail || self.table.topology() != old_topology {
+            self.end_cluster_cron(ctx, new_pfail);
+        }
+    }
+
+    /// Opens missing links, sends the pings that are due and checks for timeouts (§7.2-§7.4).
+    /// Returns true if any peer was newly flagged as PFAIL.
+    #[inline(always)]
+    fn probe_peers(&mut self, ctx: &mut BusCtx<'_>) -> bool {
+        // This comes first, so that a connection attempt to a dead peer is not taken for a link.
+        if later::repeats_meet(self) {
+            self.resend_meets(ctx);
+        }
         self.connect_missing(ctx);
+
         if self.cron_iteration.is_multiple_of(RANDOM_PING_CRONS) {
             self.ping_at_random(ctx);
         }
-        let new_pfail = self.check_peers(ctx);
-        if new_pfail || self.table.topology() != topology {
-            self.end_cluster_cron(ctx, new_pfail);
-        }
+        self.check_peers(ctx)
     }
 
     /// Runs the replication, failover and state update steps that follow the peer checks
@@ -75,7 +86,8 @@ impl Bus {
 
     /// Copies `cluster-replica-no-failover` into this node's flags (§7.1).
     pub(super) fn sync_nofailover(&mut self, config: &Config) {
-        if self.set_nofailover(self.myself, config.replica_no_failover) {
+        let changed = self.set_nofailover(self.myself, config.replica_no_failover);
+        if changed {
             self.todo.add(Todo::SAVE | Todo::UPDATE);
         }
     }
@@ -97,23 +109,24 @@ impl Bus {
         if self.naive {
             return tests::check_peers_naively(self, ctx);
         }
+
         let now = ctx.now.millis();
-        let mut silent = std::mem::take(&mut ctx.out.silent);
-        self.table.silent_since(now - Bus::ping_interval(ctx.config), &mut silent);
-        if let Some(successor) = self.manual_failover_replica() {
-            let rank = self.table.rank(successor);
-            let at = silent.partition_point(|&ix| self.table.rank(ix) < rank);
-            let known = self.table.order().get(rank) == Some(&successor);
-            if known && silent.get(at) != Some(&successor) {
-                silent.insert(at, successor);
-            }
+        let pong_cutoff = now - Bus::ping_interval(ctx.config);
+
+        // The list is borrowed from the outbox, so that the cron does not allocate.
+        let mut due_peers = std::mem::take(&mut ctx.out.silent);
+        self.table.silent_since(pong_cutoff, &mut due_peers);
+        if let Some(replica) = self.manual_failover_replica() {
+            self.table.insert_in_order(&mut due_peers, replica);
         }
+
         let mut new_pfail = false;
-        for &ix in &silent {
-            new_pfail |= self.check_peer(ctx, ix, now);
+        for &peer in &due_peers {
+            new_pfail |= self.check_peer(ctx, peer, now);
         }
-        ctx.out.silent = silent;
-        self.table.refresh_earliest_pong(now - Bus::ping_interval(ctx.config));
+
+        ctx.out.silent = due_peers;
+        self.table.refresh_earliest_pong(pong_cutoff);
         new_pfail
     }
 
@@ -134,7 +147,7 @@ impl Bus {
         self.cron_iteration += 1;
     }
 
-    /// Records that the process has just resumed after a stall.
+    /// Records that the process has just resumed after a stall. Only a proposed fix uses this.
     pub(crate) fn note_stall(&mut self, now: Millis) {
         self.stalled = now;
     }
@@ -146,39 +159,53 @@ impl Bus {
 
     /// Checks one peer and, if necessary, pings it, closes its link or flags it as PFAIL
     /// (§7.4.2-§7.4.6). Returns true if PFAIL was set.
-    fn check_peer(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, now: Millis) -> bool {
-        let timeout = ctx.config.node_timeout;
-        let table = &self.table;
-        let flags = table.flags(ix);
+    fn check_peer(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx, now: Millis) -> bool {
+        let flags = self.table.flags(peer);
         if flags.any(Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE) {
             return false;
         }
-        let ping_sent = table.ping_sent(ix);
-        let is_successor = self.manual_failover_replica() == Some(ix);
+        let timeout = ctx.config.node_timeout;
+
+        // A replica that has requested a manual failover is pinged on every run (§7.4.4).
+        let is_taking_over = self.manual_failover_replica() == Some(peer);
+
+        // Without a pending ping, nothing can time out. Send one if it is due (§7.4.3, §7.4.5).
+        let ping_sent = self.table.ping_sent(peer);
         if ping_sent.is_never() {
-            if is_successor || now - table.pong_received(ix) > timeout.half() {
-                self.ping(ctx, ix);
+            if is_taking_over || now - self.table.pong_received(peer) > timeout.half() {
+                self.ping(ctx, peer);
             }
             return false;
         }
-        let silence = (now - ping_sent).min(now - table.peer(ix).data_received);
-        let is_lost =
-            self.rules.version.has(Rule::LostPingsAreGivenUp) && now - ping_sent > timeout;
-        let is_dead = is_lost || silence > timeout.half();
-        if is_dead && now - table.peer(ix).link_ctime > timeout {
-            self.close_link(ctx, ix);
+
+        // Any packet shows that the peer is alive, even if the PONG is still missing.
+        let ping_age = now - ping_sent;
+        let silence = ping_age.min(now - self.table.peer(peer).data_received);
+
+        // Only the link may be broken, so close it and let the next run reconnect (§7.4.2).
+        let is_stuck =
+            silence > timeout.half() || proposed::gives_up_on_ping(self, ping_age, timeout);
+        if is_stuck && now - self.table.peer(peer).link_ctime > timeout {
+            self.close_link(ctx, peer);
         }
-        if is_successor && self.ping(ctx, ix) {
+
+        if is_taking_over && self.table.link(peer).is_some() {
+            self.ping(ctx, peer);
             return false;
         }
-        silence > timeout && !flags.is_failing() && self.set_pfail(ctx, ix, silence)
+
+        if silence <= timeout || flags.is_failing() {
+            return false;
+        }
+        self.set_pfail(ctx, peer, silence);
+        true
     }
 
-    /// Pings a peer. Returns false if there is no link to it.
-    fn ping(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) -> bool {
-        let Some(link) = self.table.link(ix) else { return false };
-        self.send_heartbeat(ctx, link, Some(ix), MessageType::Ping);
-        true
+    /// Pings a peer if there is a link to it.
+    fn ping(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx) {
+        if let Some(link) = self.table.link(peer) {
+            self.send_heartbeat(ctx, link, Some(peer), MessageType::Ping);
+        }
     }
 
     /// Starts replication if this node is a replica with no master configured and the master's
@@ -197,20 +224,21 @@ impl Bus {
     /// Samples a few nodes and returns the one with the oldest pong. Skips nodes that have no link
     /// or already have a ping pending (§7.3).
     fn pick_ping_target(&mut self) -> Option<PeerIx> {
-        let mut lottery = self.table.sampler(&mut self.gossip_draws);
-        let mut silent: Option<(Millis, PeerIx)> = None;
+        let mut sampler = self.table.sampler(&mut self.gossip_draws);
+        let mut oldest: Option<(Millis, PeerIx)> = None;
         for _ in 0..RANDOM_PING_SAMPLES {
-            let ix = lottery.draw();
-            let idle = self.table.link(ix).is_some() && self.table.ping_sent(ix).is_never();
-            if !idle || self.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE) {
+            let peer = sampler.draw();
+            let can_ping = self.table.link(peer).is_some() && self.table.ping_sent(peer).is_never();
+            if !can_ping || self.table.flags(peer).any(Flags::MYSELF | Flags::HANDSHAKE) {
                 continue;
             }
-            let pong = self.table.pong_received(ix);
-            if silent.is_none_or(|(oldest, _)| oldest > pong) {
-                silent = Some((pong, ix));
+
+            let pong = self.table.pong_received(peer);
+            if oldest.is_none_or(|(oldest_pong, _)| pong < oldest_pong) {
+                oldest = Some((pong, peer));
             }
         }
-        silent.map(|(_, ix)| ix)
+        oldest.map(|(_, peer)| peer)
     }
 }
 
@@ -220,7 +248,7 @@ mod tests {
     use crate::lab::{Lab, endpoint, id, ip};
     use proptest::prelude::*;
     use proptest::test_runner::TestRunner;
-    use sim_store::rules::Version;
+    use sim_store::rules::{Rule, Version};
 
     #[test]
     fn unanswered_ping_closes_link_to_active_peer() {
@@ -281,7 +309,8 @@ mod tests {
             if ping_delay.min(data_delay) > timeout
                 && !bus.table.flags(ix).any(Flags::PFAIL | Flags::FAIL)
             {
-                suspects |= bus.set_pfail(ctx, ix, ping_delay.min(data_delay));
+                bus.set_pfail(ctx, ix, ping_delay.min(data_delay));
+                suspects = true;
             }
         }
         suspects

@@ -15,6 +15,16 @@ const SHOWS_FAILED_NODES: Since = Since::valkey(9, 0);
 const SHOWS_BUFFER_LIMIT: Since = Since::redis(7, 0);
 const SHOWS_SLOT_MIGRATIONS: Since = Since::redis(8, 4);
 
+const SLOT_MIGRATION_COUNTERS: [&str; 7] = [
+    "active_tasks",
+    "active_trim_running",
+    "active_trim_current_job_keys",
+    "active_trim_current_job_trimmed",
+    "stats_active_trim_started",
+    "stats_active_trim_completed",
+    "stats_active_trim_cancelled",
+];
+
 /// Slot counts grouped by the failure state of the owner (§10.1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 struct SlotCounts {
@@ -53,61 +63,63 @@ impl Bus {
     }
 
     fn write_info(&self, out: &mut String) -> fmt::Result {
-        let counts = self.slot_counts();
+        let release = self.rules.version.release();
         let state = if self.state_ok { "ok" } else { "fail" };
         write!(out, "cluster_state:{state}\r\n")?;
+
+        let counts = self.slot_counts();
         write!(out, "cluster_slots_assigned:{}\r\n", self.slots.assigned())?;
         write!(out, "cluster_slots_ok:{}\r\n", counts.ok)?;
         write!(out, "cluster_slots_pfail:{}\r\n", counts.pfail)?;
         write!(out, "cluster_slots_fail:{}\r\n", counts.fail)?;
-        let release = self.rules.version.release();
+
         if SHOWS_FAILED_NODES.is_in(release) {
-            self.write_failed_nodes(out)?;
+            self.write_failed_nodes(out, "nodes", |_| true)?;
+            self.write_failed_nodes(out, "voting_nodes", |peer| self.owns_slots(peer))?;
         }
         write!(out, "cluster_known_nodes:{}\r\n", self.table.len())?;
         write!(out, "cluster_size:{}\r\n", self.size)?;
         write!(out, "cluster_current_epoch:{}\r\n", self.current_epoch)?;
         write!(out, "cluster_my_epoch:{}\r\n", self.shown_epoch(self.myself))?;
+
         write_counters(out, "sent", &self.sent)?;
         write_counters(out, "received", &self.received)?;
         if COUNTS_BYTES.is_in(release) {
             self.bytes.write_to(out)?;
         }
+
+        // The remaining counters are not modelled and are always zero.
         if SHOWS_BUFFER_LIMIT.is_in(release) {
             out.write_str("total_cluster_links_buffer_limit_exceeded:0\r\n")?;
         }
         if SHOWS_SLOT_MIGRATIONS.is_in(release) {
-            // These counters are not modelled and are always zero.
-            for counter in [
-                "active_tasks",
-                "active_trim_running",
-                "active_trim_current_job_keys",
-                "active_trim_current_job_trimmed",
-                "stats_active_trim_started",
-                "stats_active_trim_completed",
-                "stats_active_trim_cancelled",
-            ] {
+            for counter in SLOT_MIGRATION_COUNTERS {
                 write!(out, "cluster_slot_migration_{counter}:0\r\n")?;
             }
         }
         Ok(())
     }
 
-    /// Writes the PFAIL and FAIL counts, first for all nodes and then for masters that own slots.
-    fn write_failed_nodes(&self, out: &mut String) -> fmt::Result {
-        for (kind, votes) in [("nodes", false), ("voting_nodes", true)] {
-            let count = |flag, excluded| {
-                let is_counted = |&&ix: &&PeerIx| {
-                    let flags = self.table.flags(ix);
-                    flags.any(flag) && !flags.any(excluded) && (!votes || self.owns_slots(ix))
-                };
-                self.table.order().iter().filter(is_counted).count()
-            };
-            let suspected = count(Flags::PFAIL, Flags::FAIL);
-            write!(out, "cluster_{kind}_pfail:{suspected}\r\n")?;
-            write!(out, "cluster_{kind}_fail:{}\r\n", count(Flags::FAIL, Flags(0)))?;
+    /// Writes the PFAIL and FAIL counts of a group of nodes.
+    fn write_failed_nodes(
+        &self,
+        out: &mut String,
+        group: &str,
+        is_in_group: impl Fn(PeerIx) -> bool,
+    ) -> fmt::Result {
+        let mut pfail = 0;
+        let mut fail = 0;
+        for &peer in self.table.order().iter().filter(|&&peer| is_in_group(peer)) {
+            let flags = self.table.flags(peer);
+            if flags.any(Flags::FAIL) {
+                fail += 1;
+            } else if flags.any(Flags::PFAIL) {
+                pfail += 1;
+            }
         }
-        Ok(())
+
+        write!(out, "cluster_{group}_pfail:{pfail}\r\n")?;
+        write!(out, "cluster_{group}_fail:{fail}\r\n")
     }
 
     fn slot_counts(&self) -> SlotCounts {

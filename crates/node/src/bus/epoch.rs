@@ -1,12 +1,13 @@
 //! Epochs, the cluster's logical clock: bumping them and resolving collisions (§2.8, §5.11).
+//!
+//! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
+//! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
+//! effect on the protocol.
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later, proposed};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
-use sim_store::id::NodeIx;
-use sim_store::rules::{Defect, Rule};
-use sim_store::time::Millis;
 
 impl Bus {
     /// Returns the highest of `currentEpoch` and all known config epochs (`clusterGetMaxEpoch`,
@@ -26,7 +27,7 @@ impl Bus {
 
     /// Returns the new `currentEpoch` after a node's config epoch is set to `assigned` (§9.16).
     pub(super) fn epoch_after(&self, assigned: Epoch) -> Epoch {
-        if self.rules.defects.has(Defect::AssignedEpochsAreForgotten) {
+        if defect::ignores_assigned_epoch(self) {
             return self.current_epoch;
         }
         self.current_epoch.max(assigned)
@@ -55,76 +56,38 @@ impl Bus {
     /// Returns true if the epoch changed (`clusterBumpConfigEpochWithoutConsensus`, §2.8.2).
     pub(crate) fn bump_epoch_without_consensus(&mut self, ctx: &mut BusCtx<'_>) -> bool {
         let my_epoch = self.table.peer(self.myself).config_epoch;
-        if my_epoch != Epoch(0) && my_epoch == self.max_epoch()
-            || self.replica_election_pending(ctx)
-        {
+        let is_highest = my_epoch != Epoch(0) && my_epoch == self.max_epoch();
+        if is_highest || proposed::awaits_replica_election(self, ctx) {
             return false;
         }
+
         let epoch = self.take_next_epoch(ctx);
-        if !self.rules.defects.has(Defect::BumpsAreNotSaved) {
+        if !defect::skips_saving_epoch_bump(self) {
             self.todo.add(Todo::SAVE | Todo::FSYNC);
         }
         self.log(ctx, BusLine::EpochTaken { epoch });
-        self.broadcast_epoch();
+        later::broadcast_new_epoch(self);
         true
-    }
-
-    /// Returns true if one of this node's replicas has requested votes and the outcome is not known
-    /// yet (`elections-come-first`).
-    fn replica_election_pending(&self, ctx: &BusCtx<'_>) -> bool {
-        let Some((replica, requested_at)) = self.replica_vote_request.filter(|_| self.is_master())
-        else {
-            return false;
-        };
-        let expiry = requested_at + ctx.config.timing().election_timeout();
-        self.rules.version.has(Rule::ElectionsComeFirst)
-            && (ctx.now.millis() < expiry || !self.received_data_since(replica, expiry))
-    }
-
-    /// Returns true if `node` has been heard from since `then`, or is no longer in the table.
-    fn received_data_since(&self, node: NodeIx, then: Millis) -> bool {
-        let table = &self.table;
-        table.find(node).is_none_or(|ix| table.peer(ix).data_received >= then)
-    }
-
-    /// Bumps `currentEpoch` far enough to skip any epochs that this node may have missed
-    /// (`successors-leap`).
-    pub(super) fn skip_epochs(&mut self, ctx: &mut BusCtx<'_>) {
-        const MISSED: u64 = 100;
-        let version = self.rules.version;
-        if version.has(Rule::SuccessorsLeap) || version.has(Rule::ElectionsComeFirst) {
-            let greatest = self.max_epoch();
-            self.set_current_epoch(ctx, Epoch(greatest.0 + MISSED));
-        }
     }
 
     /// Resolves a config epoch collision between two masters. The one with the smaller node ID
     /// takes a new epoch (`clusterHandleConfigEpochCollision`, §5.11).
     pub(super) fn resolve_epoch_collision(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
-        let other_id = self.id_of(ctx.ids, other);
-        let other_bumps = other_id <= self.id_of(ctx.ids, self.myself);
-        if !other_bumps {
+        if self.id_of(ctx.ids, self.myself) < self.id_of(ctx.ids, other) {
             self.bump_colliding_epoch(ctx, other);
         }
     }
 
     /// Resolves a config epoch collision with `other` by taking a new epoch (§5.11).
     pub(super) fn bump_colliding_epoch(&mut self, ctx: &mut BusCtx<'_>, other: PeerIx) {
-        if self.rules.defects.has(Defect::CollisionsStay) {
+        if defect::ignores_epoch_collisions(self) {
             return;
         }
         let other_id = self.id_of(ctx.ids, other);
         let epoch = self.take_next_epoch(ctx);
         self.save_config(ctx, true);
         self.log(ctx, BusLine::EpochCollision { with: other_id, epoch });
-        self.broadcast_epoch();
-    }
-
-    /// Broadcasts the new epoch once it is saved (`epochs-are-told`).
-    fn broadcast_epoch(&mut self) {
-        if self.rules.version.has(Rule::EpochsAreTold) {
-            self.todo.add(Todo::TELL_ALL);
-        }
+        later::broadcast_new_epoch(self);
     }
 
     /// Applies an already validated `CLUSTER SET-CONFIG-EPOCH` (§9.16).
@@ -141,7 +104,7 @@ mod tests {
     use super::*;
     use crate::lab::{Lab, id};
     use crate::wire::packet::MessageType;
-    use sim_store::rules::Version;
+    use sim_store::rules::{Defect, Rule, Version};
 
     #[test]
     fn max_epoch_covers_all_nodes_2_8_1() {

@@ -4,9 +4,9 @@
 //!    longer than the node timeout and no other packet has arrived from the peer in that time
 //!    (§6.1).
 //! 2. **Gossip collects failure reports.** Heartbeats list all of the sender's PFAIL nodes. When a
-//!    master gossips a node as PFAIL or FAIL, `update_failure_report` records one report for that
-//!    master. The report expires after twice the node timeout, and is removed earlier if the master
-//!    gossips the node as healthy (§6.4).
+//!    master, with or without slots, gossips a node as PFAIL or FAIL, the receiver records one
+//!    report for that master. The report expires after twice the node timeout, and is removed
+//!    earlier if the master gossips the node as healthy (§6.4).
 //! 3. **A quorum turns PFAIL into FAIL.** Each time a report arrives, `mark_failing_if_needed`
 //!    checks that this node has itself flagged the peer as PFAIL, and that the unexpired reports,
 //!    plus one if this node is a master, reach `size / 2 + 1`. Here `size` is the number of masters
@@ -17,245 +17,157 @@
 //!    master without slots. A master with slots stays in FAIL for twice the node timeout, which
 //!    gives its replicas time to fail over (§6.5).
 //!
-//! Redis 6.2 checks the quorum only when it receives gossip from a master. In a single-master
-//! cluster, the master can therefore never be marked as FAIL. Version rules change when the quorum
-//! is checked and whose reports count. Valkey 8.1 and later also mark a node as FAIL without a
-//! quorum if a different node answers at its address (see `handshake`).
+//! The quorum is checked only when a report arrives from a master. In a single-master cluster, the
+//! master can therefore never be marked as FAIL.
+//!
+//! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
+//! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
+//! effect on the protocol.
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
-use crate::effect::notice::{FailEvidence, Suspicion};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later, observe, proposed};
+use crate::effect::notice::FailEvidence;
 use crate::effect::{Ctx, Notice};
 use crate::table::{FailReport, PeerIx};
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, MessageType, Packet};
-use sim_store::rules::{Defect, Rule, Since};
+use sim_store::rules::majority;
 use sim_store::time::Millis;
 
-/// The first release in which nodes without slots log PFAIL at the `notice` level.
-const LOGS_SUSPICIONS: Since = Since::VALKEY;
-
 impl Bus {
-    /// Adds or refreshes a failure report. Returns true if the report is new (§6.4).
-    fn add_report(&mut self, about: PeerIx, reporter: PeerIx, now: Millis) -> bool {
-        self.table.change_reports(about, |reports| {
-            match reports.iter_mut().find(|report| report.reporter == reporter) {
-                Some(report) => report.time = now,
-                None => {
-                    reports.push(FailReport { reporter, time: now });
-                    return true;
-                }
-            }
-            false
-        })
-    }
-
-    /// Removes the expired failure reports about a node (§6.4).
-    fn purge_reports(&mut self, ctx: &mut BusCtx<'_>, about: PeerIx) {
-        if self.rules.defects.has(Defect::ReportsNeverExpire) {
-            return;
-        }
-        let valid = ctx.config.timing().report_validity();
-        let now = ctx.now.millis();
-        self.drop_reports(ctx, about, |report| now - report.time > valid);
-    }
-
-    /// Removes the failure report that `reporter` made about a node. Returns true if there was one
-    /// (§6.4).
-    pub(super) fn remove_report(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        about: PeerIx,
-        reporter: PeerIx,
-    ) -> bool {
-        self.table.is_reported(about)
-            && self.drop_reports(ctx, about, |report| report.reporter == reporter)
-    }
-
-    /// Removes a node's failure reports if they match `should_drop`. Returns true if any were
-    /// removed.
-    fn drop_reports(
-        &mut self,
-        ctx: &mut Ctx<'_>,
-        about: PeerIx,
-        should_drop: impl Fn(&FailReport) -> bool,
-    ) -> bool {
-        if ctx.out.beliefs {
-            for report in self.table.fail_reports(about).iter().filter(|report| should_drop(report))
-            {
-                let (about, by) = (self.table.node(about), self.table.node(report.reporter));
-                ctx.out.view_notice(|| Notice::ReportOver { about, by });
-            }
-        }
-        self.table.change_reports(about, |reports| {
-            let before = reports.len();
-            reports.retain(|report| !should_drop(report));
-            reports.len() < before
-        })
-    }
-
-    /// Returns true if this node's own PFAIL flag counts towards the quorum (§6.3).
-    fn counts_own_suspicion(&self) -> bool {
-        if self.rules.version.has(Rule::SlotOwnersReport) {
-            self.owns_slots(self.myself)
+    /// Flags a peer as PFAIL (§6.1). `silence` is how long the peer has been unresponsive.
+    pub(super) fn set_pfail(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx, silence: Millis) {
+        let node = self.id_of(ctx.ids, peer);
+        if later::logs_pfail_as_notice(self) {
+            self.log(ctx, BusLine::PossiblyFailingNotice { node });
         } else {
-            self.is_master()
+            self.log(ctx, BusLine::PossiblyFailing { node });
+        }
+
+        self.table.set_flags(peer, Flags::PFAIL);
+        observe::pfail(self, ctx, peer, silence);
+
+        if defect::marks_fail_without_quorum(self) {
+            self.mark_failing(ctx, peer);
+        }
+        if later::checks_quorum_on_pfail(self) {
+            self.mark_failing_if_needed(ctx, peer);
         }
     }
 
-    /// Returns the masters that formed the quorum, which are listed in the FAIL notice.
-    fn fail_evidence(&self, ctx: &mut Ctx<'_>, about: PeerIx) -> FailEvidence {
-        let reports = self.table.fail_reports(about).iter().map(|report| report.reporter);
-        let me = self.counts_own_suspicion().then_some(self.myself);
-        let reporters: Vec<_> = reports.chain(me).map(|ix| self.table.node(ix)).collect();
-        FailEvidence::Majority {
-            reporters: ctx.ids.intern_group(&reporters),
-            needed: self.quorum(),
-        }
-    }
-
-    /// Replaces PFAIL with FAIL and records the time (§6.3, §5.10).
-    fn set_fail(&mut self, ctx: &Ctx<'_>, ix: PeerIx) {
-        self.table.clear_flags(ix, Flags::PFAIL);
-        self.table.set_flags(ix, Flags::FAIL);
-        self.table.history_mut(ix).fail_time = ctx.now.millis();
-        self.todo.add(Todo::UPDATE | Todo::SAVE);
-    }
-
-    /// Returns the number of valid failure reports about a node, after removing expired ones
-    /// (§6.4).
-    pub(crate) fn failure_report_count(&mut self, ctx: &mut BusCtx<'_>, about: PeerIx) -> u32 {
-        if !self.table.is_reported(about) {
-            return 0;
-        }
-        self.purge_reports(ctx, about);
-        let version = self.rules.version;
-        if version.has(Rule::SlotOwnersReport) && !version.has(Rule::ReportsInSeconds) {
-            let reports = self.table.fail_reports(about).iter().map(|report| report.reporter);
-            let lost: Vec<PeerIx> = reports.filter(|&ix| !self.owns_slots(ix)).collect();
-            self.drop_reports(ctx, about, |report| lost.contains(&report.reporter));
-        }
-        self.table.fail_reports(about).len() as u32
-    }
-
-    /// Adds or removes a failure report based on a gossip entry from `reporter`. If the entry
-    /// reports the node as failing, also checks whether the quorum has been reached (§5.9.2).
+    /// Adds or removes a failure report based on a gossip entry from `reporter` (§5.9.2).
+    /// `is_failing` is true if the entry flags `suspect` as PFAIL or FAIL.
+    #[inline]
     pub(super) fn update_failure_report(
         &mut self,
         ctx: &mut BusCtx<'_>,
         reporter: PeerIx,
-        about: PeerIx,
-        failing: bool,
+        suspect: PeerIx,
+        is_failing: bool,
     ) {
-        let version = self.rules.version;
-        let in_seconds = version.has(Rule::ReportsInSeconds);
-        let now = match in_seconds {
-            true => Millis((ctx.now.millis().secs() + 1) * 1_000),
-            false => ctx.now.millis(),
-        };
-        if failing {
-            let counts = !version.has(Rule::SlotOwnersReport) || self.owns_slots(reporter);
-            if in_seconds && self.table.flags(about).any(Flags::FAIL) {
-                return;
-            }
-            if counts && self.add_report(about, reporter, now) {
-                let (subject, by) = (self.table.node(about), self.table.node(reporter));
-                ctx.out.view_notice(|| Notice::Reported { about: subject, by });
-                let (by, node) = (ctx.ids.id(by), ctx.ids.id(subject));
-                self.log(ctx, BusLine::ReportedFailing { by, node });
-            }
-            // Since Valkey 9, a report from a replica triggers the quorum check, even though the
-            // report does not count towards the quorum.
-            if counts || in_seconds {
-                self.mark_failing_if_needed(ctx, about);
-            }
-        } else if self.remove_report(ctx, about, reporter) {
-            self.purge_reports(ctx, about);
-            let (by, node) = (self.id_of(ctx.ids, reporter), self.id_of(ctx.ids, about));
-            self.log(ctx, BusLine::ReportedBack { by, node });
+        if !self.may_report_failures(reporter) || suspect == self.myself {
+            return;
+        }
+
+        if is_failing {
+            self.receive_report(ctx, reporter, suspect);
+        } else {
+            self.withdraw_report(ctx, reporter, suspect);
         }
     }
 
-    /// Flags a peer as PFAIL (§6.1). `unanswered` is how long the peer has been unresponsive.
-    /// Always returns true.
-    pub(super) fn set_pfail(
-        &mut self,
-        ctx: &mut BusCtx<'_>,
-        ix: PeerIx,
-        unanswered: Millis,
-    ) -> bool {
-        let node = self.id_of(ctx.ids, ix);
-        let logs_notice =
-            LOGS_SUSPICIONS.is_in(self.rules.version.release()) && !self.owns_slots(self.myself);
-        self.log(
-            ctx,
-            match logs_notice {
-                true => BusLine::PossiblyFailingNotice { node },
-                false => BusLine::PossiblyFailing { node },
-            },
-        );
-        self.table.set_flags(ix, Flags::PFAIL);
-        let why = Suspicion::Silent { unanswered, allowed: ctx.config.node_timeout };
-        ctx.out.notice(Notice::Pfail { about: self.table.node(ix), why });
-        if self.rules.defects.has(Defect::PfailIsFail) {
-            self.mark_failing(ctx, ix);
+    /// Returns true if `reporter` is a master. It does not need to own slots (§5.9.2).
+    #[inline]
+    fn may_report_failures(&self, reporter: PeerIx) -> bool {
+        self.table.flags(reporter).is_master()
+            || later::reads_reports_from_replicas(self)
+            || defect::accepts_reports_from_replicas(self)
+    }
+
+    /// Stores a failure report and checks whether the quorum has been reached (§6.3).
+    fn receive_report(&mut self, ctx: &mut BusCtx<'_>, reporter: PeerIx, suspect: PeerIx) {
+        if later::ignores_report(self, reporter, suspect) {
+            return;
         }
-        let version = self.rules.version;
-        let checks_quorum = version.has(Rule::SuspicionDecides) && self.owns_slots(self.myself)
-            || version.has(Rule::SoleMasterDecides) && self.is_master() && self.size == 1;
-        if checks_quorum {
-            self.mark_failing_if_needed(ctx, ix);
+        if !later::excludes_from_quorum(self, reporter) {
+            self.store_report(ctx, reporter, suspect);
         }
-        true
+        self.mark_failing_if_needed(ctx, suspect);
+    }
+
+    /// Adds a failure report, or refreshes the one that `reporter` has already made (§6.4).
+    fn store_report(&mut self, ctx: &mut BusCtx<'_>, reporter: PeerIx, suspect: PeerIx) {
+        let now = ctx.now.millis();
+        let time = later::rounded_report_time(self, now).unwrap_or(now);
+
+        let is_new = self.table.change_reports(suspect, |reports| {
+            if let Some(report) = reports.iter_mut().find(|report| report.reporter == reporter) {
+                report.time = time;
+                return false;
+            }
+            reports.push(FailReport { reporter, time });
+            true
+        });
+
+        if is_new {
+            observe::report_added(self, ctx, suspect, reporter);
+            let by = self.id_of(ctx.ids, reporter);
+            self.log(ctx, BusLine::ReportedFailing { by, node: self.id_of(ctx.ids, suspect) });
+        }
+    }
+
+    /// Removes the report of a master that can reach the suspect again (§6.4).
+    fn withdraw_report(&mut self, ctx: &mut BusCtx<'_>, reporter: PeerIx, suspect: PeerIx) {
+        let was_reported = self.remove_report(ctx, suspect, reporter);
+        if was_reported {
+            self.expire_reports(ctx, suspect);
+            let by = self.id_of(ctx.ids, reporter);
+            self.log(ctx, BusLine::ReportedBack { by, node: self.id_of(ctx.ids, suspect) });
+        }
     }
 
     /// Marks a node as FAIL if it is flagged as PFAIL locally and a majority of masters report it
     /// as failing (`markNodeAsFailingIfNeeded`, §6.3).
-    fn mark_failing_if_needed(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
-        let flags = self.table.flags(ix);
-        if !flags.any(Flags::PFAIL)
-            || flags.any(Flags::FAIL)
-            || self.is_barred_from_marking_fail(ctx)
-        {
+    fn mark_failing_if_needed(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
+        let flags = self.table.flags(suspect);
+        if !flags.any(Flags::PFAIL) || flags.any(Flags::FAIL) {
             return;
         }
-        let votes = self.failure_report_count(ctx, ix) + u32::from(self.counts_own_suspicion());
-        if votes >= self.quorum() {
-            self.mark_failing(ctx, ix);
-        }
-    }
-
-    /// Returns true if a version rule prevents this node from marking other nodes as FAIL. This
-    /// applies if the node is new to the cluster (`newcomers-decide-nothing`) or was recently
-    /// isolated (`minorities-decide-nothing`).
-    fn is_barred_from_marking_fail(&self, ctx: &BusCtx<'_>) -> bool {
-        self.rules.version.has(Rule::NewcomersDecideNothing) && self.has_incomplete_view()
-            || self.was_recently_isolated(ctx)
-    }
-
-    /// Returns true if `minorities-decide-nothing` is enabled and this node was recently stalled or
-    /// in a minority partition. In that case it may have flagged healthy peers as PFAIL.
-    pub(super) fn was_recently_isolated(&self, ctx: &BusCtx<'_>) -> bool {
-        let grace_period = Millis(ctx.config.node_timeout.0 / 2);
-        self.rules.version.has(Rule::MinoritiesDecideNothing)
-            && ctx.now.millis() - self.among_minority.max(self.stalled) < grace_period
-    }
-
-    /// Marks a node as FAIL and broadcasts a FAIL message (§6.3).
-    pub(super) fn mark_failing(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
-        let node = self.id_of(ctx.ids, ix);
-        self.log(ctx, BusLine::MarkedFailing { node });
-        self.set_fail(ctx, ix);
-        self.check_master_failure(ix);
-        let about = self.table.node(ix);
-        if ctx.out.notices {
-            let by = self.fail_evidence(ctx, ix);
-            ctx.out.notice(Notice::Fail { about, by });
-        }
-        if self.rules.defects.has(Defect::FailIsNotTold) {
+        if proposed::distrusts_own_view(self, ctx) {
             return;
         }
-        let body = Body::Fail(about);
-        self.broadcast(ctx, MessageType::Fail, &body);
+
+        // A node stores no report from itself, so its own suspicion is added here.
+        let mut reports = self.failure_report_count(ctx, suspect);
+        if self.counts_own_suspicion() {
+            reports += 1;
+        }
+
+        if reports >= self.quorum() {
+            self.mark_failing(ctx, suspect);
+        }
+    }
+
+    /// Returns true if this node's own PFAIL flag counts towards the quorum (§6.3).
+    pub(super) fn counts_own_suspicion(&self) -> bool {
+        self.is_master() && !later::excludes_from_quorum(self, self.myself)
+    }
+
+    /// Returns `size / 2 + 1`, a majority of the masters with slots as of the last state update.
+    /// Failed masters are included in `size` (§6.3, §6.6.4).
+    #[must_use]
+    pub fn quorum(&self) -> u32 {
+        defect::lowered_quorum(self).unwrap_or(majority(self.size))
+    }
+
+    /// Marks a node as FAIL and broadcasts a FAIL message, even if this node is a replica (§6.3).
+    pub(super) fn mark_failing(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx) {
+        self.log(ctx, BusLine::MarkedFailing { node: self.id_of(ctx.ids, peer) });
+        self.set_fail(ctx, peer);
+        observe::fail_by_quorum(self, ctx, peer);
+
+        if !defect::skips_fail_broadcast(self) {
+            self.broadcast(ctx, MessageType::Fail, &Body::Fail(self.table.node(peer)));
+        }
     }
 
     /// Handles a FAIL message. Any known sender is trusted, and no local PFAIL flag is required
@@ -267,61 +179,125 @@ impl Bus {
         packet: &Packet,
     ) {
         let Body::Fail(about) = packet.body else { return };
-        let (by, node) = (ctx.ids.id(packet.sender), ctx.ids.id(about));
+        let by = ctx.ids.id(packet.sender);
+        let node = ctx.ids.id(about);
         if sender.is_none() {
-            return self.log(ctx, BusLine::FailIgnored { by, node });
+            self.log(ctx, BusLine::FailIgnored { by, node });
+            return;
         }
-        let Some(ix) = self.table.find(about) else { return };
-        if !self.table.flags(ix).any(Flags::FAIL | Flags::MYSELF) {
-            self.log(ctx, BusLine::FailReceived { by, node });
-            self.set_fail(ctx, ix);
-            self.check_master_failure(ix);
-            ctx.out.notice(Notice::Fail { about, by: FailEvidence::Message(packet.sender) });
+
+        let Some(peer) = self.table.find(about) else { return };
+        if self.table.flags(peer).any(Flags::FAIL | Flags::MYSELF) {
+            return;
         }
+
+        self.log(ctx, BusLine::FailReceived { by, node });
+        self.set_fail(ctx, peer);
+        ctx.out.notice(Notice::Fail { about, by: FailEvidence::Message(packet.sender) });
+    }
+
+    /// Replaces PFAIL with FAIL and records the time (§6.3, §5.10).
+    fn set_fail(&mut self, ctx: &Ctx<'_>, peer: PeerIx) {
+        self.table.clear_flags(peer, Flags::PFAIL);
+        self.table.set_flags(peer, Flags::FAIL);
+        self.table.history_mut(peer).fail_time = ctx.now.millis();
+        self.todo.add(Todo::UPDATE | Todo::SAVE);
+        later::react_to_master_failure(self, peer);
     }
 
     /// Handles a PONG on the outbound link: clears PFAIL, or clears FAIL if §6.5 allows it
     /// (§5.6.3).
-    pub(super) fn receive_pong(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
-        self.table.set_pong_received(ix, ctx.now.millis());
-        self.table.set_ping_sent(ix, Millis::NEVER);
-        let flags = self.table.flags(ix);
+    pub(super) fn receive_pong(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx) {
+        self.table.set_pong_received(peer, ctx.now.millis());
+        self.table.set_ping_sent(peer, Millis::NEVER);
+
+        let flags = self.table.flags(peer);
         if flags.any(Flags::PFAIL) {
-            self.table.clear_flags(ix, Flags::PFAIL);
+            self.table.clear_flags(peer, Flags::PFAIL);
             self.todo.add(Todo::SAVE | Todo::UPDATE);
-            ctx.out.notice(Notice::PfailCleared(self.table.node(ix)));
+            ctx.out.notice(Notice::PfailCleared(self.table.node(peer)));
         } else if flags.any(Flags::FAIL) {
-            self.clear_fail_if_needed(ctx, ix);
+            self.clear_fail_if_needed(ctx, peer);
         }
     }
 
-    /// Clears FAIL on a node that is reachable again. A master with slots keeps the flag for a
-    /// while, to give its replicas time to fail over (`clearNodeFailureIfNeeded`, §6.5).
-    fn clear_fail_if_needed(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx) {
-        let flags = self.table.flags(ix);
-        let slots = self.table.peer(ix).slot_count;
-        let failed = self.table.history(ix).fail_time;
-        let undo_after = ctx.config.timing().fail_undo();
-        let has_lasted = ctx.now.millis() - failed > undo_after;
-        let can_clear = !self.rules.defects.has(Defect::FailNeverEnds);
-        let node = self.id_of(ctx.ids, ix);
+    /// Clears FAIL on a node that is reachable again, unless a failover may still replace it
+    /// (`clearNodeFailureIfNeeded`, §6.5).
+    fn clear_fail_if_needed(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx) {
+        let flags = self.table.flags(peer);
+        let node = self.id_of(ctx.ids, peer);
         let line = if flags.is_replica() {
             BusLine::ReplicaBack { node }
-        } else if slots == 0 {
+        } else if self.table.peer(peer).slot_count == 0 {
             BusLine::EmptyMasterBack { node }
-        } else if flags.is_master() && has_lasted && can_clear {
+        } else if flags.is_master() && self.has_failover_window_passed(ctx, peer) {
             BusLine::MasterBack { node }
         } else {
             return;
         };
+
         self.log(ctx, line);
-        self.table.clear_flags(ix, Flags::FAIL);
-        // Valkey 9.1.2 clears this flag on the master's entry by mistake, so its own stays set.
-        if self.my_master() == Some(ix) && self.rules.version.has(Rule::FailureMarksEnd) {
-            self.siblings.my_master_failed = false;
-        }
+        self.table.clear_flags(peer, Flags::FAIL);
         self.todo.add(Todo::UPDATE | Todo::SAVE);
-        ctx.out.notice(Notice::FailCleared(self.table.node(ix)));
+        proposed::clear_master_failed_flag(self, peer);
+        ctx.out.notice(Notice::FailCleared(self.table.node(peer)));
+    }
+
+    /// Returns true if a master has been in FAIL for more than twice the node timeout (§6.5.2).
+    fn has_failover_window_passed(&self, ctx: &BusCtx<'_>, master: PeerIx) -> bool {
+        let failed_for = ctx.now.millis() - self.table.history(master).fail_time;
+        failed_for > ctx.config.timing().fail_undo() && !defect::never_clears_fail(self)
+    }
+
+    /// Returns the number of valid failure reports about a node, after removing expired ones
+    /// (§6.4).
+    pub(crate) fn failure_report_count(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) -> u32 {
+        if !self.table.is_reported(suspect) {
+            return 0;
+        }
+        self.expire_reports(ctx, suspect);
+        later::drop_reports_of_former_owners(self, ctx, suspect);
+        self.table.fail_reports(suspect).len() as u32
+    }
+
+    /// Removes the failure reports that are older than twice the node timeout (§6.4).
+    fn expire_reports(&mut self, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
+        if defect::keeps_expired_reports(self) {
+            return;
+        }
+        let max_age = ctx.config.timing().report_validity();
+        let now = ctx.now.millis();
+        self.drop_reports(ctx, suspect, |report| now - report.time > max_age);
+    }
+
+    /// Removes the failure report that `reporter` made about a node. Returns true if there was one
+    /// (§6.4).
+    pub(super) fn remove_report(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        suspect: PeerIx,
+        reporter: PeerIx,
+    ) -> bool {
+        if !self.table.is_reported(suspect) {
+            return false;
+        }
+        self.drop_reports(ctx, suspect, |report| report.reporter == reporter)
+    }
+
+    /// Removes a node's failure reports if they match `should_drop`. Returns true if any were
+    /// removed.
+    pub(super) fn drop_reports(
+        &mut self,
+        ctx: &mut Ctx<'_>,
+        suspect: PeerIx,
+        should_drop: impl Fn(&FailReport) -> bool,
+    ) -> bool {
+        observe::reports_dropped(self, ctx, suspect, &should_drop);
+        self.table.change_reports(suspect, |reports| {
+            let old_len = reports.len();
+            reports.retain(|report| !should_drop(report));
+            reports.len() < old_len
+        })
     }
 }
 

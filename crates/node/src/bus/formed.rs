@@ -7,14 +7,14 @@
 use std::sync::Arc;
 
 use crate::bus::nodes_conf::{NodesConfEntry, NodesConfError};
-use crate::bus::{Bus, BusCtx, SlotMap};
+use crate::bus::{Bus, BusCtx, SlotMap, later};
 use crate::effect::LinkId;
 use crate::table::{Names, PeerIx};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use crate::wire::section::AnnouncedNames;
 use sim_store::id::{Ids, NodeId};
-use sim_store::rules::{Rule, Version};
+use sim_store::rules::Version;
 use sim_store::time::{Millis, Span};
 
 /// The initial `nodes.conf` contents shared by all nodes of a pre-formed cluster.
@@ -42,39 +42,30 @@ impl FormedCluster {
     /// another member claims.
     #[must_use]
     pub fn new(ids: &mut Ids, members: Vec<NodesConfEntry>) -> FormedCluster {
-        let index = |id: NodeId| {
-            let at = members.iter().position(|member| member.id == id);
-            // Formations refer to masters by member index, so the lookup cannot fail.
-            PeerIx::nth(at.expect("the master should be a cluster member"))
-        };
-        let masters: Vec<Option<PeerIx>> =
-            members.iter().map(|member| member.master.map(index)).collect();
-        let names = Names::of(members.iter().enumerate().map(|(at, member)| {
-            let replicated = masters.contains(&Some(PeerIx::nth(at)));
-            let more = if replicated { Flags::MIGRATE_TO } else { Flags::NONE };
-            let endpoint = ids.intern_endpoint(member.endpoint);
-            (ids.intern(member.id), endpoint, member.flags | more)
-        }));
-        let mut slots = SlotMap::default();
-        for (at, member) in members.iter().enumerate() {
-            for run in member.slots.runs() {
-                let taken = slots.parts(run).find(|(_, owner)| owner.is_some());
-                assert!(taken.is_none(), "two members claim slots {taken:?}");
-                slots.assign_run(run, Some(PeerIx::nth(at)));
+        let masters: Vec<Option<PeerIx>> = members
+            .iter()
+            .map(|member| member.master.map(|id| master_index(&members, id)))
+            .collect();
+
+        let names = Names::of(members.iter().enumerate().map(|(index, member)| {
+            let mut flags = member.flags;
+            let has_replicas = masters.contains(&Some(PeerIx::nth(index)));
+            if has_replicas {
+                flags.set(Flags::MIGRATE_TO);
             }
-        }
-        let greatest = members.iter().map(|member| member.config_epoch).max();
-        let members = members.into_iter().zip(masters).map(|(entry, master)| {
-            let slot_count = entry.slots.len();
-            FormedMember { entry, master, slot_count }
-        });
-        FormedCluster {
-            members: members.collect(),
-            names,
-            slots,
-            current_epoch: greatest.unwrap_or_default(),
-            given_names: Vec::new(),
-        }
+            let endpoint = ids.intern_endpoint(member.endpoint);
+            (ids.intern(member.id), endpoint, flags)
+        }));
+
+        let slots = initial_slot_map(&members);
+        let current_epoch =
+            members.iter().map(|member| member.config_epoch).max().unwrap_or_default();
+        let members = members
+            .into_iter()
+            .zip(masters)
+            .map(|(entry, master)| FormedMember { slot_count: entry.slots.len(), entry, master })
+            .collect();
+        FormedCluster { members, names, slots, current_epoch, given_names: Vec::new() }
     }
 
     /// Sets the hostnames and human-readable names of members.
@@ -104,13 +95,17 @@ impl FormedCluster {
     /// server would otherwise start with random ones.
     #[must_use]
     pub fn config_text_of(&self, version: Version, me: NodeId, written: Millis) -> Option<String> {
-        self.entries().find(|entry| entry.id == me)?;
-        let line = |entry: &NodesConfEntry| {
+        if !self.entries().any(|entry| entry.id == me) {
+            return None;
+        }
+
+        let mut lines = String::new();
+        for entry in self.entries() {
             let shard = entry.master.unwrap_or(entry.id).to_shard_id();
-            let shard_id = version.has(Rule::NodesHaveShards).then_some(shard);
-            NodesConfEntry { shard_id, ..entry.clone() }.line(entry.id == me, written)
-        };
-        let lines: String = self.entries().map(line).collect();
+            let shard_id = if later::saves_shard_ids(version) { Some(shard) } else { None };
+            let entry = NodesConfEntry { shard_id, ..entry.clone() };
+            lines.push_str(&entry.line(entry.id == me, written));
+        }
         Some(format!("{lines}vars currentEpoch {} lastVoteEpoch 0\n", self.current_epoch))
     }
 
@@ -118,6 +113,24 @@ impl FormedCluster {
     pub fn entries(&self) -> impl Iterator<Item = &NodesConfEntry> {
         self.members.iter().map(|member| &member.entry)
     }
+}
+
+fn master_index(members: &[NodesConfEntry], master: NodeId) -> PeerIx {
+    let index = members.iter().position(|member| member.id == master);
+    // Formations refer to masters by member index, so the lookup cannot fail.
+    PeerIx::nth(index.expect("the master should be a cluster member"))
+}
+
+fn initial_slot_map(members: &[NodesConfEntry]) -> SlotMap {
+    let mut slots = SlotMap::default();
+    for (index, member) in members.iter().enumerate() {
+        for run in member.slots.runs() {
+            let taken = slots.parts(run).find(|(_, owner)| owner.is_some());
+            assert!(taken.is_none(), "two members claim slots {taken:?}");
+            slots.assign_run(run, Some(PeerIx::nth(index)));
+        }
+    }
+    slots
 }
 
 impl Bus {
@@ -174,13 +187,16 @@ impl Bus {
         let now = ctx.now.millis();
         let mut rng = self.gossip_draws.burst();
         let longest = longest_silence(ctx.config.node_timeout, links.len());
-        for (at, &link) in links.iter().enumerate() {
-            let silence = rng.span(Span::ZERO, longest) + rng.span(Span::ZERO, longest);
-            let answered = now - Millis(silence.as_millis() as i64 / 2);
-            self.table.init_steady_state(PeerIx::nth(at), link, answered);
+        for (index, &link) in links.iter().enumerate() {
+            // The mean of two draws makes pong ages cluster around half of the maximum.
+            let sum = rng.span(Span::ZERO, longest) + rng.span(Span::ZERO, longest);
+            let pong_age = Millis(sum.as_millis() as i64 / 2);
+            self.table.init_steady_state(PeerIx::nth(index), link, now - pong_age);
         }
         self.introductions.assume_all(now);
         self.cron_iteration = cron_runs;
+
+        // Backdate the start, so that a master serves clients immediately.
         self.first_state_check = now - ctx.config.timing().writable_delay();
         self.update_state(ctx);
     }

@@ -3,22 +3,24 @@
 //!
 //! This is the hot path in a large cluster, since every packet in a 1,000-node cluster carries 100
 //! entries. Sampling and merging touch only the compact arrays of the [table](crate::table).
+//!
+//! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
+//! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
+//! effect on the protocol.
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision};
+use crate::bus::{Bus, BusCtx, BusLine, later, proposed};
 use crate::table::{GossipScratch, PeerIx, Quota, Table};
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
 use crate::wire::section::{Gossip, GossipSection};
-use sim_store::rules::{Defect, Rule, Since};
 use sim_store::text::log::Level;
 use sim_store::time::Millis;
 
 /// How far a gossiped pong time may be ahead of the cached clock (§5.9.2).
 const PONG_TOLERANCE: Millis = Millis(500);
 
-/// The releases in which gossip does not advance the pong time of a failing node, so that the node
-/// is pinged sooner.
-const FAILING_NODES_KEEP_PONG_TIME: Since = Since::valkey(9, 0);
+/// The number of sampling attempts that are allowed for each wanted gossip entry (§4.4).
+const DRAWS_PER_ENTRY: usize = 3;
 
 /// With this many gossip entries or more, it is faster to sample in a single pass over all nodes.
 const BULK_SAMPLE_THRESHOLD: usize = 20;
@@ -27,54 +29,31 @@ impl Bus {
     /// Fills the gossip section with a random sample of nodes, followed by the PFAIL nodes (§4.4).
     pub(super) fn select_gossip(
         &mut self,
-        drawn: &mut GossipScratch,
+        scratch: &mut GossipScratch,
         receiver: Option<PeerIx>,
         section: &mut GossipSection,
     ) {
-        let skipped = receiver.filter(|_| self.rules.version.has(Rule::GossipSkipsReceiver));
-        match self.rules.version.has(Rule::GossipIsOneSample) {
-            true => self.take_neighbours(skipped, section),
-            false => self.draw_gossip(drawn, skipped, section),
+        let skipped = if later::omits_receiver_from_gossip(self) { receiver } else { None };
+        if later::gossips_about_neighbours(self) {
+            later::sample_neighbours(self, skipped, section);
+        } else {
+            self.draw_gossip(scratch, skipped, section);
         }
-        if self.pfail_nodes > 0 {
-            self.append_pfail(&mut drawn.failing);
-            drawn.failing.iter().for_each(|&ix| section.push(self.table.gossip_entry(ix)));
-        }
-        if self.rules.version.has(Rule::FailedOwnersAreGossiped) {
-            self.append_failed_owners(section);
-        }
-    }
 
-    /// Appends every failed master that still owns slots, so that a node that missed the FAIL
-    /// message can collect failure reports (`failed-owners-are-gossiped`).
-    #[cold]
-    fn append_failed_owners(&self, section: &mut GossipSection) {
-        let table = &self.table;
-        for &ix in table.order() {
-            if table.flags(ix).any(Flags::FAIL) && table.peer(ix).slot_count > 0 {
-                section.push(table.gossip_entry(ix));
+        // PFAIL nodes are always included, so that failure reports reach a quorum quickly.
+        if self.pfail_nodes > 0 {
+            self.collect_pfail(&mut scratch.failing);
+            for &peer in &scratch.failing {
+                section.push(self.table.gossip_entry(peer));
             }
         }
+        proposed::gossip_failed_owners(self, section);
     }
 
     /// Returns the size of a gossip sample: a tenth of the known nodes, but at least three (§4.4).
-    fn max_gossip_entries(&self) -> usize {
+    pub(super) fn max_gossip_entries(&self) -> usize {
         let known = self.table.len();
         (known / 10).max(3).min(known.saturating_sub(2))
-    }
-
-    /// Samples consecutive entries of the node table from a random bucket onwards, like
-    /// `dictGetSomeKeys`. Two spare candidates make up for the sender and the receiver.
-    fn take_neighbours(&mut self, skipped: Option<PeerIx>, section: &mut GossipSection) {
-        let wanted = self.max_gossip_entries();
-        section.reserve(wanted);
-        self.table.open_section(section, wanted);
-        let table = &self.table;
-        let (before, after) =
-            table.order().split_at(table.random_bucket_rank(&mut self.gossip_draws));
-        let candidates = after.iter().chain(before).copied().take(wanted + 2);
-        let usable = candidates.filter(|&ix| table.is_eligible(ix) && Some(ix) != skipped);
-        usable.take(wanted).for_each(|ix| table.add_to_gossip(ix, section));
     }
 
     /// Samples nodes with independent random picks, like `clusterSendPing` (§4.4).
@@ -86,48 +65,61 @@ impl Bus {
         skipped: Option<PeerIx>,
         section: &mut GossipSection,
     ) {
-        let mut fresh_nodes = self.table.len().saturating_sub(2);
+        // Redis's `freshnodes`: the possible entries, which exclude the sender and the receiver.
+        let mut candidates = self.table.len().saturating_sub(2);
         let max_entries = self.max_gossip_entries();
-        let mut quota = Quota { draws: 3 * max_entries, wanted: max_entries };
+        let mut quota = Quota { draws: DRAWS_PER_ENTRY * max_entries, wanted: max_entries };
         section.reserve(max_entries);
-        let brief = self.table.open_section(section, max_entries);
-        if let Some(few) =
-            self.table.sample_small(&mut self.gossip_draws, quota, fresh_nodes, skipped)
-        {
-            few.drawn().iter().for_each(|&ix| self.table.add_to_gossip(ix, section));
+        let is_compact = self.table.open_section(section, max_entries);
+
+        // A small table is sampled in one call.
+        let small_sample =
+            self.table.sample_small(&mut self.gossip_draws, quota, candidates, skipped);
+        if let Some(sample) = small_sample {
+            for &peer in sample.drawn() {
+                self.table.add_to_gossip(peer, section);
+            }
             return;
         }
+
+        // In a large table, a single pass over all nodes fills most of the quota.
         scratch.seen.reset(self.table.capacity());
         scratch.slow.clear();
-        let mut lottery = self.table.sampler(&mut self.gossip_draws);
-        if brief && max_entries >= BULK_SAMPLE_THRESHOLD {
-            lottery.sample_bulk(&mut section.compact, &mut quota, &mut scratch.slow);
+        let mut sampler = self.table.sampler(&mut self.gossip_draws);
+        if is_compact && max_entries >= BULK_SAMPLE_THRESHOLD {
+            sampler.sample_bulk(&mut section.compact, &mut quota, &mut scratch.slow);
         }
+
+        // Draw until the quota is used up. The sampler adds compact entries itself, and returns
+        // only the peers that need a full entry.
         loop {
             let drawn = match scratch.slow.pop() {
-                Some(ix) => Some(ix),
-                None if brief => lottery.sample_fast_path(&mut section.compact, &mut quota),
-                None => lottery.draw_any(&mut quota),
+                Some(peer) => Some(peer),
+                None if is_compact => sampler.sample_fast_path(&mut section.compact, &mut quota),
+                None => sampler.draw_any(&mut quota),
             };
-            let Some(ix) = drawn else { return };
-            match self.table.suitability(ix) {
-                Suitability::Skipped => {}
+            let Some(peer) = drawn else { return };
+
+            match self.table.suitability(peer) {
+                Suitability::Usable if Some(peer) != skipped => {
+                    let is_new = scratch.seen.insert(peer);
+                    if is_new {
+                        section.push(self.table.gossip_entry(peer));
+                        quota.wanted = quota.wanted.saturating_sub(1);
+                    }
+                }
                 Suitability::Useless => {
-                    fresh_nodes = fresh_nodes.saturating_sub(1);
-                    quota.wanted = max_entries.min(fresh_nodes).saturating_sub(section.len());
+                    candidates = candidates.saturating_sub(1);
+                    quota.wanted = max_entries.min(candidates).saturating_sub(section.len());
                 }
-                Suitability::Usable if Some(ix) != skipped && scratch.seen.insert(ix) => {
-                    section.push(self.table.gossip_entry(ix));
-                    quota.wanted = quota.wanted.saturating_sub(1);
-                }
-                Suitability::Usable => {}
+                Suitability::Usable | Suitability::Skipped => {}
             }
         }
     }
 
     /// Collects the PFAIL nodes for the gossip section. The number is capped at the last cron run's
     /// PFAIL count (§4.4).
-    fn append_pfail(&self, chosen: &mut Vec<PeerIx>) {
+    fn collect_pfail(&self, chosen: &mut Vec<PeerIx>) {
         let hidden = Flags::HANDSHAKE | Flags::NOADDR;
         let failing = self.table.order().iter().copied().filter(|&ix| {
             let flags = self.table.flags(ix);
@@ -152,11 +144,11 @@ impl Table {
     /// Classifies a sampled node that the fast path could not handle (§4.4).
     fn suitability(&self, ix: PeerIx) -> Suitability {
         if self.is_eligible(ix) {
-            return Suitability::Usable;
-        }
-        match self.flags(ix).any(Flags::PASSED_OVER) {
-            true => Suitability::Skipped,
-            false => Suitability::Useless,
+            Suitability::Usable
+        } else if self.flags(ix).any(Flags::PASSED_OVER) {
+            Suitability::Skipped
+        } else {
+            Suitability::Useless
         }
     }
 }
@@ -171,43 +163,56 @@ impl Bus {
         packet: &Packet,
     ) {
         self.log_gossip(ctx, packet);
-        let limit = ((ctx.cached_time + PONG_TOLERANCE).0 as u64 / 1_000) as u32;
-        let rest = &mut ctx.out.drawn.rest;
-        rest.reserve(packet.gossip.len());
-        self.table.merge_compact(&packet.gossip, limit, rest);
-        if rest.is_empty() && packet.gossip.full().is_empty() {
+
+        // Pong times from the future are ignored, because the sender's clock may be ahead.
+        let max_pong_secs = ((ctx.cached_time + PONG_TOLERANCE).0 as u64 / 1_000) as u32;
+
+        // Merge the compact entries in bulk. In a healthy cluster, that usually covers all entries.
+        let unmerged = &mut ctx.out.drawn.unmerged;
+        unmerged.reserve(packet.gossip.len());
+        self.table.merge_compact(&packet.gossip, max_pong_secs, unmerged);
+        if unmerged.is_empty() && packet.gossip.full().is_empty() {
             return;
         }
 
-        let mut rest = std::mem::take(rest);
-        self.merge_entries(ctx, sender, &rest, limit);
-        rest.clear();
-        ctx.out.drawn.rest = rest;
-        self.then_with(ctx, packet.gossip.full(), move |bus, ctx, full| {
-            bus.merge_entries(ctx, sender, full, limit)
+        // Merge the others one by one, and return the buffer for reuse.
+        let mut unmerged = std::mem::take(unmerged);
+        self.merge_entries(ctx, sender, &unmerged, max_pong_secs);
+        unmerged.clear();
+        ctx.out.drawn.unmerged = unmerged;
+
+        self.then_with(ctx, packet.gossip.full(), move |bus, ctx, full_entries| {
+            bus.merge_entries(ctx, sender, full_entries, max_pong_secs)
         });
     }
 
+    /// Merges gossip entries in order, ignoring pong times after `max_pong_secs`.
     fn merge_entries(
         &mut self,
         ctx: &mut BusCtx<'_>,
         sender: Option<PeerIx>,
         mut entries: &[Gossip],
-        limit: u32,
+        max_pong_secs: u32,
     ) {
         loop {
-            entries = &entries[self.table.merge(entries, limit)..];
-            let Some((gossip, behind)) = entries.split_first() else { return };
-            entries = behind;
+            // The table merges entries about healthy peers, and stops at any other entry.
+            let merged = self.table.merge(entries, max_pong_secs);
+            let Some((gossip, remaining)) = entries[merged..].split_first() else { return };
+            entries = remaining;
+
             match self.table.find(gossip.node) {
-                Some(ix) => self.merge_suspect_entry(ctx, sender, ix, gossip, limit),
+                Some(peer) => self.merge_suspect_entry(ctx, sender, peer, gossip, max_pong_secs),
                 None if sender.is_some() => self.add_gossiped(ctx, gossip),
                 None => {}
             }
+
+            // If that entry led to a decision, continue after the node has applied it.
             if ctx.is_waiting() {
-                let rest = entries.to_vec();
-                return self
-                    .then(ctx, move |bus, ctx| bus.merge_entries(ctx, sender, &rest, limit));
+                let remaining = entries.to_vec();
+                self.then(ctx, move |bus, ctx| {
+                    bus.merge_entries(ctx, sender, &remaining, max_pong_secs)
+                });
+                return;
             }
         }
     }
@@ -219,46 +224,45 @@ impl Bus {
         &mut self,
         ctx: &mut BusCtx<'_>,
         sender: Option<PeerIx>,
-        ix: PeerIx,
+        peer: PeerIx,
         gossip: &Gossip,
-        limit: u32,
+        max_pong_secs: u32,
     ) {
-        if let Some(sender) = sender
-            && (self.table.flags(sender).is_master()
-                || self.rules.version.has(Rule::SlotOwnersReport)
-                || self.rules.defects.has(Defect::ReplicasReportFailures))
-            && ix != self.myself
-        {
-            self.update_failure_report(ctx, sender, ix, gossip.flags.is_failing());
+        if let Some(sender) = sender {
+            self.update_failure_report(ctx, sender, peer, gossip.flags.is_failing());
         }
         if gossip.flags.is_failing() {
             return;
         }
-        let keeps_time = self.table.flags(ix).is_failing()
-            && FAILING_NODES_KEEP_PONG_TIME.is_in(self.rules.version.release());
-        let idle = self.table.ping_sent(ix).is_never() && !keeps_time;
-        if idle && self.failure_report_count(ctx, ix) == 0 && gossip.pong_received <= limit {
-            self.table.advance_pong(ix, gossip.pong_received);
+
+        // Adopt the sender's pong time, which saves a ping, unless there is doubt about the peer.
+        let is_ping_pending = !self.table.ping_sent(peer).is_never();
+        if !is_ping_pending && !later::freezes_pong_time(self, peer) {
+            let reports = self.failure_report_count(ctx, peer);
+            if reports == 0 && gossip.pong_received <= max_pong_secs {
+                self.table.advance_pong(peer, gossip.pong_received);
+            }
         }
-        if self.table.flags(ix).is_failing() && !gossip.flags.any(Flags::NOADDR) {
-            self.try_other_address(ctx, ix, gossip);
+
+        // If only the sender can reach the peer, the peer may have moved.
+        if self.table.flags(peer).is_failing() && !gossip.flags.any(Flags::NOADDR) {
+            self.try_other_address(ctx, peer, gossip);
         }
     }
 
     /// Switches a failing node to its gossiped address, since the sender can reach it there
     /// (§5.9.2).
-    fn try_other_address(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, gossip: &Gossip) {
-        let stored = ctx.ids.endpoint(self.table.endpoint(ix));
+    fn try_other_address(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx, gossip: &Gossip) {
+        let stored = ctx.ids.endpoint(self.table.endpoint(peer));
         let gossiped = ctx.ids.endpoint(gossip.endpoint);
-        if (stored.ip, stored.port, stored.cport) != (gossiped.ip, gossiped.port, gossiped.cport) {
-            self.close_link(ctx, ix);
-            self.set_peer_endpoint(ix, gossip.endpoint);
-            self.table.clear_flags(ix, Flags::NOADDR);
-            let is_my_master = !self.is_master() && self.my_master() == Some(ix);
-            if is_my_master && self.rules.version.has(Rule::MovedMastersAreFollowed) {
-                ctx.decide(Decision::Follow(gossiped));
-            }
+        if (stored.ip, stored.port, stored.cport) == (gossiped.ip, gossiped.port, gossiped.cport) {
+            return;
         }
+
+        self.close_link(ctx, peer);
+        self.set_peer_endpoint(peer, gossip.endpoint);
+        self.table.clear_flags(peer, Flags::NOADDR);
+        later::follow_moved_master(self, ctx, peer, gossiped);
     }
 
     /// Adds a node discovered through gossip (§5.9.3).
@@ -278,7 +282,8 @@ impl Bus {
             return;
         }
         for gossip in packet.gossip.iter() {
-            let (about, at) = (ctx.ids.id(gossip.node), ctx.ids.endpoint(gossip.endpoint));
+            let about = ctx.ids.id(gossip.node);
+            let at = ctx.ids.endpoint(gossip.endpoint);
             self.log(ctx, BusLine::Gossip { about, at, flags: gossip.flags });
         }
     }

@@ -1,13 +1,12 @@
 //! The node handshake and the sender ID check on outbound links (§3.8, §5.5).
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later};
 use crate::config::Config;
 use crate::effect::{Ctx, LinkEnd, LinkId, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
 use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::rules::{Defect, Rule, Since};
 use sim_store::time::Millis;
 
 /// The minimum handshake timeout, which applies if the node timeout is shorter (§1.1).
@@ -17,38 +16,41 @@ pub(super) fn handshake_timeout(config: &Config) -> Millis {
     config.node_timeout.max(MIN_HANDSHAKE_TIMEOUT)
 }
 
-/// Valkey 8.1 adds FAIL without clearing PFAIL, and lists the node as `fail?,fail,noaddr`.
-const NOADDR_CLEARS_PFAIL: Since = Since::valkey(9, 0);
-
 impl Bus {
     /// Starts a handshake with the node at `to`. Returns false if one is already in progress for
     /// the same IP, port and bus port (§3.8.1).
     pub fn start_handshake(&mut self, ctx: &mut Ctx<'_>, to: Endpoint) -> bool {
-        let in_progress = self.table.counts().handshakes > 0
-            && self.table.order().iter().any(|&ix| {
-                let known = ctx.ids.endpoint(self.table.endpoint(ix));
-                self.table.flags(ix).any(Flags::HANDSHAKE)
-                    && (known.ip, known.port, known.cport) == (to.ip, to.port, to.cport)
-            });
-        if !in_progress {
-            let peer = self.add_handshake_node(ctx, Flags::HANDSHAKE | Flags::MEET, to);
-            self.meet_targets.push(peer);
+        if self.is_handshake_in_progress(ctx.ids, to) {
+            return false;
         }
-        !in_progress
+        let peer = self.add_handshake_node(ctx, Flags::HANDSHAKE | Flags::MEET, to);
+        self.meet_targets.push(peer);
+        true
+    }
+
+    fn is_handshake_in_progress(&self, ids: &Ids, to: Endpoint) -> bool {
+        if self.table.counts().handshakes == 0 {
+            return false;
+        }
+        self.table.order().iter().any(|&peer| {
+            let known = ids.endpoint(self.table.endpoint(peer));
+            self.table.flags(peer).any(Flags::HANDSHAKE)
+                && (known.ip, known.port, known.cport) == (to.ip, to.port, to.cport)
+        })
     }
 
     /// Returns true if a message of this type from an unknown sender starts a handshake (§5.3.2).
     pub(super) fn starts_handshake(&self, by: MessageType) -> bool {
         match by {
-            MessageType::Meet => !self.rules.defects.has(Defect::MeetingsAreOneSided),
-            _ => self.rules.defects.has(Defect::PingsIntroduce),
+            MessageType::Meet => !defect::ignores_meet(self),
+            _ => defect::treats_ping_as_meet(self),
         }
     }
 
     /// Starts the reverse handshake after a MEET from an unknown node (§5.3.2). Valkey binds the
     /// inbound link to the new entry, so another MEET on that link starts no second handshake.
     pub(super) fn meet_back(&mut self, ctx: &mut Ctx<'_>, link: LinkId, at: Endpoint) -> PeerIx {
-        let binds_link = self.rules.version.has(Rule::MeetingsAreRepeated) && !link.is_opener();
+        let binds_link = later::repeats_meet(self) && !link.is_opener();
         if binds_link && let Some(peer) = self.introductions.peer_of(link) {
             return peer;
         }
@@ -85,9 +87,7 @@ impl Bus {
     /// Completes a pending `CLUSTER MEET` once its target sends a packet under its real ID.
     pub(super) fn complete_meet(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx) {
         self.meet_targets.retain(|&met| met != sender);
-        if self.rules.version.has(Rule::MeetingsAreRepeated)
-            && self.table.flags(sender).any(Flags::MEET)
-        {
+        if later::repeats_meet(self) && self.table.flags(sender).any(Flags::MEET) {
             self.table.clear_flags(sender, Flags::MEET);
             let node = self.id_of(ctx.ids, sender);
             self.log(ctx, BusLine::MeetingEnds { node });
@@ -101,15 +101,19 @@ impl Bus {
         }
         let timeout = handshake_timeout(ctx.config);
         let now = ctx.now.millis();
-        let expired = |&ix: &PeerIx| {
-            let table = &self.table;
-            table.flags(ix).any(Flags::HANDSHAKE)
-                && !table.flags(ix).any(Flags::MYSELF | Flags::NOADDR)
-                && now - table.history(ix).ctime > timeout
-        };
-        let expired: Vec<PeerIx> = self.table.order().iter().copied().filter(expired).collect();
-        for ix in expired {
-            self.remove_node(ctx, ix);
+
+        let mut expired = Vec::new();
+        for &peer in self.table.order() {
+            let flags = self.table.flags(peer);
+            let can_expire =
+                flags.any(Flags::HANDSHAKE) && !flags.any(Flags::MYSELF | Flags::NOADDR);
+            if can_expire && now - self.table.history(peer).ctime > timeout {
+                expired.push(peer);
+            }
+        }
+
+        for peer in expired {
+            self.remove_node(ctx, peer);
         }
     }
 
@@ -123,31 +127,33 @@ impl Bus {
         sender: Option<PeerIx>,
         packet: &Packet,
     ) -> bool {
+        // After the handshake, the ID must be that of the node that was dialled (§5.5.3).
         if !self.table.flags(peer).any(Flags::HANDSHAKE) {
-            let genuine = self.table.node(peer) == packet.sender;
-            if !genuine {
-                let about = self.table.node(peer);
-                ctx.out.notice(Notice::AddressLost { about, occupant: packet.sender });
-                self.lose_address(ctx, peer);
+            let expected = self.table.node(peer);
+            if packet.sender == expected {
+                return true;
             }
-            return genuine;
+            ctx.out.notice(Notice::AddressLost { about: expected, occupant: packet.sender });
+            self.lose_address(ctx, peer);
+            return false;
         }
-        match sender {
-            None => self.complete_handshake(ctx, peer, packet),
-            // The handshake reached a node that is already known (§3.8.6).
-            Some(known) => {
-                self.log(ctx, BusLine::KnownAlready { node: ctx.ids.id(packet.sender) });
-                self.update_address(ctx, known, end, packet);
-                self.then(ctx, move |bus, ctx| bus.remove_node(ctx, peer));
-            }
+
+        // If the handshake reached a known node, the temporary entry is a duplicate (§3.8.6).
+        if let Some(known) = sender {
+            self.log(ctx, BusLine::KnownAlready { node: ctx.ids.id(packet.sender) });
+            self.update_address(ctx, known, end, packet);
+            self.then(ctx, move |bus, ctx| bus.remove_node(ctx, peer));
+            return false;
         }
-        sender.is_none()
+
+        self.complete_handshake(ctx, peer, packet);
+        true
     }
 
     /// Replaces the temporary ID with the real one and clears the HANDSHAKE flag (§3.8.4).
     fn complete_handshake(&mut self, ctx: &mut BusCtx<'_>, peer: PeerIx, packet: &Packet) {
-        let (from, node) = (self.id_of(ctx.ids, peer), ctx.ids.id(packet.sender));
-        self.log(ctx, BusLine::Renamed { from, to: node });
+        let node = ctx.ids.id(packet.sender);
+        self.log(ctx, BusLine::Renamed { from: self.id_of(ctx.ids, peer), to: node });
         ctx.out.notice(Notice::Forgotten(self.table.node(peer)));
         self.table.rename(ctx.ids, peer, packet.sender);
         self.log(ctx, BusLine::HandshakeCompleted { node });
@@ -164,19 +170,12 @@ impl Bus {
         let age = ctx.now.millis() - self.table.history(peer).ctime;
         let flags = self.table.flags(peer).0;
         self.log(ctx, BusLine::SenderIdMismatch { node, age, flags });
+
         self.table.set_flags(peer, Flags::NOADDR);
         self.set_peer_endpoint(peer, Ids::NOWHERE);
         self.close_link(ctx, peer);
         self.todo.add(Todo::SAVE);
-        if self.rules.version.has(Rule::OtherIdMeansFail)
-            && !self.table.flags(peer).any(Flags::FAIL)
-        {
-            let was_suspected = self.table.flags(peer).any(Flags::PFAIL);
-            self.mark_failing(ctx, peer);
-            if was_suspected && !NOADDR_CLEARS_PFAIL.is_in(self.rules.version.release()) {
-                self.table.set_flags(peer, Flags::PFAIL);
-            }
-        }
+        later::mark_displaced_node_failing(self, ctx, peer);
     }
 }
 

@@ -10,12 +10,11 @@
 //! entry expires (§2.9).
 
 use crate::bus::handshake::handshake_timeout;
-use crate::bus::{Bus, BusCtx, BusLine};
+use crate::bus::{Bus, BusCtx, BusLine, later};
 use crate::effect::{Ctx, Effect, LinkEnd, LinkId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
-use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
 /// The longest time between two scans for missing links. It does not exceed the handshake timeout,
@@ -72,7 +71,8 @@ impl InboundLinks {
 
     /// Records the loss of an inbound link.
     pub(super) fn lost(&mut self, link: LinkId, now: Millis) {
-        if self.peer_of(link).is_none() && self.assumed_at.take().is_some() {
+        if self.peer_of(link).is_none() && self.assumed_at.is_some() {
+            self.assumed_at = None;
             self.assumed_until = now;
         }
         for inbound in self.all.iter_mut().filter(|inbound| inbound.link == Some(link)) {
@@ -90,7 +90,9 @@ impl InboundLinks {
         if !inbound.missing_since.is_never() {
             return Some(inbound.missing_since);
         }
-        self.assumed_at.is_none_or(|at| added > at).then_some(added.max(self.assumed_until))
+
+        let is_assumed = self.assumed_at.is_some_and(|formed_at| added <= formed_at);
+        if is_assumed { None } else { Some(added.max(self.assumed_until)) }
     }
 }
 
@@ -99,22 +101,28 @@ impl Bus {
     /// previous inbound link (`setClusterNodeToInboundClusterLink`).
     #[inline]
     pub(super) fn note_inbound_link(&mut self, ctx: &mut Ctx<'_>, end: &LinkEnd, sender: PeerIx) {
-        let version = self.rules.version;
-        let closes_old = version.has(Rule::OldConnectionsEnd);
-        if (closes_old || version.has(Rule::MeetingsAreRepeated)) && end.peer.is_none() {
-            let before = self.introductions.bind(sender, end.id);
-            if let Some(old) = before.filter(|&old| closes_old && old != end.id) {
-                self.close_inbound_link(ctx, old);
-            }
+        let is_outbound = end.peer.is_some();
+        if is_outbound {
+            return;
+        }
+
+        let previous = self.introductions.bind(sender, end.id);
+        if let Some(previous) = previous
+            && previous != end.id
+            && later::closes_old_inbound_links(self)
+        {
+            self.close_inbound_link(ctx, previous);
         }
     }
 
     /// Resets the entry of a removed node, because its index may be reused. Since Redis 7.0, the
     /// node's inbound link is closed as well.
     pub(super) fn forget_inbound_link(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
-        let inbound = self.introductions.all.get_mut(ix.index()).map(std::mem::take);
-        let link = inbound.and_then(|inbound| inbound.link);
-        if let Some(link) = link.filter(|_| self.rules.version.has(Rule::OldConnectionsEnd)) {
+        let Some(entry) = self.introductions.all.get_mut(ix.index()) else { return };
+        let removed = std::mem::take(entry);
+        if let Some(link) = removed.link
+            && later::closes_old_inbound_links(self)
+        {
             self.close_inbound_link(ctx, link);
         }
     }
@@ -131,10 +139,7 @@ impl Bus {
     /// because it has no inbound link, so the outbound link is closed and later reopened.
     pub(super) fn receive_repeated_meet(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx) {
         let age = ctx.now.millis() - self.table.history(sender).ctime;
-        if self.rules.version.has(Rule::MeetingsAreRepeated)
-            && self.table.link(sender).is_some()
-            && age > handshake_timeout(ctx.config)
-        {
+        if self.table.link(sender).is_some() && age > handshake_timeout(ctx.config) {
             let node = self.id_of(ctx.ids, sender);
             self.log(ctx, BusLine::LinkIsOld { node });
             self.close_link(ctx, sender);
@@ -144,34 +149,39 @@ impl Bus {
     /// Resends MEET to healthy, connected peers that have had no inbound link for too long.
     #[inline]
     pub(super) fn resend_meets(&mut self, ctx: &mut BusCtx<'_>) {
-        if self.rules.version.has(Rule::MeetingsAreRepeated) {
-            // The wait is longer than the interval only after the clock has been set back.
-            let wait = self.introductions.next_scan - ctx.now.millis();
-            if wait <= Millis(0) || wait > SCAN_INTERVAL {
-                self.scan_inbound_links(ctx);
-            }
+        // The wait is longer than the interval only after the clock has been set back.
+        let wait = self.introductions.next_scan - ctx.now.millis();
+        if wait <= Millis(0) || wait > SCAN_INTERVAL {
+            self.scan_inbound_links(ctx);
         }
     }
 
+    /// Sends the MEETs that are due and schedules the next scan.
     fn scan_inbound_links(&mut self, ctx: &mut BusCtx<'_>) {
-        let (now, timeout) = (ctx.now.millis(), handshake_timeout(ctx.config));
-        self.introductions.next_scan = now + SCAN_INTERVAL;
+        let now = ctx.now.millis();
+        let timeout = handshake_timeout(ctx.config);
         let skipped = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::MEET;
-        for index in 0..self.table.order().len() {
-            let ix = self.table.order()[index];
-            let flags = self.table.flags(ix);
+        self.introductions.next_scan = now + SCAN_INTERVAL;
+
+        for position in 0..self.table.len() {
+            let peer = self.table.at(position);
+            let flags = self.table.flags(peer);
             if flags.any(skipped) || flags.is_failing() {
                 continue;
             }
-            let added = self.table.history(ix).ctime;
-            let Some(since) = self.introductions.missing_since(ix, added) else { continue };
+
+            // If the inbound link is missing, scan again no later than when it times out.
+            let added = self.table.history(peer).ctime;
+            let Some(since) = self.introductions.missing_since(peer, added) else { continue };
             self.introductions.next_scan = self.introductions.next_scan.min(since + timeout);
-            if let Some(link) = self.table.link(ix).filter(|_| now - since > timeout) {
-                self.introductions.of(ix).missing_since = now;
-                self.table.set_flags(ix, Flags::MEET);
-                let node = self.id_of(ctx.ids, ix);
-                self.log(ctx, BusLine::MeetingRepeated { node });
-                self.send_heartbeat(ctx, link, Some(ix), MessageType::Meet);
+
+            if let Some(outbound) = self.table.link(peer)
+                && now - since > timeout
+            {
+                self.introductions.of(peer).missing_since = now;
+                self.table.set_flags(peer, Flags::MEET);
+                self.log(ctx, BusLine::MeetingRepeated { node: self.id_of(ctx.ids, peer) });
+                self.send_heartbeat(ctx, outbound, Some(peer), MessageType::Meet);
             }
         }
     }

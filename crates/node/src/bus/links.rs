@@ -1,12 +1,11 @@
 //! Opening, accepting and closing bus links (§3).
 
-use crate::bus::{Bus, BusCtx, BusLine};
+use crate::bus::{Bus, BusCtx, BusLine, later};
 use crate::effect::{Ctx, Effect, LinkEnd, LinkLoss};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
 use sim_store::id::{Endpoint, NodeId};
-use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
 impl Bus {
@@ -34,6 +33,7 @@ impl Bus {
         let now = ctx.now.millis();
         let to = ctx.ids.endpoint(self.table.endpoint(ix));
         if to.ip.is_none() {
+            // No ping can be sent, but the failure timer must start anyway (§3.1.2).
             if self.table.ping_sent(ix).is_never() {
                 self.table.set_ping_sent(ix, now);
             }
@@ -55,15 +55,18 @@ impl Bus {
         // The accepting side receives `Input::Accepted` instead.
         let peer = end.peer.expect("LinkUp should only be delivered for outbound links");
         assert_eq!(self.table.link(peer), Some(end.id), "LinkUp was delivered for a closed link");
-        let before = self.table.ping_sent(peer);
+
+        // Reconnecting must not restart the failure timer, so a pending ping keeps its time.
+        let pending_ping = self.table.ping_sent(peer);
         let meet = self.table.flags(peer).any(Flags::MEET);
         let kind = if meet { MessageType::Meet } else { MessageType::Ping };
         self.send_heartbeat(ctx, end.id, Some(peer), kind);
-        if before != Millis::NEVER {
-            self.table.set_ping_sent(peer, before);
+        if pending_ping != Millis::NEVER {
+            self.table.set_ping_sent(peer, pending_ping);
         }
+
         // Valkey keeps the flag until the peer has answered, so a lost MEET is repeated.
-        if !self.rules.version.has(Rule::MeetingsAreRepeated) {
+        if !later::repeats_meet(self) {
             self.table.clear_flags(peer, Flags::MEET);
         }
         let (node, to) = self.name_and_address(ctx, peer);
@@ -91,8 +94,7 @@ impl Bus {
 
     /// Handles a new inbound link, which is not associated with any node (§3.3).
     pub(crate) fn link_accepted(&mut self, ctx: &mut BusCtx<'_>, end: &LinkEnd) {
-        let (ip, port) = (end.remote_ip, end.remote_port);
-        self.log(ctx, BusLine::Accepting { ip, port });
+        self.log(ctx, BusLine::Accepting { ip: end.remote_ip, port: end.remote_port });
     }
 
     fn name_and_address(&self, ctx: &BusCtx<'_>, peer: PeerIx) -> (NodeId, Endpoint) {

@@ -73,31 +73,34 @@ impl Index {
 impl Bus {
     /// Takes a snapshot of the current `CLUSTER NODES` state.
     pub(super) fn listing(&self, ids: &Ids) -> Listing {
-        let table = &self.table;
-        let state = |at| {
-            let ix = PeerIx::nth(at);
-            let peer = table.peer(ix);
-            LineState {
-                ping_sent: table.ping_sent(ix),
-                pong_received: table.pong_received(ix),
-                epoch: peer.config_epoch,
-                flags: table.flags(ix),
-                master: peer.replica_of(),
-                connected: table.link(ix).is_some() || ix == self.myself,
-            }
+        let peers = (0..self.table.capacity()).map(PeerIx::nth);
+        let names = if self.has_names() {
+            peers.clone().map(|ix| self.names_of(ix).cloned()).collect()
+        } else {
+            Vec::new()
         };
+
         Listing {
-            nodes: table.listed(ids),
-            states: (0..table.capacity()).map(state).collect(),
+            nodes: self.table.listed(ids),
+            states: peers.map(|ix| self.line_state(ix)).collect(),
             slots: self.slots.clone(),
             myself: self.myself,
             shards: Vec::new(),
-            names: match self.has_names() {
-                true => (0..table.capacity())
-                    .map(|at| self.names_of(PeerIx::nth(at)).cloned())
-                    .collect(),
-                false => Vec::new(),
-            },
+            names,
+        }
+    }
+
+    #[inline]
+    fn line_state(&self, ix: PeerIx) -> LineState {
+        let table = &self.table;
+        let peer = table.peer(ix);
+        LineState {
+            ping_sent: table.ping_sent(ix),
+            pong_received: table.pong_received(ix),
+            epoch: peer.config_epoch,
+            flags: table.flags(ix),
+            master: peer.replica_of(),
+            connected: table.link(ix).is_some() || ix == self.myself,
         }
     }
 }
@@ -144,29 +147,13 @@ impl Listing {
         &self.states[ix.index()]
     }
 
+    /// Writes `<id> <address> <flags> <master> <ping> <pong> <epoch> <link state> <slots>`.
     fn write_line(&self, out: &mut String, node: &Listed, index: &Index) -> fmt::Result {
-        let state = self.state(node.ix);
         node.id.write_to(out)?;
         out.push(' ');
-        if let Some(ip) = node.at.ip {
-            write_ip(out, ip)?;
-        }
-        out.push(':');
-        push_number(out, node.at.port);
-        out.push('@');
-        push_number(out, node.at.cport);
-        let names = self.names.get(node.ix.index()).and_then(Option::as_ref);
-        let (host, human) = names.map_or(("", ""), |names| (&*names.host, &*names.human));
-        if let Some(shard) = self.shards.get(node.ix.index()) {
-            write!(out, ",{host},tls-port=0")?;
-            if !human.is_empty() {
-                write!(out, ",nodename={human}")?;
-            }
-            out.push_str(",shard-id=");
-            shard.write_to(out)?;
-        } else if !host.is_empty() {
-            write!(out, ",{host}")?;
-        }
+        self.write_address(out, node)?;
+
+        let state = self.state(node.ix);
         out.push(' ');
         state.flags.write_to(out)?;
         out.push(' ');
@@ -174,6 +161,7 @@ impl Listing {
             Some(master) => index.write_id(out, master)?,
             None => out.push('-'),
         }
+
         for time in [state.ping_sent, state.pong_received] {
             out.push(' ');
             push_number(out, time.0);
@@ -181,6 +169,7 @@ impl Listing {
         out.push(' ');
         push_number(out, self.shown_epoch(state).0);
         out.push_str(if state.connected { " connected" } else { " disconnected" });
+
         for (first, last) in index.runs_of(node.ix) {
             out.push(' ');
             push_number(out, first.number());
@@ -189,17 +178,50 @@ impl Listing {
                 push_number(out, last.number());
             }
         }
-        if node.ix == self.myself { self.write_open_slots(out, index) } else { Ok(()) }
+        if node.ix == self.myself {
+            self.write_open_slots(out, index)?;
+        }
+        Ok(())
+    }
+
+    /// Writes `<ip>:<port>@<bus port>`, followed by any hostname and auxiliary fields.
+    fn write_address(&self, out: &mut String, node: &Listed) -> fmt::Result {
+        if let Some(ip) = node.at.ip {
+            write_ip(out, ip)?;
+        }
+        out.push(':');
+        push_number(out, node.at.port);
+        out.push('@');
+        push_number(out, node.at.cport);
+
+        let names = self.names.get(node.ix.index()).and_then(Option::as_ref);
+        let hostname = names.map_or("", |names| &names.host);
+        let nodename = names.map_or("", |names| &names.human);
+
+        // If auxiliary fields follow, the hostname keeps its position even when it is empty.
+        if let Some(shard) = self.shards.get(node.ix.index()) {
+            write!(out, ",{hostname},tls-port=0")?;
+            if !nodename.is_empty() {
+                write!(out, ",nodename={nodename}")?;
+            }
+            out.push_str(",shard-id=");
+            shard.write_to(out)?;
+        } else if !hostname.is_empty() {
+            write!(out, ",{hostname}")?;
+        }
+        Ok(())
     }
 
     /// Returns the config epoch to display. For a replica, this is its master's epoch (§10.2).
     fn shown_epoch(&self, state: &LineState) -> Epoch {
-        let master = state.master.filter(|_| !state.flags.is_master());
-        master.map_or(state.epoch, |master| self.state(master).epoch)
+        match state.master {
+            Some(master) if !state.flags.is_master() => self.state(master).epoch,
+            _ => state.epoch,
+        }
     }
 
     fn write_open_slots(&self, out: &mut String, index: &Index) -> fmt::Result {
-        let (migrating, importing) = (&self.slots.migrating, &self.slots.importing);
+        let SlotMap { migrating, importing, .. } = &self.slots;
         let open: BTreeSet<Slot> = migrating.keys().chain(importing.keys()).copied().collect();
         for slot in open {
             let (arrow, other) = match (migrating.get(&slot), importing.get(&slot)) {

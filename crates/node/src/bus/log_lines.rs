@@ -257,10 +257,10 @@ lines! {
     ElectionDiscarded { epoch: Epoch }
         = Warning("Failover election in progress for epoch {epoch}, but received a new manual failover. Resetting \
                    the election.");
-    ElectionStarts { epoch: Epoch, own: Epoch }
+    ElectionStarts { epoch: Epoch, config_epoch: Epoch }
         = Warning("Starting a failover election for epoch {epoch}."),
         in VALKEY
-        = Warning("Starting a failover election for epoch {epoch}, node config epoch is {own}");
+        = Warning("Starting a failover election for epoch {epoch}, node config epoch is {config_epoch}");
     ElectionWon = Warning("Failover election won: I'm the new master.");
     EpochWon { epoch: Epoch } = Warning("configEpoch set to {epoch} after successful failover");
     NoFailover { why: CantFailoverReason } = Warning("Currently unable to failover: {why}");
@@ -374,26 +374,30 @@ impl Bus {
     /// Adds the node's name in parentheses after each node ID in `line`. An unnamed node gets empty
     /// parentheses or, since Valkey 9.1, its address.
     fn with_names(&self, ctx: &BusCtx<'_>, line: &str) -> String {
-        const DIGITS: usize = 40;
-        let has_address = NAME_DEFAULTS_TO_ADDRESS.is_in(ctx.config.version.release());
+        const ID_LEN: usize = 40;
+
         let mut named = String::new();
         for word in line.split_inclusive(' ') {
-            let id = word.get(..DIGITS).and_then(|digits| digits.parse::<NodeId>().ok());
-            let peer = id.and_then(|id| self.table.find_id(ctx.ids, id));
-            let Some(ix) = peer else {
+            let id = word.get(..ID_LEN).and_then(|prefix| prefix.parse::<NodeId>().ok());
+            let Some(peer) = id.and_then(|id| self.table.find_id(ctx.ids, id)) else {
                 named.push_str(word);
                 continue;
             };
-            let at = ctx.ids.endpoint(self.table.endpoint(ix));
-            let given = self.names_of(ix).map_or("", |names| names.human.as_str());
-            let name = match has_address && given.is_empty() {
-                true => format!("{}:{}", at.ip_text(), at.port),
-                false => given.to_owned(),
-            };
-            let (id, rest) = word.split_at(DIGITS);
-            named.push_str(&format!("{id} ({name}){rest}"));
+
+            let (id, suffix) = word.split_at(ID_LEN);
+            let name = self.name_in_log(ctx, peer);
+            named.push_str(&format!("{id} ({name}){suffix}"));
         }
         named
+    }
+
+    fn name_in_log(&self, ctx: &BusCtx<'_>, peer: PeerIx) -> String {
+        let name = self.names_of(peer).map_or("", |names| names.human.as_str());
+        if name.is_empty() && NAME_DEFAULTS_TO_ADDRESS.is_in(ctx.config.version.release()) {
+            let endpoint = ctx.ids.endpoint(self.table.endpoint(peer));
+            return format!("{}:{}", endpoint.ip_text(), endpoint.port);
+        }
+        name.to_owned()
     }
 }
 
@@ -452,7 +456,7 @@ mod tests {
 
     #[test]
     fn wording_depends_on_release() {
-        let line = BusLine::ElectionStarts { epoch: Epoch(7), own: Epoch(1) };
+        let line = BusLine::ElectionStarts { epoch: Epoch(7), config_epoch: Epoch(1) };
         let text = |release| written(|out| line.write(release, out));
         assert_eq!(text(Redis(8, 2, 3)), "Starting a failover election for epoch 7.");
         let valkeys = "Starting a failover election for epoch 7, node config epoch is 1";

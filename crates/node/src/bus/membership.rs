@@ -1,39 +1,45 @@
 //! Node removal and the blacklist, which prevents forgotten nodes from being re-added (§2.5, §2.9).
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, proposed};
 use crate::effect::notice::{FailEvidence, Suspicion};
 use crate::effect::{Ctx, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Packet;
 use sim_store::id::NodeIx;
-use sim_store::rules::{Defect, Rule};
 
 impl Bus {
     /// Removes a node and every reference to it (`clusterDelNode`, §2.5).
     pub fn remove_node(&mut self, ctx: &mut Ctx<'_>, ix: PeerIx) {
-        self.slots.migrating.retain(|_, to| *to != ix);
-        self.slots.importing.retain(|_, from| *from != ix);
+        // Unassign its slots, and close the migrations that involve it.
+        self.slots.migrating.retain(|_, target| *target != ix);
+        self.slots.importing.retain(|_, source| *source != ix);
         self.del_node_slots(ix);
-        for index in 0..self.table.len() {
-            let other = self.table.at(index);
-            self.remove_report(ctx, other, ix);
+
+        // Remove the failure reports that it made.
+        for position in 0..self.table.len() {
+            let suspect = self.table.at(position);
+            self.remove_report(ctx, suspect, ix);
         }
+
+        // Detach it from its replicas and its master.
         for replica in self.table.take_replicas(ix) {
             self.table.peer_mut(replica).set_replica_of(None);
         }
         if let Some(master) = self.table.peer(ix).replica_of() {
             self.remove_replica(master, ix);
         }
+
+        // The index may be reused for another node, so no other reference may remain.
         self.set_shard(ix, None);
-        self.meet_targets.retain(|met| *met != ix);
-        self.forget_inbound_link(ctx, ix);
-        self.forget_sibling(ix);
-        self.close_link(ctx, ix);
-        // The index may be reused for another node.
+        self.meet_targets.retain(|target| *target != ix);
+        self.siblings.forget(ix);
         if self.manual_failover.replica == Some(ix) {
             self.manual_failover.replica = None;
         }
+
+        self.forget_inbound_link(ctx, ix);
+        self.close_link(ctx, ix);
         ctx.out.notice(Notice::Forgotten(self.table.node(ix)));
         self.table.remove(ix);
     }
@@ -53,11 +59,13 @@ impl Bus {
 
     /// Emits notices for a newly added node and its failure flags.
     pub(super) fn announce(&self, ctx: &mut Ctx<'_>, ix: PeerIx) {
-        let (node, flags) = (self.table.node(ix), self.table.flags(ix));
-        ctx.out.notice(match flags.any(Flags::HANDSHAKE) {
-            true => Notice::Stranger(node),
-            false => Notice::Known(node),
-        });
+        let node = self.table.node(ix);
+        let flags = self.table.flags(ix);
+        if flags.any(Flags::HANDSHAKE) {
+            ctx.out.notice(Notice::Stranger(node));
+        } else {
+            ctx.out.notice(Notice::Known(node));
+        }
         if flags.any(Flags::PFAIL) {
             ctx.out.notice(Notice::Pfail { about: node, why: Suspicion::Inherited });
         }
@@ -91,9 +99,8 @@ impl Bus {
     pub(super) fn apply_forgotten_nodes(&mut self, ctx: &mut BusCtx<'_>, packet: &Packet) {
         for &(node, ttl) in &packet.gossip.extensions.forgotten {
             let Some(ix) = self.table.find(node) else { continue };
-            let stays = self.rules.version.has(Rule::OwnersAreNotForgotten)
-                && (self.owns_slots(ix) || self.may_win(ctx, ix));
-            if ix == self.myself || self.my_master() == Some(ix) || stays {
+            let is_protected = ix == self.myself || self.my_master() == Some(ix);
+            if is_protected || proposed::refuses_to_forget(self, ctx, ix) {
                 continue;
             }
             self.blacklist_add(node, ctx.now.secs() + ttl, ctx.cached_time.secs());
@@ -102,19 +109,11 @@ impl Bus {
         }
     }
 
-    /// Returns true if this node recently voted for `ix` or one of its sibling replicas.
-    fn may_win(&self, ctx: &BusCtx<'_>, ix: PeerIx) -> bool {
-        let table = &self.table;
-        table.peer(ix).replica_of().is_some_and(|master| {
-            ctx.now.millis() - table.history(master).voted_time < ctx.config.node_timeout
-        })
-    }
-
     /// Applies an already validated `CLUSTER FORGET`: removes the node and blacklists its ID
     /// (§9.17).
     pub(crate) fn forget(&mut self, ctx: &mut BusCtx<'_>, ix: PeerIx, client: &str) {
         self.log(ctx, BusLine::Forgets { node: self.id_of(ctx.ids, ix), client });
-        if !self.rules.defects.has(Defect::ForgottenNodesReturn) {
+        if !defect::skips_blacklist(self) {
             let node = self.table.node(ix);
             let until = ctx.now.secs() + ctx.config.timing().blacklist().secs();
             self.blacklist_add(node, until, ctx.cached_time.secs());

@@ -1,11 +1,10 @@
 //! Replica migration: a spare replica moves to a master that has no working replicas left (§8.7).
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, proposed};
 use crate::config::Config;
 use crate::effect::Notice;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::rules::Rule;
 use sim_store::time::Millis;
 
 /// A summary of the replica counts of all masters (§7.4.1).
@@ -50,31 +49,33 @@ impl Bus {
     }
 
     fn count_replicas(&self) -> ReplicaCounts {
-        let mut spares = ReplicaCounts::default();
-        let ignored = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE;
-        for &ix in self.table.order() {
-            let flags = self.table.flags(ix);
-            if flags.any(ignored) || !flags.is_master() || flags.any(Flags::FAIL) {
+        let mut counts = ReplicaCounts::default();
+        let ignored = Flags::MYSELF | Flags::NOADDR | Flags::HANDSHAKE | Flags::FAIL;
+        for &peer in self.table.order() {
+            let flags = self.table.flags(peer);
+            if !flags.is_master() || flags.any(ignored) {
                 continue;
             }
-            let working = self.working_replicas(ix, Flags::FAIL);
-            let serves = self.table.peer(ix).slot_count > 0;
-            if working == 0 && serves && flags.any(Flags::MIGRATE_TO) {
-                spares.orphaned += 1;
+
+            let replicas = self.working_replicas(peer, Flags::FAIL);
+            let has_slots = self.table.peer(peer).slot_count > 0;
+            if replicas == 0 && has_slots && flags.any(Flags::MIGRATE_TO) {
+                counts.orphaned += 1;
             }
-            spares.max_replicas = spares.max_replicas.max(working);
-            if self.my_master() == Some(ix) {
-                spares.own_master_replicas = working;
+
+            counts.max_replicas = counts.max_replicas.max(replicas);
+            if self.my_master() == Some(peer) {
+                counts.own_master_replicas = replicas;
             }
         }
-        spares
+        counts
     }
 
     /// Attempts a replica migration if this replica is a candidate (§7.7).
     pub(super) fn consider_migration(&mut self, ctx: &mut BusCtx<'_>) {
         if self.is_migration_candidate(ctx.config) {
-            let most = self.replica_counts().max_replicas;
-            self.migration_step(ctx, most);
+            let max_replicas = self.replica_counts().max_replicas;
+            self.migration_step(ctx, max_replicas);
         }
     }
 
@@ -82,82 +83,123 @@ impl Bus {
     pub(super) fn is_migration_candidate(&mut self, config: &Config) -> bool {
         // A replica can migrate only if its master has at least two working replicas. Check this
         // first, because in most clusters it avoids a scan of all masters.
-        let working = |master| self.working_replicas(master, Flags::FAIL);
-        let can_be_spared = self.my_master().is_some_and(|master| working(master) >= 2);
-        if !config.allow_replica_migration || !can_be_spared {
+        let Some(master) = self.my_master() else { return false };
+        if !config.allow_replica_migration || self.working_replicas(master, Flags::FAIL) < 2 {
             return false;
         }
-        let spares = self.replica_counts();
-        spares.orphaned > 0
-            && spares.max_replicas >= 2
-            && spares.own_master_replicas == spares.max_replicas
+
+        let counts = self.replica_counts();
+        counts.orphaned > 0
+            && counts.max_replicas >= 2
+            && counts.own_master_replicas == counts.max_replicas
     }
 
     /// Migrates this replica to an orphaned master if it is the first candidate
     /// (`clusterHandleSlaveMigration`, §8.7).
-    fn migration_step(&mut self, ctx: &mut BusCtx<'_>, most: usize) {
-        let Some(master) = self.my_master().filter(|_| self.state_ok) else { return };
-        let left = self.working_replicas(master, Flags::FAIL | Flags::PFAIL);
-        let is_cautious = self.rules.version.has(Rule::DisconnectedReplicasStay);
-        let is_cut_off = is_cautious && !ctx.replication().is_connected;
-        if left <= ctx.config.migration_barrier as usize || is_cut_off {
+    fn migration_step(&mut self, ctx: &mut BusCtx<'_>, max_replicas: usize) {
+        let Some(master) = self.my_master() else { return };
+        if !self.state_ok {
             return;
         }
-        let (target, before) = self.find_target(ctx, most);
-        let skips_dead_replicas = self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
-        let Some(target) = target.filter(|_| before == 0 || skips_dead_replicas) else { return };
-        // When a partition starts, the link to the master still appears to be up. With
-        // `disconnected-replicas-stay`, the migration delay is therefore measured up to the
-        // master's last packet instead of the current time.
-        let last_packet = self.table.peer(master).data_received;
-        let now = if is_cautious { last_packet } else { ctx.now.millis() };
-        let orphaned_for = now - self.table.history(target).orphaned_time;
-        // A higher-ranked candidate may be alive but unaware of the orphaned master. Each candidate
-        // therefore waits one extra node timeout per rank, which is long enough to learn whether
-        // another one has migrated (§7.4.3).
-        let delay = ctx.config.timing().replica_migration_delay();
-        if orphaned_for > delay + ctx.config.node_timeout.times(before) {
-            self.log(ctx, BusLine::Migrating { to: self.id_of(ctx.ids, target) });
-            let (from, to) = (self.table.node(master), self.table.node(target));
-            ctx.out.notice(Notice::Migrated { from, to });
-            self.set_my_master(ctx, target);
-            ctx.decide(Decision::InvalidateData);
+
+        // The master must be left with at least `cluster-migration-barrier` healthy replicas.
+        let healthy_replicas = self.working_replicas(master, Flags::FAIL | Flags::PFAIL);
+        if healthy_replicas <= ctx.config.migration_barrier as usize {
+            return;
+        }
+        if proposed::migration_requires_link(self) && !ctx.replication().is_connected {
+            return;
+        }
+
+        let (target, rank) = self.survey_masters(ctx, max_replicas);
+        let Some(target) = target else { return };
+        if !self.is_migration_due(ctx, master, target, rank) {
+            return;
+        }
+
+        self.log(ctx, BusLine::Migrating { to: self.id_of(ctx.ids, target) });
+        let from = self.table.node(master);
+        ctx.out.notice(Notice::Migrated { from, to: self.table.node(target) });
+        self.set_my_master(ctx, target);
+        ctx.decide(Decision::InvalidateData);
+    }
+
+    /// Returns true if this replica is the first candidate and `target` has been orphaned for long
+    /// enough.
+    fn is_migration_due(
+        &self,
+        ctx: &BusCtx<'_>,
+        master: PeerIx,
+        target: PeerIx,
+        rank: i64,
+    ) -> bool {
+        let mut delay = ctx.config.timing().replica_migration_delay();
+        if proposed::migrates_as_fallback(self) {
+            // One node timeout per rank is long enough to learn whether an earlier candidate has
+            // migrated (§7.4.3).
+            delay = delay + ctx.config.node_timeout.times(rank);
+        } else if rank > 0 {
+            return false;
+        }
+
+        let waited_until = if proposed::migration_requires_link(self) {
+            // When a partition starts, the link still appears to be up, so only count the time up
+            // to the master's last packet.
+            self.table.peer(master).data_received
+        } else {
+            ctx.now.millis()
+        };
+        waited_until - self.table.history(target).orphaned_time > delay
+    }
+
+    /// Records when each master became orphaned. Returns the first orphaned master
+    /// with slots, and this replica's rank among the migration candidates.
+    fn survey_masters(&mut self, ctx: &BusCtx<'_>, max_replicas: usize) -> (Option<PeerIx>, i64) {
+        let mut target = None;
+        let mut rank = 0;
+        for position in 0..self.table.len() {
+            let peer = self.table.at(position);
+            let flags = self.table.flags(peer);
+            let replicas =
+                if flags.is_master() { self.working_replicas(peer, Flags::FAIL) } else { 0 };
+
+            let accepts_replicas =
+                flags.any(Flags::MIGRATE_TO) && !flags.any(Flags::REPLICA | Flags::FAIL);
+            let is_orphaned = accepts_replicas && replicas == 0;
+            self.update_orphaned_time(peer, is_orphaned, ctx.now.millis());
+            if is_orphaned && target.is_none() && self.table.peer(peer).slot_count > 0 {
+                target = Some(peer);
+            }
+
+            // The candidates are the replicas of the masters that have the most.
+            if replicas == max_replicas {
+                rank += self.earlier_candidates(ctx, peer);
+            }
+        }
+        (target, rank)
+    }
+
+    fn update_orphaned_time(&mut self, master: PeerIx, is_orphaned: bool, now: Millis) {
+        let was_orphaned = !self.table.history(master).orphaned_time.is_never();
+        if is_orphaned != was_orphaned {
+            self.table.history_mut(master).orphaned_time =
+                if is_orphaned { now } else { Millis::NEVER };
         }
     }
 
-    /// Returns the first orphaned master and this replica's rank among the migration candidates.
-    ///
-    /// A replica is a candidate if its master has the highest number of replicas, even if the
-    /// replica has failed (15.24). Candidates are ordered by node ID.
-    fn find_target(&mut self, ctx: &BusCtx<'_>, most: usize) -> (Option<PeerIx>, i64) {
-        let now = ctx.now.millis();
-        let mut target = None;
-        let mut before = 0;
-        let my_id = ctx.ids.id(self.table.node(self.myself));
-        for index in 0..self.table.len() {
-            let ix = self.table.at(index);
-            let flags = self.table.flags(ix);
-            let mut orphan =
-                !flags.any(Flags::REPLICA | Flags::FAIL) && flags.any(Flags::MIGRATE_TO);
-            let working =
-                if flags.is_master() { self.working_replicas(ix, Flags::FAIL) } else { 0 };
-            orphan &= working == 0;
-            if orphan && target.is_none() && self.table.peer(ix).slot_count > 0 {
-                target = Some(ix);
+    /// Counts the replicas of `master` with a smaller ID than this node, even failed ones (§15.24).
+    fn earlier_candidates(&self, ctx: &BusCtx<'_>, master: PeerIx) -> i64 {
+        let my_id = self.id_of(ctx.ids, self.myself);
+        let mut count = 0;
+        for &replica in self.table.replicas(master) {
+            if proposed::migrates_as_fallback(self) && self.table.flags(replica).is_failing() {
+                continue;
             }
-            let since = self.table.history(ix).orphaned_time;
-            if orphan == since.is_never() {
-                self.table.history_mut(ix).orphaned_time = if orphan { now } else { Millis::NEVER };
-            }
-            if working == most {
-                let may_be_dead = !self.rules.version.has(Rule::DeadReplicasDoNotMigrate);
-                let may_go = |ix: &PeerIx| may_be_dead || !self.table.flags(*ix).is_failing();
-                let replicas = self.table.replicas(ix).iter().copied().filter(may_go);
-                let is_first = |&ix: &PeerIx| ctx.ids.id(self.table.node(ix)) < my_id;
-                before += replicas.filter(is_first).count() as i64;
+            if self.id_of(ctx.ids, replica) < my_id {
+                count += 1;
             }
         }
-        (target, before)
+        count
     }
 }
 
@@ -165,7 +207,7 @@ impl Bus {
 mod tests {
     use super::*;
     use crate::lab::{Lab, id};
-    use sim_store::rules::Version;
+    use sim_store::rules::{Rule, Version};
 
     /// Returns a converged cluster with three masters. Nodes 3 and 6 replicate node 0, nodes 4 and
     /// 7 replicate node 1, and node 5 replicates node 2.

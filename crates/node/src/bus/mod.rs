@@ -19,13 +19,29 @@
 //! 7. The other nodes accept the claim because its config epoch is higher. The old master and its
 //!    remaining replicas then replicate the winner (`claims`, §5.8).
 //!
+//! # Redis 6.2.3 and its variations
+//!
+//! The main path of those modules is the protocol of Redis 6.2.3. A departure from it is a call
+//! into one of the three modules of `variation`, whose name shows the kind:
+//!
+//! - `later::…` is the behaviour of a newer release of Redis or Valkey.
+//! - `defect::…` is a bug that can be injected to test the invariant checks.
+//! - `proposed::…` is a fix that no release has.
+//!
+//! To read Redis 6.2.3, take each such question as `false` or `None`, and skip each such step. Also
+//! skip `observe::…` and notices, which only inform observers.
+//!
+//! Some differences between releases are data. Timeouts and delays come from `Timing`, log lines
+//! from `log_lines`, and minor details outside the main path from local `Since` constants.
+//!
 //! # Other modules
 //!
 //! - Membership: `handshake`, `membership`, `address`, `links`, `reset`.
-//! - Roles: `roles`, `role_changes`, `shards`, `manual_failover`, `migration` (replica migration).
-//! - Slots and epochs: `slots`, `slot_commands`, `open_slots`, `epoch`.
+//! - Roles: `roles`, `role_changes`, `manual_failover`, `migration` (replica migration).
+//! - Slots and epochs: `slots`, `slot_commands`, `epoch`.
 //! - Cluster state (`ok` or `fail`): `state`.
-//! - Output: `send` (packets), `lines` (log), `describe` (replies), `persist` and [`nodes_conf`].
+//! - Output: `send` (packets), `log_lines`, `describe` (replies), `persist` and [`nodes_conf`].
+//! - Features of later releases: `shards`, `open_slots`, `siblings`, `inbound_links`, `host_names`.
 //!
 //! *Architecture invariant:* the bus modifies only its own state. It reads the configuration and
 //! the replication status from its context, and returns decisions such as "replicate this master"
@@ -54,6 +70,7 @@ pub mod manual_failover;
 mod membership;
 mod migration;
 pub mod nodes_conf;
+mod observe;
 mod open_slots;
 mod persist;
 mod receive;
@@ -67,6 +84,7 @@ mod slot_commands;
 mod slots;
 mod state;
 mod todo;
+mod variation;
 #[cfg(test)]
 mod version_tests;
 mod view_notices;
@@ -106,6 +124,7 @@ pub(crate) use slot_commands::SlotAction;
 pub use slots::SlotMap;
 pub use state::MasterCountCache;
 pub use todo::Todo;
+use variation::{defect, later, proposed};
 pub use view_notices::PublishedView;
 
 /// A node's view of the cluster, equivalent to `clusterState` in Redis (§2.6).
@@ -254,7 +273,8 @@ impl Bus {
 
     /// Replaces the random streams that affect protocol timing.
     pub(crate) fn reseed(&mut self, gossip: Stream, election: Stream) {
-        (self.gossip_draws, self.election.draws) = (gossip, election);
+        self.gossip_draws = gossip;
+        self.election.draws = election;
     }
 
     #[must_use]
@@ -266,10 +286,13 @@ impl Bus {
     /// (`clusterNodeGetMaster`).
     #[must_use]
     pub fn master_of(&self, ix: PeerIx) -> Option<PeerIx> {
-        match self.table.flags(ix).is_master() {
-            true => Some(ix),
-            false => self.table.peer(ix).replica_of(),
-        }
+        if self.table.flags(ix).is_master() { Some(ix) } else { self.table.peer(ix).replica_of() }
+    }
+
+    /// Returns true if a node is a master with at least one slot.
+    #[must_use]
+    pub(crate) fn owns_slots(&self, ix: PeerIx) -> bool {
+        self.table.flags(ix).is_master() && self.table.peer(ix).slot_count > 0
     }
 
     /// Returns this node's master, or `None` if this node is a master or its master is unknown.

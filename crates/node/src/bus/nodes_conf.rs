@@ -98,6 +98,7 @@ impl NodesConfEntry {
             if let Some(shard_id) = self.shard_id {
                 write!(out, ",,tls-port=0,shard-id={shard_id}")?;
             }
+
             out.push(' ');
             flags.write_to(out)?;
             match self.master {
@@ -105,6 +106,7 @@ impl NodesConfEntry {
                 None => out.push_str(" -"),
             }
             write!(out, " 0 {} {} connected", written.0, self.config_epoch)?;
+
             for (first, last) in self.slots.runs() {
                 write!(out, " {}", first.number())?;
                 if last != first {
@@ -119,46 +121,58 @@ impl NodesConfEntry {
     /// Parses one node line. `seen_myself` is true if an earlier line had the `myself` flag.
     fn parse(line: &str, seen_myself: bool) -> Result<NodesConfEntry, NodesConfError> {
         let words: Vec<&str> = line.split_ascii_whitespace().collect();
-        let [id, endpoint, flags, master, pinged, answered, epoch, _link_state, words @ ..] =
+        let [id, address, flags, master, ping, pong, epoch, _link_state, slot_words @ ..] =
             &words[..]
         else {
             return Err(NodesConfError::Corrupted);
         };
-        let mut fields = endpoint.split(',');
-        let endpoint = parse_endpoint(fields.next().unwrap_or_default())?;
-        let mut entry =
-            NodesConfEntry::member(parse_word(id)?, endpoint, None, Epoch(0), Arc::default());
-        let shard_id = fields.find_map(|field| field.strip_prefix("shard-id="));
-        entry.shard_id = shard_id.map(parse_word).transpose()?;
-        entry.flags = parse_flags(flags, seen_myself)?;
-        entry.master = (!master.starts_with('-')).then(|| parse_word(master)).transpose()?;
-        entry.ping_pending = leading_number(pinged) != 0;
-        entry.answered = leading_number(answered) != 0;
-        entry.config_epoch = Epoch(leading_number(epoch));
+
+        // The endpoint may be followed by a hostname and auxiliary fields.
+        let mut address_fields = address.split(',');
+        let endpoint = parse_endpoint(address_fields.next().unwrap_or_default())?;
+        let shard_id = address_fields.find_map(|field| field.strip_prefix("shard-id="));
+
+        let mut entry = NodesConfEntry {
+            id: parse_word(id)?,
+            endpoint,
+            shard_id: shard_id.map(parse_word).transpose()?,
+            flags: parse_flags(flags, seen_myself)?,
+            master: if master.starts_with('-') { None } else { Some(parse_word(master)?) },
+            ping_pending: leading_number(ping) != 0,
+            answered: leading_number(pong) != 0,
+            config_epoch: Epoch(leading_number(epoch)),
+            slots: Arc::default(),
+            migrating: Vec::new(),
+            importing: Vec::new(),
+        };
+
         let mut slots = SlotSet::default();
-        for word in words {
-            entry.parse_slots(word, &mut slots)?;
+        for word in slot_words {
+            if let Some(open_slot) = word.strip_prefix('[') {
+                entry.parse_open_slot(open_slot)?;
+            } else {
+                let (first, last) = word.split_once('-').unwrap_or((word, word));
+                slots.insert_run(parse_slot(first)?, parse_slot(last)?);
+            }
         }
         entry.slots = Arc::new(slots);
         Ok(entry)
     }
 
-    /// Parses a slot range, a single slot, or an open slot in brackets.
-    fn parse_slots(&mut self, word: &str, slots: &mut SlotSet) -> Result<(), NodesConfError> {
-        if let Some(open) = word.strip_prefix('[') {
-            let (number, rest) = open
-                .split_once('-')
-                .ok_or(NodesConfError::Crash(Bug::Assertion("p != NULL", "cluster.c:258")))?;
-            let slot = parse_slot(number)?;
-            let node = rest.get(2..42).ok_or(NodesConfError::Corrupted)?;
-            let list =
-                if rest.starts_with('>') { &mut self.migrating } else { &mut self.importing };
-            list.push((slot, parse_word(node)?));
-            return Ok(());
+    /// Parses `<slot>->-<target>]` or `<slot>-<-<source>]`, which follows an opening bracket.
+    fn parse_open_slot(&mut self, word: &str) -> Result<(), NodesConfError> {
+        let Some((number, arrow_and_id)) = word.split_once('-') else {
+            return Err(NodesConfError::Crash(Bug::Assertion("p != NULL", "cluster.c:258")));
+        };
+        let slot = parse_slot(number)?;
+
+        // The 40 digits of the ID follow the two remaining characters of the arrow.
+        let node = parse_word(arrow_and_id.get(2..42).ok_or(NodesConfError::Corrupted)?)?;
+        if arrow_and_id.starts_with('>') {
+            self.migrating.push((slot, node));
+        } else {
+            self.importing.push((slot, node));
         }
-        let (first, last) = word.split_once('-').unwrap_or((word, word));
-        let (first, last) = (parse_slot(first)?, parse_slot(last)?);
-        slots.insert_run(first, last);
         Ok(())
     }
 }

@@ -3,18 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::bus::claims::Claim;
+use crate::bus::{Bus, BusCtx, BusLine, Todo, later};
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
 use sim_store::id::NodeIx;
 use sim_store::keys::dump::OpenSlots;
-use sim_store::rules::Rule;
 use sim_store::slot::{Slot, SlotSet};
 
 impl Bus {
     /// Returns the open slots to send to a replica during a full resync.
     pub(crate) fn open_slots_to_send(&self) -> OpenSlots {
-        if !self.rules.version.has(Rule::ReplicasKnowOpenSlots) {
+        if !later::replicates_open_slots(self) {
             return OpenSlots::default();
         }
         let named = |open: &BTreeMap<Slot, PeerIx>| {
@@ -29,7 +29,7 @@ impl Bus {
     /// Applies the open slots received in a full resync, skipping those that refer to unknown
     /// nodes.
     pub(crate) fn open_slots_of_master(&mut self, open: &OpenSlots) {
-        if !self.rules.version.has(Rule::ReplicasKnowOpenSlots) {
+        if !later::replicates_open_slots(self) {
             return;
         }
         let Bus { slots, table, .. } = self;
@@ -39,54 +39,72 @@ impl Bus {
     }
 
     /// Points the open slots that refer to a demoted master at its successor.
-    pub(super) fn redirect_open_slots(&mut self, from: PeerIx, to: PeerIx) {
-        if self.rules.version.has(Rule::ImportsFollowFailovers) {
-            let open = self.slots.importing.values_mut().chain(self.slots.migrating.values_mut());
-            open.filter(|other| **other == from).for_each(|other| *other = to);
+    pub(super) fn redirect_open_slots(&mut self, demoted: PeerIx, successor: PeerIx) {
+        if !later::reassigns_open_slots(self) {
+            return;
+        }
+        for peer in self.slots.importing.values_mut().chain(self.slots.migrating.values_mut()) {
+            if *peer == demoted {
+                *peer = successor;
+            }
         }
     }
 
-    /// Adjusts the open slots to a claim by `claimer`, which has just won the slots in `taken`
-    /// (§5.8.6).
-    pub(super) fn update_open_slots(
+    /// Records the slots that this node has granted to the targets of its atomic migrations.
+    pub(crate) fn set_granted_slots(&mut self, slots: SlotSet) {
+        let is_released = later::releases_granted_slots(self) && !slots.is_empty();
+        self.granted = if is_released { Some(Box::new(slots)) } else { None };
+    }
+
+    /// Ends the migration of slots that another shard has taken, and redirects migrations whose
+    /// target the claimer has replaced.
+    pub(super) fn update_migrating_slots(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        claim: Claim<'_>,
+        taken: &SlotSet,
+    ) {
+        let Claim { claimer, epoch, slots: claimed } = claim;
+        for (slot, target) in self.slots.migrating.clone() {
+            if taken.contains(slot) && !self.same_shard(claimer, self.myself) {
+                self.slots.migrating.remove(&slot);
+                let (to, shard) = self.id_and_shard(ctx.ids, target);
+                self.log(ctx, BusLine::MigrationEnds { slot, to, shard });
+            } else if !claimed.contains(slot) && self.has_replaced(claimer, epoch, target) {
+                self.slots.migrating.insert(slot, claimer);
+                self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
+            }
+        }
+    }
+
+    /// Redirects or ends the import of slots that `claimer` has taken from their source.
+    pub(super) fn update_importing_slots(
         &mut self,
         ctx: &mut BusCtx<'_>,
         claimer: PeerIx,
-        epoch: Epoch,
-        claimed: &SlotSet,
         taken: &SlotSet,
     ) {
-        let version = self.rules.version;
-        let entries = |open: &BTreeMap<Slot, PeerIx>| Vec::from_iter(open.clone());
-        if version.has(Rule::ImportsFollowFailovers) {
-            for (slot, target) in entries(&self.slots.migrating) {
-                if taken.contains(slot) && !self.same_shard(claimer, self.myself) {
-                    self.slots.migrating.remove(&slot);
-                    let (to, shard) = self.id_and_shard(ctx.ids, target);
-                    self.log(ctx, BusLine::MigrationEnds { slot, to, shard });
-                } else if !claimed.contains(slot) && self.has_replaced(claimer, epoch, target) {
-                    self.slots.migrating.insert(slot, claimer);
-                    self.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
-                }
+        for (slot, source) in self.slots.importing.clone() {
+            if !taken.contains(slot) || source == claimer {
+                continue;
             }
-            for (slot, source) in entries(&self.slots.importing) {
-                if !taken.contains(slot) || source == claimer {
-                    continue;
-                }
-                if self.same_shard(claimer, source) {
-                    self.slots.importing.insert(slot, claimer);
-                } else {
-                    self.slots.importing.remove(&slot);
-                    let (from, shard) = self.id_and_shard(ctx.ids, source);
-                    self.log(ctx, BusLine::ImportEnds { slot, from, shard });
-                }
+
+            if self.same_shard(claimer, source) {
+                // The source has failed over, so the import continues from its successor.
+                self.slots.importing.insert(slot, claimer);
+            } else {
+                self.slots.importing.remove(&slot);
+                let (from, shard) = self.id_and_shard(ctx.ids, source);
+                self.log(ctx, BusLine::ImportEnds { slot, from, shard });
             }
         }
-        if version.has(Rule::ImportersTakeReleasedSlots) && self.is_master() {
-            for (slot, source) in entries(&self.slots.importing) {
-                if source == claimer && !claimed.contains(slot) {
-                    self.take_released_slot(ctx, slot, source);
-                }
+    }
+
+    /// Takes the slots that are being imported from the claimer and are missing from its claim.
+    pub(super) fn take_released_slots(&mut self, ctx: &mut BusCtx<'_>, claim: Claim<'_>) {
+        for (slot, source) in self.slots.importing.clone() {
+            if source == claim.claimer && !claim.slots.contains(slot) {
+                self.take_released_slot(ctx, slot, source);
             }
         }
     }

@@ -4,13 +4,13 @@ use std::fmt::Write as _;
 
 use crate::bus::address::announced_endpoint;
 use crate::bus::nodes_conf::{FileText, NodesConf, NodesConfEntry, NodesConfError};
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, later, proposed};
 use crate::effect::{Ctx, Effect};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::Epoch;
 use sim_store::id::{Endpoint, Ids, NodeId};
-use sim_store::rules::{Rule, Since};
+use sim_store::rules::Since;
 use sim_store::slot::Slot;
 use sim_store::text::written;
 use sim_store::time::Millis;
@@ -21,15 +21,15 @@ impl Bus {
     /// Returns the current contents of `nodes.conf` (§12.1).
     #[must_use]
     pub fn config_text(&self, ids: &Ids) -> FileText {
-        let (current, vote) = (self.current_epoch, self.last_vote_epoch);
+        let Bus { current_epoch, last_vote_epoch, .. } = *self;
         let mut listing = self.listing(ids);
-        if self.rules.version.has(Rule::NodesHaveShards) {
+        if later::saves_shard_ids(self.rules.version) {
             listing = listing.with_shards(self, ids);
         }
         FileText::lazy(move || {
             written(|out| {
                 listing.write_to(out, true)?;
-                writeln!(out, "vars currentEpoch {current} lastVoteEpoch {vote}")
+                writeln!(out, "vars currentEpoch {current_epoch} lastVoteEpoch {last_vote_epoch}")
             })
         })
     }
@@ -38,7 +38,8 @@ impl Bus {
     /// (§12.3.1, §12.1).
     pub(crate) fn begin_alone(&mut self, ctx: &mut BusCtx<'_>, given_id: Option<NodeId>) {
         let me = given_id.unwrap_or_else(|| NodeId::random(&mut self.identity_draws));
-        let (node, flags) = (ctx.ids.intern(me), Flags::MYSELF | Flags::MASTER);
+        let node = ctx.ids.intern(me);
+        let flags = Flags::MYSELF | Flags::MASTER;
         self.myself = self.table.insert(ctx.ids, node, flags, Ids::NOWHERE, ctx.now.millis());
         self.init_shards();
         self.log(ctx, BusLine::NoConfig { me });
@@ -68,6 +69,7 @@ impl Bus {
     ) -> Result<(), NodesConfError> {
         self.current_epoch = conf.current_epoch;
         self.last_vote_epoch = conf.last_vote_epoch;
+
         let mut myself = None;
         for entry in &conf.entries {
             let ix = self.load_entry(ids, entry, now);
@@ -76,58 +78,71 @@ impl Bus {
             }
         }
         self.myself = myself.ok_or(NodesConfError::Corrupted)?;
+
+        // `currentEpoch` must not be below any config epoch in the file (§12.3.10).
         self.current_epoch = self.max_epoch();
         self.init_shards();
         self.unlist_nodes_without_shard(ids, conf);
         Ok(())
     }
 
+    /// Adds the node on one line of `nodes.conf` to the table, and returns its index.
     fn load_entry(&mut self, ids: &mut Ids, entry: &NodesConfEntry, now: Millis) -> PeerIx {
-        let ix = self.known_or_new(ids, entry.id, now);
-        self.table.set_flags(ix, entry.flags);
-        if entry.flags.any(Flags::NOADDR) && self.rules.version.has(Rule::OtherIdMeansFail) {
-            self.table.set_flags(ix, Flags::FAIL);
+        let peer = self.known_or_new(ids, entry.id, now);
+        self.table.set_flags(peer, entry.flags);
+        if entry.flags.any(Flags::NOADDR) && later::treats_noaddr_as_fail(self) {
+            self.table.set_flags(peer, Flags::FAIL);
         }
-        if self.table.flags(ix).any(Flags::FAIL) {
-            self.table.history_mut(ix).fail_time = now;
-        }
-        if let Some(shard) = entry.shard_id.filter(|_| self.rules.version.has_shards()) {
+
+        if let Some(shard) = entry.shard_id
+            && later::tracks_shards(self)
+        {
             // `to_shard_id` is its own inverse, so this recovers the ID that identifies the shard.
-            self.set_shard(ix, Some(ids.intern(shard.to_shard_id())));
+            self.set_shard(peer, Some(ids.intern(shard.to_shard_id())));
         }
-        let endpoint = ids.intern_endpoint(entry.endpoint);
-        self.table.set_endpoint(ix, endpoint);
+        self.table.set_endpoint(peer, ids.intern_endpoint(entry.endpoint));
+
+        // All timers restart at the time of loading (§12.3.4, §12.3.6).
+        if self.table.flags(peer).any(Flags::FAIL) {
+            self.table.history_mut(peer).fail_time = now;
+        }
         if entry.ping_pending {
-            self.table.set_ping_sent(ix, now);
+            self.table.set_ping_sent(peer, now);
         }
         if entry.answered {
-            self.table.set_pong_received(ix, now);
+            self.table.set_pong_received(peer, now);
         }
-        self.table.peer_mut(ix).config_epoch = self.loaded_epoch(entry);
+
+        self.table.peer_mut(peer).config_epoch = self.loaded_epoch(entry);
         if let Some(master) = entry.master {
             let master = self.known_or_new(ids, master, now);
-            self.table.peer_mut(ix).set_replica_of(Some(master));
-            self.add_replica(master, ix);
+            self.table.peer_mut(peer).set_replica_of(Some(master));
+            self.add_replica(master, peer);
         }
-        for &(slot, to) in &entry.migrating {
-            let to = self.known_or_new(ids, to, now);
-            self.slots.migrating.insert(slot, to);
+
+        self.load_open_slots(ids, entry, now);
+        self.take_free_slots(&entry.slots, peer);
+        peer
+    }
+
+    fn load_open_slots(&mut self, ids: &mut Ids, entry: &NodesConfEntry, now: Millis) {
+        for &(slot, target) in &entry.migrating {
+            let target = self.known_or_new(ids, target, now);
+            self.slots.migrating.insert(slot, target);
         }
-        for &(slot, from) in &entry.importing {
-            let from = self.known_or_new(ids, from, now);
-            self.slots.importing.insert(slot, from);
+        for &(slot, source) in &entry.importing {
+            let source = self.known_or_new(ids, source, now);
+            self.slots.importing.insert(slot, source);
         }
-        self.take_free_slots(&entry.slots, ix);
-        ix
     }
 
     /// Returns the config epoch to load for an entry. In Redis 6.2.3, a replica loads its master's
     /// epoch, because `nodes.conf` stores the master's epoch on the replica's line.
     pub(super) fn loaded_epoch(&self, entry: &NodesConfEntry) -> Epoch {
-        match entry.flags.is_replica() && self.rules.version.has(Rule::ReplicasLoadNoEpoch) {
-            true => Epoch(0),
-            false => entry.config_epoch,
+        if entry.flags.is_replica() && later::ignores_saved_replica_epoch(self) {
+            return Epoch(0);
         }
+        entry.config_epoch
     }
 
     /// Looks up a node by ID. If `nodes.conf` refers to the node before defining it, the node is
@@ -161,34 +176,37 @@ impl Bus {
     /// Checks the keys loaded from disk against the slot assignments, and reconciles any
     /// differences. Returns the slots whose keys must be deleted (§12.4).
     pub(crate) fn verify_slots(&mut self, ctx: &mut BusCtx<'_>, with_keys: &[Slot]) -> Vec<Slot> {
-        let me = self.myself;
-        let claims_none =
-            self.table.len() == 1 && self.rules.version.has(Rule::LoneNodesClaimNoSlots);
-        let (mut changed, mut foreign) = (false, Vec::new());
+        let mut slots_to_clear = Vec::new();
+        let mut changed = false;
         for &slot in with_keys {
+            // Keys are expected in the slots that this node owns or imports.
             let owner = self.slots.owner(slot);
-            if owner == Some(me)
-                || owner.is_none() && claims_none
-                || self.slots.importing.contains_key(&slot)
-            {
+            if owner == Some(self.myself) || self.slots.importing.contains_key(&slot) {
                 continue;
             }
-            changed = true;
-            if owner.is_some() && self.rules.version.has(Rule::ForeignKeysAreDeleted) {
-                self.log(ctx, BusLine::KeysOfOtherNodeDeleted { slot });
-                foreign.push(slot);
-            } else if let Some(owner) = owner {
-                self.log(ctx, BusLine::KeysOfOtherNode { slot });
-                self.slots.importing.insert(slot, owner);
-            } else {
-                self.log(ctx, BusLine::KeysOfNoNode { slot });
-                self.add_slot(slot, me);
+
+            match owner {
+                None if proposed::claims_no_slots_alone(self) => continue,
+                None => {
+                    self.log(ctx, BusLine::KeysOfNoNode { slot });
+                    self.add_slot(slot, self.myself);
+                }
+                Some(_) if later::deletes_foreign_keys(self) => {
+                    self.log(ctx, BusLine::KeysOfOtherNodeDeleted { slot });
+                    slots_to_clear.push(slot);
+                }
+                Some(owner) => {
+                    self.log(ctx, BusLine::KeysOfOtherNode { slot });
+                    self.slots.importing.insert(slot, owner);
+                }
             }
+            changed = true;
         }
+
         if changed {
             self.save_config(ctx, true);
         }
-        foreign
+        slots_to_clear
     }
 }
 

@@ -1,15 +1,15 @@
 //! Packet processing, in the same order as `clusterProcessPacket` (§5).
+//!
+//! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
+//! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
+//! effect on the protocol.
 
 use crate::bus::bytes::COUNTS_BYTES;
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later, proposed};
 use crate::effect::LinkEnd;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, MessageType, Packet};
-use sim_store::rules::{Defect, Rule, Since};
-
-/// Earlier releases write a peer's NOFAILOVER flag to `nodes.conf` only along with another change.
-const SAVES_NOFAILOVER_OF_PEERS: Since = Since::valkey(9, 1);
 
 /// A pub/sub message from another node, to be delivered to local subscribers (§4.7).
 pub(crate) enum Publication<'p> {
@@ -18,32 +18,6 @@ pub(crate) enum Publication<'p> {
 }
 
 impl Bus {
-    /// Returns true if the packet predates one that was already processed
-    /// (`old-messages-are-dropped`).
-    ///
-    /// A packet is stale if its `currentEpoch` is below the sender's known config epoch, or if a
-    /// pong time in its gossip is older than one that the sender has already reported.
-    fn is_outdated(&mut self, sender: PeerIx, packet: &Packet) -> bool {
-        // A packet from another node at the sender's address cannot be ordered against its own.
-        if !self.rules.version.has(Rule::OldMessagesAreDropped)
-            || self.table.find(packet.sender) != Some(sender)
-        {
-            return false;
-        }
-        if let Some(master) = packet.replica_of {
-            let reported = self.reported_epochs.entry(master).or_default();
-            *reported = packet.config_epoch.max(*reported);
-        }
-        let reported = self.reported_epochs.get(&packet.sender).copied().unwrap_or_default();
-        let mut is_old = packet.current_epoch < self.table.peer(sender).config_epoch.max(reported);
-        for entry in packet.gossip.iter().filter(|entry| entry.pong_received > 0) {
-            let newest = self.newest_pongs.entry((packet.sender, entry.node)).or_default();
-            is_old |= entry.pong_received < *newest;
-            *newest = entry.pong_received.max(*newest);
-        }
-        is_old
-    }
-
     /// Processes a packet (§5.1). If the packet contains a pub/sub message, returns that message
     /// for delivery.
     pub(crate) fn receive<'p>(
@@ -57,14 +31,22 @@ impl Bus {
             self.bytes.received.add(packet);
         }
         self.log(ctx, BusLine::Processing { packet });
-        let sender = self.sender_of(end, packet);
+
+        let sender = later::sender_by_link(self, end).or_else(|| self.table.find(packet.sender));
         if let Some(sender) = sender {
-            if self.is_outdated(sender, packet) {
-                return None;
+            if proposed::drops_stale_packets(self) {
+                let is_stale = proposed::track_packet_order(self, sender, packet);
+                if is_stale {
+                    return None;
+                }
             }
-            self.note_inbound_link(ctx, end, sender);
+            if later::tracks_inbound_links(self) {
+                self.note_inbound_link(ctx, end, sender);
+            }
             self.note_header(ctx, sender, packet);
         }
+
+        // UPDATE and the failover messages are only accepted from known senders.
         match (packet.kind, sender, &packet.body) {
             (MessageType::Ping | MessageType::Meet, ..) => {
                 self.receive_ping(ctx, *end, sender, packet)
@@ -78,6 +60,7 @@ impl Bus {
             (MessageType::Publish, _, Body::Publish { channel, message }) => {
                 return Some(Publication::Global { channel, message });
             }
+            // This combination represents PUBLISHSHARD.
             (MessageType::Module, _, Body::Publish { channel, message }) => {
                 return Some(Publication::Sharded { channel, message });
             }
@@ -86,44 +69,40 @@ impl Bus {
         None
     }
 
-    /// Returns the node that a packet is attributed to (`getNodeFromLinkAndMsg`). On an outbound
-    /// link, the ID in the packet is only checked later, after the header has been applied.
-    #[inline]
-    fn sender_of(&self, end: &LinkEnd, packet: &Packet) -> Option<PeerIx> {
-        let trusts_link = self.rules.version.has(Rule::LinksIdentifySenders);
-        let dialled =
-            end.peer.filter(|&ix| trusts_link && !self.table.flags(ix).any(Flags::HANDSHAKE));
-        dialled.or_else(|| self.table.find(packet.sender))
-    }
-
     /// Processes the common header of a packet from a known sender (§5.1.4, §5.1.5).
     fn note_header(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
-        let peer = self.table.peer_mut(sender);
-        peer.data_received = ctx.now.millis();
+        // Any packet shows that the sender is alive.
+        self.table.peer_mut(sender).data_received = ctx.now.millis();
         if self.table.flags(sender).any(Flags::HANDSHAKE) {
             return;
         }
-        if packet.current_epoch > self.current_epoch
-            && !self.rules.defects.has(Defect::EpochsAreNotLearned)
-        {
+
+        if packet.current_epoch > self.current_epoch && !defect::ignores_current_epoch(self) {
             self.set_current_epoch(ctx, packet.current_epoch);
         }
-        let known = self.table.peer(sender).config_epoch;
-        let is_sender_epoch =
-            packet.replica_of.is_none() || !self.rules.version.has(Rule::ReplicasClaimNothing);
-        if packet.config_epoch > known && is_sender_epoch
-            || packet.config_epoch < known && self.rules.defects.has(Defect::OldEpochsAreBelieved)
-        {
+        if self.has_new_config_epoch(sender, packet) {
             self.set_config_epoch(ctx, sender, packet.config_epoch);
             self.todo.add(Todo::SAVE | Todo::FSYNC);
-            self.abandon_stale_election(ctx, sender, packet.config_epoch);
+            later::abandon_stale_election(self, ctx, sender);
         }
-        self.note_sibling(sender, packet);
+
+        later::note_master_failed_flag(self, sender, packet);
         self.table.peer_mut(sender).repl_offset = packet.offset;
         self.note_paused_offset(ctx, sender, packet);
     }
 
-    /// Handles PING and MEET. The PONG is built before the sender's role, slots and gossip are applied (§5.2, §5.3).
+    /// Returns true if the header raises the sender's config epoch (§5.1.5).
+    #[inline]
+    fn has_new_config_epoch(&self, sender: PeerIx, packet: &Packet) -> bool {
+        let known = self.table.peer(sender).config_epoch;
+        if packet.config_epoch > known {
+            let is_from_master = packet.replica_of.is_none();
+            return is_from_master || !later::ignores_replica_claims(self);
+        }
+        packet.config_epoch < known && defect::accepts_older_config_epoch(self)
+    }
+
+    /// Handles PING and MEET (§5.3).
     fn receive_ping(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -133,16 +112,20 @@ impl Bus {
     ) {
         self.log(ctx, BusLine::PingBegins { by: end.peer });
         self.learn_my_address(ctx, &end, packet.kind);
+
         if let Some(sender) = sender {
-            if packet.kind == MessageType::Meet {
+            if packet.kind == MessageType::Meet && later::repeats_meet(self) {
                 self.receive_repeated_meet(ctx, sender);
             }
         } else if self.starts_handshake(packet.kind) {
-            let at = Bus::sender_endpoint(ctx.ids, &end, packet);
-            let peer = self.meet_back(ctx, end.id, at);
-            let is_trusted = self.rules.version.has(Rule::MeetingsIntroduceOthers);
-            self.merge_gossip(ctx, is_trusted.then_some(peer), packet);
+            let endpoint = Bus::sender_endpoint(ctx.ids, &end, packet);
+            let newcomer = self.meet_back(ctx, end.id, endpoint);
+            let trusted_sender =
+                if later::trusts_gossip_in_meet(self) { Some(newcomer) } else { None };
+            self.merge_gossip(ctx, trusted_sender, packet);
         }
+
+        // The PONG is built before the sender's role, slots and gossip are applied (§5.2).
         self.then_with(ctx, packet, move |bus, ctx, packet| {
             bus.send_heartbeat_to(ctx, end.id, end.peer, sender, MessageType::Pong);
             bus.receive_heartbeat(ctx, &end, sender, packet);
@@ -157,37 +140,43 @@ impl Bus {
         sender: Option<PeerIx>,
         packet: &Packet,
     ) {
-        let by = end.peer;
         let line = match packet.kind {
-            MessageType::Ping => BusLine::PingReceived { by },
-            _ => BusLine::PongReceived { by },
+            MessageType::Ping => BusLine::PingReceived { by: end.peer },
+            _ => BusLine::PongReceived { by: end.peer },
         };
         self.log(ctx, line);
         if let Some(sender) = sender {
             self.complete_meet(ctx, sender);
         }
-        if let Some(peer) = end.peer
-            && !self.identify(ctx, end, peer, sender, packet)
-        {
-            return;
+
+        // On an outbound link, the packet must come from the node that was dialled (§5.5).
+        if let Some(peer) = end.peer {
+            let is_expected_node = self.identify(ctx, end, peer, sender, packet);
+            if !is_expected_node {
+                return;
+            }
         }
+
+        // Update the sender's NOFAILOVER flag and address (§5.6.1, §5.6.2).
         if let Some(sender) = sender {
-            // Update the sender's NOFAILOVER flag and address (§5.6.1, §5.6.2).
-            if self.set_nofailover(sender, packet.flags.any(Flags::NOFAILOVER))
-                && SAVES_NOFAILOVER_OF_PEERS.is_in(ctx.config.version.release())
-            {
-                self.todo.add(Todo::SAVE);
+            let changed = self.set_nofailover(sender, packet.flags.any(Flags::NOFAILOVER));
+            if changed {
+                later::save_nofailover_change(self, ctx.config);
             }
             if packet.kind == MessageType::Ping && !self.table.flags(sender).any(Flags::HANDSHAKE) {
                 self.update_address(ctx, sender, end, packet);
             }
         }
-        if let (Some(peer), MessageType::Pong) = (end.peer, packet.kind) {
+
+        // Only a PONG on the outbound link answers this node's ping (§5.6.3).
+        if let Some(peer) = end.peer
+            && packet.kind == MessageType::Pong
+        {
             self.receive_pong(ctx, peer);
         }
-        let is_from_myself = sender == Some(self.myself);
+
         if let Some(sender) = sender
-            && !(is_from_myself && self.rules.version.has(Rule::OwnMessagesAreDropped))
+            && !proposed::ignores_own_heartbeat(self, sender)
         {
             self.then_with(ctx, packet, move |bus, ctx, packet| {
                 bus.merge_view(ctx, sender, packet)
@@ -198,9 +187,12 @@ impl Bus {
     /// Applies a known sender's role, slots, gossip and extensions (§5.6).
     fn merge_view(&mut self, ctx: &mut BusCtx<'_>, sender: PeerIx, packet: &Packet) {
         let was_replica = self.table.flags(sender).is_replica();
-        if !self.change_role(ctx, sender, packet) {
+        let is_accepted = self.change_role(ctx, sender, packet);
+        if !is_accepted {
             return;
         }
+
+        // Each step may make a decision, which the node applies before the next step runs.
         self.then_with(ctx, packet, move |bus, ctx, packet| {
             bus.compare_claim(ctx, sender, was_replica, packet)
         });
@@ -208,11 +200,7 @@ impl Bus {
             bus.merge_gossip(ctx, Some(sender), packet)
         });
         self.then_with(ctx, packet, move |bus, ctx, packet| {
-            if bus.rules.version.has(Rule::ForgetTravels) {
-                bus.apply_forgotten_nodes(ctx, packet);
-            }
-            bus.learn_shard(sender, packet);
-            bus.learn_names(sender, packet);
+            later::apply_extensions(bus, ctx, sender, packet)
         });
     }
 }

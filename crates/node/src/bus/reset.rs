@@ -1,11 +1,11 @@
 //! `CLUSTER RESET` (§9.21) and `CLUSTER REPLICATE NO ONE`.
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision, ShardId, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, ShardId, Todo, later};
 use crate::effect::Notice;
 use crate::table::PeerIx;
 use crate::wire::packet::Epoch;
 use sim_store::id::NodeId;
-use sim_store::rules::{Rule, Since};
+use sim_store::rules::Since;
 
 const RESET_FLUSHES_THE_FILE: Since = Since::valkey(9, 0);
 const SOFT_RESET_LEAVES_SHARD: Since = Since::valkey(9, 0);
@@ -13,9 +13,10 @@ const SOFT_RESET_LEAVES_SHARD: Since = Since::valkey(9, 0);
 impl Bus {
     /// Forgets all other nodes and slot assignments (`clusterReset`, §9.21).
     pub(crate) fn reset_cluster(&mut self, ctx: &mut BusCtx<'_>, hard: bool, client: &str) {
-        let (me, version) = (self.myself, self.rules.version);
         self.log(ctx, BusLine::Resets { client });
-        if version.has_shards() && (hard || SOFT_RESET_LEAVES_SHARD.is_in(version.release())) {
+
+        let leaves_shard = hard || SOFT_RESET_LEAVES_SHARD.is_in(self.rules.version.release());
+        if leaves_shard && later::tracks_shards(self) {
             self.move_to_new_shard(ctx);
         }
         if !self.is_master() {
@@ -23,23 +24,31 @@ impl Bus {
         }
         ctx.decide(Decision::CancelMigration("CLUSTER RESET"));
         self.reset_manual_failover(ctx);
+
         self.then(ctx, move |bus, ctx| {
-            bus.slots.close_all();
-            let known: Vec<PeerIx> = bus.table.order().to_vec();
-            for &ix in &known {
-                bus.del_node_slots(ix);
-            }
-            for ix in known.into_iter().filter(|&ix| ix != me) {
-                bus.remove_node(ctx, ix);
-            }
-            if version.has(Rule::ForgetTravels) {
-                bus.blacklist.clear();
-            }
+            bus.forget_slots_and_peers(ctx);
             if hard {
                 bus.take_new_identity(ctx);
             }
             bus.todo.add(Todo::SAVE | Todo::UPDATE | Todo::FSYNC);
         });
+    }
+
+    fn forget_slots_and_peers(&mut self, ctx: &mut BusCtx<'_>) {
+        let nodes: Vec<PeerIx> = self.table.order().to_vec();
+        self.slots.close_all();
+        for &node in &nodes {
+            self.del_node_slots(node);
+        }
+
+        for node in nodes {
+            if node != self.myself {
+                self.remove_node(ctx, node);
+            }
+        }
+        if later::gossips_forgotten_nodes(self) {
+            self.blacklist.clear();
+        }
     }
 
     fn become_empty_master(&mut self, ctx: &mut BusCtx<'_>) {

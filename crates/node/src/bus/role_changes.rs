@@ -13,15 +13,13 @@
 
 use std::sync::Arc;
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, later, proposed};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Epoch, Packet};
-use sim_store::rules::{Rule, Since};
+use sim_store::rules::Since;
 
 const LOGS_EMPTY_HANDOVERS: Since = Since::REDIS;
-const PROMOTES_ONLY_REPLICAS: Since = Since::VALKEY;
-const SYNCS_DEMOTIONS: Since = Since::valkey(9, 0);
 
 impl Bus {
     /// Applies the role in the sender's header. Returns false if the packet is stale and must not
@@ -32,20 +30,30 @@ impl Bus {
         sender: PeerIx,
         packet: &Packet,
     ) -> bool {
-        let Some(named) = packet.replica_of else {
+        let Some(master_id) = packet.replica_of else {
             self.make_master(ctx, sender);
             return true;
         };
-        let master = self.table.find(named);
+        let master = self.table.find(master_id);
+
+        // The sender is now a replica. If it was a master, its slots must be dealt with first.
         if self.table.flags(sender).is_master() {
-            match master.filter(|&master| self.same_shard(master, sender)) {
-                Some(successor) if !self.step_down(ctx, sender, successor, packet) => return false,
-                Some(_) => {}
-                None => self.leave_shard(ctx, sender, master),
+            if let Some(successor) = master
+                && self.same_shard(successor, sender)
+            {
+                let is_accepted = self.step_down(ctx, sender, successor, packet);
+                if !is_accepted {
+                    return false;
+                }
+            } else {
+                // Releases without shard IDs always take this branch.
+                self.leave_shard(ctx, sender, master);
             }
             self.demote(sender);
         }
-        if let Some(master) = master.filter(|&it| self.table.peer(sender).replica_of() != Some(it))
+
+        if let Some(master) = master
+            && self.table.peer(sender).replica_of() != Some(master)
         {
             self.attach_replica(ctx, sender, master);
         }
@@ -62,11 +70,12 @@ impl Bus {
         self.todo.add(Todo::SAVE);
         let (of, shard) = self.id_and_shard(ctx.ids, master);
         self.log(ctx, BusLine::NowReplicaOf { node: self.id_of(ctx.ids, replica), of, shard });
-        if let Some(top) = self.grandmaster(Rule::ReplicasFollowAtOnce) {
+
+        if let Some(top) = later::grandmaster_after_role_change(self) {
             self.follow_grandmaster(ctx, top);
         }
         // This must come after `follow_grandmaster`, which compares the old and new shards.
-        if self.rules.version.has_shards() {
+        if later::tracks_shards(self) {
             self.update_shard(replica, self.shard_founder(master));
         }
     }
@@ -79,7 +88,7 @@ impl Bus {
         if let Some(master) = master {
             self.log(ctx, BusLine::JoinsShard { node, shard: self.shard_id(ctx.ids, master) });
         }
-        if !self.rules.version.has(Rule::LeftSlotsWait) {
+        if !proposed::keeps_slots_on_shard_change(self) {
             self.del_node_slots(sender);
         }
     }
@@ -93,45 +102,46 @@ impl Bus {
         successor: PeerIx,
         packet: &Packet,
     ) -> bool {
-        let (version, epoch) = (self.rules.version, packet.config_epoch);
+        let epoch = packet.config_epoch;
         let (by, shard) = self.id_and_shard(ctx.ids, sender);
-        let drops_old = version.has(Rule::OldRolesAreDropped);
-        let own = self.table.peer(sender).config_epoch;
-        let newest = if drops_old { own.max(self.shard_epoch(successor)) } else { own };
-        let is_old = newest > epoch;
-        if is_old {
-            self.log(ctx, BusLine::OldRole { by, shard, epoch, newer: newest });
-            if drops_old {
+
+        // The announcement is stale if this node already knows a higher config epoch.
+        let mut known_epoch = self.table.peer(sender).config_epoch;
+        if later::drops_stale_demotions(self) {
+            known_epoch = known_epoch.max(self.shard_epoch(successor));
+        }
+        let is_stale = epoch < known_epoch;
+        if is_stale {
+            self.log(ctx, BusLine::OldRole { by, shard, epoch, newer: known_epoch });
+            if later::drops_stale_demotions(self) {
                 return false;
             }
         }
-        let is_promoted = PROMOTES_ONLY_REPLICAS.is_in(version.release())
-            && !self.table.flags(successor).is_replica();
-        let promotes = !is_old && !is_promoted && !self.is_replaced_heir(successor, sender, epoch);
-        let hands_over = version.has(Rule::SlotsAreHandedOver);
-        if !hands_over && !version.has(Rule::SlotsWaitForTheirOwner) {
+
+        // Depending on the release, the sender's slots are transferred, kept or unassigned.
+        let promotes = !is_stale && self.may_promote(successor, sender, epoch);
+        if later::transfers_slots_on_demotion(self) {
+            if promotes {
+                self.hand_over(ctx, sender, successor, packet);
+            }
+        } else if later::keeps_slots_on_demotion(self) {
+            if promotes {
+                self.promote_successor(ctx, successor, epoch);
+                let to = self.id_of(ctx.ids, successor);
+                self.log(ctx, BusLine::SuccessorPromoted { by, to, shard, epoch });
+            }
+        } else {
             self.del_node_slots(sender);
-        } else if promotes && hands_over {
-            self.hand_over(ctx, sender, successor, packet);
-        } else if promotes {
-            self.promote_successor(ctx, successor, epoch);
-            let to = self.id_of(ctx.ids, successor);
-            self.log(ctx, BusLine::SuccessorPromoted { by, to, shard, epoch });
         }
         true
     }
 
-    /// Returns true if `successor` already follows a master that is newer than the sender's
-    /// announcement (`replaced-heirs-get-nothing`).
-    fn is_replaced_heir(&self, successor: PeerIx, sender: PeerIx, announced: Epoch) -> bool {
-        // A replica advertises its master's config epoch, so the sender may have mistaken that for
-        // the replica's own epoch (§4.2).
-        let is_newer = |master| {
-            let epoch = self.table.peer(master).config_epoch;
-            epoch > announced || epoch == announced && master != sender
-        };
-        self.rules.version.has(Rule::ReplacedHeirsGetNothing)
-            && self.table.peer(successor).replica_of().is_some_and(is_newer)
+    /// Returns true if a demoted master's announcement is enough to promote its successor.
+    fn may_promote(&self, successor: PeerIx, demoted: PeerIx, epoch: Epoch) -> bool {
+        if later::promotes_only_replicas(self) && !self.table.flags(successor).is_replica() {
+            return false;
+        }
+        !proposed::is_successor_replaced(self, successor, demoted, epoch)
     }
 
     /// Flags a master as a replica.
@@ -139,7 +149,7 @@ impl Bus {
         self.table.clear_flags(node, Flags::MASTER | Flags::MIGRATE_TO);
         self.table.set_flags(node, Flags::REPLICA);
         self.todo.add(Todo::SAVE | Todo::UPDATE);
-        if SYNCS_DEMOTIONS.is_in(self.rules.version.release()) {
+        if later::fsyncs_demotions(self) {
             self.todo.add(Todo::FSYNC);
         }
     }
@@ -160,21 +170,17 @@ impl Bus {
         successor: PeerIx,
         packet: &Packet,
     ) {
-        let mut slots = Arc::clone(&self.table.peer(sender).slots);
-        if self.rules.version.has(Rule::ClaimedSlotsAreHandedOver) {
-            // Slots missing from the header have moved to a master whose claim has not arrived yet.
-            let moved = slots.without(&packet.slots);
-            slots = slots.without(&moved).into();
-            for slot in moved.iter() {
-                self.del_slot(slot);
-            }
-        }
-        let (by, to) = (self.id_of(ctx.ids, sender), self.id_of(ctx.ids, successor));
-        let (count, epoch) = (slots.len(), packet.config_epoch);
-        let shard = self.shard_id(ctx.ids, sender);
+        proposed::unassign_unadvertised_slots(self, sender, packet);
+        let slots = Arc::clone(&self.table.peer(sender).slots);
+        let epoch = packet.config_epoch;
+
+        let count = slots.len();
         if count > 0 || LOGS_EMPTY_HANDOVERS.is_in(self.rules.version.release()) {
+            let (by, shard) = self.id_and_shard(ctx.ids, sender);
+            let to = self.id_of(ctx.ids, successor);
             self.log(ctx, BusLine::SlotsHandedOver { by, to, shard, count, epoch });
         }
+
         self.promote_successor(ctx, successor, epoch);
         self.take_slots(&slots, successor);
         self.redirect_open_slots(sender, successor);

@@ -1,12 +1,11 @@
 //! Master and replica roles, replica lists and the MIGRATE_TO flag (§2.3, §2.4, §5.6.4, §5.7,
 //! §5.12).
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, later, proposed};
 use crate::effect::end::Bug;
 use crate::effect::notice::{Notice, SwitchCause};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::rules::Rule;
 
 impl Bus {
     /// Appends a replica to a master's list unless it is already there (§2.4).
@@ -82,48 +81,62 @@ impl Bus {
         master: PeerIx,
         cause: SwitchCause,
     ) {
-        let me = self.myself;
-        if master == me {
+        if master == self.myself {
             return ctx.decide(Decision::Crash(Bug::Assertion("n != myself", "cluster.c:4113")));
         }
-        if self.table.peer(me).slot_count > 0 {
+        if self.table.peer(self.myself).slot_count > 0 {
             let bug = Bug::Assertion("myself->numslots == 0", "cluster.c:4114");
             return ctx.decide(Decision::Crash(bug));
         }
+
         ctx.out.notice(Notice::MasterSwitched(cause));
         let was_master = self.is_master();
-        if was_master {
-            self.table.clear_flags(me, Flags::MASTER | Flags::MIGRATE_TO);
-            self.table.set_flags(me, Flags::REPLICA);
-        } else if let Some(old) = self.my_master() {
-            self.remove_replica(old, me);
+        self.record_my_master(master);
+        if later::broadcasts_role_changes(self) {
+            self.todo.add(Todo::TELL_ALL);
         }
-        self.table.peer_mut(me).set_replica_of(Some(master));
-        self.add_replica(master, me);
-        let is_other_shard = self.rules.version.has_shards() && !self.same_shard(master, me);
-        let closes_slots = match self.rules.version.has(Rule::ReplicasKnowOpenSlots) {
-            true => is_other_shard || cause != SwitchCause::Claim,
-            false => was_master,
+
+        let changes_shard = later::tracks_shards(self) && !self.same_shard(master, self.myself);
+        if changes_shard {
+            self.update_shard(self.myself, self.shard_founder(master));
+            ctx.decide(Decision::InvalidateData);
+        }
+
+        // End slot migrations. Replicated open slots survive only a failover within the shard.
+        let closes_slots = if later::replicates_open_slots(self) {
+            changes_shard || cause != SwitchCause::Claim
+        } else {
+            was_master
         };
         if closes_slots {
             self.slots.close_all();
         }
-        if is_other_shard {
-            self.update_shard(me, self.shard_founder(master));
-            ctx.decide(Decision::InvalidateData);
-        }
-        if self.rules.version.has(Rule::FollowersTellAll) {
-            self.todo.add(Todo::TELL_ALL);
-        }
         if was_master {
             ctx.decide(Decision::CancelMigration("switching to replica"));
         }
-        let master = ctx.ids.endpoint(self.table.endpoint(master));
-        let is_unrelated = is_other_shard || cause == SwitchCause::Reassigned;
-        let keeps_history = !(is_unrelated && self.rules.version.has(Rule::OtherShardsStartEmpty));
-        ctx.decide(Decision::SwitchMaster { master, keeps_history });
+
+        // Start replicating.
+        let endpoint = ctx.ids.endpoint(self.table.endpoint(master));
+        let is_unrelated = changes_shard || cause == SwitchCause::Reassigned;
+        let discards_history = is_unrelated && later::discards_unrelated_history(self);
+        ctx.decide(Decision::SwitchMaster { master: endpoint, keeps_history: !discards_history });
+
         self.reset_manual_failover(ctx);
-        self.reset_election();
+        proposed::reset_master_failed_flags(self);
+        later::reset_election(self);
+    }
+
+    /// Lists this node as a replica of `master` in the node table.
+    fn record_my_master(&mut self, master: PeerIx) {
+        let myself = self.myself;
+        if self.is_master() {
+            self.table.clear_flags(myself, Flags::MASTER | Flags::MIGRATE_TO);
+            self.table.set_flags(myself, Flags::REPLICA);
+        } else if let Some(old_master) = self.my_master() {
+            self.remove_replica(old_master, myself);
+        }
+        self.table.peer_mut(myself).set_replica_of(Some(master));
+        self.add_replica(master, myself);
     }
 
     /// Applies an already validated `CLUSTER REPLICATE` (§9.18).

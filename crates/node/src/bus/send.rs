@@ -7,18 +7,11 @@
 use std::sync::Arc;
 
 use crate::bus::bytes::COUNTS_BYTES;
-use crate::bus::{Bus, BusCtx};
+use crate::bus::{Bus, BusCtx, later, proposed};
 use crate::effect::{Effect, LinkId};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{Body, MessageType, Packet};
-use sim_store::id::NodeIx;
-use sim_store::rules::{ByRelease, Rule, Since};
-
-/// Whether a PONG to an unknown node omits the forgotten nodes. Extensions only go to peers that
-/// are known to support them. Valkey 9 remembers this for each link instead of each node.
-const HIDES_BLACKLIST_FROM_STRANGERS: ByRelease<bool> =
-    ByRelease(false, &[(Since::redis(7, 2), true), (Since::valkey(9, 0), false)]);
 
 /// The recipients of a PONG broadcast (§4.5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,35 +25,31 @@ impl Bus {
     /// Creates a message and fills in its header (`clusterBuildMessageHdr`, §4.2).
     pub(crate) fn message(&mut self, ctx: &mut BusCtx<'_>, kind: MessageType) -> Box<Packet> {
         let mut packet = ctx.out.packets.take(kind, self.table.node(self.myself));
-        let me = self.table.peer(self.myself);
         let flags = self.table.flags(self.myself);
-        let owner = self.master_of(self.myself).unwrap_or(self.myself);
-        packet.replica_of = me.replica_of().map(|master| self.table.node(master));
+        let shard_master = self.master_of(self.myself).unwrap_or(self.myself);
+        packet.replica_of = self.my_master().map(|master| self.table.node(master));
         packet.flags = flags;
         packet.current_epoch = self.current_epoch;
-        let owner = self.table.peer(owner);
+        packet.state_ok = self.state_ok;
+
+        // A replica advertises its master's config epoch and slots.
+        let owner = self.table.peer(shard_master);
         packet.config_epoch = owner.config_epoch;
         if !Arc::ptr_eq(&packet.slots, &owner.slots) {
             packet.slots = Arc::clone(&owner.slots);
         }
-        if !self.slots.migrating.is_empty() && self.rules.version.has(Rule::OpenSlotsAreNotClaimed)
-        {
-            let claimed = Arc::make_mut(&mut packet.slots);
-            self.slots.migrating.keys().for_each(|&slot| claimed.remove(slot));
-        }
-        packet.offset = match flags.is_replica() {
-            true => ctx.replication().rank_offset,
-            false => ctx.replication().offset,
-        };
-        packet.gossip.extensions.shard = self.shard(self.myself);
-        packet.gossip.extensions.names = self.names_of(self.myself).cloned();
-        packet.state_ok = self.state_ok;
-        packet.paused = flags.is_master() && self.manual_failover.in_progress();
-        packet.force_ack = kind == MessageType::AuthRequest
-            && (self.manual_failover.in_progress() || self.election.forces);
-        if self.siblings.my_master_failed {
-            packet.flags.set(Flags::MASTER_FAILED);
-        }
+        proposed::omit_migrating_slots(self, &mut packet);
+
+        let replication = ctx.replication();
+        packet.offset =
+            if flags.is_replica() { replication.rank_offset } else { replication.offset };
+
+        // In a manual failover, the master sets PAUSED and the replica sets FORCEACK.
+        let is_manual = self.manual_failover.in_progress();
+        packet.paused = flags.is_master() && is_manual;
+        packet.force_ack = kind == MessageType::AuthRequest && (is_manual || self.election.forces);
+
+        later::extend_header(self, &mut packet);
         let config = ctx.config;
         packet.endpoint = self.announced(ctx.ids, config);
         packet
@@ -93,30 +82,21 @@ impl Bus {
         &mut self,
         ctx: &mut BusCtx<'_>,
         link: LinkId,
-        to: Option<PeerIx>,
+        outbound_peer: Option<PeerIx>,
         receiver: Option<PeerIx>,
         kind: MessageType,
     ) {
-        if let (Some(peer), MessageType::Ping) = (to, kind) {
+        // A PING on an outbound link starts the failure timer (§6.1).
+        if let Some(peer) = outbound_peer
+            && kind == MessageType::Ping
+        {
             self.table.set_ping_sent(peer, ctx.now.millis());
         }
+
         let mut packet = self.message(ctx, kind);
         self.select_gossip(&mut ctx.out.drawn, receiver, &mut packet.gossip);
-        if self.was_recently_isolated(ctx) {
-            packet.gossip.remove_pfail_entries();
-        }
-        let is_to_stranger = kind == MessageType::Pong && receiver.is_none();
-        let hides_blacklist =
-            is_to_stranger && HIDES_BLACKLIST_FROM_STRANGERS.get(ctx.config.version.release());
-        if !self.blacklist.is_empty()
-            && !hides_blacklist
-            && self.rules.version.has(Rule::ForgetTravels)
-        {
-            let now = ctx.now.secs();
-            let with_ttl =
-                |(&node, &until): (&NodeIx, &i64)| (until > now).then_some((node, until - now));
-            packet.gossip.extensions.forgotten.extend(self.blacklist.iter().filter_map(with_ttl));
-        }
+        proposed::withhold_doubtful_reports(self, ctx, &mut packet.gossip);
+        later::append_forgotten_nodes(self, ctx, receiver, &mut packet);
         self.queue(ctx, link, packet);
     }
 
@@ -143,8 +123,10 @@ impl Bus {
     /// Returns the link to use when broadcasting to a node, or `None` if the node should be skipped
     /// (§4.5, §4.6).
     fn broadcast_link(&self, ix: PeerIx) -> Option<LinkId> {
-        let left_out = self.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE);
-        self.table.link(ix).filter(|_| !left_out)
+        if self.table.flags(ix).any(Flags::MYSELF | Flags::HANDSHAKE) {
+            return None;
+        }
+        self.table.link(ix)
     }
 
     /// Sends the same message to all nodes (§4.6).
@@ -162,7 +144,9 @@ impl Bus {
     ) {
         for index in 0..self.table.len() {
             let ix = self.table.at(index);
-            if let Some(link) = self.broadcast_link(ix).filter(|_| is_receiver(self, ix)) {
+            if let Some(link) = self.broadcast_link(ix)
+                && is_receiver(self, ix)
+            {
                 let mut packet = self.message(ctx, kind);
                 packet.body = body.clone();
                 self.queue(ctx, link, packet);
@@ -189,21 +173,23 @@ impl Bus {
         message: &[u8],
     ) {
         let body = Body::Publish { channel: channel.to_vec(), message: message.to_vec() };
-        let in_shard = |bus: &Bus, ix| bus.my_master() == Some(ix) || bus.is_local_replica(ix);
-        self.multicast(ctx, MessageType::Module, &body, in_shard);
+        self.multicast(ctx, MessageType::Module, &body, |bus, peer| {
+            bus.my_master() == Some(peer) || bus.is_local_replica(peer)
+        });
     }
 
     /// Sends an UPDATE message with the slots and config epoch of `about` to the node `to`. Does
     /// nothing if there is no link to that node (§5.6.7).
     pub(super) fn send_update(&mut self, ctx: &mut BusCtx<'_>, to: PeerIx, about: PeerIx) {
         let Some(link) = self.table.link(to) else { return };
-        let mut packet = self.message(ctx, MessageType::Update);
+
         let owner = self.table.peer(about);
-        packet.body = Body::Update {
-            node: self.table.node(about),
-            config_epoch: owner.config_epoch,
-            slots: self.claimed_slots(about),
-        };
+        let config_epoch = owner.config_epoch;
+        let mut slots = Arc::clone(&owner.slots);
+        later::omit_unclaimed_slots(self, &mut slots);
+
+        let mut packet = self.message(ctx, MessageType::Update);
+        packet.body = Body::Update { node: self.table.node(about), config_epoch, slots };
         self.queue(ctx, link, packet);
     }
 }

@@ -6,11 +6,11 @@
 use std::collections::BTreeSet;
 
 use crate::bus::nodes_conf::NodesConf;
-use crate::bus::{Bus, ShardId, Todo};
+use crate::bus::{Bus, ShardId, Todo, later};
 use crate::table::PeerIx;
 use crate::wire::packet::Packet;
 use sim_store::id::{Ids, NodeId, NodeIx};
-use sim_store::rules::{Rule, Since};
+use sim_store::rules::Since;
 use sim_store::slot::Slot;
 
 /// The releases that reject a replica's shard ID if it differs from its master's.
@@ -72,12 +72,12 @@ impl Bus {
     /// Returns true if both nodes are known to be in the same shard.
     #[must_use]
     pub(super) fn same_shard(&self, one: PeerIx, other: PeerIx) -> bool {
-        self.rules.version.has_shards() && self.shard_founder(one) == self.shard_founder(other)
+        later::tracks_shards(self) && self.shard_founder(one) == self.shard_founder(other)
     }
 
     /// Creates a shard for each master that has none, and assigns each replica to its master's.
     pub(crate) fn init_shards(&mut self) {
-        if !self.rules.version.has_shards() {
+        if !later::tracks_shards(self) {
             return;
         }
         for index in 0..self.table.len() {
@@ -91,7 +91,7 @@ impl Bus {
     /// to a shard once that ID changes (redis#14495).
     pub(super) fn unlist_nodes_without_shard(&mut self, ids: &mut Ids, conf: &NodesConf) {
         // A scenario uses a file with one entry to give a new node its ID, which is no upgrade.
-        if !self.rules.version.has(Rule::NodesHaveShards) || conf.entries.len() == 1 {
+        if !later::saves_shard_ids(self.rules.version) || conf.entries.len() == 1 {
             return;
         }
         for entry in conf.entries.iter().filter(|entry| entry.shard_id.is_none()) {
@@ -155,7 +155,7 @@ impl Bus {
     /// version, and is placed in its master's shard.
     #[inline]
     pub(super) fn learn_shard(&mut self, sender: PeerIx, packet: &Packet) {
-        if !self.rules.version.has_shards() {
+        if !later::tracks_shards(self) {
             return;
         }
         let announced = packet.gossip.extensions.shard;
@@ -172,13 +172,18 @@ impl Bus {
     pub(super) fn update_shard(&mut self, ix: PeerIx, shard: NodeIx) {
         let release = self.rules.version.release();
         let updates_all = UPDATES_ALL_REPLICAS.is_in(release);
+
+        // Some releases reject a replica's shard ID if it differs from its master's.
         if let Some(master) = self.table.peer(ix).replica_of() {
             let master = if updates_all { master } else { self.top_master(master) };
             if REPLICAS_CANNOT_DIVERGE.is_in(release) && self.shard_founder(master) != shard {
                 return;
             }
         }
+
         let has_moved = self.move_to_shard(ix, shard, Todo::SAVE);
+
+        // Depending on the release, either only this node follows its master, or all replicas do.
         if !updates_all && self.my_master() == Some(ix) {
             self.move_to_shard(self.myself, shard, Todo::SAVE | Todo::FSYNC);
         } else if updates_all && has_moved && self.table.peer(ix).replica_of().is_none() {

@@ -1,9 +1,9 @@
 //! Applies already validated slot changes from `CLUSTER` commands and atomic migrations
 //! (§9.7-§9.9).
 
-use crate::bus::{Bus, BusCtx, BusLine, PongTo, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, PongTo, Todo, defect, later, proposed};
 use crate::table::PeerIx;
-use sim_store::rules::{Defect, Rule, Since};
+use sim_store::rules::Since;
 use sim_store::slot::{Slot, SlotSet};
 
 /// The releases that save `nodes.conf` before announcing an imported slot.
@@ -69,49 +69,63 @@ impl Bus {
         self.todo.add(Todo::UPDATE | Todo::SAVE);
     }
 
-    fn assign_slot(&mut self, ctx: &mut BusCtx<'_>, slot: Slot, to: PeerIx, has_keys: bool) {
-        let (me, version) = (self.myself, self.rules.version);
-        // A Valkey replica executes the command too, and then follows the last slot of its shard.
-        let master = self.top_master(me);
-        let was_mine = self.slots.owner(slot) == Some(master);
-        let (id, shard) = self.id_and_shard(ctx.ids, to);
-        self.log(ctx, BusLine::SlotAssigned { slot, to: id, shard });
+    /// Applies `CLUSTER SETSLOT NODE`. In Valkey, replicas execute the command too.
+    fn assign_slot(&mut self, ctx: &mut BusCtx<'_>, slot: Slot, owner: PeerIx, has_keys: bool) {
+        let shard_master = self.top_master(self.myself);
+        let was_in_my_shard = self.slots.owner(slot) == Some(shard_master);
+        let (to, shard) = self.id_and_shard(ctx.ids, owner);
+        self.log(ctx, BusLine::SlotAssigned { slot, to, shard });
+
+        self.del_slot(slot);
+        self.add_slot(slot, owner);
+        if proposed::fsyncs_slot_assignment(self) {
+            self.todo.add(Todo::FSYNC);
+        }
+
+        // The migration is over for a source without keys, and for the replicas of the target.
         if !has_keys {
             self.slots.migrating.remove(&slot);
         }
-        self.del_slot(slot);
-        self.add_slot(slot, to);
-        if version.has(Rule::MovedSlotsAreSynced) {
-            self.todo.add(Todo::FSYNC);
-        }
-        if !self.is_master() && self.my_master() == Some(to) {
+        if !self.is_master() && self.my_master() == Some(owner) {
             self.slots.importing.remove(&slot);
         }
-        if to != me {
-            let was_last = was_mine && self.table.peer(master).slot_count == 0;
-            let may_follow = ctx.config.allow_replica_migration;
-            if was_last && may_follow && version.has(Rule::LastSlotMakesAReplica) {
-                self.log(ctx, BusLine::LastSlotGiven { of: id, shard });
-                self.set_my_master(ctx, to);
-                self.todo.add(Todo::FSYNC);
-            } else if was_last && !may_follow && self.is_master() {
-                self.log(ctx, BusLine::NowEmptyMaster { to: id, shard });
+
+        if owner == self.myself {
+            if self.slots.importing.contains_key(&slot) {
+                self.close_import(ctx, slot);
             }
-        } else if self.slots.importing.contains_key(&slot) {
-            self.close_import(ctx, slot);
+        } else if was_in_my_shard && self.table.peer(shard_master).slot_count == 0 {
+            self.handle_last_slot_given(ctx, owner);
+        }
+    }
+
+    /// Updates this node's role after SETSLOT has given the last slot of its shard to `owner`.
+    fn handle_last_slot_given(&mut self, ctx: &mut BusCtx<'_>, owner: PeerIx) {
+        let (id, shard) = self.id_and_shard(ctx.ids, owner);
+        let may_follow = ctx.config.allow_replica_migration;
+        if may_follow && later::demotes_on_last_setslot(self) {
+            self.log(ctx, BusLine::LastSlotGiven { of: id, shard });
+            self.set_my_master(ctx, owner);
+            self.todo.add(Todo::FSYNC);
+        } else if !may_follow && self.is_master() {
+            self.log(ctx, BusLine::NowEmptyMaster { to: id, shard });
         }
     }
 
     /// Takes a new epoch, so that the other nodes accept this node as the owner of an imported slot.
     fn close_import(&mut self, ctx: &mut BusCtx<'_>, slot: Slot) {
-        let keeps_epoch = self.rules.defects.has(Defect::ImportsKeepTheEpoch);
-        if !keeps_epoch && self.bump_epoch_without_consensus(ctx) {
-            self.log(ctx, BusLine::EpochAfterImport { slot });
+        if !defect::skips_epoch_bump_after_import(self) {
+            let bumped = self.bump_epoch_without_consensus(ctx);
+            if bumped {
+                self.log(ctx, BusLine::EpochAfterImport { slot });
+            }
         }
         self.slots.importing.remove(&slot);
-        match SAVES_BEFORE_ANNOUNCING_IMPORT.is_in(ctx.config.version.release()) {
-            true => self.todo.add(Todo::TELL_ALL),
-            false => self.broadcast_pong(ctx, PongTo::All),
+
+        if SAVES_BEFORE_ANNOUNCING_IMPORT.is_in(ctx.config.version.release()) {
+            self.todo.add(Todo::TELL_ALL);
+        } else {
+            self.broadcast_pong(ctx, PongTo::All);
         }
     }
 

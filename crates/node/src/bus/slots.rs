@@ -19,7 +19,7 @@ use sim_store::slot::{SLOTS, Slot, SlotSet};
 pub struct SlotMap {
     /// The owner of each slot, or `NO_OWNER` if the slot is unassigned. The array is split into
     /// chunks so that a write only has to copy one chunk.
-    owner: [Arc<OwnerChunk>; PARTS],
+    owner: [Arc<OwnerChunk>; CHUNKS],
     /// The slots at which a new range starts, because the previous slot has a different owner.
     /// They are in ascending order.
     boundaries: Arc<Vec<Slot>>,
@@ -33,21 +33,21 @@ pub struct SlotMap {
 }
 
 /// The owners of one chunk of consecutive slots.
-type OwnerChunk = [u16; PART_LEN];
-const PARTS: usize = 8;
-const PART_LEN: usize = SLOTS as usize / PARTS;
+type OwnerChunk = [u16; CHUNK_LEN];
+const CHUNKS: usize = 8;
+const CHUNK_LEN: usize = SLOTS as usize / CHUNKS;
 
 const NO_OWNER: u16 = u16::MAX;
 
 /// A chunk in which every slot is unassigned. All new maps share it.
-static UNASSIGNED: LazyLock<Arc<OwnerChunk>> = LazyLock::new(|| Arc::new([NO_OWNER; PART_LEN]));
-static NO_BORDERS: LazyLock<Arc<Vec<Slot>>> = LazyLock::new(Arc::default);
+static UNASSIGNED: LazyLock<Arc<OwnerChunk>> = LazyLock::new(|| Arc::new([NO_OWNER; CHUNK_LEN]));
+static NO_BOUNDARIES: LazyLock<Arc<Vec<Slot>>> = LazyLock::new(Arc::default);
 
 impl Default for SlotMap {
     fn default() -> SlotMap {
         SlotMap {
             owner: std::array::from_fn(|_| Arc::clone(&UNASSIGNED)),
-            boundaries: Arc::clone(&NO_BORDERS),
+            boundaries: Arc::clone(&NO_BOUNDARIES),
             assigned: 0,
             changes: 0,
             migrating: BTreeMap::new(),
@@ -65,8 +65,8 @@ impl SlotMap {
     }
 
     #[inline]
-    fn owner_at(&self, at: usize) -> u16 {
-        self.owner[at / PART_LEN][at % PART_LEN]
+    fn owner_at(&self, slot_index: usize) -> u16 {
+        self.owner[slot_index / CHUNK_LEN][slot_index % CHUNK_LEN]
     }
 
     /// Iterates over the maximal ranges of slots with the same owner, in ascending order.
@@ -75,36 +75,42 @@ impl SlotMap {
             .filter_map(|((first, last), owner)| Some((first, last, owner?)))
     }
 
+    /// Splits a range of slot indices into inclusive subranges that each have a single owner.
     fn parts_of(
         &self,
         slots: Range<usize>,
     ) -> impl Iterator<Item = ((Slot, Slot), Option<PeerIx>)> {
-        let mut from = slots.start;
-        let mut borders = self.boundaries[self.boundaries_up_to(from)..].iter().copied();
+        let mut next_start = slots.start;
+        let mut boundaries = self.boundaries[self.boundaries_up_to(slots.start)..].iter().copied();
         std::iter::from_fn(move || {
-            if from >= slots.end {
+            let start = next_start;
+            if start >= slots.end {
                 return None;
             }
-            let (owner, first) = (self.owner_at(from), from);
-            let border = borders.next().map_or(slots.end, Slot::index);
-            from = border.min(slots.end);
-            let part = (Slot::new(first as u16)?, Slot::new((from - 1) as u16)?);
-            Some((part, (owner != NO_OWNER).then_some(PeerIx(owner))))
+            let end = boundaries.next().map_or(slots.end, Slot::index).min(slots.end);
+            next_start = end;
+
+            let first = Slot::new(start as u16)?;
+            let last = Slot::new((end - 1) as u16)?;
+            Some(((first, last), self.owner(first)))
         })
     }
 
-    /// Returns the number of boundaries at or before the slot at index `at`.
-    fn boundaries_up_to(&self, at: usize) -> usize {
-        self.boundaries.partition_point(|border| border.index() <= at)
+    /// Returns the number of boundaries at or before the slot at index `slot_index`.
+    fn boundaries_up_to(&self, slot_index: usize) -> usize {
+        self.boundaries.partition_point(|boundary| boundary.index() <= slot_index)
     }
 
-    /// Recomputes whether the slot at index `at` starts a new range.
-    fn update_boundary(&mut self, at: usize) {
-        let Some(slot) = Slot::new(at as u16).filter(|_| at > 0) else { return };
-        let is_border = self.owner_at(at) != self.owner_at(at - 1);
+    /// Recomputes whether the slot at index `slot_index` starts a new range.
+    fn update_boundary(&mut self, slot_index: usize) {
+        if slot_index == 0 {
+            return;
+        }
+        let Some(slot) = Slot::new(slot_index as u16) else { return };
+        let is_boundary = self.owner_at(slot_index) != self.owner_at(slot_index - 1);
         match self.boundaries.binary_search(&slot) {
-            Err(index) if is_border => Arc::make_mut(&mut self.boundaries).insert(index, slot),
-            Ok(index) if !is_border => {
+            Err(index) if is_boundary => Arc::make_mut(&mut self.boundaries).insert(index, slot),
+            Ok(index) if !is_boundary => {
                 Arc::make_mut(&mut self.boundaries).remove(index);
             }
             _ => {}
@@ -131,8 +137,8 @@ impl SlotMap {
     pub(super) fn assign(&mut self, slot: Slot, owner: Option<PeerIx>) {
         self.changes += 1;
         let new = owner.map_or(NO_OWNER, |ix| ix.0);
-        let part = Arc::make_mut(&mut self.owner[slot.index() / PART_LEN]);
-        let old = std::mem::replace(&mut part[slot.index() % PART_LEN], new);
+        let part = Arc::make_mut(&mut self.owner[slot.index() / CHUNK_LEN]);
+        let old = std::mem::replace(&mut part[slot.index() % CHUNK_LEN], new);
         self.assigned = self.assigned - u16::from(old != NO_OWNER) + u16::from(new != NO_OWNER);
         self.update_boundary(slot.index());
         self.update_boundary(slot.index() + 1);
@@ -148,20 +154,26 @@ impl SlotMap {
 
     /// Assigns a range of slots to a node, or unassigns it if `to` is `None`.
     pub(super) fn assign_run(&mut self, run: (Slot, Slot), to: Option<PeerIx>) {
-        self.changes += 1;
         let (first, last) = run;
-        let owned = self.parts(run).filter(|(_, owner)| owner.is_some());
-        self.assigned -=
-            owned.map(|((first, last), _)| first.up_to(last).len() as u16).sum::<u16>();
-        self.assigned += to.map_or(0, |_| first.up_to(last).len() as u16);
-        let (mut at, end) = (first.index(), last.index() + 1);
-        while at < end {
-            let part = Arc::make_mut(&mut self.owner[at / PART_LEN]);
-            let part = &mut part[at % PART_LEN..];
-            let len = part.len().min(end - at);
-            part[..len].fill(to.map_or(NO_OWNER, |ix| ix.0));
-            at += len;
+        self.changes += 1;
+        self.assigned -= self.assigned_in(run);
+        if to.is_some() {
+            self.assigned += first.up_to(last).len() as u16;
         }
+
+        // Write the new owner, one chunk of the array at a time.
+        let owner = to.map_or(NO_OWNER, |peer| peer.0);
+        let end = last.index() + 1;
+        let mut index = first.index();
+        while index < end {
+            let chunk = Arc::make_mut(&mut self.owner[index / CHUNK_LEN]);
+            let tail = &mut chunk[index % CHUNK_LEN..];
+            let len = tail.len().min(end - index);
+            tail[..len].fill(owner);
+            index += len;
+        }
+
+        // The range now has a single owner, so it can only have boundaries at its two ends.
         self.update_boundary(first.index());
         self.update_boundary(end);
         let inner = self.boundaries_up_to(first.index())..self.boundaries_up_to(last.index());
@@ -170,25 +182,34 @@ impl SlotMap {
         }
     }
 
+    /// Returns the number of slots in a range that have an owner.
+    fn assigned_in(&self, run: (Slot, Slot)) -> u16 {
+        let owned = self.parts(run).filter(|(_, owner)| owner.is_some());
+        owned.map(|((first, last), _)| first.up_to(last).len() as u16).sum()
+    }
+
     /// Asserts that the boundaries and the number of assigned slots match the owner array.
     fn audit(&self) {
         let mut assigned = 0;
         for ((first, last), owner) in self.parts_of(0..usize::from(SLOTS)) {
-            let mut at = first.index();
+            let mut slot_index = first.index();
             let end = last.index() + 1;
-            let expected = self.owner_at(at);
-            assert!(at == 0 || self.owner_at(at - 1) != expected, "stale range boundary");
+            let expected = self.owner_at(slot_index);
+            assert!(
+                slot_index == 0 || self.owner_at(slot_index - 1) != expected,
+                "stale range boundary"
+            );
             if owner.is_some() {
-                assigned += end - at;
+                assigned += end - slot_index;
             }
 
-            while at < end {
-                let chunk = &self.owner[at / PART_LEN][at % PART_LEN..];
-                let len = chunk.len().min(end - at);
+            while slot_index < end {
+                let chunk = &self.owner[slot_index / CHUNK_LEN][slot_index % CHUNK_LEN..];
+                let len = chunk.len().min(end - slot_index);
                 // Comparing slices is fast even in unoptimised builds, unlike a loop over slots.
                 let is_uniform = chunk[1..len] == chunk[..len - 1];
                 assert!(chunk[0] == expected && is_uniform, "missing range boundary");
-                at += len;
+                slot_index += len;
             }
         }
         assert_eq!(usize::from(self.assigned), assigned, "wrong number of assigned slots");
@@ -232,25 +253,33 @@ impl Bus {
     /// each of them (§2.7).
     pub(crate) fn take_slots(&mut self, taken: &SlotSet, to: PeerIx) {
         self.claimed_again(|slot| taken.contains(slot));
-        let mut losers: SmallVec<[PeerIx; 4]> = SmallVec::new();
+
+        // Update the owner map, and collect the nodes that lose slots.
+        let mut old_owners: SmallVec<[PeerIx; 4]> = SmallVec::new();
         for run in taken.runs() {
-            for (_, owner) in self.slots.parts(run) {
-                losers.extend(owner.filter(|owner| !losers.contains(owner)));
+            for owner in self.slots.parts(run).filter_map(|(_, owner)| owner) {
+                if !old_owners.contains(&owner) {
+                    old_owners.push(owner);
+                }
             }
             self.slots.assign_run(run, Some(to));
         }
-        for owner in losers {
+
+        // Move the slots from their bitmaps to the new owner's.
+        for owner in old_owners {
             let slots = &mut self.table.peer_mut(owner).slots;
             Arc::make_mut(slots).subtract(taken);
-            let left = slots.len();
-            self.table.set_slot_count(owner, left);
+            let remaining = slots.len();
+            self.table.set_slot_count(owner, remaining);
         }
-        let peer = self.table.peer_mut(to);
-        let before = peer.slot_count;
-        Arc::make_mut(&mut peer.slots).union_with(taken);
-        let count = before + taken.len();
-        self.table.set_slot_count(to, count);
-        if before == 0 && count > 0 && self.table.masters_have_replicas() {
+        let new_owner = self.table.peer_mut(to);
+        Arc::make_mut(&mut new_owner.slots).union_with(taken);
+        let old_count = new_owner.slot_count;
+        let new_count = old_count + taken.len();
+        self.table.set_slot_count(to, new_count);
+
+        // With its first slots, a master becomes a target for replica migration (§2.3).
+        if old_count == 0 && new_count > 0 && self.table.masters_have_replicas() {
             self.table.set_flags(to, Flags::MIGRATE_TO);
         }
     }
@@ -276,7 +305,9 @@ impl Bus {
         if count > 0 {
             let slots = Arc::clone(&peer.slots);
             self.table.set_slots(of, self.table.no_slots(), 0);
-            slots.runs().for_each(|run| self.slots.assign_run(run, None));
+            for run in slots.runs() {
+                self.slots.assign_run(run, None);
+            }
             self.claimed_again(|slot| slots.contains(slot));
         }
         count
@@ -337,12 +368,13 @@ mod tests {
             let bus = &mut lab.node(0).bus;
             bus.del_node_slots(to);
             bus.del_slot(slot(4_500));
-            match at_once {
-                true => bus.take_slots(&taken, to),
-                false => taken.iter().for_each(|slot| {
+            if at_once {
+                bus.take_slots(&taken, to);
+            } else {
+                for slot in taken.iter() {
                     bus.del_slot(slot);
                     bus.add_slot(slot, to);
-                }),
+                }
             }
             let owners: Vec<_> = Slot::all().map(|slot| bus.slots.owner(slot)).collect();
             let peers = bus.table.order().iter().map(|&ix| {
@@ -381,12 +413,12 @@ mod tests {
     fn members_share_the_map_until_one_of_them_changes_it() {
         let mut lab = Lab::formed(2, 0, 3_000);
         let shared = |lab: &mut Lab| {
-            let maps = [0, 1].map(|at| lab.node(at).bus.slots.owner.clone());
+            let maps = [0, 1].map(|slot_index| lab.node(slot_index).bus.slots.owner.clone());
             maps[0].iter().zip(&maps[1]).filter(|(one, other)| Arc::ptr_eq(one, other)).count()
         };
-        assert_eq!(shared(&mut lab), PARTS);
+        assert_eq!(shared(&mut lab), CHUNKS);
         lab.node(0).bus.del_slot(slot(16_000));
-        assert_eq!(shared(&mut lab), PARTS - 1, "only the modified chunk should be copied");
+        assert_eq!(shared(&mut lab), CHUNKS - 1, "only the modified chunk should be copied");
         assert_eq!(lab.node(0).bus.slots.owner(slot(16_000)), None);
         assert!(lab.node(1).bus.slots.owner(slot(16_000)).is_some());
     }

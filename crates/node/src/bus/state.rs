@@ -5,14 +5,12 @@
 //! delays the switch to `ok` after a restart and after being in a minority, so that it can learn of
 //! a failover before it accepts writes.
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, observe};
 use crate::config::Config;
-use crate::effect::Notice;
 use crate::effect::admission::DownReason;
 use crate::effect::notice::Coverage;
-use crate::table::PeerIx;
 use crate::wire::flags::Flags;
-use sim_store::rules::{Defect, Since, majority};
+use sim_store::rules::{Since, majority};
 use sim_store::slot::SLOTS;
 use sim_store::time::Millis;
 
@@ -35,16 +33,6 @@ pub struct MasterCountCache {
 }
 
 impl Bus {
-    /// Returns `size / 2 + 1`, a majority of the masters with slots as of the last state update
-    /// (§6.3).
-    #[must_use]
-    pub fn quorum(&self) -> u32 {
-        if self.rules.defects.has(Defect::HalfIsAMajority) {
-            return self.size.div_ceil(2).max(1);
-        }
-        majority(self.size)
-    }
-
     /// Returns the master counts, recomputing them only after a topology change.
     fn masters(&mut self) -> MasterCounts {
         let topology = Some(self.table.topology());
@@ -85,17 +73,21 @@ impl Bus {
     /// Returns true if a majority of the masters with slots has responded recently
     /// (`owners-are-not-forgotten`, `moves-need-a-majority`).
     pub(crate) fn reaches_majority(&self, now: Millis, node_timeout: Millis) -> bool {
-        let table = &self.table;
-        let masters = || {
-            let owners = table.order().iter().filter(|&&ix| table.peer(ix).slot_count > 0);
-            owners.filter(|&&ix| table.flags(ix).is_master())
-        };
-        let answers = |&&ix: &&PeerIx| {
-            let ping_sent = table.ping_sent(ix);
-            !table.flags(ix).is_failing()
-                && (ping_sent.is_never() || (now - ping_sent).times(2) < node_timeout)
-        };
-        masters().filter(answers).count() >= majority(masters().count())
+        let mut masters: usize = 0;
+        let mut responsive = 0;
+        for &peer in self.table.order() {
+            if !self.owns_slots(peer) {
+                continue;
+            }
+            masters += 1;
+
+            let ping_sent = self.table.ping_sent(peer);
+            let is_overdue = !ping_sent.is_never() && (now - ping_sent).times(2) >= node_timeout;
+            if !self.table.flags(peer).is_failing() && !is_overdue {
+                responsive += 1;
+            }
+        }
+        responsive >= majority(masters)
     }
 
     /// Returns why the cluster was up or down at the last state update.
@@ -117,57 +109,79 @@ impl Bus {
 
     /// Returns true if the cluster state should be `ok` (§6.6). Also updates `size` and, if this
     /// node is in a minority partition, `among_minority`.
-    fn wanted_state(&mut self, config: &Config, now: Millis) -> bool {
+    fn evaluate_state(&mut self, config: &Config, now: Millis) -> bool {
         let masters = self.masters();
         self.size = masters.all;
-        let covered = self.slots.assigned() == SLOTS && !masters.slots_failing;
-        let majority = masters.reachable >= self.quorum();
-        if !majority {
+
+        if masters.reachable < self.quorum() {
             self.among_minority = now;
+            if !defect::serves_in_minority(self) {
+                self.down_reason = DownReason::Minority;
+                return false;
+            }
         }
-        let may_serve = majority || self.rules.defects.has(Defect::MinoritiesServe);
-        let lacks_coverage = !covered && config.require_full_coverage;
-        self.down_reason = if !may_serve {
-            DownReason::Minority
-        } else if lacks_coverage {
-            DownReason::Coverage
-        } else {
-            DownReason::Delay
-        };
-        may_serve && !lacks_coverage
+
+        let is_covered = self.slots.assigned() == SLOTS && !masters.slots_failing;
+        if config.require_full_coverage && !is_covered {
+            self.down_reason = DownReason::Coverage;
+            return false;
+        }
+
+        // Only a master's delay can still keep the cluster down.
+        self.down_reason = DownReason::Delay;
+        true
     }
 
     /// Recomputes the cluster state and logs any change (§6.6).
     pub(super) fn update_state(&mut self, ctx: &mut BusCtx<'_>) {
-        let (now, timing) = (ctx.now.millis(), ctx.config.timing());
+        let now = ctx.now.millis();
         self.todo.clear(Todo::UPDATE);
         if self.first_state_check.is_never() {
             self.first_state_check = now;
         }
-        let cautious = self.is_master();
-        let starts = cautious && !self.rules.defects.has(Defect::RestartedMastersServeAtOnce);
-        if starts && !self.state_ok && now - self.first_state_check < timing.writable_delay() {
+
+        // After a restart or a partition, a master may have been replaced. It waits before it
+        // serves clients, so that it can learn of the failover first.
+        if !self.state_ok && self.is_in_startup_delay(ctx.config, now) {
             return;
         }
-        let ok = self.wanted_state(ctx.config, now);
-        let waits = cautious && !self.rules.defects.has(Defect::RejoiningMastersServeAtOnce);
-        let too_early = ok && waits && now - self.among_minority < timing.rejoin_delay();
-        if ok == self.state_ok || too_early {
+        let is_ok = self.evaluate_state(ctx.config, now);
+        if is_ok == self.state_ok || (is_ok && self.is_in_rejoin_delay(ctx.config, now)) {
             return;
         }
-        self.state_ok = ok;
-        self.log(ctx, if ok { BusLine::ClusterUp } else { BusLine::ClusterDown });
-        if !ok && LOGS_WHY_DOWN.is_in(ctx.config.version.release()) {
-            self.log(
-                ctx,
-                match self.coverage() {
-                    Coverage::Minority { .. } => BusLine::DownMinority,
-                    _ => BusLine::DownUncovered,
-                },
-            );
+
+        self.state_ok = is_ok;
+        self.log_state_change(ctx);
+        observe::cluster_state(self, ctx);
+    }
+
+    /// Returns true if this node is a master that has only just started (§6.6.2).
+    fn is_in_startup_delay(&self, config: &Config, now: Millis) -> bool {
+        self.is_master()
+            && now - self.first_state_check < config.timing().writable_delay()
+            && !defect::skips_startup_delay(self)
+    }
+
+    /// Returns true if this node is a master that has only just left a minority (§6.6.6).
+    fn is_in_rejoin_delay(&self, config: &Config, now: Millis) -> bool {
+        self.is_master()
+            && now - self.among_minority < config.timing().rejoin_delay()
+            && !defect::skips_rejoin_delay(self)
+    }
+
+    fn log_state_change(&self, ctx: &mut BusCtx<'_>) {
+        if self.state_ok {
+            self.log(ctx, BusLine::ClusterUp);
+            return;
         }
-        if ctx.out.notices {
-            ctx.out.notice(Notice::State { ok, why: self.coverage() });
+
+        self.log(ctx, BusLine::ClusterDown);
+        if LOGS_WHY_DOWN.is_in(ctx.config.version.release()) {
+            let reason = match self.coverage() {
+                Coverage::Minority { .. } => BusLine::DownMinority,
+                _ => BusLine::DownUncovered,
+            };
+            self.log(ctx, reason);
         }
     }
 }
@@ -176,9 +190,11 @@ impl Bus {
 mod tests {
     use super::*;
     use crate::Node;
+    use crate::effect::Notice;
     use crate::lab::{Lab, slot};
     use crate::table::PeerIx;
     use crate::wire::packet::MessageType;
+    use sim_store::rules::Defect;
 
     #[test]
     fn restarted_master_waits_two_seconds_6_6() {
@@ -254,10 +270,14 @@ mod tests {
             lab.isolate(0);
             lab.node(0).config.node_timeout = Millis(timeout);
             let peers = [1, 2].map(|other| lab.peer(0, other));
-            peers.iter().for_each(|&ix| lab.node(0).bus.table.set_flags(ix, Flags::FAIL));
+            for &ix in &peers {
+                lab.node(0).bus.table.set_flags(ix, Flags::FAIL);
+            }
             lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
             lab.node(0).config.node_timeout = Millis(1_000_000);
-            peers.iter().for_each(|&ix| lab.node(0).bus.table.clear_flags(ix, Flags::FAIL));
+            for &ix in &peers {
+                lab.node(0).bus.table.clear_flags(ix, Flags::FAIL);
+            }
             lab.node(0).config.node_timeout = Millis(timeout);
             let minority = lab.node(0).bus.among_minority;
             let check = |lab: &mut Lab| lab.on_bus(0, |bus, ctx| bus.update_state(ctx));
@@ -311,7 +331,9 @@ mod tests {
             let peers = [1, 2].map(|other| lab.peer(0, other));
             let mut change = |change: fn(&mut Node, PeerIx)| {
                 lab.act(0, |node, ctx| {
-                    peers.iter().for_each(|&ix| change(node, ix));
+                    for &ix in &peers {
+                        change(node, ix);
+                    }
                     node.with_bus(ctx, |bus, ctx| bus.update_state(ctx));
                 });
                 lab.node(0).bus.state_ok

@@ -4,39 +4,37 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Todo(u8);
 
-impl Todo {
-    pub const NOTHING: Todo = Todo(0);
-    /// Run the failover step.
-    pub const FAILOVER: Todo = Todo(1);
-    /// Update the cluster state.
-    pub const UPDATE: Todo = Todo(2);
-    /// Save `nodes.conf`.
-    pub const SAVE: Todo = Todo(4);
-    /// Fsync `nodes.conf` when saving it. This has no effect without `SAVE`.
-    pub const FSYNC: Todo = Todo(8);
-    /// Run the manual failover step.
-    pub const MANUAL_FAILOVER: Todo = Todo(16);
-    /// Broadcast a PONG after `nodes.conf` has been saved.
-    pub const TELL_ALL: Todo = Todo(32);
-
-    pub fn add(&mut self, more: Todo) {
-        self.0 |= more.0;
-    }
-
-    pub fn clear(&mut self, done: Todo) {
-        self.0 &= !done.0;
-    }
-
-    /// Returns true if any flag in `some` is set.
-    #[must_use]
-    pub fn any(self, some: Todo) -> bool {
-        self.0 & some.0 != 0
+bitflags::bitflags! {
+    impl Todo: u8 {
+        /// Run the failover step.
+        const FAILOVER = 1;
+        /// Update the cluster state.
+        const UPDATE = 1 << 1;
+        /// Save `nodes.conf`.
+        const SAVE = 1 << 2;
+        /// Fsync `nodes.conf` when saving it. This has no effect without `SAVE`.
+        const FSYNC = 1 << 3;
+        /// Run the manual failover step.
+        const MANUAL_FAILOVER = 1 << 4;
+        /// Broadcast a PONG after `nodes.conf` has been saved.
+        const TELL_ALL = 1 << 5;
     }
 }
 
-impl std::ops::BitOr for Todo {
-    type Output = Todo;
-    fn bitor(self, other: Todo) -> Todo {
-        Todo(self.0 | other.0)
+impl Todo {
+    pub const NOTHING: Todo = Todo::empty();
+
+    pub fn add(&mut self, tasks: Todo) {
+        self.insert(tasks);
+    }
+
+    pub fn clear(&mut self, tasks: Todo) {
+        self.remove(tasks);
+    }
+
+    /// Returns true if any of `tasks` is pending.
+    #[must_use]
+    pub fn any(self, tasks: Todo) -> bool {
+        self.intersects(tasks)
     }
 }

@@ -72,16 +72,23 @@ impl Bus {
         if self.table.is_empty() {
             return;
         }
+
+        // A new observer has seen nothing, so start again from an empty view.
         let audience = ctx.out.audience;
-        let previous = self.told.take().filter(|previous| previous.audience == audience);
-        let mut published = previous.unwrap_or_else(|| {
-            self.announce_all(ctx);
-            self.publish_epochs_and_reports(ctx);
-            Box::new(PublishedView { audience, ..PublishedView::default() })
-        });
-        published.is_reconfigured = false;
+        let mut published = match self.told.take() {
+            Some(previous) if previous.audience == audience => previous,
+            _ => {
+                self.announce_all(ctx);
+                self.publish_epochs_and_reports(ctx);
+                Box::new(PublishedView { audience, ..PublishedView::default() })
+            }
+        };
+
+        // Publish each part of the view that has changed.
         let settings = Settings::from(config);
-        if published.settings.replace(settings) != Some(settings) {
+        published.is_reconfigured = false;
+        if published.settings != Some(settings) {
+            published.settings = Some(settings);
             ctx.out.view_notice(|| Notice::Settings(settings));
         }
         if published.topology != Some(self.table.topology()) {
@@ -92,18 +99,23 @@ impl Bus {
             published.changes = Some(self.slots.changes());
             self.publish_slots(ctx, &mut published.slots);
         }
-        if std::mem::replace(&mut published.master_link, master_link) != master_link {
+        if published.master_link != master_link {
+            published.master_link = master_link;
             ctx.out.view_notice(|| Notice::MasterLink { up: master_link });
         }
-        published.batch_open |= std::mem::take(&mut ctx.out.has_told);
+
+        // Any notice opens a batch, which `end_notice_batch` closes.
+        published.batch_open |= ctx.out.has_told;
+        ctx.out.has_told = false;
         self.told = Some(published);
     }
 
     /// Emits [`Notice::AllTold`] if the current batch contains any notices.
     pub(crate) fn end_notice_batch(&mut self, ctx: &mut Ctx<'_>) {
         if let Some(published) = &mut self.told
-            && std::mem::take(&mut published.batch_open)
+            && published.batch_open
         {
+            published.batch_open = false;
             ctx.out.view_notice(|| Notice::AllTold);
             ctx.out.has_told = false;
         }
@@ -113,7 +125,8 @@ impl Bus {
         let table = &self.table;
         ctx.out.view_notice(|| Notice::CurrentEpoch(self.current_epoch));
         for &ix in table.order() {
-            let (of, epoch) = (table.node(ix), table.peer(ix).config_epoch);
+            let of = table.node(ix);
+            let epoch = table.peer(ix).config_epoch;
             ctx.out.view_notice(|| Notice::ConfigEpoch { of, epoch });
             for report in table.fail_reports(ix) {
                 let by = table.node(report.reporter);

@@ -1,123 +1,151 @@
-//! The master's side of an election, as in `clusterSendFailoverAuthIfNeeded` (§8.4, §5.10).
+//! Granting and counting failover votes, as in `clusterSendFailoverAuthIfNeeded` (§8.4, §5.10).
 //!
 //! Only masters that own slots can vote. Other nodes silently ignore the request. `may_vote` then
 //! checks the following conditions in order, and refuses the vote if any of them holds:
 //!
-//! 1. The voter has just restarted and its cluster state is not `ok` yet (Valkey 9.1).
-//! 2. The request's epoch is lower than the voter's `currentEpoch`, so the election is stale.
-//! 3. The voter has already voted in this epoch. One vote per epoch means that at most one replica
+//! 1. The request's epoch is lower than the voter's `currentEpoch`, so the election is stale.
+//! 2. The voter has already voted in this epoch. One vote per epoch means that at most one replica
 //!    can reach a majority.
-//! 4. The requester is a master, or the voter does not know its master.
-//! 5. The voter has not marked that master as FAIL, and the request lacks the FORCEACK flag, which
+//! 3. The candidate is a master, or the voter does not know its master.
+//! 4. The voter has not marked that master as FAIL, and the request lacks the FORCEACK flag, which
 //!    a manual failover sets.
-//! 6. The voter voted for a replica of the same master less than two node timeouts ago, and that
-//!    replica may still be taking over. Valkey 8.1 and later skip this check, as do forced
-//!    requests under the experimental rule `ordered-elections-are-repeated`.
-//! 7. A requested slot is owned by a node with a higher config epoch than the request's, so the
-//!    replica's view is stale. Valkey 8.1 and later also send the replica an UPDATE.
+//! 5. The voter voted for a replica of the same master less than two node timeouts ago, and that
+//!    replica may still be taking over.
+//! 6. A requested slot is owned by a node with a higher config epoch than the request's, so the
+//!    candidate's view is stale.
 //!
 //! There is no refusal message. The voter just logs the reason, and the election times out if it
 //! does not reach a majority. A vote is saved to `nodes.conf` before the ACK is sent, so a
 //! restarted node cannot vote twice in the same epoch.
+//!
+//! This file follows Redis 6.2.3. In that release, every call into `later` (newer releases),
+//! `defect` (injected bugs) or `proposed` (unreleased fixes) returns `false` or `None`, or has no
+//! effect on the protocol.
 
-use crate::bus::{Bus, BusCtx, BusLine, Todo};
+use crate::bus::{Bus, BusCtx, BusLine, Todo, defect, later, observe, proposed};
 use crate::effect::Notice;
 use crate::effect::notice::Denial;
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
-use sim_store::id::NodeId;
-use sim_store::rules::{Defect, Rule};
+use sim_store::time::Millis;
 
 impl Bus {
     /// Handles FAILOVER_AUTH_REQUEST by granting the vote or logging the reason for refusing it
     /// (§8.4).
-    pub(super) fn vote(&mut self, ctx: &mut BusCtx<'_>, from: PeerIx, request: &Packet) {
-        let to = self.table.node(from);
-        let replica = ctx.ids.id(to);
-        if self.table.peer(from).replica_of() == Some(self.myself) {
-            self.replica_vote_request = Some((to, ctx.now.millis()));
-        }
-        let has_slots = self.table.peer(self.myself).slot_count > 0;
-        if !self.is_master() || !has_slots {
+    pub(super) fn vote(&mut self, ctx: &mut BusCtx<'_>, candidate: PeerIx, request: &Packet) {
+        proposed::note_vote_request(self, ctx, candidate);
+
+        // Only masters with slots have a vote (§8.4.1).
+        if !self.owns_slots(self.myself) {
             return;
         }
-        let master = match self.may_vote(ctx, from, request) {
-            Ok(master) => master,
-            Err(why) => {
-                ctx.out.notice(Notice::VoteRefused { to, epoch: request.current_epoch, why });
-                if let Denial::OldSlot(slot, _) = why
-                    && self.rules.version.has(Rule::RefusalsExplain)
-                    && let Some(owner) = self.slots.owner(slot)
-                {
-                    self.send_update(ctx, from, owner);
-                }
-                return self.deny(ctx, replica, request, why);
-            }
-        };
-        self.last_vote_epoch = self.current_epoch;
-        self.table.history_mut(master).voted_time = ctx.now.millis();
-        if !self.rules.defects.has(Defect::VotesAreNotSaved) {
-            self.todo.add(Todo::SAVE | Todo::FSYNC);
+
+        match self.may_vote(ctx, candidate, request) {
+            Ok(master) => self.grant_vote(ctx, candidate, master),
+            Err(why) => self.deny_vote(ctx, candidate, request, why),
         }
-        if let Some(link) = self.table.link(from) {
-            let ack = self.message(ctx, MessageType::AuthAck);
-            self.queue(ctx, link, ack);
-        }
-        let epoch = self.current_epoch;
-        self.log(ctx, BusLine::VoteGranted { to: replica, epoch });
-        ctx.out.notice(Notice::Vote { to, epoch });
     }
 
     /// Checks a vote request and returns the master that the requester would replace. The checks
     /// run in the same order as in Redis, because only the first failure is logged (§8.4).
-    fn may_vote(&self, ctx: &BusCtx<'_>, from: PeerIx, request: &Packet) -> Result<PeerIx, Denial> {
-        let table = &self.table;
-        if self.rules.version.has(Rule::RestartedMastersDoNotVote)
-            && !self.state_ok
-            && ctx.now.millis() - self.first_state_check < ctx.config.timing().writable_delay()
-        {
+    fn may_vote(
+        &self,
+        ctx: &BusCtx<'_>,
+        candidate: PeerIx,
+        request: &Packet,
+    ) -> Result<PeerIx, Denial> {
+        if later::abstains_during_startup(self, ctx) {
             return Err(Denial::JustStarted);
         }
+
+        // Vote only in the current epoch, and only once (§8.4.2, §8.4.3). If the request's epoch
+        // was higher, this node has already adopted it from the header.
         if request.current_epoch < self.current_epoch {
             return Err(Denial::OldRequest(request.current_epoch));
         }
-        let limits_votes = !self.rules.defects.has(Defect::TwoVotesInAnEpoch);
-        if limits_votes && self.last_vote_epoch == self.current_epoch {
+        if self.last_vote_epoch == self.current_epoch && !defect::votes_repeatedly(self) {
             return Err(Denial::AlreadyVoted);
         }
-        if table.flags(from).is_master() {
+
+        // The candidate must replicate a failed master, unless the failover is manual (§8.4.4).
+        if self.table.flags(candidate).is_master() {
             return Err(Denial::IsMaster);
         }
-        let master = table.peer(from).replica_of().ok_or(Denial::MasterUnknown)?;
-        if !table.flags(master).any(Flags::FAIL) && !request.force_ack {
+        let master = self.table.peer(candidate).replica_of().ok_or(Denial::MasterUnknown)?;
+        if !self.table.flags(master).any(Flags::FAIL) && !request.force_ack {
             return Err(Denial::MasterUp);
         }
-        let since = ctx.now.millis() - table.history(master).voted_time;
-        let is_repeated =
-            request.force_ack && self.rules.version.has(Rule::OrderedElectionsAreRepeated);
-        if let Some(spacing) = ctx.config.timing().vote_spacing()
-            && limits_votes
-            && !is_repeated
-            && since < spacing
-        {
-            return Err(Denial::TooSoon(spacing - since));
+
+        // The previous candidate for this master may still be taking over (§8.4.5).
+        if let Some(remaining) = self.time_until_next_vote(ctx, master, request) {
+            return Err(Denial::TooSoon(remaining));
         }
-        match self.newer_owner(&request.slots, request.config_epoch) {
-            Some((slot, owner)) => Err(Denial::OldSlot(slot, table.peer(owner).config_epoch)),
-            None => Ok(master),
+
+        // The candidate must not claim a slot that has a newer owner (§8.4.6).
+        if let Some((slot, owner)) = self.newer_owner(&request.slots, request.config_epoch) {
+            return Err(Denial::OldSlot(slot, self.table.peer(owner).config_epoch));
         }
+        Ok(master)
     }
 
-    fn deny(&self, ctx: &mut BusCtx<'_>, to: NodeId, request: &Packet, why: Denial) {
-        let current = self.current_epoch;
+    /// Returns the remainder of the two node timeouts that must pass between votes for replicas of
+    /// `master`, or `None` if they have passed (§8.4.5).
+    fn time_until_next_vote(
+        &self,
+        ctx: &BusCtx<'_>,
+        master: PeerIx,
+        request: &Packet,
+    ) -> Option<Millis> {
+        if defect::votes_repeatedly(self) || proposed::waives_vote_spacing(self, request) {
+            return None;
+        }
+
+        // Only later releases have no spacing.
+        let spacing = ctx.config.timing().vote_spacing()?;
+        let elapsed = ctx.now.millis() - self.table.history(master).voted_time;
+        if elapsed < spacing { Some(spacing - elapsed) } else { None }
+    }
+
+    /// Records a vote for `candidate` to replace `master`, and sends FAILOVER_AUTH_ACK (§8.4.7).
+    fn grant_vote(&mut self, ctx: &mut BusCtx<'_>, candidate: PeerIx, master: PeerIx) {
+        let epoch = self.current_epoch;
+        self.last_vote_epoch = epoch;
+        self.table.history_mut(master).voted_time = ctx.now.millis();
+
+        // The vote reaches the disk before the queued ACK is sent (§0.1.2).
+        if !defect::skips_saving_vote(self) {
+            self.todo.add(Todo::SAVE | Todo::FSYNC);
+        }
+        if let Some(link) = self.table.link(candidate) {
+            let ack = self.message(ctx, MessageType::AuthAck);
+            self.queue(ctx, link, ack);
+        }
+
+        self.log(ctx, BusLine::VoteGranted { to: self.id_of(ctx.ids, candidate), epoch });
+        ctx.out.notice(Notice::Vote { to: self.table.node(candidate), epoch });
+    }
+
+    /// Logs why a vote is refused. The candidate gets no reply.
+    fn deny_vote(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        candidate: PeerIx,
+        request: &Packet,
+        why: Denial,
+    ) {
+        let epoch = request.current_epoch;
+        ctx.out.notice(Notice::VoteRefused { to: self.table.node(candidate), epoch, why });
+        later::update_stale_candidate(self, ctx, candidate, why);
+
+        let to = self.id_of(ctx.ids, candidate);
         let line = match why {
-            Denial::OldRequest(epoch) => BusLine::OldRequest { to, epoch, current },
-            Denial::AlreadyVoted => BusLine::AlreadyVoted { to, epoch: current },
+            Denial::OldRequest(_) => BusLine::OldRequest { to, epoch, current: self.current_epoch },
+            Denial::AlreadyVoted => BusLine::AlreadyVoted { to, epoch: self.current_epoch },
             Denial::JustStarted => BusLine::NotSafeToVote { to },
-            Denial::IsMaster => BusLine::RequesterIsMaster { to, epoch: request.current_epoch },
-            Denial::MasterUnknown => BusLine::MasterUnknown { to, epoch: request.current_epoch },
-            Denial::MasterUp => BusLine::MasterUp { to, epoch: request.current_epoch },
+            Denial::IsMaster => BusLine::RequesterIsMaster { to, epoch },
+            Denial::MasterUnknown => BusLine::MasterUnknown { to, epoch },
+            Denial::MasterUp => BusLine::MasterUp { to, epoch },
             Denial::TooSoon(remaining) => BusLine::VotedRecently { to, rest: remaining },
             Denial::OldSlot(slot, newer) => {
                 BusLine::OldSlot { to, slot, newer, epoch: request.config_epoch }
@@ -126,21 +154,19 @@ impl Bus {
         self.log(ctx, line);
     }
 
-    /// Handles FAILOVER_AUTH_ACK. As in Redis, there is no check for duplicate votes or for a
-    /// running election (§5.10, 15.11).
-    pub(super) fn vote_received(&mut self, ctx: &mut BusCtx<'_>, from: PeerIx, ack: &Packet) {
-        let table = &self.table;
-        let has_vote = table.flags(from).is_master() && table.peer(from).slot_count > 0;
-        let is_wanted = self.election.asked || !self.rules.version.has(Rule::VotesNeedARequest);
-        let in_time = is_wanted && ack.current_epoch >= self.election.epoch;
-        if has_vote && in_time {
-            let from = table.node(from);
-            self.election.votes.push(from);
-            self.todo.add(Todo::FAILOVER);
-            let (votes, needed) = (self.election.vote_count(), self.quorum());
-            let epoch = ack.current_epoch;
-            ctx.out.notice(Notice::VoteReceived { from, epoch, votes, needed });
+    /// Counts a FAILOVER_AUTH_ACK from a master with slots, unless it predates the election. There
+    /// is no check for duplicate votes or for a running election (§5.10, §15.11).
+    pub(super) fn vote_received(&mut self, ctx: &mut BusCtx<'_>, voter: PeerIx, ack: &Packet) {
+        if !self.owns_slots(voter) || ack.current_epoch < self.election.epoch {
+            return;
         }
+        if proposed::ignores_unrequested_vote(self) {
+            return;
+        }
+
+        self.election.votes.push(self.table.node(voter));
+        self.todo.add(Todo::FAILOVER);
+        observe::vote_counted(self, ctx, voter, ack.current_epoch);
     }
 }
 
@@ -149,7 +175,7 @@ mod tests {
     use super::*;
     use crate::lab::{Lab, id};
     use crate::wire::packet::Epoch;
-    use sim_store::rules::Version;
+    use sim_store::rules::{Defect, Rule, Version};
     use sim_store::time::{Millis, Span};
 
     /// Returns a cluster in which all other nodes have marked node 0 as FAIL, along with a vote
@@ -302,7 +328,7 @@ mod tests {
                 lab.now = lab.now + Span::millis(100);
                 lab.act(3, |node, ctx| {
                     node.bus.election.votes = vec![voter];
-                    node.with_bus(ctx, |bus, ctx| bus.resend_vote_request(ctx));
+                    node.with_bus(ctx, proposed::resend_vote_request);
                 });
             }
             assert_eq!(lab.count(3, 1, MessageType::AuthRequest), 1);

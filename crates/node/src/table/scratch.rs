@@ -13,5 +13,5 @@ pub struct GossipScratch {
     /// The PFAIL nodes to append.
     pub(crate) failing: Vec<PeerIx>,
     /// Received entries that need the slow path.
-    pub(crate) rest: Vec<Gossip>,
+    pub(crate) unmerged: Vec<Gossip>,
 }

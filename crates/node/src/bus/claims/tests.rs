@@ -5,6 +5,7 @@ use crate::effect::Exit;
 use crate::lab::{Lab, id, share, slot};
 use crate::wire::flags::Flags;
 use crate::wire::packet::MessageType;
+use sim_store::rules::Defect;
 
 fn claim(
     lab: &mut Lab,

@@ -3,6 +3,7 @@
 use super::*;
 use crate::lab::{Lab, id};
 use crate::wire::packet::MessageType;
+use sim_store::rules::Defect;
 use sim_store::text::log::Level;
 
 /// Returns a converged cluster with three masters and `replicas` synced replicas.

@@ -3,7 +3,7 @@
 use super::*;
 use crate::lab::{Lab, id};
 use crate::wire::packet::Packet;
-use sim_store::rules::Version;
+use sim_store::rules::{Defect, Rule, Version};
 use sim_store::text::log::Level;
 
 /// Builds a PING in which node `by` reports node `about` as PFAIL.

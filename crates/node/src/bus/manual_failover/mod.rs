@@ -8,14 +8,12 @@
 //!
 //! `FORCE` skips the first three steps, and `TAKEOVER` also skips the election.
 
-use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
-use crate::effect::notice::{ManualFailoverKind, ManualFailoverStage};
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo, defect, later, observe, proposed};
 use crate::effect::{LinkId, Notice};
 use crate::table::PeerIx;
 use crate::wire::flags::Flags;
 use crate::wire::packet::{MessageType, Packet};
 use sim_store::resp3::Reply;
-use sim_store::rules::{Defect, Rule};
 use sim_store::time::Millis;
 
 /// Manual failover state on either the master or the replica: the `mf_*` fields in Redis (§8.1).
@@ -71,7 +69,8 @@ impl Bus {
     /// replication offset (§7.4.4).
     pub(super) fn manual_failover_replica(&self) -> Option<PeerIx> {
         let manual = self.manual_failover;
-        manual.replica.filter(|_| manual.in_progress() && self.is_master())
+        let replica = manual.replica?;
+        if manual.in_progress() && self.is_master() { Some(replica) } else { None }
     }
 
     /// Starts `CLUSTER FAILOVER` for `client`, or returns an error reply if a precondition fails
@@ -88,24 +87,14 @@ impl Bus {
         let Some(master) = self.my_master() else {
             return Reply::err("I'm a replica but my master is unknown to me");
         };
-        if self.lacks_data(ctx) {
+        if proposed::awaits_first_sync(self, ctx) {
             return Reply::err("I do not have the data of my master yet");
         }
-        let link = self.table.link(master);
-        let reachable = link.filter(|_| !self.table.flags(master).any(Flags::FAIL));
-        let start = match (mode, reachable) {
-            (FailoverMode::Takeover, _) => FailoverStart::TakeOver,
-            (FailoverMode::Force | FailoverMode::ForcedByMaster, _) => FailoverStart::Force,
-            (FailoverMode::Agreed, Some(_))
-                if self.rules.defects.has(Defect::ManualFailoversDoNotWait) =>
-            {
-                FailoverStart::Force
-            }
-            (FailoverMode::Agreed, Some(link)) => FailoverStart::Ask(link),
-            (FailoverMode::Agreed, None) => {
-                return Reply::err("Master is down or failed, please use CLUSTER FAILOVER FORCE");
-            }
+        let Some(start) = self.failover_start(mode, master) else {
+            return Reply::err("Master is down or failed, please use CLUSTER FAILOVER FORCE");
         };
+
+        // The request replaces any manual failover in progress (§8.5.8).
         self.reset_manual_failover(ctx);
         self.then_with(ctx, client, move |bus, ctx, client| {
             bus.begin_failover(ctx, mode, start, client)
@@ -113,6 +102,25 @@ impl Bus {
         Reply::ok()
     }
 
+    /// Returns the first step for `mode`, or `None` if it needs the master and the master is down.
+    fn failover_start(&self, mode: FailoverMode, master: PeerIx) -> Option<FailoverStart> {
+        match mode {
+            FailoverMode::Takeover => Some(FailoverStart::TakeOver),
+            FailoverMode::Force | FailoverMode::ForcedByMaster => Some(FailoverStart::Force),
+            FailoverMode::Agreed => {
+                let link = self.table.link(master)?;
+                if self.table.flags(master).any(Flags::FAIL) {
+                    return None;
+                }
+                if defect::forces_manual_failover(self) {
+                    return Some(FailoverStart::Force);
+                }
+                Some(FailoverStart::Ask(link))
+            }
+        }
+    }
+
+    /// Sets the deadline of an accepted manual failover and takes its first step (§8.5.1).
     fn begin_failover(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -121,6 +129,7 @@ impl Bus {
         client: &str,
     ) {
         self.manual_failover.end = ctx.now.millis() + ctx.config.timing().manual_failover();
+
         let line = match start {
             FailoverStart::TakeOver => BusLine::TakesOver { client },
             FailoverStart::Ask(_) => BusLine::FailoverAccepted { client },
@@ -130,18 +139,11 @@ impl Bus {
             FailoverStart::Force => BusLine::ForceAccepted { client },
         };
         self.log(ctx, line);
-        let kind = match mode {
-            FailoverMode::Agreed => Some(ManualFailoverKind::Coordinated),
-            FailoverMode::Force => Some(ManualFailoverKind::Forced),
-            FailoverMode::ForcedByMaster => Some(ManualFailoverKind::MasterShutdown),
-            FailoverMode::Takeover => None,
-        };
-        if let Some(kind) = kind {
-            ctx.out.notice(Notice::ManualFailover(kind));
-        }
+        observe::manual_failover_started(ctx, mode);
+
         match start {
             FailoverStart::TakeOver => {
-                self.skip_epochs(ctx);
+                proposed::skip_missed_epochs(self, ctx);
                 self.bump_epoch_without_consensus(ctx);
                 self.replace_my_master(ctx, false);
             }
@@ -151,23 +153,17 @@ impl Bus {
             }
             FailoverStart::Force => {
                 self.allow_election(ctx);
-                if self.rules.version.has(Rule::ManualFailoversStartAfresh) {
+                if later::starts_forced_failover_at_once(self) {
                     self.todo.add(Todo::MANUAL_FAILOVER);
                 }
             }
         }
     }
 
-    /// Lets the election of a manual failover start (`manualFailoverCanStart`). Without
-    /// `manual-failovers-start-afresh`, a recent election delays it until the next retry is due.
+    /// Lets the election of a manual failover start (`manualFailoverCanStart`).
     fn allow_election(&mut self, ctx: &mut BusCtx<'_>) {
         self.manual_failover.can_start = true;
-        if self.rules.version.has(Rule::ManualFailoversStartAfresh)
-            && !self.election.time.is_never()
-        {
-            self.election.time = Millis::NEVER;
-            self.log(ctx, BusLine::ElectionDiscarded { epoch: self.election.epoch });
-        }
+        later::discard_earlier_election(self, ctx);
     }
 
     /// Handles MFSTART by pausing writes and sending the replication offset to the replica (§5.10).
@@ -191,7 +187,7 @@ impl Bus {
     }
 
     /// Records the master's replication offset from the first packet that has the PAUSED flag
-    /// (§5.1.5d).
+    /// (§8.5.5).
     pub(super) fn note_paused_offset(
         &mut self,
         ctx: &mut BusCtx<'_>,
@@ -218,17 +214,15 @@ impl Bus {
         if !manual.in_progress() || manual.can_start {
             return;
         }
-        let Some(goal) = manual.master_offset else { return };
-        let replication = ctx.replication();
-        // If the replication link is down, the replica's offset may belong to a different
-        // replication history.
-        let is_unsure = self.rules.version.has(Rule::PlannedFailoversNeedALink)
-            && replication.has_master
-            && !replication.is_connected;
-        if is_unsure || goal != replication.processed_offset {
+        let Some(master_offset) = manual.master_offset else { return };
+
+        let has_caught_up = ctx.replication().processed_offset == master_offset;
+        if !has_caught_up || proposed::awaits_replication_link(self, ctx) {
+            // Check again in the next event loop iteration.
             self.todo.add(Todo::MANUAL_FAILOVER);
             return;
         }
+
         self.allow_election(ctx);
         self.todo.add(Todo::FAILOVER);
         self.log(ctx, BusLine::StreamProcessed);
@@ -236,16 +230,9 @@ impl Bus {
 
     /// Aborts a manual failover that has passed its deadline (§7.6).
     pub(super) fn time_out_manual_failover(&mut self, ctx: &mut BusCtx<'_>) {
-        let manual = self.manual_failover;
-        if manual.in_progress() && manual.end < ctx.now.millis() {
+        if self.manual_failover.in_progress() && self.manual_failover.end < ctx.now.millis() {
             self.log(ctx, BusLine::FailoverTimedOut);
-            if !self.is_master() && manual.replica.is_none() {
-                ctx.out.notice(Notice::ManualFailoverExpired(match manual.master_offset {
-                    _ if manual.can_start => ManualFailoverStage::Election,
-                    Some(_) => ManualFailoverStage::CatchingUp,
-                    None => ManualFailoverStage::AwaitingOffset,
-                }));
-            }
+            observe::manual_failover_expired(self, ctx);
             self.reset_manual_failover(ctx);
         }
     }
@@ -256,8 +243,7 @@ impl Bus {
         if self.manual_failover.in_progress() {
             ctx.decide(Decision::ExpirePause);
         }
-        if self.manual_failover.replica.is_some() && self.rules.version.has(Rule::FailoverPauseEnds)
-        {
+        if self.manual_failover.replica.is_some() && later::unpauses_after_failover(self) {
             ctx.decide(Decision::EndPause);
         }
         self.manual_failover = ManualFailover::default();

@@ -5,7 +5,7 @@ use crate::clients::client::Pause;
 use crate::effect::notice::AdminCommand;
 use crate::lab::{Lab, id};
 use crate::wire::packet::Epoch;
-use sim_store::rules::Version;
+use sim_store::rules::{Defect, Version};
 use sim_store::text::log::Level;
 
 fn converged() -> Lab {

@@ -1,0 +1,66 @@
+//! The rate-limited "Currently unable to failover" log line (§8.3b).
+
+use crate::bus::election::CantFailoverReason;
+use crate::bus::{Bus, BusCtx, BusLine, observe};
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use sim_store::rules::{ByRelease, Since};
+use sim_store::time::Millis;
+
+/// The number of seconds between repeated lines about data that is too old.
+const DATA_AGE_LOG_PERIOD: ByRelease<i64> = ByRelease(300, &[(Since::redis(7, 2), 10)]);
+
+/// The number of seconds between repeated lines with any other reason.
+const LOG_PERIOD: ByRelease<i64> = ByRelease(300, &[(Since::redis(7, 2), 10), (Since::VALKEY, 1)]);
+
+/// Redis only logs the line once the master has been marked FAIL for the node timeout plus this
+/// delay.
+const LOG_DELAY: Millis = Millis(5_000);
+const LOGS_WITHOUT_DELAY: Since = Since::VALKEY;
+
+impl Bus {
+    /// Records why the failover cannot proceed and logs the reason, subject to rate limiting
+    /// (`clusterLogCantFailover`, §8.3b).
+    pub(super) fn cannot_fail_over(
+        &mut self,
+        ctx: &mut BusCtx<'_>,
+        master: PeerIx,
+        reason: CantFailoverReason,
+    ) {
+        if self.election.obstacle != Some(reason) {
+            self.election.obstacle = Some(reason);
+            observe::failover_blocked(self, ctx, reason);
+        } else if self.was_logged_recently(ctx, reason) {
+            return;
+        }
+        if self.is_too_early_to_log(ctx, master) {
+            return;
+        }
+
+        self.election.obstacle_logged = ctx.now.secs();
+        self.log(ctx, BusLine::NoFailover { why: reason });
+
+        // The releases that log node names also log the vote count.
+        let lacks_votes =
+            matches!(reason, CantFailoverReason::Expired | CantFailoverReason::WaitingVotes);
+        if lacks_votes && ctx.config.version.release().logs_node_names() {
+            let votes = self.election.vote_count();
+            self.log(ctx, BusLine::VotesSoFar { needed: self.quorum(), votes });
+        }
+    }
+
+    fn was_logged_recently(&self, ctx: &BusCtx<'_>, reason: CantFailoverReason) -> bool {
+        let period =
+            if reason == CantFailoverReason::DataAge { DATA_AGE_LOG_PERIOD } else { LOG_PERIOD };
+        ctx.now.secs() - self.election.obstacle_logged < period.get(ctx.config.version.release())
+    }
+
+    fn is_too_early_to_log(&self, ctx: &BusCtx<'_>, master: PeerIx) -> bool {
+        if LOGS_WITHOUT_DELAY.is_in(ctx.config.version.release()) {
+            return false;
+        }
+        let failed_for = ctx.now.millis() - self.table.history(master).fail_time;
+        self.table.flags(master).any(Flags::FAIL)
+            && failed_for < ctx.config.node_timeout + LOG_DELAY
+    }
+}

@@ -1,0 +1,157 @@
+//! Notices about protocol events, for observers such as the invariant checks.
+//!
+//! These functions only read the bus, so they cannot affect the protocol.
+
+use crate::bus::election::{CantFailoverReason, Election};
+use crate::bus::manual_failover::FailoverMode;
+use crate::bus::{Bus, BusCtx};
+use crate::effect::notice::{
+    FailEvidence, ManualFailoverKind, ManualFailoverStage, PromotionBasis, Suspicion,
+};
+use crate::effect::{Ctx, Notice};
+use crate::table::{FailReport, PeerIx};
+use crate::wire::packet::Epoch;
+use sim_store::time::Millis;
+
+/// Reports that a peer was flagged as PFAIL after being silent for `unanswered`.
+pub(super) fn pfail(bus: &Bus, ctx: &mut BusCtx<'_>, peer: PeerIx, unanswered: Millis) {
+    let why = Suspicion::Silent { unanswered, allowed: ctx.config.node_timeout };
+    ctx.out.notice(Notice::Pfail { about: bus.table.node(peer), why });
+}
+
+pub(super) fn report_added(bus: &Bus, ctx: &mut Ctx<'_>, suspect: PeerIx, reporter: PeerIx) {
+    let about = bus.table.node(suspect);
+    let by = bus.table.node(reporter);
+    ctx.out.view_notice(|| Notice::Reported { about, by });
+}
+
+/// Reports the failure reports that are about to be removed.
+#[inline]
+pub(super) fn reports_dropped(
+    bus: &Bus,
+    ctx: &mut Ctx<'_>,
+    suspect: PeerIx,
+    is_dropped: impl Fn(&FailReport) -> bool,
+) {
+    if !ctx.out.beliefs {
+        return;
+    }
+    for report in bus.table.fail_reports(suspect) {
+        if is_dropped(report) {
+            let about = bus.table.node(suspect);
+            let by = bus.table.node(report.reporter);
+            ctx.out.view_notice(|| Notice::ReportOver { about, by });
+        }
+    }
+}
+
+/// Reports that a peer was marked as FAIL, and lists the masters that formed the quorum.
+pub(super) fn fail_by_quorum(bus: &Bus, ctx: &mut Ctx<'_>, peer: PeerIx) {
+    if !ctx.out.notices {
+        return;
+    }
+
+    let table = &bus.table;
+    let reports = table.fail_reports(peer);
+    let mut reporters = Vec::with_capacity(reports.len() + 1);
+    reporters.extend(reports.iter().map(|report| table.node(report.reporter)));
+    if bus.counts_own_suspicion() {
+        reporters.push(table.node(bus.myself));
+    }
+
+    let reporters = ctx.ids.intern_group(&reporters);
+    let by = FailEvidence::Majority { reporters, needed: bus.quorum() };
+    ctx.out.notice(Notice::Fail { about: table.node(peer), by });
+}
+
+/// Reports that this replica has scheduled or postponed its election.
+pub(super) fn election_scheduled(bus: &Bus, ctx: &mut BusCtx<'_>) {
+    let delay = bus.election.time - ctx.now.millis();
+    let offset = ctx.replication().rank_offset;
+    ctx.out.notice(Notice::Candidate { delay, rank: bus.election.rank, offset });
+}
+
+pub(super) fn election_started(bus: &Bus, ctx: &mut BusCtx<'_>) {
+    if bus.manual_failover.is_ready() {
+        ctx.out.notice(Notice::ManualElection);
+    }
+    let Election { epoch, rank, delay, .. } = bus.election;
+    let offset = ctx.replication().rank_offset;
+    ctx.out.notice(Notice::Election { epoch, rank, delay, offset });
+}
+
+pub(super) fn vote_counted(bus: &Bus, ctx: &mut Ctx<'_>, voter: PeerIx, epoch: Epoch) {
+    let from = bus.table.node(voter);
+    let votes = bus.election.vote_count();
+    ctx.out.notice(Notice::VoteReceived { from, epoch, votes, needed: bus.quorum() });
+}
+
+/// Reports that this replica's data is too old or that its election has expired.
+pub(super) fn failover_blocked(bus: &Bus, ctx: &mut BusCtx<'_>, reason: CantFailoverReason) {
+    match reason {
+        CantFailoverReason::DataAge => {
+            let age = Bus::data_age(ctx);
+            let allowed = Bus::max_data_age(ctx.config);
+            ctx.out.notice(Notice::DataTooOld { age, allowed });
+        }
+        CantFailoverReason::Expired if bus.election.asked => {
+            let epoch = bus.election.epoch;
+            let votes = bus.election.vote_count();
+            ctx.out.notice(Notice::ElectionExpired { epoch, votes, needed: bus.quorum() });
+        }
+        CantFailoverReason::Expired
+        | CantFailoverReason::WaitingDelay
+        | CantFailoverReason::WaitingVotes => {}
+    }
+}
+
+/// Reports that this node has replaced `old_master`. `elected` is false for a takeover.
+pub(super) fn promotion(bus: &Bus, ctx: &mut Ctx<'_>, old_master: PeerIx, elected: bool) {
+    if !ctx.out.notices {
+        return;
+    }
+
+    let by = if elected {
+        let from = ctx.ids.intern_group(&bus.election.votes);
+        PromotionBasis::Votes { from, needed: bus.quorum() }
+    } else {
+        PromotionBasis::Nobody
+    };
+    let epoch = bus.table.peer(bus.myself).config_epoch;
+    ctx.out.notice(Notice::Promoted { over: bus.table.node(old_master), epoch, by });
+}
+
+/// Reports the start of a manual failover. A takeover is only reported as a promotion.
+pub(super) fn manual_failover_started(ctx: &mut Ctx<'_>, mode: FailoverMode) {
+    let kind = match mode {
+        FailoverMode::Agreed => ManualFailoverKind::Coordinated,
+        FailoverMode::Force => ManualFailoverKind::Forced,
+        FailoverMode::ForcedByMaster => ManualFailoverKind::MasterShutdown,
+        FailoverMode::Takeover => return,
+    };
+    ctx.out.notice(Notice::ManualFailover(kind));
+}
+
+/// Reports the stage at which a manual failover timed out, if this node requested it.
+pub(super) fn manual_failover_expired(bus: &Bus, ctx: &mut Ctx<'_>) {
+    let manual = bus.manual_failover;
+    if bus.is_master() || manual.replica.is_some() {
+        return;
+    }
+
+    let stage = if manual.can_start {
+        ManualFailoverStage::Election
+    } else if manual.master_offset.is_some() {
+        ManualFailoverStage::CatchingUp
+    } else {
+        ManualFailoverStage::AwaitingOffset
+    };
+    ctx.out.notice(Notice::ManualFailoverExpired(stage));
+}
+
+/// Reports the cluster state and its cause.
+pub(super) fn cluster_state(bus: &Bus, ctx: &mut Ctx<'_>) {
+    if ctx.out.notices {
+        ctx.out.notice(Notice::State { ok: bus.state_ok, why: bus.coverage() });
+    }
+}

@@ -1,0 +1,190 @@
+//! Later changes to elections, votes and manual failovers (§8).
+
+use crate::bus::{Bus, BusCtx, BusLine, Decision, Todo};
+use crate::effect::notice::Denial;
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use sim_store::rules::Rule;
+use sim_store::time::Millis;
+
+questions! {
+    /// A replica also replaces a master that has no slots.
+    replaces_empty_masters = Rule::EmptyMastersAreReplaced;
+    /// Failed shards hold their elections in order of shard ID.
+    staggers_elections = Rule::ShardsTakeTurns;
+    /// Deferred work updates the cluster state before it runs the failover step.
+    updates_state_before_failover = Rule::FailureActsAtOnce;
+    /// The winner broadcasts in the next event loop iteration. A manual failover has ended by then,
+    /// so the PONG does not have the PAUSED flag.
+    defers_promotion_broadcast = Rule::WinnersTellLater;
+    /// `CLUSTER FAILOVER FORCE` does not wait for the next cron tick.
+    starts_forced_failover_at_once = Rule::ManualFailoversStartAfresh;
+    /// The write pause ends together with the manual failover.
+    unpauses_after_failover = Rule::FailoverPauseEnds;
+}
+
+/// Returns true if an election that was scheduled without a delay starts in the same step.
+pub(crate) fn starts_election_at_once(bus: &Bus, now: Millis) -> bool {
+    bus.rules.version.has(Rule::ElectionsRestart) && now >= bus.election.time
+}
+
+/// Returns true if a sibling with this replica's offset ranks first because its ID is smaller.
+pub(crate) fn wins_rank_tie(bus: &Bus, ctx: &BusCtx<'_>, sibling: PeerIx) -> bool {
+    bus.rules.version.has(Rule::TiesGoById)
+        && bus.table.peer(sibling).repl_offset == ctx.replication().rank_offset
+        && bus.id_of(ctx.ids, sibling) < bus.id_of(ctx.ids, bus.myself)
+}
+
+/// Adjusts a newly scheduled automatic election. It waits for other failed shards and for replicas
+/// that have data, but the best replica does not wait at all.
+pub(crate) fn adjust_election_delay(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx) {
+    let timing = ctx.config.timing();
+    bus.election.shard_rank = shard_rank(bus, ctx);
+
+    let election = &mut bus.election;
+    election.time = election.time + timing.shard_delay().times(election.shard_rank.into());
+    if ctx.replication().rank_offset == 0 {
+        election.time = election.time + timing.empty_replica_delay();
+    }
+
+    skip_delay_if_best(bus, ctx, master, BusLine::BestReplica);
+}
+
+/// Moves a staggered election if the rank of this replica or its shard has changed.
+pub(crate) fn update_staggered_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx) {
+    if bus.election.time == ctx.now.millis() {
+        return;
+    }
+    let timing = ctx.config.timing();
+
+    let rank = bus.rank(ctx, master);
+    let added = timing.rank_delay().times(i64::from(rank) - i64::from(bus.election.rank));
+    bus.election.rank = rank;
+    if added != Millis(0) {
+        bus.election.postpone(added);
+        bus.log(ctx, BusLine::RankRaised { rank, added });
+    }
+
+    let rank = shard_rank(bus, ctx);
+    let added = timing.shard_delay().times(i64::from(rank) - i64::from(bus.election.shard_rank));
+    bus.election.shard_rank = rank;
+    if added != Millis(0) {
+        bus.election.postpone(added);
+        bus.log(ctx, BusLine::ShardRankChanged { rank, added });
+    }
+
+    skip_delay_if_best(bus, ctx, master, BusLine::NowBestReplica);
+}
+
+/// Returns the number of failed shards with a smaller shard ID, which hold their elections first.
+fn shard_rank(bus: &Bus, ctx: &BusCtx<'_>) -> u32 {
+    if !staggers_elections(bus) {
+        return 0;
+    }
+    let table = &bus.table;
+    let my_shard = bus.shard_id(ctx.ids, bus.myself).id();
+    let max_age = ctx.config.node_timeout.times(ctx.config.replica_validity_factor);
+
+    let mut rank = 0;
+    for &peer in table.order() {
+        let is_failed_owner = table.flags(peer).any(Flags::FAIL) && bus.owns_slots(peer);
+        if !is_failed_owner || table.replicas(peer).is_empty() {
+            continue;
+        }
+
+        // A validity factor of 0 means that replicas may fail over after any length of time.
+        let failed_for = ctx.now.millis() - table.history(peer).fail_time;
+        let can_fail_over = max_age == Millis(0) || failed_for <= max_age;
+        if can_fail_over && bus.shard_id(ctx.ids, peer).id() < my_shard {
+            rank += 1;
+        }
+    }
+    rank
+}
+
+/// Skips the election delay if this is the best-ranked replica and all its siblings have seen the
+/// master fail.
+fn skip_delay_if_best(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx, line: BusLine<'_>) {
+    let now = ctx.now.millis();
+    if bus.rules.version.has(Rule::BestReplicaAsksAtOnce)
+        && bus.election.time != now
+        && bus.is_best_replica(ctx, master)
+    {
+        bus.election.time = now;
+        bus.election.delay = Millis(0);
+        bus.log(ctx, line);
+    }
+}
+
+/// Returns true if this replica sets FORCEACK in an automatic failover.
+pub(crate) fn forces_votes(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+    bus.rules.version.has(Rule::BestReplicaForcesVotes)
+        && bus.my_master().is_some_and(|master| bus.is_best_replica(ctx, master))
+}
+
+/// Abandons the current election if a rival's config epoch has caught up with the election's epoch.
+/// At that point, the election can no longer be won.
+pub(crate) fn abandon_stale_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, rival: PeerIx) {
+    let is_running = bus.election.asked && !bus.election.time.is_never();
+    if !bus.rules.version.has(Rule::ElectionsRestart) || !is_running {
+        return;
+    }
+
+    let epoch = bus.election.epoch;
+    let rival_epoch = bus.table.peer(rival).config_epoch;
+    if rival_epoch >= epoch {
+        bus.election.time = Millis::NEVER;
+        bus.todo.add(Todo::FAILOVER);
+        let by = bus.id_of(ctx.ids, rival);
+        bus.log(ctx, BusLine::ElectionGivenUp { epoch, by, newer: rival_epoch });
+    }
+}
+
+/// Resets the election after a role change, so that a new one can be scheduled immediately.
+pub(crate) fn reset_election(bus: &mut Bus) {
+    if bus.rules.version.has(Rule::ElectionsRestart) {
+        bus.election.time = Millis::NEVER;
+    }
+}
+
+/// Discards an earlier election, which would delay a manual failover until the next retry is due.
+pub(crate) fn discard_earlier_election(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
+    if bus.rules.version.has(Rule::ManualFailoversStartAfresh) && !bus.election.time.is_never() {
+        bus.election.time = Millis::NEVER;
+        bus.log(ctx, BusLine::ElectionDiscarded { epoch: bus.election.epoch });
+    }
+}
+
+/// Cleans up the atomic slot migrations that the replaced master left unfinished, if there are any.
+pub(crate) fn abort_inherited_migrations(ctx: &mut BusCtx<'_>) {
+    ctx.decide(Decision::AbortInheritedMigrations);
+}
+
+/// Checks a promoted replica's keys against the slot assignments, as at startup.
+pub(crate) fn verify_keys_after_promotion(bus: &Bus, ctx: &mut BusCtx<'_>) {
+    if bus.rules.version.has(Rule::PromotionVerifiesKeys) {
+        ctx.decide(Decision::VerifyKeys);
+    }
+}
+
+/// Returns true if this master does not vote because it has just started and is not serving yet.
+pub(crate) fn abstains_during_startup(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+    bus.rules.version.has(Rule::RestartedMastersDoNotVote)
+        && !bus.state_ok
+        && ctx.now.millis() - bus.first_state_check < ctx.config.timing().writable_delay()
+}
+
+/// Sends an UPDATE to a candidate that was refused because its view of a slot is stale.
+pub(crate) fn update_stale_candidate(
+    bus: &mut Bus,
+    ctx: &mut BusCtx<'_>,
+    candidate: PeerIx,
+    denial: Denial,
+) {
+    if bus.rules.version.has(Rule::RefusalsExplain)
+        && let Denial::OldSlot(slot, _) = denial
+        && let Some(owner) = bus.slots.owner(slot)
+    {
+        bus.send_update(ctx, candidate, owner);
+    }
+}

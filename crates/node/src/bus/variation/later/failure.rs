@@ -1,0 +1,100 @@
+//! Later changes to failure detection (§6).
+
+use crate::bus::{Bus, BusCtx, Todo};
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use sim_store::rules::{Rule, Since};
+use sim_store::time::Millis;
+
+/// Valkey 8.1 adds FAIL without clearing PFAIL, and lists the node as `fail?,fail,noaddr`.
+const NOADDR_CLEARS_PFAIL: Since = Since::valkey(9, 0);
+
+const LOGS_SUSPICIONS: Since = Since::VALKEY;
+
+questions! {
+    /// The failure flags in a replica's gossip are processed, although they add no report.
+    reads_reports_from_replicas = Rule::SlotOwnersReport;
+    /// A node without an address is marked as FAIL without a quorum.
+    treats_noaddr_as_fail = Rule::OtherIdMeansFail;
+}
+
+/// Returns true if this node logs PFAIL at the `notice` level.
+pub(crate) fn logs_pfail_as_notice(bus: &Bus) -> bool {
+    LOGS_SUSPICIONS.is_in(bus.rules.version.release()) && !bus.owns_slots(bus.myself)
+}
+
+/// Returns true if this node checks for a quorum as soon as it flags a peer as PFAIL.
+pub(crate) fn checks_quorum_on_pfail(bus: &Bus) -> bool {
+    let version = bus.rules.version;
+    if version.has(Rule::SuspicionDecides) && bus.owns_slots(bus.myself) {
+        return true;
+    }
+    version.has(Rule::SoleMasterDecides) && bus.is_master() && bus.size == 1
+}
+
+/// Returns true if a node's suspicions do not count, because it is not a master with slots.
+#[inline]
+pub(crate) fn excludes_from_quorum(bus: &Bus, reporter: PeerIx) -> bool {
+    bus.rules.version.has(Rule::SlotOwnersReport) && !bus.owns_slots(reporter)
+}
+
+/// Returns true if a failure report is neither stored nor followed by a quorum check.
+#[inline]
+pub(crate) fn ignores_report(bus: &Bus, reporter: PeerIx, suspect: PeerIx) -> bool {
+    if bus.rules.version.has(Rule::ReportsInSeconds) {
+        // Since Valkey 9, even a report that does not count triggers the quorum check.
+        bus.table.flags(suspect).any(Flags::FAIL)
+    } else {
+        excludes_from_quorum(bus, reporter)
+    }
+}
+
+/// Returns the timestamp of a new failure report, rounded up to the next second.
+#[inline]
+pub(crate) fn rounded_report_time(bus: &Bus, now: Millis) -> Option<Millis> {
+    if !bus.rules.version.has(Rule::ReportsInSeconds) {
+        return None;
+    }
+    Some(Millis((now.secs() + 1) * 1_000))
+}
+
+/// Removes the failure reports of nodes that have lost their slots since. Only Valkey 8 does this.
+#[inline]
+pub(crate) fn drop_reports_of_former_owners(bus: &mut Bus, ctx: &mut BusCtx<'_>, suspect: PeerIx) {
+    let version = bus.rules.version;
+    if !version.has(Rule::SlotOwnersReport) || version.has(Rule::ReportsInSeconds) {
+        return;
+    }
+
+    let reporters = bus.table.fail_reports(suspect).iter().map(|report| report.reporter);
+    let former_owners: Vec<PeerIx> = reporters.filter(|&peer| !bus.owns_slots(peer)).collect();
+    bus.drop_reports(ctx, suspect, |report| former_owners.contains(&report.reporter));
+}
+
+/// If `failed` is this replica's master, announces the failure to the sibling replicas and runs the
+/// failover step without waiting for the cron.
+pub(crate) fn react_to_master_failure(bus: &mut Bus, failed: PeerIx) {
+    if bus.is_master() || bus.my_master() != Some(failed) {
+        return;
+    }
+
+    let version = bus.rules.version;
+    bus.siblings.my_master_failed =
+        version.has(Rule::BestReplicaAsksAtOnce) || version.has(Rule::BestReplicaForcesVotes);
+    if version.has(Rule::FailureActsAtOnce) {
+        bus.todo.add(Todo::FAILOVER);
+    }
+}
+
+/// Marks a peer as FAIL because a different node has answered at its address.
+pub(crate) fn mark_displaced_node_failing(bus: &mut Bus, ctx: &mut BusCtx<'_>, peer: PeerIx) {
+    let old_flags = bus.table.flags(peer);
+    if !treats_noaddr_as_fail(bus) || old_flags.any(Flags::FAIL) {
+        return;
+    }
+
+    bus.mark_failing(ctx, peer);
+    if old_flags.any(Flags::PFAIL) && !NOADDR_CLEARS_PFAIL.is_in(bus.rules.version.release()) {
+        bus.table.set_flags(peer, Flags::PFAIL);
+    }
+}

@@ -1,0 +1,139 @@
+//! Later changes to packet headers, gossip and ping extensions (§4, §5.1, §5.9).
+
+use crate::bus::{Bus, BusCtx, Decision, Todo};
+use crate::config::Config;
+use crate::effect::LinkEnd;
+use crate::table::PeerIx;
+use crate::wire::flags::Flags;
+use crate::wire::packet::{MessageType, Packet};
+use crate::wire::section::GossipSection;
+use sim_store::id::Endpoint;
+use sim_store::rules::{ByRelease, Rule, Since};
+
+const FAILING_NODES_KEEP_PONG_TIME: Since = Since::valkey(9, 0);
+
+/// Earlier releases write a peer's NOFAILOVER flag to `nodes.conf` only along with another change.
+const SAVES_NOFAILOVER_OF_PEERS: Since = Since::valkey(9, 1);
+
+/// Whether a PONG to an unknown node omits the forgotten nodes. Extensions only go to peers that
+/// are known to support them. Valkey 9 remembers this for each link instead of each node.
+const HIDES_BLACKLIST_FROM_STRANGERS: ByRelease<bool> =
+    ByRelease(false, &[(Since::redis(7, 2), true), (Since::valkey(9, 0), false)]);
+
+questions! {
+    /// A heartbeat does not spend a gossip entry on its receiver.
+    omits_receiver_from_gossip = Rule::GossipSkipsReceiver;
+    /// Gossip entries are selected by [`sample_neighbours`].
+    gossips_about_neighbours = Rule::GossipIsOneSample;
+    /// Heartbeats carry the blacklist.
+    gossips_forgotten_nodes = Rule::ForgetTravels;
+}
+
+/// Samples consecutive entries of the node table from a random bucket onwards, like
+/// `dictGetSomeKeys`.
+pub(crate) fn sample_neighbours(
+    bus: &mut Bus,
+    skipped: Option<PeerIx>,
+    section: &mut GossipSection,
+) {
+    let wanted = bus.max_gossip_entries();
+    section.reserve(wanted);
+    bus.table.open_section(section, wanted);
+
+    let table = &bus.table;
+    let start = table.random_bucket_rank(&mut bus.gossip_draws);
+    let (before, after) = table.order().split_at(start);
+
+    // Two spare candidates make up for the sender and the receiver.
+    let candidates = after.iter().chain(before).copied().take(wanted + 2);
+    let usable = candidates.filter(|&peer| table.is_eligible(peer) && Some(peer) != skipped);
+    usable.take(wanted).for_each(|peer| table.add_to_gossip(peer, section));
+}
+
+/// Returns true if gossip does not advance a peer's pong time because the peer is failing. It is
+/// then pinged sooner.
+#[inline]
+pub(crate) fn freezes_pong_time(bus: &Bus, peer: PeerIx) -> bool {
+    bus.table.flags(peer).is_failing()
+        && FAILING_NODES_KEEP_PONG_TIME.is_in(bus.rules.version.release())
+}
+
+/// Points replication at a peer's gossiped address, if the peer is this node's master.
+pub(crate) fn follow_moved_master(bus: &Bus, ctx: &mut BusCtx<'_>, peer: PeerIx, to: Endpoint) {
+    let is_my_master = !bus.is_master() && bus.my_master() == Some(peer);
+    if is_my_master && bus.rules.version.has(Rule::MovedMastersAreFollowed) {
+        ctx.decide(Decision::Follow(to));
+    }
+}
+
+/// Returns the peer of an outbound link as the sender of its packets (`getNodeFromLinkAndMsg`). The
+/// ID in the packet is only checked after the header has been applied.
+#[inline]
+pub(crate) fn sender_by_link(bus: &Bus, end: &LinkEnd) -> Option<PeerIx> {
+    if !bus.rules.version.has(Rule::LinksIdentifySenders) {
+        return None;
+    }
+    end.peer.filter(|&peer| !bus.table.flags(peer).any(Flags::HANDSHAKE))
+}
+
+/// Saves `nodes.conf` because a peer's NOFAILOVER flag has changed.
+pub(crate) fn save_nofailover_change(bus: &mut Bus, config: &Config) {
+    if SAVES_NOFAILOVER_OF_PEERS.is_in(config.version.release()) {
+        bus.todo.add(Todo::SAVE);
+    }
+}
+
+/// Adds this node's shard ID, its names and the MASTER_FAILED flag to a packet, if it has them.
+#[inline]
+pub(crate) fn extend_header(bus: &Bus, packet: &mut Packet) {
+    packet.gossip.extensions.shard = bus.shard(bus.myself);
+    packet.gossip.extensions.names = bus.names_of(bus.myself).cloned();
+    if bus.siblings.my_master_failed {
+        packet.flags.set(Flags::MASTER_FAILED);
+    }
+}
+
+/// Records the MASTER_FAILED flag of a received header.
+#[inline]
+pub(crate) fn note_master_failed_flag(bus: &mut Bus, sender: PeerIx, packet: &Packet) {
+    bus.siblings.set_master_failed(sender, packet.flags.any(Flags::MASTER_FAILED));
+}
+
+/// Adds the unexpired blacklist entries to a heartbeat, each with its remaining TTL.
+#[inline]
+pub(crate) fn append_forgotten_nodes(
+    bus: &Bus,
+    ctx: &BusCtx<'_>,
+    receiver: Option<PeerIx>,
+    packet: &mut Packet,
+) {
+    if bus.blacklist.is_empty() || !gossips_forgotten_nodes(bus) {
+        return;
+    }
+    let is_to_stranger = packet.kind == MessageType::Pong && receiver.is_none();
+    if is_to_stranger && HIDES_BLACKLIST_FROM_STRANGERS.get(ctx.config.version.release()) {
+        return;
+    }
+
+    let now = ctx.now.secs();
+    for (&node, &expiry) in &bus.blacklist {
+        if expiry > now {
+            packet.gossip.extensions.forgotten.push((node, expiry - now));
+        }
+    }
+}
+
+/// Applies the forgotten nodes, shard ID and names in a heartbeat's extensions.
+#[inline]
+pub(crate) fn apply_extensions(
+    bus: &mut Bus,
+    ctx: &mut BusCtx<'_>,
+    sender: PeerIx,
+    packet: &Packet,
+) {
+    if gossips_forgotten_nodes(bus) {
+        bus.apply_forgotten_nodes(ctx, packet);
+    }
+    bus.learn_shard(sender, packet);
+    bus.learn_names(sender, packet);
+}

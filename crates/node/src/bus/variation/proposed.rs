@@ -1,0 +1,333 @@
+//! Proposed fixes, which no release of Redis or Valkey has. All are off by default.
+
+use sim_store::rules::Rule;
+use std::sync::Arc;
+
+use crate::bus::{Bus, BusCtx, Siblings};
+use crate::table::{PeerIx, Table};
+use crate::wire::flags::Flags;
+use crate::wire::packet::{Body, Epoch, MessageType, Packet};
+use crate::wire::section::GossipSection;
+use sim_store::slot::SlotSet;
+use sim_store::time::Millis;
+
+/// The interval between repeated vote requests.
+const REQUEST_RETRY_INTERVAL: Millis = Millis(500);
+
+/// The number of epochs that a replica skips when it fails over.
+const SKIPPED_EPOCHS: u64 = 100;
+
+// Failure detection and gossip (§4.4, §6).
+
+/// Returns true if a ping has been pending for so long that its link is reconnected, even if the
+/// peer's own packets still arrive.
+#[inline]
+pub(crate) fn gives_up_on_ping(bus: &Bus, ping_age: Millis, node_timeout: Millis) -> bool {
+    bus.rules.version.has(Rule::LostPingsAreGivenUp) && ping_age > node_timeout
+}
+
+/// Returns true if this node must not mark peers as FAIL, because it is new to the cluster or was
+/// recently isolated.
+pub(crate) fn distrusts_own_view(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+    let is_newcomer =
+        bus.rules.version.has(Rule::NewcomersDecideNothing) && bus.has_incomplete_view();
+    is_newcomer || was_recently_isolated(bus, ctx)
+}
+
+/// Removes the PFAIL entries from outgoing gossip if this node was recently isolated.
+#[inline]
+pub(crate) fn withhold_doubtful_reports(bus: &Bus, ctx: &BusCtx<'_>, section: &mut GossipSection) {
+    if was_recently_isolated(bus, ctx) {
+        section.remove_pfail_entries();
+    }
+}
+
+/// Returns true if this node was recently stalled or in a minority partition. In that case it may
+/// have flagged healthy peers as PFAIL.
+#[inline]
+fn was_recently_isolated(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+    if !bus.rules.version.has(Rule::MinoritiesDecideNothing) {
+        return false;
+    }
+    let last_isolated = bus.among_minority.max(bus.stalled);
+    let grace_period = Millis(ctx.config.node_timeout.0 / 2);
+    ctx.now.millis() - last_isolated < grace_period
+}
+
+/// Appends every failed master that still owns slots, so that a node that missed the FAIL message
+/// can collect failure reports.
+#[inline]
+pub(crate) fn gossip_failed_owners(bus: &Bus, section: &mut GossipSection) {
+    if bus.rules.version.has(Rule::FailedOwnersAreGossiped) {
+        append_failed_owners(&bus.table, section);
+    }
+}
+
+#[cold]
+fn append_failed_owners(table: &Table, section: &mut GossipSection) {
+    for &peer in table.order() {
+        if table.flags(peer).any(Flags::FAIL) && table.peer(peer).slot_count > 0 {
+            section.push(table.gossip_entry(peer));
+        }
+    }
+}
+
+/// Stops announcing that this node's master has failed, if `recovered` is that master. Valkey 9.1.2
+/// clears the flag on the master's entry by mistake, so its own stays set.
+pub(crate) fn clear_master_failed_flag(bus: &mut Bus, recovered: PeerIx) {
+    if bus.rules.version.has(Rule::FailureMarksEnd) && bus.my_master() == Some(recovered) {
+        bus.siblings.my_master_failed = false;
+    }
+}
+
+/// Forgets which replicas saw the old master fail, after this node's role or master has changed.
+pub(crate) fn reset_master_failed_flags(bus: &mut Bus) {
+    if bus.rules.version.has(Rule::FailureMarksEnd) {
+        bus.siblings = Siblings::default();
+    }
+}
+
+// Elections and votes (§8).
+
+/// Returns true if this replica must not be promoted because it has never synced with its master.
+pub(crate) fn awaits_first_sync(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+    let replication = ctx.replication();
+    bus.rules.version.has(Rule::EmptyReplicasWait)
+        && !replication.is_connected
+        && !replication.has_synced
+}
+
+/// Returns true if a manual failover waits for the replication link. While the link is down, the
+/// replica's offset may belong to a different replication history.
+pub(crate) fn awaits_replication_link(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+    let replication = ctx.replication();
+    bus.rules.version.has(Rule::PlannedFailoversNeedALink)
+        && replication.has_master
+        && !replication.is_connected
+}
+
+/// Raises `currentEpoch` far enough to skip any epochs that this node may have missed.
+pub(crate) fn skip_missed_epochs(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
+    let version = bus.rules.version;
+    if version.has(Rule::SuccessorsLeap) || version.has(Rule::ElectionsComeFirst) {
+        bus.set_current_epoch(ctx, Epoch(bus.max_epoch().0 + SKIPPED_EPOCHS));
+    }
+}
+
+/// Uses up a candidate's own vote, so that after winning it cannot vote for a rival in that epoch.
+pub(crate) fn spend_own_vote(bus: &mut Bus) {
+    if bus.rules.version.has(Rule::CandidatesHaveVoted) {
+        bus.last_vote_epoch = bus.current_epoch;
+    }
+}
+
+/// Returns true if votes are ignored because this node has not requested any.
+pub(crate) fn ignores_unrequested_vote(bus: &Bus) -> bool {
+    bus.rules.version.has(Rule::VotesNeedARequest) && !bus.election.asked
+}
+
+/// Returns true if the election of a manual failover has waited long enough to be restarted.
+pub(crate) fn is_manual_election_overdue(bus: &Bus, now: Millis) -> bool {
+    bus.rules.version.has(Rule::OrderedElectionsAreRepeated)
+        && bus.manual_failover.in_progress()
+        && now - bus.election.request_time >= REQUEST_RETRY_INTERVAL
+}
+
+/// Restarts an overdue election. A random delay is added so that the vote is not split again if a
+/// replica in another shard retries at the same time.
+pub(crate) fn restart_manual_election(bus: &mut Bus, ctx: &mut BusCtx<'_>, master: PeerIx) {
+    bus.schedule_election(ctx, master);
+    let jitter = bus.election.draws.below(REQUEST_RETRY_INTERVAL.0 as u32);
+    bus.election.time = ctx.now.millis() + Millis(jitter.into());
+}
+
+/// Returns true if a recent vote does not block `request`, so that a restarted election can win.
+pub(crate) fn waives_vote_spacing(bus: &Bus, request: &Packet) -> bool {
+    bus.rules.version.has(Rule::OrderedElectionsAreRepeated) && request.force_ack
+}
+
+/// Periodically resends the vote request to the nodes that have not voted.
+pub(crate) fn resend_vote_request(bus: &mut Bus, ctx: &mut BusCtx<'_>) {
+    if !bus.rules.version.has(Rule::RequestsAreRepeated) {
+        return;
+    }
+
+    // Once the epoch has advanced, the votes would belong to a different election.
+    let is_superseded = bus.election.epoch != bus.current_epoch;
+    let now = ctx.now.millis();
+    if is_superseded || now - bus.election.request_time < REQUEST_RETRY_INTERVAL {
+        return;
+    }
+
+    bus.election.request_time = now;
+    bus.multicast(ctx, MessageType::AuthRequest, &Body::Empty, |bus, peer| {
+        !bus.election.votes.contains(&bus.table.node(peer))
+    });
+}
+
+/// Records a vote request from one of this node's replicas, for [`awaits_replica_election`].
+pub(crate) fn note_vote_request(bus: &mut Bus, ctx: &BusCtx<'_>, candidate: PeerIx) {
+    if bus.table.peer(candidate).replica_of() == Some(bus.myself) {
+        bus.replica_vote_request = Some((bus.table.node(candidate), ctx.now.millis()));
+    }
+}
+
+/// Returns true if one of this master's replicas has requested votes and the outcome is not known
+/// yet.
+pub(crate) fn awaits_replica_election(bus: &Bus, ctx: &BusCtx<'_>) -> bool {
+    if !bus.rules.version.has(Rule::ElectionsComeFirst) || !bus.is_master() {
+        return false;
+    }
+    let Some((replica, requested_at)) = bus.replica_vote_request else { return false };
+
+    let expiry = requested_at + ctx.config.timing().election_timeout();
+    if ctx.now.millis() < expiry {
+        return true;
+    }
+
+    // The election is over, but only the replica's next packet shows whether it won.
+    bus.table.find(replica).is_some_and(|replica| bus.table.peer(replica).data_received < expiry)
+}
+
+// Packets (§5.1).
+
+questions! {
+    /// A packet is ignored if [`track_packet_order`] finds it to be stale.
+    drops_stale_packets = Rule::OldMessagesAreDropped;
+}
+
+/// Records the epochs and pong times in a packet, which never decrease at the sender. Returns true
+/// if they show that the packet predates one that was already processed.
+pub(crate) fn track_packet_order(bus: &mut Bus, sender: PeerIx, packet: &Packet) -> bool {
+    // A packet from another node at the sender's address cannot be ordered against its own.
+    if bus.table.find(packet.sender) != Some(sender) {
+        return false;
+    }
+
+    // A replica's header carries its master's config epoch.
+    if let Some(master) = packet.replica_of {
+        let reported = bus.reported_epochs.entry(master).or_default();
+        *reported = packet.config_epoch.max(*reported);
+    }
+
+    let reported_epoch = bus.reported_epochs.get(&packet.sender).copied().unwrap_or_default();
+    let known_epoch = bus.table.peer(sender).config_epoch.max(reported_epoch);
+    let mut is_stale = packet.current_epoch < known_epoch;
+
+    for entry in packet.gossip.iter().filter(|entry| entry.pong_received > 0) {
+        let newest_pong = bus.newest_pongs.entry((packet.sender, entry.node)).or_default();
+        is_stale |= entry.pong_received < *newest_pong;
+        *newest_pong = entry.pong_received.max(*newest_pong);
+    }
+    is_stale
+}
+
+/// Returns true if a heartbeat is ignored because a peer's address led it back to this node.
+#[inline]
+pub(crate) fn ignores_own_heartbeat(bus: &Bus, sender: PeerIx) -> bool {
+    sender == bus.myself && bus.rules.version.has(Rule::OwnMessagesAreDropped)
+}
+
+// Slot claims and roles (§5.6, §5.8).
+
+questions! {
+    /// A master that becomes a replica in another shard keeps its slots until they are claimed.
+    keeps_slots_on_shard_change = Rule::LeftSlotsWait;
+    /// `CLUSTER SETSLOT NODE` fsyncs `nodes.conf`.
+    fsyncs_slot_assignment = Rule::MovedSlotsAreSynced;
+}
+
+/// Removes the slots that this node is migrating away from the claim in an outgoing header.
+#[inline]
+pub(crate) fn omit_migrating_slots(bus: &Bus, packet: &mut Packet) {
+    if bus.slots.migrating.is_empty() || !bus.rules.version.has(Rule::OpenSlotsAreNotClaimed) {
+        return;
+    }
+    let claimed = Arc::make_mut(&mut packet.slots);
+    for &slot in bus.slots.migrating.keys() {
+        claimed.remove(slot);
+    }
+}
+
+/// Finds a failed master that owns one of `slots` with the same config epoch as their claimer. The
+/// two cannot resolve the collision themselves, so the claimer is sent an UPDATE.
+pub(crate) fn tied_failed_owner(
+    bus: &Bus,
+    claimer: PeerIx,
+    epoch: Epoch,
+    slots: &SlotSet,
+) -> Option<PeerIx> {
+    let table = &bus.table;
+    if !bus.rules.version.has(Rule::DeadOwnersAreToldOf) || !table.flags(claimer).is_master() {
+        return None;
+    }
+
+    slots.runs().flat_map(|run| bus.slots.parts(run)).filter_map(|(_, owner)| owner).find(
+        |&owner| table.flags(owner).any(Flags::FAIL) && table.peer(owner).config_epoch == epoch,
+    )
+}
+
+/// Returns true if an UPDATE about `owner` reveals that it has this master's config epoch.
+pub(crate) fn update_reveals_collision(bus: &Bus, owner: PeerIx, epoch: Epoch) -> bool {
+    bus.rules.version.has(Rule::DeadOwnersAreToldOf)
+        && bus.is_master()
+        && owner != bus.myself
+        && bus.table.peer(bus.myself).config_epoch == epoch
+}
+
+/// Returns true if the successor that a demoted master names already follows a newer master.
+pub(crate) fn is_successor_replaced(
+    bus: &Bus,
+    successor: PeerIx,
+    demoted: PeerIx,
+    announced: Epoch,
+) -> bool {
+    if !bus.rules.version.has(Rule::ReplacedHeirsGetNothing) {
+        return false;
+    }
+    let Some(master) = bus.table.peer(successor).replica_of() else { return false };
+
+    // A replica advertises its master's config epoch, so the demoted master may have mistaken that
+    // for the replica's own epoch (§4.2).
+    let epoch = bus.table.peer(master).config_epoch;
+    epoch > announced || (epoch == announced && master != demoted)
+}
+
+/// Unassigns the slots of a demoted master that are missing from its header. They have moved to a
+/// master whose claim has not arrived yet, so the successor must not inherit them.
+pub(crate) fn unassign_unadvertised_slots(bus: &mut Bus, demoted: PeerIx, packet: &Packet) {
+    if !bus.rules.version.has(Rule::ClaimedSlotsAreHandedOver) {
+        return;
+    }
+    let moved = bus.table.peer(demoted).slots.without(&packet.slots);
+    for slot in moved.iter() {
+        bus.del_slot(slot);
+    }
+}
+
+/// Returns true if this node claims no slots for the keys on its disk, because it knows no peers.
+pub(crate) fn claims_no_slots_alone(bus: &Bus) -> bool {
+    bus.rules.version.has(Rule::LoneNodesClaimNoSlots) && bus.table.len() == 1
+}
+
+// Membership and replica migration (§2.9, §8.7).
+
+questions! {
+    /// If the first candidate for a replica migration does not move, the next one does.
+    migrates_as_fallback = Rule::DeadReplicasDoNotMigrate;
+    /// A replica migrates only while it is in contact with its master.
+    migration_requires_link = Rule::DisconnectedReplicasStay;
+}
+
+/// Returns true if a gossiped FORGET is ignored because `peer` owns slots, or may be about to win
+/// an election in which this node has voted.
+pub(crate) fn refuses_to_forget(bus: &Bus, ctx: &BusCtx<'_>, peer: PeerIx) -> bool {
+    if !bus.rules.version.has(Rule::OwnersAreNotForgotten) {
+        return false;
+    }
+    if bus.owns_slots(peer) {
+        return true;
+    }
+    let Some(master) = bus.table.peer(peer).replica_of() else { return false };
+    ctx.now.millis() - bus.table.history(master).voted_time < ctx.config.node_timeout
+}

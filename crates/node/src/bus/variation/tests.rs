@@ -1,0 +1,47 @@
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use sim_store::rules::Rule;
+
+fn bus_directory() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("src/bus")
+}
+
+/// Returns the files below `directory` that contain `name` outside their tests.
+fn files_naming(directory: &Path, name: &str) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let path = entry.unwrap().path();
+        let file_name = path.to_string_lossy();
+        if path.is_dir() {
+            files.extend(files_naming(&path, name));
+        } else if file_name.ends_with(".rs") && !file_name.ends_with("tests.rs") {
+            let code = fs::read_to_string(&path).unwrap();
+            if code.split("mod tests {").next().unwrap().contains(name) {
+                files.push(path);
+            }
+        }
+    }
+    files
+}
+
+#[test]
+fn defects_are_named_only_in_their_module() {
+    let bus = bus_directory();
+    assert_eq!(files_naming(&bus, "Defect::"), [bus.join("variation/defect.rs")]);
+}
+
+#[test]
+fn released_and_proposed_rules_are_named_only_in_their_modules() {
+    let bus = bus_directory();
+    for rule in Rule::ALL {
+        let module = if rule.versions().is_empty() { "proposed" } else { "later" };
+        for file in files_naming(&bus, &format!("Rule::{rule:?}")) {
+            assert!(
+                file.with_extension("").starts_with(bus.join("variation").join(module)),
+                "{}: {rule:?} belongs in `{module}`",
+                file.display()
+            );
+        }
+    }
+}
