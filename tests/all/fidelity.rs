@@ -55,26 +55,24 @@ fn sources() -> Vec<String> {
     files.map(|(_, code)| code).collect()
 }
 
-/// Returns the rule numbers cited in `source`, without any letter suffix (`§5.9.2b` cites rule
-/// 5.9.2).
+/// Returns the rules and sections cited in `source`, in the notation of [`rows`].
 fn citations(source: &str) -> Vec<String> {
     // Join the lines first, because a comment may wrap in the middle of a redis-cli citation.
-    let lines = source.lines().map(|line| line.trim_start_matches([' ', '/', '!']));
-    let marked = lines.collect::<Vec<_>>().join(" ").replace("cli §", "§cli:");
-    let suffixes = marked.split('§').skip(1);
-    suffixes
-        .filter_map(|rest| {
-            let (tool, rest) = match rest.strip_prefix("cli:") {
-                Some(rest) => ("cli:", rest),
-                None => ("", rest),
-            };
-            let end = rest
-                .find(|c: char| !(c.is_ascii_digit() || c == '.' || c.is_ascii_uppercase()))
-                .unwrap_or(rest.len());
-            let number = rest[..end].trim_end_matches('.');
-            number.contains('.').then(|| format!("{tool}{number}"))
-        })
-        .collect()
+    let lines = source.lines().map(|line| line.trim_start_matches([' ', '/', '!', '#']));
+    let text = lines.collect::<Vec<_>>().join(" ");
+
+    let mut citations = Vec::new();
+    for (start, sign) in text.match_indices('§') {
+        let rest = &text[start + sign.len()..];
+        if !rest.starts_with(|c: char| c.is_ascii_digit() || c.is_ascii_uppercase()) {
+            continue;
+        }
+        let end = rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '.').unwrap_or(rest.len());
+        let number = rest[..end].trim_end_matches('.');
+        let tool = if text[..start].ends_with("cli ") { "cli:" } else { "" };
+        citations.push(format!("{tool}{number}"));
+    }
+    citations
 }
 
 #[test]
@@ -138,18 +136,35 @@ fn listed_files_and_tests_exist() {
 
 #[test]
 fn cited_rules_are_listed() {
-    let listed: BTreeSet<String> = rows().into_iter().map(|row| row.rule).collect();
-    let missing: BTreeSet<String> = sources()
-        .iter()
-        .flat_map(|source| citations(source))
-        .filter(|number| {
-            // A citation may refer to a group of rules (§5.6) or to one step of a rule (§8.2.4).
-            !listed.iter().any(|rule| {
-                rule == number
-                    || rule.starts_with(&format!("{number}."))
-                    || number.starts_with(&format!("{rule}."))
-            })
-        })
-        .collect();
-    assert!(missing.is_empty(), "cited but not listed: {missing:?}");
+    // A citation must match a row or a numbered heading exactly.
+    let mut defined: BTreeSet<String> = rows().into_iter().map(|row| row.rule).collect();
+    for line in read(&root().join(TABLE)).lines() {
+        if let Some(heading) = line.strip_prefix("## ")
+            && let Some((section, _)) = heading.split_once(". ")
+        {
+            defined.insert(section.to_owned());
+        }
+    }
+
+    let repository = walkdir::WalkDir::new(root()).min_depth(1).into_iter().filter_entry(|entry| {
+        let name = entry.file_name().to_string_lossy();
+        !name.starts_with('.') && name != "target" && name != "node_modules"
+    });
+    let mut missing = BTreeSet::new();
+    for entry in repository {
+        let path = entry.unwrap().into_path();
+        let extension = path.extension().and_then(|extension| extension.to_str());
+        if !matches!(extension, Some("rs" | "md" | "toml")) {
+            continue;
+        }
+
+        // Some test inputs are deliberately not UTF-8.
+        let bytes = fs::read(&path).unwrap();
+        for citation in citations(&String::from_utf8_lossy(&bytes)) {
+            if !defined.contains(&citation) {
+                missing.insert(format!("{}: {citation}", path.display()));
+            }
+        }
+    }
+    assert!(missing.is_empty(), "cited but not listed: {missing:#?}");
 }
