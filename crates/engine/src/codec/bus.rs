@@ -10,7 +10,7 @@ pub use extensions::supports_extensions;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::codec::bus::extensions::SUPPORTS_EXTENSIONS;
+use crate::codec::bus::extensions::{EncodedExtensions, SUPPORTS_EXTENSIONS};
 use sim_node::wire::flags::Flags;
 use sim_node::wire::packet::{Body, Epoch, HEADER_BYTES, MessageType, Packet};
 use sim_node::wire::section::{Gossip, GossipSection};
@@ -25,6 +25,8 @@ const SLOT_BYTES: usize = SLOTS as usize / 8;
 const RESERVED_BYTES: usize = 30;
 /// The size of the signature and length fields that start every packet.
 const PREFIX_BYTES: usize = 8;
+const CLUSTER_OK: u8 = 0;
+const CLUSTER_FAIL: u8 = 1;
 const PAUSED: u8 = 1;
 const FORCE_ACK: u8 = 2;
 
@@ -47,7 +49,7 @@ pub enum WireError {
 /// Encodes a packet without extensions.
 #[must_use]
 pub fn encode(packet: &Packet, ids: &Ids) -> Vec<u8> {
-    encode_with(packet, (0, Vec::new()), ids)
+    encode_with(packet, EncodedExtensions::default(), ids)
 }
 
 /// Encodes a packet for a receiver that [supports extensions](supports_extensions).
@@ -61,26 +63,12 @@ pub fn encode_extended(packet: &Packet, ids: &Ids) -> Vec<u8> {
     }
 }
 
-fn encode_with(packet: &Packet, (count, extensions): (u16, Vec<u8>), ids: &Ids) -> Vec<u8> {
-    let length = packet.wire_bytes() + extensions.len() as u32;
+fn encode_with(packet: &Packet, extensions: EncodedExtensions, ids: &Ids) -> Vec<u8> {
+    let length = packet.wire_bytes() + extensions.bytes.len() as u32;
     let mut out = FieldWriter(Vec::with_capacity(length as usize));
-    out.header(packet, (length, count), ids);
-    match &packet.body {
-        Body::Empty => packet.gossip.iter().for_each(|entry| out.gossip(&entry, ids)),
-        Body::Fail(about) => out.name(Some(*about), ids),
-        Body::Publish { channel, message } => {
-            out.u32(channel.len() as u32);
-            out.u32(message.len() as u32);
-            out.0.extend_from_slice(channel);
-            out.0.extend_from_slice(message);
-        }
-        Body::Update { node, config_epoch, slots } => {
-            out.u64(config_epoch.0);
-            out.name(Some(*node), ids);
-            out.0.extend(slots.bytes());
-        }
-    }
-    out.0.extend(extensions);
+    out.header(packet, length, extensions.count, ids);
+    out.body(packet, ids);
+    out.bytes(&extensions.bytes);
     out.0
 }
 
@@ -90,13 +78,18 @@ fn encode_with(packet: &Packet, (count, extensions): (u16, Vec<u8>), ids: &Ids) 
 /// Returns [`WireError::Signature`] if the prefix is invalid. The stream cannot be resynchronised
 /// after that.
 pub fn length(bytes: &[u8]) -> Result<Option<usize>, WireError> {
+    // Reject a wrong signature even if only a part of it has arrived.
     let signature = &bytes[..SIGNATURE.len().min(bytes.len())];
     if !SIGNATURE.starts_with(signature) {
         return Err(WireError::Signature);
     }
+
     let Some(prefix) = bytes.get(..PREFIX_BYTES) else { return Ok(None) };
     let length = FieldReader(&prefix[SIGNATURE.len()..]).u32()?;
-    if length < HEADER_BYTES { Err(WireError::Signature) } else { Ok(Some(length as usize)) }
+    if length < HEADER_BYTES {
+        return Err(WireError::Signature);
+    }
+    Ok(Some(length as usize))
 }
 
 /// Returns the client port that the sender announces in a packet's header.
@@ -110,47 +103,91 @@ pub fn sender_port(packet: &[u8]) -> Option<u16> {
 /// # Errors
 /// Returns an error unless `bytes` is exactly one valid packet.
 pub fn decode(bytes: &[u8], ids: &mut Ids) -> Result<Packet, WireError> {
-    let length = length(bytes)?.ok_or(WireError::Signature)?;
-    if length != bytes.len() {
+    let declared_length = length(bytes)?.ok_or(WireError::Signature)?;
+    if declared_length != bytes.len() {
         return Err(WireError::Malformed);
     }
+
     let mut input = FieldReader(&bytes[PREFIX_BYTES..]);
-    if input.u16()? != VERSION {
+    let version = input.u16()?;
+    if version != VERSION {
         return Err(WireError::Malformed);
     }
-    let (mut packet, entries, extensions) = input.header(ids)?;
+    let DecodedHeader { mut packet, gossip_count, extension_count } = input.header(ids)?;
+
     match packet.kind {
         MessageType::Ping | MessageType::Pong | MessageType::Meet => {
-            for _ in 0..entries {
+            for _ in 0..gossip_count {
                 let entry = input.gossip(ids)?;
                 packet.gossip.push(entry);
             }
-            packet.gossip.extensions = extensions::read(&mut input, extensions, ids)?;
+            packet.gossip.extensions = extensions::read(&mut input, extension_count, ids)?;
         }
-        MessageType::Fail => packet.body = Body::Fail(input.some_name(ids)?),
+        MessageType::Fail => packet.body = Body::Fail(input.required_name(ids)?),
         MessageType::Publish | MessageType::Module => {
-            let (channel, message) = (input.u32()? as usize, input.u32()? as usize);
+            let channel_len = input.u32()? as usize;
+            let message_len = input.u32()? as usize;
             packet.body = Body::Publish {
-                channel: input.take(channel)?.to_vec(),
-                message: input.take(message)?.to_vec(),
+                channel: input.take(channel_len)?.to_vec(),
+                message: input.take(message_len)?.to_vec(),
             };
         }
         MessageType::Update => {
             packet.body = Body::Update {
                 config_epoch: Epoch(input.u64()?),
-                node: input.some_name(ids)?,
+                node: input.required_name(ids)?,
                 slots: Arc::new(input.slots()?),
             };
         }
         MessageType::AuthRequest | MessageType::AuthAck | MessageType::MfStart => {}
     }
-    if input.0.is_empty() { Ok(packet) } else { Err(WireError::Malformed) }
+
+    let has_trailing_bytes = !input.0.is_empty();
+    if has_trailing_bytes {
+        return Err(WireError::Malformed);
+    }
+    Ok(packet)
+}
+
+struct DecodedHeader {
+    /// The packet, without its gossip section and body.
+    packet: Packet,
+    gossip_count: u16,
+    extension_count: u16,
+}
+
+/// Returns the first byte of the header's `mflags` field.
+fn message_flags(packet: &Packet) -> u8 {
+    let mut flags = 0;
+    if packet.paused {
+        flags |= PAUSED;
+    }
+    if packet.force_ack {
+        flags |= FORCE_ACK;
+    }
+    // Every version that has shard IDs also supports extensions.
+    if packet.gossip.extensions.shard.is_some() {
+        flags |= SUPPORTS_EXTENSIONS;
+    }
+    flags
 }
 
 /// A writer for big-endian fields.
 struct FieldWriter(Vec<u8>);
 
 impl FieldWriter {
+    fn bytes(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    fn slots(&mut self, slots: &SlotSet) {
+        self.0.extend(slots.bytes());
+    }
+
+    fn u8(&mut self, value: u8) {
+        self.0.push(value);
+    }
+
     fn u16(&mut self, value: u16) {
         self.0.extend_from_slice(&value.to_be_bytes());
     }
@@ -178,32 +215,56 @@ impl FieldWriter {
     }
 
     /// Writes the packet header with the given total length and extension count.
-    fn header(&mut self, packet: &Packet, (length, extensions): (u32, u16), ids: &Ids) {
+    fn header(&mut self, packet: &Packet, length: u32, extension_count: u16, ids: &Ids) {
         let endpoint = ids.endpoint(packet.endpoint);
-        self.0.extend_from_slice(SIGNATURE);
+
+        // The fields are in the order of Redis's `clusterMsg` struct.
+        self.bytes(SIGNATURE);
         self.u32(length);
         self.u16(VERSION);
         self.u16(endpoint.port);
         self.u16(packet.number() as u16);
         self.u16(packet.gossip.len() as u16);
+
         self.u64(packet.current_epoch.0);
         self.u64(packet.config_epoch.0);
         self.u64(packet.offset);
         self.name(Some(packet.sender), ids);
-        self.0.extend(packet.slots.bytes());
+        self.slots(&packet.slots);
         self.name(packet.replica_of, ids);
+
         self.ip(&endpoint);
-        self.u16(extensions);
-        self.0.extend_from_slice(&[0; RESERVED_BYTES]);
+        self.u16(extension_count);
+        self.bytes(&[0; RESERVED_BYTES]);
         self.u16(endpoint.pport);
         self.u16(endpoint.cport);
+
         self.u16(packet.flags.0);
-        self.0.push(u8::from(!packet.state_ok));
-        let paused = if packet.paused { PAUSED } else { 0 };
-        let force_ack = if packet.force_ack { FORCE_ACK } else { 0 };
-        // Every version that has shard IDs also supports extensions.
-        let takes = packet.gossip.extensions.shard.map_or(0, |_| SUPPORTS_EXTENSIONS);
-        self.0.extend_from_slice(&[paused | force_ack | takes, 0, 0]);
+        self.u8(if packet.state_ok { CLUSTER_OK } else { CLUSTER_FAIL });
+        self.bytes(&[message_flags(packet), 0, 0]);
+    }
+
+    /// Writes the packet's body or, if it has none, its gossip section.
+    fn body(&mut self, packet: &Packet, ids: &Ids) {
+        match &packet.body {
+            Body::Empty => {
+                for entry in packet.gossip.iter() {
+                    self.gossip(&entry, ids);
+                }
+            }
+            Body::Fail(about) => self.name(Some(*about), ids),
+            Body::Publish { channel, message } => {
+                self.u32(channel.len() as u32);
+                self.u32(message.len() as u32);
+                self.bytes(channel);
+                self.bytes(message);
+            }
+            Body::Update { node, config_epoch, slots } => {
+                self.u64(config_epoch.0);
+                self.name(Some(*node), ids);
+                self.slots(slots);
+            }
+        }
     }
 
     fn gossip(&mut self, entry: &Gossip, ids: &Ids) {
@@ -259,7 +320,7 @@ impl<'a> FieldReader<'a> {
         Ok(Some(ids.intern(id)))
     }
 
-    fn some_name(&mut self, ids: &mut Ids) -> Result<NodeIx, WireError> {
+    fn required_name(&mut self, ids: &mut Ids) -> Result<NodeIx, WireError> {
         self.name(ids)?.ok_or(WireError::Malformed)
     }
 
@@ -277,30 +338,42 @@ impl<'a> FieldReader<'a> {
         Ok(SlotSet::from_bytes(&self.array::<SLOT_BYTES>()?))
     }
 
-    /// Reads the header, starting at the port field. Also returns the number of gossip entries and
-    /// the number of extensions.
-    fn header(&mut self, ids: &mut Ids) -> Result<(Packet, u16, u16), WireError> {
-        let port = self.u16()?;
+    /// Reads the type field of the header.
+    fn message_type(&mut self) -> Result<MessageType, WireError> {
         let number = self.u16()?;
-        let kind = match usize::from(number) {
-            MessageType::COUNT => Some(MessageType::Module),
-            // Module messages have no known format, so they are rejected.
-            number => MessageType::ALL[..MessageType::Module as usize].get(number).copied(),
-        };
-        let kind = kind.ok_or(WireError::UnknownType(number))?;
-        let entries = self.u16()?;
-        let [current_epoch, config_epoch] = [Epoch(self.u64()?), Epoch(self.u64()?)];
+        // The model represents a sharded PUBLISH as `Module`.
+        if usize::from(number) == MessageType::COUNT {
+            return Ok(MessageType::Module);
+        }
+
+        // Real module messages have no known format, so they are rejected.
+        let supported = &MessageType::ALL[..MessageType::Module as usize];
+        supported.get(usize::from(number)).copied().ok_or(WireError::UnknownType(number))
+    }
+
+    /// Reads the header, starting at the port field.
+    fn header(&mut self, ids: &mut Ids) -> Result<DecodedHeader, WireError> {
+        let port = self.u16()?;
+        let kind = self.message_type()?;
+        let gossip_count = self.u16()?;
+
+        let current_epoch = Epoch(self.u64()?);
+        let config_epoch = Epoch(self.u64()?);
         let offset = self.u64()?;
-        let sender = self.some_name(ids)?;
+        let sender = self.required_name(ids)?;
         let slots = Arc::new(self.slots()?);
         let replica_of = self.name(ids)?;
+
         let ip = self.ip()?;
-        let extensions = self.u16()?;
+        let extension_count = self.u16()?;
         self.take(RESERVED_BYTES)?;
-        let [pport, cport] = [self.u16()?, self.u16()?];
+        let pport = self.u16()?;
+        let cport = self.u16()?;
+
         let flags = Flags(self.u16()?);
-        let state_ok = self.u8()? == 0;
+        let state_ok = self.u8()? == CLUSTER_OK;
         let [mflags, _, _] = self.array()?;
+
         let packet = Packet {
             kind,
             sender,
@@ -317,16 +390,20 @@ impl<'a> FieldReader<'a> {
             gossip: GossipSection::default(),
             body: Body::Empty,
         };
-        Ok((packet, entries, extensions))
+        Ok(DecodedHeader { packet, gossip_count, extension_count })
     }
 
     fn gossip(&mut self, ids: &mut Ids) -> Result<Gossip, WireError> {
-        let node = self.some_name(ids)?;
-        let [ping_sent, pong_received] = [self.u32()?, self.u32()?];
+        let node = self.required_name(ids)?;
+        let ping_sent = self.u32()?;
+        let pong_received = self.u32()?;
         let ip = self.ip()?;
-        let [port, cport] = [self.u16()?, self.u16()?];
+        let port = self.u16()?;
+        let cport = self.u16()?;
         let flags = Flags(self.u16()?);
-        let [pport, _unused] = [self.u16()?, self.u16()?];
+        let pport = self.u16()?;
+        let _unused = self.u16()?;
+
         let endpoint = ids.intern_endpoint(Endpoint { ip, port, cport, pport });
         Ok(Gossip { node, endpoint, ping_sent, pong_received, flags })
     }

@@ -39,3 +39,26 @@ impl ByteQueue {
         Some((&rest[end.min(1)..end], end + LINE_END.len()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_split_across_pushes_survives_compaction() {
+        let mut queue = ByteQueue::default();
+        queue.push(b"+PONG\r\n:1\r");
+        assert_eq!(queue.take(7), b"+PONG\r\n");
+        assert_eq!(queue.line(), None);
+
+        queue.push(b"\n");
+        assert_eq!(queue.line(), Some((&b"1"[..], 4)));
+    }
+
+    #[test]
+    fn a_line_without_a_type_byte_is_empty() {
+        let mut queue = ByteQueue::default();
+        queue.push(b"\r\n");
+        assert_eq!(queue.line(), Some((&b""[..], 2)));
+    }
+}

@@ -9,6 +9,9 @@ use sim_store::text::number;
 /// The maximum nesting depth of arrays. Replies to cluster commands stay well below this limit.
 const DEPTH_MAX: usize = 9;
 
+/// The bytes that can start a reply.
+const TYPE_BYTES: &[u8] = b"+-:$*_,(#=%~>";
+
 /// An error from decoding a RESP reply.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadReply {
@@ -42,24 +45,23 @@ pub fn write_reply(reply: &Reply, out: &mut Vec<u8>) {
 
 /// Encodes a frame in the protocol version of its connection.
 pub fn write_frame(frame: Frame, out: &mut Vec<u8>) {
-    match frame.is_resp3 {
-        true => write_resp3(&frame.reply, out),
-        false => write_reply(&frame.reply.into_resp2(), out),
+    if frame.is_resp3 {
+        write_resp3(&frame.reply, out);
+    } else {
+        write_reply(&frame.reply.into_resp2(), out);
     }
 }
 
 /// Encodes a reply in RESP3.
 pub fn write_resp3(reply: &resp3::Reply, out: &mut Vec<u8>) {
     use resp3::Reply::*;
-    let mut write_all = |kind: u8, len: usize, items: &[resp3::Reply]| {
-        write_number(kind, len as i64, out);
-        items.iter().for_each(|item| write_resp3(item, out));
-    };
+
     match reply {
-        Array(items) | Pairs(items) => write_all(b'*', items.len(), items),
-        Set(items) => write_all(b'~', items.len(), items),
-        Push(items) => write_all(b'>', items.len(), items),
-        Map(items) | PairedMap(items) => write_all(b'%', items.len() / 2, items),
+        Array(items) | Pairs(items) => write_aggregate(b'*', items.len(), items, out),
+        Set(items) => write_aggregate(b'~', items.len(), items, out),
+        Push(items) => write_aggregate(b'>', items.len(), items, out),
+        // Keys and values alternate in `items`, and the header counts the pairs.
+        Map(items) | PairedMap(items) => write_aggregate(b'%', items.len() / 2, items, out),
         Status(text) => write_line(b'+', text, out),
         Error(text) => write_line(b'-', text, out),
         Int(number) => write_number(b':', *number, out),
@@ -72,6 +74,13 @@ pub fn write_resp3(reply: &resp3::Reply, out: &mut Vec<u8>) {
             write_number(b'=', (format.len() + 1 + text.len()) as i64, out);
             out.extend([format, &b":"[..], text, LINE_END].concat());
         }
+    }
+}
+
+fn write_aggregate(kind: u8, count: usize, items: &[resp3::Reply], out: &mut Vec<u8>) {
+    write_number(kind, count as i64, out);
+    for item in items {
+        write_resp3(item, out);
     }
 }
 
@@ -121,10 +130,13 @@ struct OpenAggregate {
 type Build = fn(Vec<resp3::Reply>) -> resp3::Reply;
 
 /// The result of parsing one RESP item.
-enum Read {
-    Whole(resp3::Reply),
-    /// The header of a non-empty aggregate with the given number of elements.
-    Head(Build, usize),
+enum RespItem {
+    Value(resp3::Reply),
+    /// The header of a non-empty aggregate.
+    Header {
+        build: Build,
+        elements: usize,
+    },
 }
 
 impl Replies {
@@ -147,15 +159,15 @@ impl Replies {
     /// # Errors
     /// Returns an error if the input is malformed. Later calls return the same error.
     pub fn take_typed(&mut self) -> Result<Option<resp3::Reply>, BadReply> {
-        while let Some((read, end)) = self.read()? {
-            self.incoming.take(end);
-            match read {
-                Read::Head(build, missing) => {
+        while let Some((item, encoded_len)) = self.peek_item()? {
+            self.incoming.take(encoded_len);
+            match item {
+                RespItem::Header { build, elements: missing } => {
                     self.open.push(OpenAggregate { build, elements: Vec::new(), missing });
                 }
-                Read::Whole(reply) => {
-                    if let Some(whole) = self.close(reply) {
-                        return Ok(Some(whole));
+                RespItem::Value(value) => {
+                    if let Some(reply) = self.add_value(value) {
+                        return Ok(Some(reply));
                     }
                 }
             }
@@ -165,7 +177,7 @@ impl Replies {
 
     /// Adds a value to the innermost open aggregate. Returns the top-level reply once it is
     /// complete.
-    fn close(&mut self, mut reply: resp3::Reply) -> Option<resp3::Reply> {
+    fn add_value(&mut self, mut reply: resp3::Reply) -> Option<resp3::Reply> {
         while let Some(aggregate) = self.open.last_mut() {
             aggregate.elements.push(reply);
             aggregate.missing -= 1;
@@ -179,72 +191,99 @@ impl Replies {
     }
 
     /// Parses the next item and returns it with its encoded length, or `None` if it is incomplete.
-    fn read(&self) -> Result<Option<(Read, usize)>, BadReply> {
+    fn peek_item(&self) -> Result<Option<(RespItem, usize)>, BadReply> {
         use resp3::Reply::*;
-        let rest = self.incoming.rest();
-        let Some(&kind) = rest.first() else { return Ok(None) };
-        if !b"+-:$*_,(#=%~>".contains(&kind) {
+
+        let input = self.incoming.rest();
+        let Some(&kind) = input.first() else { return Ok(None) };
+        if !TYPE_BYTES.contains(&kind) {
             return Err(BadReply::Type(kind));
         }
-        let Some((text, start)) = self.incoming.line() else { return Ok(None) };
-        let words = || String::from_utf8_lossy(text).into_owned();
-        let bad = || BadReply::Number(words());
-        // A length of -1 encodes a null.
-        let length = || match number::parse(text) {
-            Some(-1) => Ok(None),
-            Some(length) => usize::try_from(length).map(Some).map_err(|_| bad()),
-            None => Err(bad()),
-        };
-        let reply = match kind {
-            b'+' => Status(words()),
-            b'-' => Error(words()),
-            b':' => Int(number::parse(text).ok_or_else(bad)?),
+        let Some((line, line_end)) = self.incoming.line() else { return Ok(None) };
+
+        let value = match kind {
+            b'+' => Status(lossy_string(line)),
+            b'-' => Error(lossy_string(line)),
+            b':' => Int(parse_integer(line)?),
             b'_' => Nil,
-            b',' => Double(words()),
-            b'(' => BigNumber(words()),
-            b'#' => Boolean(text == b"t"),
-            b'$' | b'=' => match length()? {
+            b',' => Double(lossy_string(line)),
+            b'(' => BigNumber(lossy_string(line)),
+            b'#' => Boolean(line == b"t"),
+            b'$' | b'=' => match parse_length(line)? {
                 None => Nil,
-                Some(length) => return read_string(rest, start, length),
+                Some(length) => return parse_string(input, line_end, length),
             },
             _ => {
-                let (build, width): (Build, usize) = match kind {
-                    b'%' => (Map, 2),
-                    b'~' => (Set, 1),
-                    b'>' => (Push, 1),
-                    _ => (Array, 1),
-                };
-                match length()?.map(|count| count.saturating_mul(width)) {
-                    None => NilArray,
-                    Some(0) => build(Vec::new()),
-                    Some(_) if self.open.len() == DEPTH_MAX => return Err(BadReply::Depth),
-                    Some(count) => return Ok(Some((Read::Head(build, count), start))),
-                }
+                let item = self.parse_aggregate_header(kind, line)?;
+                return Ok(Some((item, line_end)));
             }
         };
-        Ok(Some((Read::Whole(reply), start)))
+        Ok(Some((RespItem::Value(value), line_end)))
+    }
+
+    /// Parses the first line of an aggregate. A null or empty aggregate is a complete value.
+    fn parse_aggregate_header(&self, kind: u8, line: &[u8]) -> Result<RespItem, BadReply> {
+        let Some(count) = parse_length(line)? else {
+            return Ok(RespItem::Value(resp3::Reply::NilArray));
+        };
+        let build: Build = match kind {
+            b'%' => resp3::Reply::Map,
+            b'~' => resp3::Reply::Set,
+            b'>' => resp3::Reply::Push,
+            _ => resp3::Reply::Array,
+        };
+
+        if count == 0 {
+            return Ok(RespItem::Value(build(Vec::new())));
+        }
+        if self.open.len() == DEPTH_MAX {
+            return Err(BadReply::Depth);
+        }
+
+        // A map's header counts key-value pairs.
+        let elements = if kind == b'%' { count.saturating_mul(2) } else { count };
+        Ok(RespItem::Header { build, elements })
     }
 }
 
 /// Parses the body of a bulk or verbatim string, or returns `None` if it is incomplete.
-fn read_string(
-    rest: &[u8],
+fn parse_string(
+    input: &[u8],
     start: usize,
     length: usize,
-) -> Result<Option<(Read, usize)>, BadReply> {
-    let Some(terminator) =
-        rest[start..].get(length..).and_then(|terminator| terminator.get(..LINE_END.len()))
-    else {
-        return Ok(None);
-    };
+) -> Result<Option<(RespItem, usize)>, BadReply> {
+    let Some((body, after_body)) = input[start..].split_at_checked(length) else { return Ok(None) };
+    let Some(terminator) = after_body.get(..LINE_END.len()) else { return Ok(None) };
     if terminator != LINE_END {
         return Err(BadReply::End);
     }
-    let string = match (rest[0], &rest[start..start + length]) {
-        (b'=', &[a, b, c, b':', ref text @ ..]) => resp3::Reply::Verbatim([a, b, c], text.to_vec()),
-        (_, bytes) => resp3::Reply::Bulk(bytes.to_vec()),
+
+    // A verbatim string starts with a three-letter format, as in `txt:`.
+    let is_verbatim = input[0] == b'=';
+    let string = match body.split_first_chunk() {
+        Some((format, [b':', text @ ..])) if is_verbatim => {
+            resp3::Reply::Verbatim(*format, text.to_vec())
+        }
+        _ => resp3::Reply::Bulk(body.to_vec()),
     };
-    Ok(Some((Read::Whole(string), start + length + LINE_END.len())))
+    Ok(Some((RespItem::Value(string), start + length + LINE_END.len())))
+}
+
+/// Parses the length of a string or aggregate. Returns `None` for -1, which encodes a null.
+fn parse_length(line: &[u8]) -> Result<Option<usize>, BadReply> {
+    let length = parse_integer(line)?;
+    if length == -1 {
+        return Ok(None);
+    }
+    usize::try_from(length).map(Some).map_err(|_| BadReply::Number(lossy_string(line)))
+}
+
+fn parse_integer(line: &[u8]) -> Result<i64, BadReply> {
+    number::parse(line).ok_or_else(|| BadReply::Number(lossy_string(line)))
+}
+
+fn lossy_string(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).into_owned()
 }
 
 #[cfg(test)]
@@ -315,7 +354,9 @@ mod tests {
             piece in 1..40_usize,
         ) {
             let mut bytes = Vec::new();
-            replies.iter().for_each(|reply| write_reply(reply, &mut bytes));
+            for reply in &replies {
+                write_reply(reply, &mut bytes);
+            }
             let mut reader = Replies::default();
             let mut back = Vec::new();
             for piece in bytes.chunks(piece) {

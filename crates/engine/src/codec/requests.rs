@@ -68,7 +68,7 @@ pub struct Requests {
     /// The number of arguments still to be decoded.
     missing: usize,
     /// The total size of `words` in bytes.
-    held: usize,
+    word_bytes: usize,
 }
 
 impl Requests {
@@ -80,7 +80,7 @@ impl Requests {
     /// Returns the number of buffered bytes, including any partially decoded command.
     #[must_use]
     pub fn buffered_bytes(&self) -> usize {
-        self.held + self.incoming.rest().len()
+        self.word_bytes + self.incoming.rest().len()
     }
 
     /// Returns the next complete command, if any. Empty commands are skipped, as in Redis.
@@ -89,17 +89,22 @@ impl Requests {
     /// Returns an error if the input is malformed. Later calls return the same error.
     pub fn take(&mut self) -> Result<Option<Args>, ProtocolError> {
         loop {
-            let read = match self.incoming.rest().first() {
-                _ if self.missing > 0 => self.read_word()?,
-                Some(b'*') => self.read_count()?,
-                Some(_) => self.read_line()?,
-                None => false,
+            let made_progress = if self.missing > 0 {
+                self.read_word()?
+            } else {
+                match self.incoming.rest().first() {
+                    Some(b'*') => self.read_count()?,
+                    Some(_) => self.read_line()?,
+                    None => false,
+                }
             };
-            if !read {
+            if !made_progress {
                 return Ok(None);
             }
-            if self.missing == 0 && !self.words.is_empty() {
-                self.held = 0;
+
+            let has_command = self.missing == 0 && !self.words.is_empty();
+            if has_command {
+                self.word_bytes = 0;
                 return Ok(Some(std::mem::take(&mut self.words)));
             }
         }
@@ -124,6 +129,8 @@ impl Requests {
         };
         let count = number::parse(text).filter(|count| *count <= WORDS_MAX);
         let count = count.ok_or(ProtocolError::Count)?;
+
+        // A negative count is an empty command.
         self.missing = usize::try_from(count).unwrap_or(0);
         self.incoming.take(end);
         Ok(true)
@@ -131,21 +138,28 @@ impl Requests {
 
     /// Parses one bulk argument. Returns false if more input is needed.
     fn read_word(&mut self) -> Result<bool, ProtocolError> {
-        let Some((text, start)) = self.incoming.line() else {
+        // The format is `$<length>\r\n<word>\r\n`.
+        let Some((length_text, word_start)) = self.incoming.line() else {
             return self.wait_for_line(ProtocolError::EndlessLength);
         };
-        let rest = self.incoming.rest();
-        if rest[0] != b'$' {
-            return Err(ProtocolError::NoLength(rest[0]));
+        let input = self.incoming.rest();
+        if input[0] != b'$' {
+            return Err(ProtocolError::NoLength(input[0]));
         }
-        let length = number::parse(text).filter(|length| (0..=WORD_BYTES_MAX).contains(length));
-        let length = length.ok_or(ProtocolError::Length)? as usize;
-        if rest.len() < start + length + LINE_END.len() {
+        let length = match number::parse(length_text) {
+            Some(length @ 0..=WORD_BYTES_MAX) => length as usize,
+            _ => return Err(ProtocolError::Length),
+        };
+
+        let word_end = word_start + length;
+        let encoded_len = word_end + LINE_END.len();
+        if input.len() < encoded_len {
             return Ok(false);
         }
-        let word = &self.incoming.take(start + length + LINE_END.len())[start..start + length];
-        self.words.push(word.to_vec());
-        self.held += length;
+
+        let encoded = self.incoming.take(encoded_len);
+        self.words.push(encoded[word_start..word_end].to_vec());
+        self.word_bytes += length;
         self.missing -= 1;
         Ok(true)
     }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use crate::codec::bus::{FieldReader, FieldWriter, NAME_BYTES, WireError};
+use crate::codec::bus::{FieldReader, NAME_BYTES, WireError};
 use sim_node::wire::section::{AnnouncedNames, Extensions};
 use sim_store::id::{Ids, NodeId};
 
@@ -27,36 +27,50 @@ pub fn supports_extensions(packet: &[u8]) -> bool {
     packet.get(FLAG_OFFSET).is_some_and(|flags| flags & SUPPORTS_EXTENSIONS != 0)
 }
 
-/// Encodes the extensions, returning their count and their bytes.
-pub(super) fn write(extensions: &Extensions, ids: &Ids) -> (u16, Vec<u8>) {
-    let mut out = (0, FieldWriter(Vec::new()));
+/// The extensions of one packet in wire format.
+#[derive(Default)]
+pub(super) struct EncodedExtensions {
+    pub(super) count: u16,
+    pub(super) bytes: Vec<u8>,
+}
+
+impl EncodedExtensions {
+    /// Appends one extension, padded to a multiple of eight bytes.
+    fn push(&mut self, kind: u16, content: &[u8]) {
+        let length = (HEAD_BYTES + content.len()).next_multiple_of(8);
+        let padded_end = self.bytes.len() + length;
+
+        self.bytes.extend((length as u32).to_be_bytes());
+        self.bytes.extend(kind.to_be_bytes());
+        self.bytes.extend([0; 2]);
+        self.bytes.extend_from_slice(content);
+        self.bytes.resize(padded_end, 0);
+        self.count += 1;
+    }
+}
+
+pub(super) fn write(extensions: &Extensions, ids: &Ids) -> EncodedExtensions {
+    let mut out = EncodedExtensions::default();
+
     if let Some(names) = &extensions.names {
         for (kind, name) in [(HOST_NAME, &names.host), (HUMAN_NAME, &names.human)] {
             if !name.is_empty() {
-                push(&mut out, kind, &[name.as_bytes(), b"\0"].concat());
+                out.push(kind, &[name.as_bytes(), b"\0"].concat());
             }
         }
     }
-    for &(node, seconds) in &extensions.forgotten {
-        let seconds = seconds.max(0).to_be_bytes();
-        push(&mut out, FORGOTTEN, &[ids.id(node).to_string().as_bytes(), &seconds].concat());
-    }
-    if let Some(founder) = extensions.shard {
-        push(&mut out, SHARD, ids.id(founder).to_shard_id().to_string().as_bytes());
-    }
-    (out.0, out.1.0)
-}
 
-/// Appends one extension, padded to a multiple of eight bytes.
-fn push((count, out): &mut (u16, FieldWriter), kind: u16, content: &[u8]) {
-    let length = (HEAD_BYTES + content.len()).next_multiple_of(8);
-    let end = out.0.len() + length;
-    out.u32(length as u32);
-    out.u16(kind);
-    out.u16(0);
-    out.0.extend_from_slice(content);
-    out.0.resize(end, 0);
-    *count += 1;
+    for &(node, seconds) in &extensions.forgotten {
+        let node_id = ids.id(node).to_string();
+        let ttl = seconds.max(0).to_be_bytes();
+        out.push(FORGOTTEN, &[node_id.as_bytes(), &ttl].concat());
+    }
+
+    if let Some(founder) = extensions.shard {
+        let shard_id = ids.id(founder).to_shard_id().to_string();
+        out.push(SHARD, shard_id.as_bytes());
+    }
+    out
 }
 
 /// Reads `count` extensions, skipping unknown types as Redis does.
@@ -65,31 +79,38 @@ pub(super) fn read(
     count: u16,
     ids: &mut Ids,
 ) -> Result<Extensions, WireError> {
-    let mut found = Extensions::default();
+    let mut extensions = Extensions::default();
     let mut names = AnnouncedNames::default();
+
     for _ in 0..count {
-        let (length, kind, _unused) = (input.u32()? as usize, input.u16()?, input.u16()?);
-        let length = length.checked_sub(HEAD_BYTES).ok_or(WireError::Malformed)?;
-        let mut content = FieldReader(input.take(length)?);
+        let total_len = input.u32()? as usize;
+        let kind = input.u16()?;
+        let _unused = input.u16()?;
+        let content_len = total_len.checked_sub(HEAD_BYTES).ok_or(WireError::Malformed)?;
+        let content = input.take(content_len)?;
+
+        let mut fields = FieldReader(content);
         match kind {
-            HOST_NAME => names.host = text(content.0),
-            HUMAN_NAME => names.human = text(content.0),
+            HOST_NAME => names.host = text(content),
+            HUMAN_NAME => names.human = text(content),
             FORGOTTEN => {
-                let node = content.some_name(ids)?;
-                let seconds = i64::try_from(content.u64()?).unwrap_or(i64::MAX);
-                found.forgotten.push((node, seconds));
+                let node = fields.required_name(ids)?;
+                let seconds = i64::try_from(fields.u64()?).unwrap_or(i64::MAX);
+                extensions.forgotten.push((node, seconds));
             }
             SHARD => {
-                let id = NodeId::from_argument(content.take(NAME_BYTES)?);
-                found.shard = Some(ids.intern(id.ok_or(WireError::Malformed)?.to_shard_id()));
+                let digits = fields.take(NAME_BYTES)?;
+                let id = NodeId::from_argument(digits).ok_or(WireError::Malformed)?;
+                extensions.shard = Some(ids.intern(id.to_shard_id()));
             }
             _ => {}
         }
     }
-    if !(names.host.is_empty() && names.human.is_empty()) {
-        found.names = Some(Arc::new(names));
+
+    if !names.host.is_empty() || !names.human.is_empty() {
+        extensions.names = Some(Arc::new(names));
     }
-    Ok(found)
+    Ok(extensions)
 }
 
 /// Decodes a NUL-terminated string.
